@@ -26,7 +26,7 @@ import { createHttpFront, type HttpFront, type HttpFrontLimits } from "./transpo
 import { listenOnSocket, listenOnTcp, type Listener } from "./transport/listen.ts";
 import { type CertifiedPeer, createSocketView, createTcpView } from "./call/listener-view.ts";
 import { afterCheck, createTunnelGate, nodeIdOf, type NodeTunnels } from "./transport/node-tunnels.ts";
-import { createTlsFront, type TlsFront } from "./transport/tls-front.ts";
+import { createTlsFront, type TlsFront, type TlsFrontOptions } from "./transport/tls-front.ts";
 
 export interface ApiLimits extends CallLimits, HttpFrontLimits {}
 
@@ -76,6 +76,7 @@ export interface ApiTcpOptions {
 export interface ApiTlsOptions {
   /** Current certificate of this node, for new connections. */
   readonly material: () => TrustMaterial;
+  readonly watch?: TlsFrontOptions<CertifiedPeer>["watch"];
   /** Returns the owner of a client certificate. @throws BlixardError CERTIFICATE_INVALID */
   readonly identify: (certificate: Buffer) => CertificateHolder;
 }
@@ -164,11 +165,12 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   }
 
   function createTls(
-    { material, identify }: ApiTlsOptions,
+    { material, watch, identify }: ApiTlsOptions,
     tunnels: readonly NodeTunnels[] = [],
   ): TlsFront<CertifiedPeer> {
     return createTlsFront<CertifiedPeer>({
       material,
+      watch,
       otherProtocols: tunnels.map(({ protocol }) => protocol),
       identify: (certificate) => ({ certificate, ...identify(certificate) }),
       anonymous: { certificate: undefined, principal: () => ({ kind: "anonymous" }) },

@@ -39,6 +39,7 @@ export type TaskName =
   | "network_programs"
   | "network_tunnels"
   | "networks"
+  | "node_authorities"
   | "objects"
   | "prepared_guest"
   | "proxy"

@@ -172,6 +172,14 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
         summary: "Recovers a cluster that has lost its quorum, or restores a snapshot.",
         load: async () => (await import("./commands/cluster/recover.ts")).clusterRecover,
       },
+      authorities: {
+        summary: "Shows the certificate authorities, and their replacement.",
+        load: async () => (await import("./commands/cluster/authorities.ts")).clusterAuthorities,
+      },
+      "replace-authorities": {
+        summary: "Replaces the certificate authorities at once.",
+        load: async () => (await import("./commands/cluster/authorities.ts")).clusterReplaceAuthorities,
+      },
       "token create": {
         summary: "Creates a token for a new user or node.",
         load: async () => (await import("./commands/cluster/token-create.ts")).clusterTokenCreate,

@@ -64,7 +64,7 @@ export async function startApi(
       tokenFile: tokenFileOf(config),
       allowedHosts: config.api.allowedHosts,
       plainFromAnywhere: config.node.allowInsecureBind,
-      tls: { material: link.certificate, identify: link.callers.identify },
+      tls: { material: link.certificate, watch: link.watchConnection, identify: link.callers.identify },
       tunnels: acceptTunnels(environment, parts, lifecycle),
     },
     services: services(),
@@ -72,6 +72,7 @@ export async function startApi(
     clock,
     outdatedSinceMs: () => link.server?.outdatedSinceMs(),
     serverAddresses: () => [...(link.server === undefined ? [] : [ownAddress]), ...link.otherServers()],
+    refusedKeys: () => link.server?.view().authorities.removedServers.flatMap((each) => each.keyFingerprints) ?? [],
     projects: () => link.server && projectDirectoryOf(link.server.view()),
     limits: { maximumMessageBytes: config.api.maxRequestSizeBytes, maximumCalls: config.api.maxConcurrentCalls },
   });

@@ -49,7 +49,7 @@ export async function joinCluster({
 }: JoinOptions): Promise<JoinedCluster> {
   const { authorityFingerprint, text: token, address } = parseInvitation(invitation);
   const cluster = await recogniseCluster(address, authorityFingerprint);
-  const tls = clientTlsOptions(cluster, { clusterId: cluster.clusterId, now });
+  const tls = clientTlsOptions(cluster, { ...cluster, now });
   return withTransport(address, tls, (transport) => {
     const client = createClient(MembershipService, transport);
     return requestCertificate(async (certificateRequest) => {

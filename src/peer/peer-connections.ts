@@ -18,6 +18,7 @@ import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
+import type { TrustedConnections } from "#trust/trusted-connections.ts";
 import { deferRefusals, fromRpcError } from "#wire/rpc-error.ts";
 import { type CallPool, type CallSession, createCallPool } from "./call-pool.ts";
 
@@ -25,6 +26,8 @@ export interface PeerConnectionsOptions {
   readonly clusterId: string;
   /** The node's current certificate. Each new connection uses it. */
   readonly trust: () => TrustMaterial;
+  /** Gets each connection, to end it when its authority is dropped. */
+  readonly watch?: TrustedConnections["watch"];
   readonly now: () => number;
   readonly telemetry: Telemetry;
 }
@@ -99,11 +102,13 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
       const target = parseServerAddress(address);
       const raw = target ? connectTcp({ ...target, allowHalfOpen: true, noDelay: true }) : new Socket().destroy();
       raw.on("error", () => undefined);
-      const tlsOptions = clientTlsOptions(options.trust(), { ...options, nodeId: id });
+      const material = options.trust();
+      const tlsOptions = clientTlsOptions(material, { ...options, nodeId: id });
       const encrypted = connect({ ...tlsOptions, socket: raw, ALPNProtocols: [protocol] });
       // Its user may begin to listen later, and a TLS socket can report several errors.
       encrypted.on("error", () => undefined);
       limitHandshake(encrypted, SILENCE_MS);
+      encrypted.once("secureConnect", () => options.watch?.(encrypted, raw, material.authoritiesPem));
       return { encrypted, raw };
     },
     close() {
@@ -150,6 +155,7 @@ class PeerSession extends Http2SessionManager {
       this.#opened = { material, expireTimeMs: new X509Certificate(material.certificatePem).validToDate.getTime() };
       const socket = connect({ ...clientTlsOptions(material, { clusterId, now }), ...address, ALPNProtocols: ["h2"] });
       limitHandshake(socket, silenceMs);
+      socket.once("secureConnect", () => options.watch?.(socket, undefined, material.authoritiesPem));
       return socket;
     };
     super(BASE_URL, {}, { createConnection, settings: { initialWindowSize: WINDOW_BYTES } });

@@ -5,9 +5,9 @@
  *       every node renews once            one lifetime of a certificate
  *
  * Nodes learn the authorities when they renew their certificate. So after one lifetime of a certificate, every node
- * with a valid one knows the new authority.
+ * with a valid one knows the new authority. `authority-replacement.ts` takes the same steps without the waiting times.
  */
-import type { Authority } from "#model/access/authority.ts";
+import type { Authority, TrustedAuthority } from "#model/access/authority.ts";
 import { BlixardError } from "#base/errors.ts";
 import { AUTHORITY_LIFETIME_MS, createAuthority } from "./certificates.ts";
 import { splitCertificates } from "./identify-peer.ts";
@@ -18,19 +18,19 @@ const REPLACE_AFTER_SHARE = 2 / 3;
 export const OVERLAP_MS = Math.max(...Object.values(certificateLifetimesMs));
 
 /** The newest authority that already signs. */
-export function signingAuthority(authorities: readonly Authority[], nowMs: number): Authority {
+export function signingAuthority<A extends TrustedAuthority>(authorities: readonly A[], nowMs: number): A {
   const authority = authorities.findLast(({ signFromMs }) => signFromMs <= nowMs) ?? authorities[0];
   if (authority === undefined) throw new BlixardError("INTERNAL", "the cluster has no certificate authority");
   return authority;
 }
 
 /** All trusted authorities as one PEM text. */
-export function bundleAuthorities(authorities: readonly Authority[]): string {
+export function bundleAuthorities(authorities: readonly TrustedAuthority[]): string {
   return authorities.map(({ certificatePem }) => certificatePem).join("");
 }
 
-export interface AuthorityPlan {
-  readonly keep: readonly Authority[];
+export interface AuthorityPlan<A> {
+  readonly keep: readonly A[];
   /** When a new authority must begin to sign. Undefined: none is needed. */
   readonly newSignFromMs: number | undefined;
 }
@@ -39,7 +39,11 @@ export interface AuthorityPlan {
  * Decides on changes to a list of authorities, oldest first. An empty list gets its first one. Pure.
  * @param isAlone nobody else has a certificate. If the clock was years behind at the first start, everything begins again
  */
-export function planAuthorities(authorities: readonly Authority[], nowMs: number, isAlone = false): AuthorityPlan {
+export function planAuthorities<A extends TrustedAuthority>(
+  authorities: readonly A[],
+  nowMs: number,
+  isAlone = false,
+): AuthorityPlan<A> {
   const newest = authorities.at(-1);
   const mustBegin = newest === undefined || (isAlone && nowMs >= endOf(signingAuthority(authorities, nowMs)));
   if (mustBegin) return { keep: [], newSignFromMs: nowMs };
@@ -51,7 +55,7 @@ export function planAuthorities(authorities: readonly Authority[], nowMs: number
   return { keep, newSignFromMs: isAged ? nowMs + OVERLAP_MS : undefined };
 }
 
-function endOf({ certificatePem }: Authority): number {
+function endOf({ certificatePem }: TrustedAuthority): number {
   return Math.min(...splitCertificates(certificatePem).map(({ validToDate }) => validToDate.getTime()));
 }
 
@@ -63,10 +67,10 @@ export interface UpdateAuthorities {
 }
 
 /** Updates the list of authorities. Returns the same list if nothing changes. */
-export async function updateAuthorities(
-  authorities: readonly Authority[],
+export async function updateAuthorities<A extends TrustedAuthority>(
+  authorities: readonly A[],
   options: UpdateAuthorities,
-): Promise<readonly Authority[]> {
+): Promise<readonly (A | Authority)[]> {
   const { keep, newSignFromMs } = planAuthorities(authorities, options.nowMs, options.isAlone);
   if (newSignFromMs !== undefined) return [...keep, await createAuthority({ ...options, signFromMs: newSignFromMs })];
   return keep.length === authorities.length ? authorities : keep;

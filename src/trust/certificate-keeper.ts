@@ -22,6 +22,8 @@ export interface CertificateKeeperOptions {
   readonly renew: (requestPem: string, signal: AbortSignal) => Promise<IssuedCertificate>;
   /** Stores it for the next start. It is used only after it was stored. */
   readonly save: (material: TrustMaterial) => Promise<void>;
+  /** `material` has changed. */
+  readonly onChanged?: (() => void) | undefined;
   /** A renewal failed and will be retried. */
   readonly onFailure: (error: BlixardError, expireTimeMs: number) => void;
 }
@@ -29,6 +31,11 @@ export interface CertificateKeeperOptions {
 export interface CertificateKeeper {
   /** The current one: another object after each renewal. */
   readonly material: TrustMaterial;
+  /**
+   * Renews the certificate now, because the authorities have changed. The key stays, so every node knows it already.
+   * @param renew default: that of the options
+   */
+  recertify(signal: AbortSignal, renew?: CertificateKeeperOptions["renew"]): Promise<void>;
   start(): void;
   stop(): Promise<void>;
 }
@@ -62,6 +69,7 @@ export function createCertificateKeeper(options: CertificateKeeperOptions): Cert
 
   /** Used again after a failure, because the cluster keeps only the newest keys of a node. */
   let nextKey = createKeyPair();
+  let lastTurn = Promise.resolve();
 
   function limit(timeMs: number): number {
     return Math.min(timeMs, clock.now() + certificateLifetimesMs.node);
@@ -72,7 +80,7 @@ export function createCertificateKeeper(options: CertificateKeeperOptions): Cert
     const waitMs = planRenewal({ holder: "node", expireTimeMs: endTimeMs }, moment, clock.now());
     if (waitMs > 0) return Math.min(waitMs, LOOK_AGAIN_MS);
     try {
-      await renew(signal);
+      await inTurn(() => renewWithNextKey(signal));
       moment = random();
       // If the clock of this machine is wrong, the new certificate may be due immediately. It is still not renewed at once.
       return LOOK_AGAIN_MS;
@@ -82,15 +90,27 @@ export function createCertificateKeeper(options: CertificateKeeperOptions): Cert
     }
   }
 
-  async function renew(signal: AbortSignal): Promise<void> {
+  async function renewWithNextKey(signal: AbortSignal): Promise<void> {
     const next = await requestCertificate((requestPem) => options.renew(requestPem, signal), nextKey);
     const nextExpireTimeMs = expireTimeOf(next);
     if (nextExpireTimeMs < expireTimeMs) throw expiresEarlier(nextExpireTimeMs);
+    await use(next);
+    nextKey = createKeyPair();
+  }
+
+  async function use(next: TrustMaterial): Promise<void> {
     await options.save(next);
     material = next;
-    nextKey = createKeyPair();
-    expireTimeMs = nextExpireTimeMs;
+    expireTimeMs = expireTimeOf(next);
     endTimeMs = limit(expireTimeMs);
+    options.onChanged?.();
+  }
+
+  /** One renewal at a time, so that the answer to an earlier one cannot bring an old authority back. */
+  function inTurn(work: () => Promise<void>): Promise<void> {
+    const done = lastTurn.then(work);
+    lastTurn = done.catch(() => undefined);
+    return done;
   }
 
   const renewals = tasks.repeat({ name: "certificate", clock, backoff: RETRY, random }, renewWhenDue);
@@ -98,6 +118,13 @@ export function createCertificateKeeper(options: CertificateKeeperOptions): Cert
     get material() {
       return material;
     },
+    recertify: (signal, renew = options.renew) =>
+      inTurn(async () => {
+        const next = await requestCertificate((requestPem) => renew(requestPem, signal), material);
+        // It may expire a little earlier than the present one, because the clocks of servers differ.
+        if (expireTimeOf(next) <= clock.now()) throw expiresEarlier(expireTimeOf(next));
+        await use(next);
+      }),
     start: renewals.start,
     stop: renewals.stop,
   };

@@ -27,7 +27,7 @@ export function identifyPeer(certificate: X509Certificate, policy: PeerPolicy): 
   if (issuer === undefined) {
     throw refuse(
       "the certificate is not signed by this cluster",
-      "Get one with a token: `blixard login` for people, `blixard node run --join` for nodes.",
+      "The cluster may have replaced its certificate authorities. Get a certificate with a token: `blixard login` for people, `blixard node run --join` for nodes.",
     );
   }
   checkDates(certificate, policy.nowMs);

@@ -9,7 +9,7 @@
  */
 import { hash, hkdfSync, randomBytes, timingSafeEqual, X509Certificate } from "node:crypto";
 import type { AccessToken, TokenHolder } from "#model/access/access.ts";
-import type { Authority } from "#model/access/authority.ts";
+import type { Authority, TrustedAuthority } from "#model/access/authority.ts";
 import { BlixardError } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
 import { describeExpiry } from "./identify-peer.ts";
@@ -29,7 +29,7 @@ export function newTokenId(): string {
   return randomBytes(ID_BYTES).toString("hex");
 }
 
-export function fingerprintOfAuthority({ certificatePem }: Authority): string {
+export function fingerprintOfAuthority({ certificatePem }: Pick<TrustedAuthority, "certificatePem">): string {
   return fingerprintOf(new X509Certificate(certificatePem).publicKey);
 }
 

@@ -1,5 +1,5 @@
 /** Keys and their fingerprints. */
-import { generateKeyPairSync, hash, type KeyObject } from "node:crypto";
+import { createHash, generateKeyPairSync, type KeyObject } from "node:crypto";
 import { Secret } from "#base/secret.ts";
 
 export interface KeyPair {
@@ -15,5 +15,8 @@ export function createKeyPair(): KeyPair {
 
 /** SHA-256 of the key's SubjectPublicKeyInfo, base64url: 43 characters. */
 export function fingerprintOf(publicKey: KeyObject): string {
-  return hash("sha256", publicKey.export({ format: "der", type: "spki" }), "base64url");
+  // Not `hash`: the client for programs also runs on Node.js 20.
+  return createHash("sha256")
+    .update(publicKey.export({ format: "der", type: "spki" }))
+    .digest("base64url");
 }

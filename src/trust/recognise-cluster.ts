@@ -2,6 +2,9 @@
  * First contact of a client with a token: reads the certificates of a node and looks for the authority that the token
  * names. This connection only makes a TLS handshake. The secret is sent over a second connection, which trusts that
  * authority.
+ *
+ * A removed server can sign with that authority until it is replaced. Meanwhile, tokens name the key of the server that
+ * has created them instead.
  */
 import { connect, type TLSSocket } from "node:tls";
 import type { X509Certificate } from "node:crypto";
@@ -16,6 +19,8 @@ export interface RecognisedCluster {
   readonly clusterId: string;
   /** PEM of the authority named by the token. */
   readonly authoritiesPem: string;
+  /** Present if the token names the key of a server. Only that one may get the secret. */
+  readonly serverKey?: string;
 }
 
 const TIMEOUT_MS = 10_000;
@@ -27,19 +32,25 @@ export async function recogniseCluster(
 ): Promise<RecognisedCluster> {
   const certificates = await readServerCertificates(address);
   const [own] = certificates;
-  const authority = certificates.find((each) => each.ca && fingerprintOf(each.publicKey) === authorityFingerprint);
+  const isNamed = ({ publicKey }: X509Certificate): boolean => fingerprintOf(publicKey) === authorityFingerprint;
+  const namesServer = own !== undefined && isNamed(own);
+  const authority = certificates.find((each) => each.ca && (namesServer || isNamed(each)));
   const spiffeId = own === undefined ? undefined : readSpiffeId(own);
   if (own === undefined || authority === undefined || !isIssuedBy(own, authority) || spiffeId === undefined) {
     throw new BlixardError(
       "CERTIFICATE_INVALID",
       `${formatServerAddress(address)} does not belong to the cluster that the token is for`,
-      { hint: "Use the address of the node on which the token was created. The token was not sent." },
+      {
+        hint: "Use the address of the node on which the token was created. If the certificate authorities were replaced since, create another token. The token was not sent.",
+      },
     );
   }
-  return { clusterId: spiffeId.clusterId, authoritiesPem: authority.toString() };
+  const cluster = { clusterId: spiffeId.clusterId, authoritiesPem: authority.toString() };
+  return namesServer ? { ...cluster, serverKey: authorityFingerprint } : cluster;
 }
 
-async function readServerCertificates(address: ServerAddress): Promise<X509Certificate[]> {
+/** Nothing is checked. @throws BlixardError NODE_UNREACHABLE */
+export async function readServerCertificates(address: ServerAddress): Promise<X509Certificate[]> {
   const socket = connect({
     ...address,
     servername: COMMON_SERVER_NAME,

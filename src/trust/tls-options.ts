@@ -4,6 +4,7 @@ import type { ConnectionOptions, PeerCertificate } from "node:tls";
 import { toBlixardError } from "#base/errors.ts";
 import { COMMON_SERVER_NAME } from "./certificates.ts";
 import { identifyPeer } from "./identify-peer.ts";
+import { fingerprintOf } from "./key-pair.ts";
 import type { TrustMaterial } from "./trust-material.ts";
 
 /** Must be set with every new certificate, because `setSecureContext` would otherwise allow older versions. */
@@ -20,6 +21,10 @@ export interface ExpectedServer {
   readonly clusterId: string;
   /** Default: any node. */
   readonly nodeId?: string;
+  /** Fingerprint of its key. Default: any. */
+  readonly serverKey?: string | undefined;
+  /** Fingerprints of the keys of removed servers. */
+  readonly refusedKeys?: readonly string[] | undefined;
   readonly now: () => number;
 }
 
@@ -43,10 +48,14 @@ function checkServer(
   expected: ExpectedServer,
 ): Error | undefined {
   try {
-    const { clusterId, nodeId, now } = expected;
+    const { clusterId, nodeId, serverKey, refusedKeys, now } = expected;
     const policy = { clusterId, authoritiesPem, nowMs: now() };
-    const identity = identifyPeer(new X509Certificate(certificate.raw), policy);
+    const parsed = new X509Certificate(certificate.raw);
+    const identity = identifyPeer(parsed, policy);
     if (identity.kind !== "node") return new Error(`the server is user ${identity.name}, not a node`);
+    const key = fingerprintOf(parsed.publicKey);
+    if (refusedKeys?.includes(key) === true) return new Error(`node ${identity.nodeId} was removed from the cluster`);
+    if (serverKey !== undefined && key !== serverKey) return new Error("the server has not created the token");
     if (nodeId === undefined || nodeId === identity.nodeId) return undefined;
     return new Error(`the server is node ${identity.nodeId}, not ${nodeId}`);
   } catch (error) {

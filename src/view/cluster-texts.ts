@@ -53,3 +53,9 @@ export function memberRole({ leader, learner }: ClusterMember): string {
 export function memberHealth({ healthy, alarms }: ClusterMember): string {
   return healthy ? "healthy" : ["unhealthy", ...alarms].join(" ");
 }
+
+/** @param nodeIds of removed nodes that were servers; at least one */
+export function removedServersText(nodeIds: readonly string[]): string {
+  const was = nodeIds.length === 1 ? "was a server, so its disk has" : "were servers, so their disks have";
+  return `${nodeIds.join(", ")} ${was} the keys of the cluster's certificate authorities. To make those keys useless, run \`blixard cluster replace-authorities\`. For a stolen machine, follow docs/how-to/stolen-machine.md.`;
+}

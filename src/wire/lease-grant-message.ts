@@ -17,6 +17,8 @@ export function leaseGrantFromMessage(message: LeaseGrantMessage | undefined): L
     written: message.written,
     registerAgain: message.registerAgain,
     accessRevision: message.accessRevision,
+    trust: message.trust && { bundle: message.trust.bundle, issuer: message.trust.issuer },
+    awaitsTrustReport: message.awaitsTrustReport,
   };
 }
 
@@ -29,6 +31,8 @@ export function leaseGrantToMessage(grant: LeaseGrant): LeaseGrantMessage {
     written: grant.written,
     registerAgain: grant.registerAgain,
     accessRevision: grant.accessRevision,
+    trust: grant.trust,
+    awaitsTrustReport: grant.awaitsTrustReport ?? false,
     serverPart: grant.serverPart && serverPartToMessage(grant.serverPart),
   });
 }

@@ -92,9 +92,20 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
 };
 
 /** Codes of OpenSSL for a certificate that was refused. */
-const REFUSED_CERTIFICATE = /^(?:CERT|SELF_SIGNED|DEPTH_ZERO|UNABLE_TO)_/;
+const REFUSED_CERTIFICATE = /^(?:CERT|DEPTH_ZERO)_/;
+
+/** Whether TLS has refused the other side's certificate because of who signed it. */
+export function isUnknownAuthority(error: unknown): boolean {
+  return /^(?:SELF_SIGNED_|UNABLE_TO_|CERT_SIGNATURE_FAILURE$)/.test(systemCodeOf(error) ?? "");
+}
 
 function withoutDetail(failure: ConnectError): BlixardError {
+  if (isUnknownAuthority(failure.cause)) {
+    return new BlixardError("NODE_UNREACHABLE", "the certificate of the node is from an unknown authority", {
+      cause: failure.cause,
+      hint: "Check that the address belongs to this cluster. A node that was off while the certificate authorities were replaced needs a token: run `blixard cluster token create --role node --name NODE` on a server, and start the node once with --join.",
+    });
+  }
   if (REFUSED_CERTIFICATE.test(systemCodeOf(failure.cause) ?? "")) {
     return new BlixardError("NODE_UNREACHABLE", "the certificate of the node was refused", {
       cause: failure.cause,

@@ -148,12 +148,10 @@ test("members restart one after the other for a new peer authority, while the cl
       ...common,
       supervisor,
       takeTurn: createMemberTurns({ ...common, consensus, createLock }),
-      intervalMs: 100,
-      tasks: strictTasks(),
+      restMs: 0,
     });
   });
-  t.after(() => Promise.all(reloaders.map((reloader) => reloader.stop())));
-  for (const reloader of reloaders) reloader.start();
+  const reloaded = Promise.all(reloaders.map((reload) => waitFor("its turn", () => reload(t.signal))));
   let mostRestarting = 0;
   const watching = setInterval(() => {
     const restarting = members.filter(({ supervisor }) => supervisor.state.kind !== "ready");
@@ -166,6 +164,7 @@ test("members restart one after the other for a new peer authority, while the cl
     if (serving !== undefined) await put(serving, `/during/${writes++}`).catch(() => writes--);
     return (await Promise.all(members.map(isTrusted))).every(Boolean);
   });
+  await reloaded;
   assert.equal(mostRestarting, 1, "one at a time");
   assert.ok(writes > 0);
 

@@ -51,6 +51,7 @@ const services = [
 const exceptions: Readonly<Record<string, string>> = {
   Login: "sent again with the same certificate request it gives the same user",
   RenewLogin: "it stores nothing",
+  MoveLogin: "sent again it gives another certificate for the same key",
   SaveSnapshot: "it changes nothing",
   ExportVm: "it changes nothing",
   AttachVmConsole: "a conversation cannot be had twice",
@@ -271,6 +272,10 @@ const changes: Readonly<Record<string, Change>> = {
     call: ({ client }, operationId) => client(ClusterService).readmitServer({ node: "node-1", operationId }),
     meanwhile: ({ client }) => client(ClusterService).removeServer({ node: "node-1" }),
     other: ({ client }, operationId) => client(ClusterService).readmitServer({ node: "node-2", operationId }),
+  },
+  ReplaceAuthorities: {
+    call: ({ client }, operationId) => client(ClusterService).replaceAuthorities({ operationId }),
+    other: ({ client }, operationId) => client(ClusterService).readmitServer({ node: "node-1", operationId }),
   },
   CreateToken: {
     call: ({ client }, operationId) => client(AccessService).createToken({ role, operationId }),

@@ -1,6 +1,6 @@
 /** The API on real sockets with a store in memory. */
 import { mkdtemp, readFile, rm } from "node:fs/promises";
-import { randomUUID } from "node:crypto";
+import { randomUUID, X509Certificate } from "node:crypto";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
@@ -24,6 +24,9 @@ import type {
   TraceReader,
 } from "#api/ports.ts";
 import { type Access, createAccess } from "#control/access/access.ts";
+import { createAuthorityReplacer } from "#control/access/authority-replacer.ts";
+import { createReplacementRepository } from "#store/repositories/replacement-repository.ts";
+import { fingerprintOf } from "#trust/key-pair.ts";
 import { createCertificateIssuer, issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
 import { roleOfKey } from "#control/access/role-of-key.ts";
 import { createMembership, type Membership } from "#control/cluster/membership.ts";
@@ -236,6 +239,7 @@ async function createTrust(
     clock,
     newOperationId: randomUUID,
     authorityFingerprint,
+    serverFingerprint: () => fingerprintOf(new X509Certificate(own?.certificatePem ?? "").publicKey),
   });
   if (own === undefined) return { access, membership, tls: options.tls };
   const tls = {
@@ -336,6 +340,13 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     ...writing,
     access,
     membership,
+    replacer: createAuthorityReplacer({
+      ...writing,
+      repository: createReplacementRepository(store),
+      clusterId: CLUSTER_ID,
+      nodeId: "node-1",
+      logger: telemetry.logger,
+    }),
     nodeId: "node-1",
     admission: createVmAdmission({ ...writing, vms, images: manifests }),
     nodeAdmission: createNodeAdmission({ ...writing, nodes }),

@@ -140,7 +140,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     return untilNextIntervalMs(clock, startMs, intervalMs());
   }
 
-  async function tryToRegister(failures: number): Promise<boolean> {
+  async function tryToRegister(warnedOf: Set<string | undefined>): Promise<boolean> {
     try {
       await agree(await register(false));
       return true;
@@ -148,7 +148,9 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
       const failure = toBlixardError(error);
       const mayPass = failure.code === "NODE_ID_TAKEN" && refusals++ < LEASE_ENDS_WITHIN_RETRIES;
       if (failure.fault === "user" && !mayPass) throw failure;
-      if (failures === 0) telemetry.logger.warn("the node cannot register yet; retrying", {}, failure);
+      // Servers can fail in different ways, and the first one may not be the one that says what to do.
+      if (!warnedOf.has(failure.hint)) telemetry.logger.warn("the node cannot register yet; retrying", {}, failure);
+      warnedOf.add(failure.hint);
       return false;
     }
   }
@@ -159,7 +161,8 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
 
   return {
     async start(signal) {
-      for (let failures = 0; !(await tryToRegister(failures)); failures++) await clock.delay(START_RETRY_MS, signal);
+      const warnedOf = new Set<string | undefined>();
+      while (!(await tryToRegister(warnedOf))) await clock.delay(START_RETRY_MS, signal);
       startMs = clock.monotonicMs();
       loop.start(intervalMs());
     },

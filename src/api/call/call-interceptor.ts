@@ -12,7 +12,7 @@ import { beginAudit } from "./audit.ts";
 import { enterProject, type ProjectDirectory } from "./call-project.ts";
 import { callKey, type Call } from "./call.ts";
 import { writeDataTime } from "#wire/data-time.ts";
-import { writeServersHeader } from "#wire/servers-header.ts";
+import { writeRefusedKeysHeader, writeServersHeader } from "#wire/servers-header.ts";
 import { isUnexpected, toConnectError } from "./errors.ts";
 import { paced } from "./guest-traffic.ts";
 import { describeRequest } from "./request-attributes.ts";
@@ -26,19 +26,21 @@ const MISSING: ReadonlySet<ErrorCode> = new Set([
   "USER_NOT_FOUND",
 ]);
 
-/** What calls need to know about the cluster. Responses have the first two in their headers. */
+/** What calls need to know about the cluster. Responses have the first three in their headers. */
 export interface ClusterNews {
   /** Since when this node no longer follows the cluster's state. Undefined: it does. */
   readonly outdatedSinceMs?: () => number | undefined;
   /** `host:port` of all servers. */
   readonly serverAddresses?: () => readonly string[];
+  /** Fingerprints of the keys of removed servers. */
+  readonly refusedKeys?: () => readonly string[];
   /** Undefined on a node that forwards its calls. */
   readonly projects?: () => ProjectDirectory | undefined;
 }
 
 export function createCallInterceptor(
   logger: Logger,
-  { outdatedSinceMs, serverAddresses, projects }: ClusterNews,
+  { outdatedSinceMs, serverAddresses, refusedKeys, projects }: ClusterNews,
 ): Interceptor {
   function describe(error: unknown): unknown {
     if (isUnexpected(error)) logger.error("a call failed with an unexpected error", {}, error);
@@ -73,7 +75,10 @@ export function createCallInterceptor(
       const response = await unlessAborted(next(withPace(audit.request, call)), request.signal);
       audit.accepted();
       writeDataTime(response.header, outdatedSinceMs?.());
-      if (call?.caller.principal.kind === "user") writeServersHeader(response.header, serverAddresses?.() ?? []);
+      if (call?.caller.principal.kind === "user") {
+        writeServersHeader(response.header, serverAddresses?.() ?? []);
+        writeRefusedKeysHeader(response.header, refusedKeys?.() ?? []);
+      }
       return response.stream
         ? withPace({ ...response, message: relay(response.message, request.signal) }, call)
         : response;

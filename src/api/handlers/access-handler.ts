@@ -98,6 +98,14 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
         servers: [...contact.serverAddresses()],
       };
     },
+    async moveLogin({ name, publicKey, signature }, { signal }) {
+      const moved = await access.move(name, { publicKey, signature }, { signal });
+      const successions = moved.successions.map((each) => ({
+        certificate: each.certificatePem,
+        signature: each.signature,
+      }));
+      return { certificate: moved.certificatePem, successions };
+    },
     async renewLogin({ certificateRequest }, { signal, values }) {
       const { principal, certificate } = values.get(callKey)?.caller ?? {};
       if (principal?.kind !== "user" || certificate === undefined) {

@@ -1,17 +1,25 @@
-/** ClusterService: leader and members of the store, and changes to them. */
+/** ClusterService: leader and members of the store, the certificate authorities, and changes to them. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { ClusterService, ControlLoop } from "#gen/api/blixard/v1/cluster_pb.ts";
+import type { Clock } from "#base/clock.ts";
+import type { AuthorityReplacer } from "#control/access/authority-replacer.ts";
+import { missedNodes, pendingNodes, pendingUsers, stepDescriptions } from "#control/access/replacement-progress.ts";
+import { type AuthorityState, replacementSteps } from "#model/access/authority.ts";
+import { readBack } from "#store/cache/read-back.ts";
+import { fingerprintOfAuthority } from "#trust/join-token.ts";
 import type { ServerAdmission } from "#control/cluster/server-admission.ts";
 import { toleratedLosses } from "#model/cluster/consensus.ts";
 import { toBlixardError } from "#base/errors.ts";
 import { parseNodeId } from "#model/names.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import { timeToMessage } from "#wire/common-codec.ts";
+import { optionalTimeToMessage, timeToMessage } from "#wire/common-codec.ts";
 import type { ConsensusMember, ConsensusReader } from "../ports.ts";
 
 export interface ClusterHandlerOptions {
-  readonly cache: Pick<WatchCache, "snapshot">;
+  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
+  readonly clock: Clock;
+  readonly replacer: Pick<AuthorityReplacer, "begin">;
   readonly consensus: ConsensusReader;
   readonly servers: ServerAdmission;
   /** Those of the leader, whichever node it is. None when it does not answer. */
@@ -21,7 +29,7 @@ export interface ClusterHandlerOptions {
 }
 
 export function createClusterHandler(options: ClusterHandlerOptions): ServiceImpl<typeof ClusterService> {
-  const { cache, consensus, servers } = options;
+  const { cache, clock, consensus, servers } = options;
   return {
     async getClusterStatus(_request, context) {
       const [{ members, storeError }, controlLoops] = await Promise.all([
@@ -41,6 +49,7 @@ export function createClusterHandler(options: ClusterHandlerOptions): ServiceImp
         nodeCount: view.registrations.size,
         controlLoops: [...controlLoops],
         storeError,
+        removedServers: removedServerIds(view.authorities),
       };
     },
     async removeServer({ node, operationId }, { signal }) {
@@ -51,10 +60,38 @@ export function createClusterHandler(options: ClusterHandlerOptions): ServiceImp
       await servers.readmitServer(parseNodeId(node), { operationId, signal });
       return {};
     },
+    async replaceAuthorities({ operationId }, { signal }) {
+      const revision = await options.replacer.begin({ operationId, signal });
+      await readBack(cache, clock, revision, signal);
+      return { revision };
+    },
+    getAuthorities() {
+      const view = cache.snapshot();
+      const { authorities } = view;
+      const { replacement } = authorities;
+      return {
+        nodeAuthorities: authorities.nodes.map(fingerprintOfAuthority),
+        storeAuthorities: authorities.peers.map(fingerprintOfAuthority),
+        step: replacement === undefined ? 0 : replacementSteps.indexOf(replacement.step) + 1,
+        stepCount: replacementSteps.length,
+        stepDescription: replacement === undefined ? "" : stepDescriptions[replacement.step],
+        startTime: optionalTimeToMessage(replacement?.startTimeMs),
+        replaceTime: optionalTimeToMessage(authorities.replaceTimeMs),
+        pendingNodes: [...pendingNodes(authorities, view)],
+        missedNodes: [...missedNodes(authorities, view)],
+        pendingUsers: [...pendingUsers(authorities, view, clock.now())],
+        removedServers: removedServerIds(authorities),
+        revision: view.revision,
+      };
+    },
     async *saveSnapshot(_request, context) {
       for await (const data of options.saveSnapshot(context.signal)) yield { data };
     },
   };
+}
+
+function removedServerIds({ removedServers }: AuthorityState): string[] {
+  return [...new Set(removedServers.map(({ nodeId }) => nodeId))];
 }
 
 /** People ask for the status when something is wrong, so a store that does not answer is part of the answer. */

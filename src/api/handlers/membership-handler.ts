@@ -46,6 +46,10 @@ export function createMembershipHandler(options: MembershipHandlerOptions): Serv
       const input = { nodeId: callingNode(values), addresses, requestPem: certificateRequest };
       return toMessage(await membership.certifyMember(input, { signal }));
     },
+    async reportTrust({ trust = { bundle: "", issuer: "" } }, { signal, values }) {
+      await membership.reportTrust(callingNode(values), "trust", trust, { signal });
+      return {};
+    },
     checkKeys({ keys }) {
       if (keys.length > accessLimits.checkedKeys) {
         throw invalid("keys", `${keys.length} keys are too many`, `Send at most ${accessLimits.checkedKeys}.`);

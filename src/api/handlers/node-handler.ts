@@ -85,7 +85,9 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
     diagnoseNode: ({ node }, { signal }) => options.diagnoseNode(findNode(cache.snapshot(), node), signal),
     async removeNode({ node, operationId, force }, { signal, values }) {
       const input = { node, operationId, force, caller: callerOf(values) };
-      return { node: toMessage(await admission.removeNode(input, signal)) };
+      const removed = await admission.removeNode(input, signal);
+      const wasServer = cache.snapshot().authorities.removedServers.some(({ nodeId }) => nodeId === removed.id);
+      return { node: toMessage(removed), wasServer };
     },
   };
 }

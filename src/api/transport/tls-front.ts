@@ -8,10 +8,13 @@ import type { Socket } from "node:net";
 import { createServer, type TLSSocket } from "node:tls";
 import { identityOptions } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
+import type { TrustedConnections } from "#trust/trusted-connections.ts";
 
 export interface TlsFrontOptions<Certified> {
   /** Current certificate of this node, for new connections. Its authorities are those of the clients too. */
   readonly material: () => TrustMaterial;
+  /** Gets each connection, to end it when its authority is dropped. */
+  readonly watch?: TrustedConnections["watch"] | undefined;
   /** Protocols in addition to HTTP (ALPN). */
   readonly otherProtocols?: readonly string[];
   /**
@@ -84,6 +87,7 @@ export function createTlsFront<Certified>(options: TlsFrontOptions<Certified>): 
       const key = keyOf(socket);
       handshakes.set(key, (encrypted) => {
         handshakes.delete(key);
+        options.watch?.(encrypted, socket);
         onSecured(encrypted, certify(encrypted));
       });
       socket.once("close", () => handshakes.delete(key));

@@ -6,16 +6,18 @@ import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { describeExpiry } from "#trust/identify-peer.ts";
-import { parseServerAddress } from "#trust/invitation.ts";
-import { clientTlsOptions } from "#trust/tls-options.ts";
+import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
+import { clientTlsOptions, type ExpectedServer } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
+import { isUnknownAuthority } from "#wire/rpc-error.ts";
 
-export interface ClusterServers {
-  readonly clusterId: string;
+export interface ClusterServers extends Pick<ExpectedServer, "clusterId" | "serverKey" | "refusedKeys"> {
   /** `host:port` */
   readonly servers: readonly string[];
   /** Without a certificate, only tokens can be exchanged. */
   readonly trust: TrustMaterial | Pick<TrustMaterial, "authoritiesPem">;
+  /** Stores the login after it has moved to a new authority. Never rejects. */
+  readonly saveTrust?: (trust: TrustMaterial) => Promise<void>;
 }
 
 const CONNECT_TIMEOUT_MS = 5_000;
@@ -23,15 +25,54 @@ const CONNECT_TIMEOUT_MS = 5_000;
 const NEXT_SERVER_MS = 1_000;
 
 /**
- * @returns an open connection for HTTP/1.1, and a function that connects to the same server again
+ * If the cluster has replaced its authority, the login first moves to the new one.
+ * @returns an open connection for HTTP/1.1, a function that connects to the same server again, and the present trust
  * @throws BlixardError NODE_UNREACHABLE; CERTIFICATE_INVALID if our own certificate has expired
  */
 export async function connectToCluster(cluster: ClusterServers, now: () => number, signal: AbortSignal) {
   if ("certificatePem" in cluster.trust) checkOwnCertificate(cluster.trust.certificatePem, now());
-  const options: ConnectionOptions = {
-    ...clientTlsOptions(cluster.trust, { clusterId: cluster.clusterId, now }),
-  };
+  const first = await tryServers(cluster, now, signal);
+  // Also if another server was accepted, because that may be the one for which the authority was replaced.
+  const moved = await moveAt(first.strangers, cluster, now, signal);
+  if (moved !== undefined) {
+    first.opened?.socket.destroy();
+    await cluster.saveTrust?.(moved);
+  }
+  const trust = moved ?? cluster.trust;
+  const { opened, failures, strangers } =
+    moved === undefined ? first : await tryServers({ ...cluster, trust }, now, signal);
+  if (opened !== undefined) return { ...opened, trust };
+  signal.throwIfAborted();
+  throw new BlixardError("NODE_UNREACHABLE", "no server of the cluster answers", {
+    cause: new Error(failures.join("; ")),
+    hint:
+      strangers.length === 0
+        ? "Check the network. To log in at another server: `blixard login TOKEN@HOST:PORT`."
+        : "A server has an unknown certificate authority, and this login could not move to it. Try again. If that fails too, log in again: `blixard login TOKEN@HOST:PORT`.",
+  });
+}
+
+/** Undefined if none of these servers has an authority that succeeds the login's. */
+async function moveAt(
+  servers: readonly ServerAddress[],
+  { trust, ...cluster }: ClusterServers,
+  now: () => number,
+  signal: AbortSignal,
+): Promise<TrustMaterial | undefined> {
+  if (!("privateKeyPem" in trust)) return undefined;
+  for (const server of servers) {
+    const { moveLogin } = await import("./move-login.ts");
+    const moved = await moveLogin(server, trust, { ...cluster, now }, signal).catch(() => undefined);
+    if (moved !== undefined) return moved;
+  }
+  return undefined;
+}
+
+async function tryServers(cluster: ClusterServers, now: () => number, signal: AbortSignal) {
+  const options: ConnectionOptions = clientTlsOptions(cluster.trust, { ...cluster, now });
   const failures: string[] = [];
+  /** Servers whose certificate is from an unknown authority. */
+  const strangers: ServerAddress[] = [];
   const connected = new AbortController();
   const until = AbortSignal.any([signal, connected.signal]);
 
@@ -46,6 +87,7 @@ export async function connectToCluster(cluster: ClusterServers, now: () => numbe
       connected.abort();
       return { baseUrl: `https://${COMMON_SERVER_NAME}`, server, address, socket, open };
     } catch (error) {
+      if (isUnknownAuthority(error)) strangers.push(address);
       failures.push(`${server}: ${error instanceof Error ? error.message : String(error)}`);
       return undefined;
     }
@@ -56,13 +98,7 @@ export async function connectToCluster(cluster: ClusterServers, now: () => numbe
     attempts.push(attempt(server));
     await Promise.race([attempts.at(-1), delay(NEXT_SERVER_MS, undefined, { ref: false })]);
   }
-  const first = (await Promise.all(attempts)).find((opened) => opened !== undefined);
-  if (first !== undefined) return first;
-  signal.throwIfAborted();
-  throw new BlixardError("NODE_UNREACHABLE", "no server of the cluster answers", {
-    cause: new Error(failures.join("; ")),
-    hint: "Check the network. To log in at another server: `blixard login TOKEN@HOST:PORT`.",
-  });
+  return { opened: (await Promise.all(attempts)).find((opened) => opened !== undefined), failures, strangers };
 }
 
 /** The same cluster, with this server as the last one to try. In a fixed circle, so that each one gets its turn. */

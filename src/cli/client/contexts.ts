@@ -33,6 +33,8 @@ export interface ClusterContext {
   readonly servers: readonly string[];
   /** The address that the user gave. Default: the first of `servers`. */
   readonly loginServer?: string;
+  /** Fingerprints of the keys of removed servers. */
+  readonly refusedKeys?: readonly string[];
 }
 
 export interface ContextFiles {
@@ -47,8 +49,13 @@ export interface ContextFiles {
   /**
    * Replaces the list of servers. The address of the login stays at its end, because it may be the only one that this
    * machine can reach from some networks. Resolves with the new list.
+   * @param refusedKeys they replace the stored ones, unless there are none: only servers know them
    */
-  setServers(login: Pick<ClusterContext, "name" | "clusterId">, servers: readonly string[]): Promise<readonly string[]>;
+  setServers(
+    login: Pick<ClusterContext, "name" | "clusterId">,
+    servers: readonly string[],
+    refusedKeys?: readonly string[],
+  ): Promise<readonly string[]>;
   remove(name: string): Promise<void>;
   /** `local` if the user has selected none. */
   current(): Promise<string>;
@@ -128,13 +135,15 @@ export function openContextFiles(environment: Readonly<Record<string, string | u
       await writeTrustMaterial(trustFilesIn(own, "user"), trust);
       await writeContext(context);
     },
-    async setServers({ name, clusterId }, present) {
+    async setServers({ name, clusterId }, present, refusedKeys = []) {
       const context = await read(name);
       // The user has logged in to another cluster under this name while the command ran.
       if (context.clusterId !== clusterId) return present;
       const { loginServer = context.servers[0] ?? "" } = context;
       const servers = [...new Set([...present, loginServer])];
-      if (servers.join() !== context.servers.join()) await writeContext({ ...context, servers, loginServer });
+      const hasNewKeys = refusedKeys.length > 0 && refusedKeys.join() !== context.refusedKeys?.join();
+      if (hasNewKeys || servers.join() !== context.servers.join())
+        await writeContext({ ...context, servers, loginServer, ...(hasNewKeys ? { refusedKeys } : {}) });
       return servers;
     },
     async remove(name) {
@@ -167,14 +176,17 @@ function configDirectory(environment: Readonly<Record<string, string | undefined
 function parseContext(name: string, text: string): ClusterContext | undefined {
   try {
     const value = JSON.parse(text) as Readonly<Record<string, unknown>>;
-    const { clusterId, clusterName, userName, servers, loginServer = "" } = value;
+    const { clusterId, clusterName, userName, servers, loginServer = "", refusedKeys = [] } = value;
     const areTexts = [clusterId, clusterName, userName, loginServer].every((each) => typeof each === "string");
-    if (!areTexts || !Array.isArray(servers) || !servers.every((server) => typeof server === "string"))
-      return undefined;
+    if (!areTexts || !isTextList(servers) || !isTextList(refusedKeys)) return undefined;
     return { name, servers, ...(value as Pick<ClusterContext, "clusterId" | "clusterName" | "userName">) };
   } catch {
     return undefined;
   }
+}
+
+function isTextList(value: unknown): value is readonly string[] {
+  return Array.isArray(value) && value.every((each) => typeof each === "string");
 }
 
 /** Not by `node:fs/promises`, because every command reads a context, and loading it takes time. */

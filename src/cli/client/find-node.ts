@@ -6,6 +6,7 @@
  *   --context      a cluster that was logged in to; `local` is the node of this machine
  *   --project      for all requests; a context can remember one
  */
+import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { chmod, readFile, stat } from "node:fs/promises";
 import { join, resolve } from "node:path";
@@ -15,6 +16,8 @@ import { BlixardError } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
 import { MAXIMUM_SOCKET_PATH_BYTES } from "#base/socket-path.ts";
 import { systemCodeOf } from "#base/system-error.ts";
+import { fingerprintOf } from "#trust/key-pair.ts";
+import type { TrustMaterial } from "#trust/trust-material.ts";
 import { usageError } from "../usage-error.ts";
 import type { ClusterServers } from "./cluster-socket.ts";
 import { LOCAL_CONTEXT, openContextFiles } from "./contexts.ts";
@@ -34,7 +37,7 @@ interface Login {
   /** Where the certificate is stored. */
   readonly context: string;
   /** Stores the present servers for later commands. Resolves with the list to use. */
-  readonly saveServers: (servers: readonly string[]) => Promise<readonly string[]>;
+  readonly saveServers: (servers: readonly string[], refusedKeys: readonly string[]) => Promise<readonly string[]>;
 }
 
 /** A single word that is valid in a header. */
@@ -82,22 +85,35 @@ async function findEndpoint(target: NodeTarget, host: FindNodeHost, warn?: Warn)
       "Each of them says which node to call.",
     );
   }
-  if (target.context !== undefined) return findContext(target.context, target, host);
+  if (target.context !== undefined) return findContext(target.context, target, host, warn);
   if (target.endpoint !== undefined) return parseEndpoint(target.endpoint, await readToken(target, host, warn));
   if (target.dataDir !== undefined) return findByDataDirectory(target, host);
   const override = findOverride(environment);
   const selected = override && readVariable(environment, override.variable);
   if (selected !== undefined && override?.context === undefined)
     return parseEndpoint(selected, await readToken(target, host, warn));
-  return findContext(override?.context ?? (await openContextFiles(environment).current()), target, host);
+  return findContext(override?.context ?? (await openContextFiles(environment).current()), target, host, warn);
 }
 
-async function findContext(name: string, target: NodeTarget, host: FindNodeHost): Promise<NodeAddress> {
+async function findContext(name: string, target: NodeTarget, host: FindNodeHost, warn?: Warn): Promise<NodeAddress> {
   if (name === LOCAL_CONTEXT) return findByDataDirectory(target, host);
   const files = openContextFiles(host.environment);
-  const { clusterId, servers } = await files.read(name);
-  const saveServers = (present: readonly string[]) => files.setServers({ name, clusterId }, present);
-  return { kind: "cluster", context: name, saveServers, clusterId, servers, trust: await files.readTrust(name) };
+  const { clusterId, servers, refusedKeys } = await files.read(name);
+  const saveServers: Login["saveServers"] = (present, keys) => files.setServers({ name, clusterId }, present, keys);
+  async function saveTrust(moved: TrustMaterial): Promise<void> {
+    const fingerprint = fingerprintOf(new X509Certificate(moved.authoritiesPem).publicKey);
+    const news = `the cluster has replaced its certificate authority by ${fingerprint}`;
+    try {
+      const context = await files.read(name);
+      // The user may have logged in to another cluster under this name while the command ran.
+      if (context.clusterId === clusterId) await files.write(context, moved);
+      await warn?.(`${news}; context ${name} now trusts only that one`);
+    } catch {
+      await warn?.(`${news}, but context ${name} could not be saved, so it still trusts the old one`);
+    }
+  }
+  const trust = await files.readTrust(name);
+  return { kind: "cluster", context: name, saveServers, saveTrust, clusterId, servers, refusedKeys, trust };
 }
 
 function dataDirectoryOf(environment: FindNodeHost["environment"]): string | undefined {

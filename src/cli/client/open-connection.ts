@@ -20,8 +20,9 @@ import { NOT_NEEDED } from "#base/waiting.ts";
 import { formatServerAddress } from "#trust/invitation.ts";
 import { fillProject } from "#view/project-field.ts";
 import { readDataTime } from "#wire/data-time.ts";
-import { readServersHeader } from "#wire/servers-header.ts";
+import { readRefusedKeysHeader, readServersHeader } from "#wire/servers-header.ts";
 import type { CalledServer, CallSpan, CommandTrace } from "../trace/command-trace.ts";
+import type { ClusterServers } from "./cluster-socket.ts";
 import type { NodeAddress } from "./find-node.ts";
 import { LightHeaders } from "./light-headers.ts";
 import { createNodeTransport, type HttpProtocol, systemOf } from "./node-transport.ts";
@@ -58,23 +59,25 @@ export async function openConnection(
   let avoided: string | undefined;
 
   /** The server that answers comes first, so that later commands do not wait for a lost one. */
-  async function followServers(called: CalledServer, present: readonly string[]): Promise<void> {
+  async function followServers(called: CalledServer, header: Headers): Promise<void> {
+    const [present, keys] = [readServersHeader(header), readRefusedKeysHeader(header)];
     if (address.kind !== "cluster" || address.saveServers === undefined || present.length === 0) return;
     const answering = formatServerAddress({ host: called.address, port: called.port ?? 0 });
     const list = [...new Set([answering, ...present.toSorted()])];
-    if (list.join() === followed) return;
-    followed = list.join();
+    if ([list, keys].join() === followed) return;
+    followed = [list, keys].join();
     // The files may be read-only, as in a container. The command works all the same.
     const known = [...list, ...address.servers];
-    const servers = await address.saveServers(list).catch(() => [...new Set(known)]);
-    address = { ...address, servers };
+    const servers = await address.saveServers(list, keys).catch(() => [...new Set(known)]);
+    address = { ...address, servers, ...(keys.length === 0 ? {} : { refusedKeys: keys }) };
   }
 
   function connectTo(opened: OpenAddress): Reconnectable {
     const { baseUrl, server, socket } = opened;
     connected = opened.listedAs;
+    if (address.kind === "cluster" && opened.trust !== undefined) address = { ...address, trust: opened.trust };
     const interceptors = [
-      newsInterceptor(onOutdated, (servers) => followServers(server, servers)),
+      newsInterceptor(onOutdated, (header) => followServers(server, header)),
       tracingInterceptor(trace, server),
       ...(project === undefined ? [] : [fillProject(project)]),
       ...(address.kind === "tcp" && address.token !== undefined ? [tokenInterceptor(address.token.reveal())] : []),
@@ -113,13 +116,13 @@ export async function openConnection(
 /** Reads what the headers of responses say about the cluster. */
 function newsInterceptor(
   onOutdated: (timeMs: number) => void,
-  onServers: (servers: readonly string[]) => Promise<void>,
+  onServers: (header: Headers) => Promise<void>,
 ): Interceptor {
   return (next) => async (request) => {
     const response = await next(request);
     const timeMs = readDataTime(response.header);
     if (timeMs !== undefined) onOutdated(timeMs);
-    await onServers(readServersHeader(response.header));
+    await onServers(response.header);
     return response;
   };
 }
@@ -136,6 +139,8 @@ interface OpenAddress {
   readonly server: CalledServer;
   /** Its entry among the servers of a login. */
   readonly listedAs?: string;
+  /** Of a login. It has changed if the cluster has replaced its authority. */
+  readonly trust?: ClusterServers["trust"];
   /** Open already, for the first call. Undefined if nobody has tried whether the node answers. */
   readonly socket: Socket | undefined;
   /** Opens another connection. */

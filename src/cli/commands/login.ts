@@ -42,7 +42,7 @@ export const login = defineCommand({
     // The token can be used once, so everything that could prevent the login must be noticed before.
     await files.checkSpace();
     if (wantedName !== undefined) checkContextName(wantedName, cluster.clusterId, contexts);
-    const target = { kind: "cluster", servers: [server], clusterId: cluster.clusterId, trust: cluster } as const;
+    const target = { kind: "cluster", servers: [server], ...cluster, trust: cluster } as const;
     await using connection = new NodeConnection(
       async () => target,
       trace,

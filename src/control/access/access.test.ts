@@ -44,7 +44,15 @@ async function openStore(): Promise<void> {
   membership = createMembership({ view: () => cache.snapshot(), repository, issuer, clock });
   const own = await membership.certifyOwnNode({ nodeId: "node-1", addresses: [], requestPem: await newRequest() });
   const authorityFingerprint = (): string => issuerFingerprintOf(own.certificatePem);
-  access = createAccess({ repository, issuer, cache, clock, newOperationId: randomUUID, authorityFingerprint });
+  access = createAccess({
+    repository,
+    issuer,
+    cache,
+    clock,
+    newOperationId: randomUUID,
+    authorityFingerprint,
+    serverFingerprint: authorityFingerprint,
+  });
 }
 
 const newRequest = (): Promise<string> => createCertificateRequest(createKeyPair().privateKeyPem);

@@ -36,6 +36,7 @@ import {
   fingerprintOfAuthority,
   formatJoinToken,
   hashTokenSecret,
+  type JoinToken,
   newTokenId,
 } from "#trust/join-token.ts";
 import type { CertificateIssuer } from "./certificate-issuer.ts";
@@ -92,6 +93,8 @@ export interface AccessOptions extends OperationSource {
   readonly clock: Clock;
   /** The authority by which callers of this node recognize the cluster. */
   readonly authorityFingerprint: () => string;
+  /** Of the key in this node's certificate. Tokens name it while a removed server can sign with the authority. */
+  readonly serverFingerprint: () => string;
 }
 
 export function createAccess(accessOptions: AccessOptions): Access {
@@ -115,7 +118,8 @@ export function createAccess(accessOptions: AccessOptions): Access {
     const { role, name } = input;
     const scope = parseScope(input);
     const lifetimeMs = checkLifetime(input.lifetimeMs ?? DEFAULT_TOKEN_LIFETIME_MS);
-    const { nodes: authorities } = await issuer.authorities(request);
+    const { nodes: authorities, replacement, removedServers } = await issuer.authorities(request);
+    if (replacement !== undefined) throw noTokensNow();
     const known = authorityFingerprint();
     const authority = authorities.find((each) => fingerprintOfAuthority(each) === known) ?? authorities[0];
     if (authority === undefined) throw new Error("the cluster has no certificate authority");
@@ -139,7 +143,8 @@ export function createAccess(accessOptions: AccessOptions): Access {
       return planUser(createTimeMs);
     };
     const created = await repository.createToken({ operation, what, token, plan }, request);
-    return { ...created, text: textOf(created.token, authorities) };
+    const named = removedServers.length === 0 ? {} : { authorityFingerprint: accessOptions.serverFingerprint() };
+    return { ...created, text: formatJoinToken({ ...textOf(created.token, authorities), ...named }) };
   }
 
   /** A token neither creates nor changes the user that it names. */
@@ -254,13 +259,24 @@ function withoutProjects(user: User, projects: readonly string[]): User | undefi
 }
 
 /** A repeated request gets the text of the first token. */
-function textOf({ id, secretHash }: AccessToken, authorities: readonly Authority[]): Secret {
+function textOf({ id, secretHash }: AccessToken, authorities: readonly Authority[]): JoinToken {
   const tokens = authorities.map((authority) => deriveJoinToken(authority, id));
   const token = tokens.find(({ secret }) => hashTokenSecret(secret) === secretHash);
-  if (token !== undefined) return formatJoinToken(token);
+  if (token !== undefined) return token;
   throw new BlixardError("TOKEN_NOT_FOUND", `the text of token ${id} is no longer known`, {
     hint: "Create another token with a new operation id.",
   });
+}
+
+/** Its secret would follow from the key of the old authority. */
+function noTokensNow(): BlixardError {
+  return new BlixardError(
+    "REPLACEMENT_IN_PROGRESS",
+    "no token is created while the certificate authorities are being replaced",
+    {
+      hint: "Try again afterwards. `blixard cluster authorities` shows the progress.",
+    },
+  );
 }
 
 function checkLifetime(lifetimeMs: number): number {

@@ -5,7 +5,8 @@
  */
 import { type KeyObject, X509Certificate } from "node:crypto";
 import type { CertifiedKey } from "#model/access/access.ts";
-import type { ClusterAuthorities } from "#model/access/authority.ts";
+import { type Authority, type ClusterAuthorities, hasPrivateKey, noAuthorities } from "#model/access/authority.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { Clock } from "#base/clock.ts";
 import type { AccessRepository } from "#store/repositories/access-repository.ts";
 import { settle } from "#store/kv/compare-and-swap.ts";
@@ -29,7 +30,10 @@ export interface CertificateIssuer {
   /** @param request in PEM, or a key whose owner is known. @throws BlixardError INVALID_ARGUMENT */
   readRequest(request: string | KeyObject, holder: "node" | "user"): Promise<CertificateRequest>;
   forNode(request: CertificateRequest, node: NodeSubject, options?: CallOptions): Promise<IssuedCertificate>;
-  /** For traffic between etcd members, which has its own authority. */
+  /**
+   * For traffic between etcd members, which has its own authority.
+   * @throws BlixardError REPLACEMENT_IN_PROGRESS if only another server has its key
+   */
   forPeer(request: CertificateRequest, node: NodeSubject, options?: CallOptions): Promise<IssuedCertificate>;
   forUser(request: CertificateRequest, name: string, options?: CallOptions): Promise<IssuedCertificate>;
 }
@@ -45,6 +49,8 @@ export interface CertificateIssuerOptions {
   readonly clock: Clock;
   /** Whether nobody but this node has a certificate of the cluster. Default: no. */
   readonly isAlone?: () => boolean;
+  /** See `AuthorityReplacer`. Default: none. */
+  readonly keptAuthority?: (certificatePem: string) => Authority | undefined;
 }
 
 export function createCertificateIssuer(options: CertificateIssuerOptions): CertificateIssuer {
@@ -53,10 +59,12 @@ export function createCertificateIssuer(options: CertificateIssuerOptions): Cert
   function currentAuthorities(options?: CallOptions): Promise<ClusterAuthorities> {
     return settle("update the certificate authorities", async () => {
       const previous = await repository.authorities(options);
-      const { nodes = [], peers = [] } = previous?.value ?? {};
+      const current = previous?.value ?? noAuthorities;
+      if (current.replacement !== undefined) return { value: current };
+      const { nodes, peers } = current;
       const common = { clusterId, nowMs: clock.now(), isAlone: isAlone() };
       const next = {
-        ...previous?.value,
+        ...current,
         nodes: await updateAuthorities(nodes, { ...common, signs: "nodes" }),
         peers: await updateAuthorities(peers, { ...common, signs: "peers" }),
       };
@@ -66,17 +74,31 @@ export function createCertificateIssuer(options: CertificateIssuerOptions): Cert
     });
   }
 
+  /** An authority whose key was lost is passed over. */
+  function signerOfPeers({ peers, replacement }: ClusterAuthorities, nowMs: number): Authority {
+    const authority = signingAuthority(
+      peers.filter((each) => hasPrivateKey(each) || each === peers.at(-1)),
+      nowMs,
+    );
+    const signer = hasPrivateKey(authority) ? authority : options.keptAuthority?.(authority.certificatePem);
+    if (signer !== undefined) return signer;
+    throw new BlixardError("REPLACEMENT_IN_PROGRESS", `only node ${replacement?.keyHolderId} can certify a member now`);
+  }
+
   async function issue(
-    kind: "nodes" | "peers",
+    holder: "node" | "peer" | "user",
     { publicKey }: CertificateRequest,
     sign: (common: Parameters<typeof issueUserCertificate>[0]) => Promise<string>,
     options?: CallOptions,
   ): Promise<IssuedCertificate> {
-    const authorities = (await currentAuthorities(options))[kind];
+    const state = await currentAuthorities(options);
     const nowMs = clock.now();
-    const authority = signingAuthority(authorities, nowMs);
+    const authority = holder === "peer" ? signerOfPeers(state, nowMs) : signingAuthority(state.nodes, nowMs);
     const certificatePem = await sign({ authority, clusterId, publicKey, nowMs, name: "" });
-    return { certificatePem, authoritiesPem: bundleAuthorities(authorities) };
+    // Nothing would make a user's device drop the old authority later.
+    const isForMovingUser = holder === "user" && state.replacement !== undefined;
+    const trusted = isForMovingUser ? [authority] : holder === "peer" ? state.peers : state.nodes;
+    return { certificatePem, authoritiesPem: bundleAuthorities(trusted) };
   }
 
   return {
@@ -84,13 +106,15 @@ export function createCertificateIssuer(options: CertificateIssuerOptions): Cert
     async readRequest(request, holder) {
       const publicKey = typeof request === "string" ? await readCertificateRequest(request) : request;
       const expireTimeMs = clock.now() + certificateLifetimesMs[holder];
-      return { publicKey, key: { fingerprint: fingerprintOf(publicKey), expireTimeMs } };
+      const { generation } = (await repository.authorities())?.value ?? noAuthorities;
+      const key = { fingerprint: fingerprintOf(publicKey), expireTimeMs };
+      return { publicKey, key: generation === 0 ? key : { ...key, generation } };
     },
     forNode: (request, node, options) =>
-      issue("nodes", request, (common) => issueNodeCertificate({ ...common, ...node }), options),
+      issue("node", request, (common) => issueNodeCertificate({ ...common, ...node }), options),
     forPeer: (request, node, options) =>
       issue(
-        "peers",
+        "peer",
         request,
         // Valid as long as its authority: if those of a majority had expired while all servers were off, there would be no
         // quorum, and without it nobody can sign new ones.
@@ -98,7 +122,7 @@ export function createCertificateIssuer(options: CertificateIssuerOptions): Cert
         options,
       ),
     forUser: (request, name, options) =>
-      issue("nodes", request, (common) => issueUserCertificate({ ...common, name }), options),
+      issue("user", request, (common) => issueUserCertificate({ ...common, name }), options),
   };
 }
 

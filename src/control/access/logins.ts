@@ -1,6 +1,7 @@
 /** Exchanges tokens for personal certificates, and renews these. access.ts creates the tokens. */
 import type { KeyObject } from "node:crypto";
-import { accessLimits, addKey, grantRole, type User } from "#model/access/access.ts";
+import { accessLimits, addKey, type CertifiedKey, grantRole, type User } from "#model/access/access.ts";
+import type { Succession } from "#model/access/authority.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { parseUserName } from "#model/names.ts";
@@ -10,6 +11,8 @@ import type { CallOptions } from "#store/kv/key-value-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
 import { checkToken, parseJoinToken } from "#trust/join-token.ts";
+import { signingAuthority } from "#trust/authority-rotation.ts";
+import { type MoveProof, readProvenKey } from "#trust/succession.ts";
 import type { CertificateIssuer } from "./certificate-issuer.ts";
 
 export interface LoginInput {
@@ -29,6 +32,16 @@ export interface Logins {
   login(input: LoginInput, options?: CallOptions): Promise<Login>;
   /** Another certificate for an existing user. @throws BlixardError TOKEN_INVALID if the user was revoked; STORE_* */
   renew(userName: string, key: string | KeyObject, options?: CallOptions): Promise<Login>;
+  /**
+   * Another certificate for a key on record, after the authority of its certificate was replaced. That certificate
+   * proves nothing, because a thief may have the authority's key.
+   * @throws BlixardError CERTIFICATE_INVALID, STORE_*
+   */
+  move(userName: string, proof: MoveProof, options?: CallOptions): Promise<MovedLogin>;
+}
+
+export interface MovedLogin extends Login {
+  readonly successions: readonly Succession[];
 }
 
 export interface LoginsOptions {
@@ -93,6 +106,23 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
       });
       return { ...renewed, ...(await issuer.forUser(request, userName, options)) };
     },
+    async move(reference, proof, options) {
+      const name = parseUserName(reference);
+      const { nodes, successions } = await issuer.authorities(options);
+      const publicKey = readProvenKey(proof, signingAuthority(nodes, clock.now()));
+      if (publicKey === undefined || successions.length === 0) throw cannotMove();
+      const request = await issuer.readRequest(publicKey, "user");
+      const isOnRecord = ({ fingerprint, expireTimeMs }: CertifiedKey): boolean =>
+        fingerprint === request.key.fingerprint && expireTimeMs > clock.now();
+      const moved = await settle("move a login", async () => {
+        const previous = await repository.user(name, options);
+        if (previous?.value.keys.some(isOnRecord) !== true) throw cannotMove();
+        const user = { ...previous.value, keys: addKey(previous.value.keys, request.key, clock.now()) };
+        const revision = await repository.apply({ user: { previous, next: user } }, options);
+        return revision === undefined ? undefined : { value: { user, revision } };
+      });
+      return { ...moved, successions, ...(await issuer.forUser(request, name, options)) };
+    },
   };
 }
 
@@ -101,6 +131,13 @@ export function checkUserCount(cache: Pick<WatchCache, "snapshot">): void {
   if (cache.snapshot().users.size < accessLimits.users) return;
   throw new BlixardError("TOO_MANY_REQUESTS", `there are ${accessLimits.users} users already`, {
     hint: "Revoke users that are no longer needed; `blixard access list` shows them.",
+  });
+}
+
+/** Anybody may ask, so the error does not say whether the user exists. */
+function cannotMove(): BlixardError {
+  return new BlixardError("CERTIFICATE_INVALID", "this login cannot move to a new certificate authority", {
+    hint: "Log in again with a new token: `blixard login TOKEN@HOST:PORT`.",
   });
 }
 

@@ -1,5 +1,6 @@
 /** Lets nodes join with a token and renew their certificates. */
 import { addKey, type NodeKeys } from "#model/access/access.ts";
+import type { HeldTrust } from "#model/access/authority.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid, parseNodeId } from "#model/names.ts";
@@ -36,6 +37,11 @@ export interface Membership {
    * @throws BlixardError PERMISSION_DENIED if there is none
    */
   certifyMember(input: RenewInput, options?: CallOptions): Promise<IssuedCertificate>;
+  /**
+   * Records which authorities the node, or its member, uses.
+   * @throws BlixardError NODE_NOT_FOUND if the node was removed; INVALID_ARGUMENT, STORE_*
+   */
+  reportTrust(nodeId: string, part: "trust" | "memberTrust", held: HeldTrust, options?: CallOptions): Promise<void>;
   /** For this server itself, which needs no permission, because it has the store. */
   certifyOwnNode(input: RenewInput, options?: CallOptions): Promise<IssuedCertificate>;
 }
@@ -105,6 +111,17 @@ export function createMembership({ repository, issuer, clock, view }: Membership
         throw new BlixardError("PERMISSION_DENIED", `node ${node.nodeId} may not have a consensus member`);
       }
       return issuer.forPeer(await issuer.readRequest(requestPem, "node"), node, options);
+    },
+    async reportTrust(nodeId, part, { bundle, issuer: signer }, options) {
+      if (![bundle, signer].every((text) => /^[\w-]{43}$/.test(text)))
+        throw invalid("trust", "the report does not name authorities", "Send SHA-256 hashes in base64url.");
+      await settle(`record the authorities of node ${nodeId}`, async () => {
+        const previous = await repository.nodeKeys(nodeId, options);
+        if (previous === undefined) throw nodeWasRemoved(nodeId);
+        const next = { ...previous.value, [part]: { bundle, issuer: signer } };
+        const revision = await repository.apply({ nodeKeys: { previous, next } }, options);
+        return revision === undefined ? undefined : { value: revision };
+      });
     },
     async certifyOwnNode({ requestPem, ...node }, options) {
       const request = await issuer.readRequest(requestPem, "node");

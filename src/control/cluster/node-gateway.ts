@@ -25,6 +25,8 @@ import type { NodeLease, NodeRepository } from "#store/repositories/node-reposit
 import type { StatusRepository } from "#store/repositories/status-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
+import { wantedTrust } from "#trust/authority-replacement.ts";
+import { awaitsTrustReport } from "../access/replacement-progress.ts";
 import { planLogDestination } from "./plan-log-destination.ts";
 import type { PortRoutes } from "./port-routes.ts";
 import type { ObjectDelivery } from "../objects/object-delivery.ts";
@@ -104,6 +106,8 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       written,
       registerAgain: false,
       accessRevision: view.accessRevision,
+      trust: view.authorities.nodes.length === 0 ? undefined : wantedTrust(view.authorities, "nodes"),
+      awaitsTrustReport: awaitsTrustReport(view.authorities, view, nodeId),
     };
   }
 

@@ -41,7 +41,7 @@ export interface VoterMember {
 }
 
 export interface VotersSnapshot {
-  /** All registered nodes. */
+  /** All registered nodes, except removed ones. */
   readonly nodes: readonly VoterNode[];
   readonly members: readonly VoterMember[];
 }

@@ -150,11 +150,12 @@ interface Ages {
   readonly unreachableSinceMs: ReadonlyMap<string, number>;
 }
 
-/** All registered nodes. */
+/** A removed node has left, also while lost VMs keep its record. Otherwise, its member would still get all data. */
 export function voterNodesOf(
   view: Pick<StoreView, "nodes" | "serverParts" | "policy" | "nodeKeys">,
 ): readonly VoterNode[] {
-  return view.nodes().map(({ id, alive, cordoned, server, peerUrl }) => {
+  const present = view.nodes().filter(({ removed }) => !removed);
+  return present.map(({ id, alive, cordoned, server, peerUrl }) => {
     const part = view.serverParts.get(id)?.value;
     const barred = view.policy(id)?.barredFromConsensus === true;
     return {

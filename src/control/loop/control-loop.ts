@@ -173,7 +173,7 @@ function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns): Run 
     wake,
     turns,
     note(change) {
-      if (change.everything) everything = true;
+      if (change.everything || (change.access && reconciler.followsAccess === true)) everything = true;
       for (const vmId of change.vmIds) vmIds.add(vmId);
       for (const nodeId of change.nodeIds) nodeIds.add(nodeId);
       for (const kind of reconciler.kinds ?? []) for (const id of change.objectIds.get(kind) ?? []) objectIds.add(id);

@@ -10,6 +10,8 @@ export interface Reconciler {
   readonly name: string;
   /** Names of the kinds whose objects wake it. Changes of VMs and nodes always do. */
   readonly kinds?: readonly string[];
+  /** Whether changes of users, keys and certificate authorities wake it too. Default false. */
+  readonly followsAccess?: boolean;
   /**
    * One pass: reads, decides, and writes within the term. Never retries by itself.
    * @throws BlixardError NOT_LEADER if the term has ended; STORE_*, then the loop retries

@@ -27,11 +27,13 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { CertificateKeeper, CertificateKeeperOptions } from "#trust/certificate-keeper.ts";
 import { type CheckedKeys, createCheckedKeys } from "#trust/checked-keys.ts";
 import { readTrustMaterial, trustFilesIn, type TrustMaterial } from "#trust/trust-material.ts";
+import { createTrustedConnections, type TrustedConnections } from "#trust/trusted-connections.ts";
 import { ownAddresses, planApiAddress } from "../addresses/advertised-address.ts";
 import { readServers, writeServers } from "../files/cluster-place.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import type { Observability } from "../telemetry/start-observability.ts";
+import { createTrustFollower, type TrustFollowerOptions } from "./follow-trust.ts";
 import { createKeeper } from "./keep-certificate.ts";
 
 /** What the other parts of a node use of its server parts. */
@@ -41,6 +43,7 @@ export interface OwnServer {
   /** Since when the view no longer follows the store. Undefined: it does. */
   readonly outdatedSinceMs: () => number | undefined;
   readonly renewCertificate: CertificateKeeperOptions["renew"];
+  readonly reportTrust: TrustFollowerOptions["report"];
   readonly services: (node: LocalNode) => readonly ServedService[];
 }
 
@@ -60,6 +63,7 @@ export interface ClusterLink {
   readonly servers: ServerList;
   readonly controlPlane: ControlPlane;
   readonly callers: Pick<CheckedKeys, "identify" | "onChanged" | "announceChange">;
+  readonly watchConnection: TrustedConnections["watch"];
   /** Undefined while this node is an agent. */
   readonly server: OwnServer | undefined;
   /** Resolves when the API has finished the calls that it began in the earlier role. */
@@ -70,7 +74,7 @@ export interface ClusterLink {
   otherServers(): readonly string[];
   /** A server reads them from its store, as soon as the cluster has another node. They are saved even if there are none. */
   setOtherServers(addresses: readonly string[]): void;
-  /** An agent learns of servers and of changed access from each confirmed heartbeat. */
+  /** Each confirmed heartbeat names the authorities. An agent also learns of servers and of changed access from it. */
   follow(grant: LeaseGrant): void;
   /** The current certificate of this node. */
   readonly certificate: () => TrustMaterial;
@@ -98,7 +102,8 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   let onServerChanged = (): Promise<void> => Promise.resolve();
   let keeper: CertificateKeeper | undefined;
 
-  const peers = createPeerConnections({ clusterId, trust: certificate, now: () => clock.now(), telemetry });
+  const { watch, recheck: onChanged } = createTrustedConnections(() => certificate().authoritiesPem);
+  const peers = createPeerConnections({ clusterId, trust: certificate, watch, now: () => clock.now(), telemetry });
   const servers = createServerList(listServers());
   /** By server: each keeps calls open for heartbeats and reports. */
   const remoteControlPlanes = new Map<string, ControlPlane>();
@@ -114,6 +119,15 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     ask: (keys, signal) => checkKeys({ peers, servers, clock }, keys, signal),
   });
   callers.start();
+  const trustFollower = createTrustFollower({
+    keeper: () => keeper,
+    report: (trust, signal) =>
+      server?.reportTrust(trust, signal) ??
+      peers.client(MembershipService, servers.current).reportTrust({ trust }, { signal }),
+    clock,
+    tasks: telemetry.tasks,
+  });
+  trustFollower.start();
   lifecycle.started({ name: "link to the cluster", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
 
   /** The only server waits for itself while it starts. */
@@ -160,7 +174,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   const startRenewals = (): void => keeper?.start();
 
   async function stop(): Promise<void> {
-    await Promise.all([callers.stop(), keeper?.stop()]);
+    await Promise.all([callers.stop(), trustFollower.stop(), keeper?.stop()]);
     peers.close();
     await saving;
   }
@@ -169,6 +183,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     peers,
     servers,
     callers,
+    watchConnection: watch,
     controlPlane: createFailoverControlPlane({ clock, servers, controlPlaneOf }),
     mesh: createMeshHealth({
       peers,
@@ -194,6 +209,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     otherServers: () => others,
     setOtherServers,
     follow(grant) {
+      trustFollower.follow(grant);
       if (server !== undefined) return;
       // The cluster lists a node as a server until it has registered as an agent.
       const addresses = grant.servers.filter((address) => address !== ownAddress);
@@ -203,14 +219,15 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     certificate,
     async setCertificate(material) {
       const earlier = keeper;
-      keeper = createKeeper(environment, { name: "node", material, renew });
+      keeper = createKeeper(environment, { name: "node", material, renew, onChanged });
+      onChanged();
       await earlier?.stop();
     },
     async loadCertificate() {
       if (keeper === undefined) {
         const material = await readTrustMaterial(trustFilesIn(trustDirectory, "node"));
         if (material === undefined) throw withoutCertificate(trustDirectory);
-        keeper ??= createKeeper(environment, { name: "node", material, renew });
+        keeper ??= createKeeper(environment, { name: "node", material, renew, onChanged });
       }
       startRenewals();
     },

@@ -10,7 +10,7 @@ import { type TrustMaterial, trustFilesIn, writeTrustMaterial } from "#trust/tru
 import { reportCertificates } from "../telemetry/certificate-expirations.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 
-export interface KeptCertificate extends Pick<CertificateKeeperOptions, "renew"> {
+export interface KeptCertificate extends Pick<CertificateKeeperOptions, "renew" | "onChanged"> {
   /** `node` for the API port, `peer` for etcd. */
   readonly name: "node" | "peer";
   /** The stored one. */
@@ -20,7 +20,7 @@ export interface KeptCertificate extends Pick<CertificateKeeperOptions, "renew">
 /** The caller starts and stops it. */
 export function createKeeper(
   { config, clock, random, telemetry }: NodeEnvironment & { readonly telemetry: Telemetry },
-  { name, material, renew }: KeptCertificate,
+  { name, material, renew, onChanged }: KeptCertificate,
 ): CertificateKeeper {
   const report = ({ certificatePem }: TrustMaterial): void =>
     reportCertificates(telemetry.metrics, name, [certificatePem]);
@@ -31,6 +31,7 @@ export function createKeeper(
     tasks: telemetry.tasks,
     random,
     renew,
+    onChanged,
     async save(next) {
       await writeTrustMaterial(trustFilesIn(join(config.node.dataDir, "trust"), name), next);
       report(next);

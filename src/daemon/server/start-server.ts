@@ -111,7 +111,13 @@ export async function startServer(
   const requestStore = joinTransactions(store, telemetry.tracing);
   const controlPlaneFor = createControlPlanes(nodeStore, requestStore, { portRoutes, objects }, clock);
   const backups = startBackups(environment, nodeStore, link.peers, duties);
-  const controlLoops = startControl(environment, nodeStore, link.peers, backups.reconciler, duties);
+  const controlLoops = startControl(
+    environment,
+    nodeStore,
+    link.peers,
+    [backups.reconciler, trust.replacer.reconciler],
+    duties,
+  );
   const silence = watchSilentServers({
     nodeId,
     nodes: createNodeRepository(store),
@@ -140,6 +146,7 @@ export async function startServer(
     view,
     outdatedSinceMs: () => cache.outdatedSinceMs,
     renewCertificate: trust.renewCertificate,
+    reportTrust: trust.reportTrust,
     services: (node) => createServices(environment, parts, node),
   };
 }
@@ -310,7 +317,7 @@ function startControl(
   environment: StartEnvironment,
   { store, electionStore, cache, maintenance, consensus }: NodeStore,
   peers: PeerConnections,
-  backups: Reconciler,
+  others: readonly Reconciler[],
   lifecycle: Lifecycle,
 ): () => readonly LoopPass[] {
   const { clock, random, telemetry, config, identity, instanceId, runDirectory } = environment;
@@ -328,7 +335,7 @@ function startControl(
     telemetry,
     reconcilers: [
       ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms }),
-      backups,
+      ...others,
       createLifetimeReconciler({ admission, clock, logger: telemetry.logger }),
       ...(consensus === undefined
         ? []

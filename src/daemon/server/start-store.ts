@@ -8,7 +8,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Consensus } from "#store/kv/consensus.ts";
 import { createClusterRepository } from "#store/repositories/cluster-repository.ts";
-import { createAuthorityReloader } from "#store/etcd/member/authority-reloader.ts";
+import { createAuthorityReloader, type ReloadAuthorities } from "#store/etcd/member/authority-reloader.ts";
 import { createMemberTurns, RESTART_ROLE, type TakeTurn } from "#store/etcd/member/member-turn.ts";
 import { createEtcdConnection, type EtcdConnection } from "#store/etcd/client/connection.ts";
 import { endpointAddress, type EtcdEndpoint, parseEtcdEndpoint, unixEndpoint } from "#store/etcd/client/endpoint.ts";
@@ -57,6 +57,8 @@ export interface NodeStore {
   readonly heartbeatStore: KeyValueStore;
   /** Undefined for an external store. */
   readonly choice: MemberEndpoints | undefined;
+  /** Undefined for an external store. */
+  readonly reloadAuthorities?: ReloadAuthorities;
   /** Why this node's own member does not run, for example because its disk is full. */
   readonly memberFailure: () => BlixardError | undefined;
 }
@@ -151,7 +153,7 @@ export async function startStore(
   const createLock = () =>
     createLeadership({ ...holder, store, clock, tasks: telemetry.tasks, random, logger: telemetry.logger });
   const takeTurn = createMemberTurns({ consensus, createLock, clock });
-  startAuthorityReloader(environment, { supervisor, takeTurn }, duties);
+  const reloadAuthorities = createAuthorityReloader({ supervisor, takeTurn, clock, logger: telemetry.logger });
   watchMember(
     environment,
     { maintenance, members, socketPath, peerTls, nodeIdOf, servers, consensus, takeTurn },
@@ -165,17 +167,17 @@ export async function startStore(
     return "error" in state ? state.error : undefined;
   };
   const stores = { store, electionStore, heartbeatStore };
-  return { ...stores, cache, maintenance, members, consensus, choice, kind: "embedded", memberFailure };
-}
-
-function startAuthorityReloader(
-  { clock, telemetry }: StoreEnvironment,
-  member: { readonly supervisor: EtcdSupervisor; readonly takeTurn: TakeTurn },
-  lifecycle: Lifecycle,
-): void {
-  const reloader = createAuthorityReloader({ ...member, clock, tasks: telemetry.tasks, logger: telemetry.logger });
-  reloader.start();
-  lifecycle.started({ name: "peers' authorities", stop: () => reloader.stop(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
+  return {
+    ...stores,
+    cache,
+    maintenance,
+    members,
+    consensus,
+    choice,
+    kind: "embedded",
+    memberFailure,
+    reloadAuthorities,
+  };
 }
 
 interface OwnMember extends Pick<RaftMetricsSource, "members" | "socketPath" | "peerTls" | "nodeIdOf"> {

@@ -6,12 +6,14 @@
  */
 import { randomUUID, X509Certificate } from "node:crypto";
 import { join } from "node:path";
+import { BlixardError } from "#base/errors.ts";
+import { createWakeSignal } from "#base/wake-signal.ts";
 import { type Access, createAccess } from "#control/access/access.ts";
+import { type AuthorityReplacer, createAuthorityReplacer } from "#control/access/authority-replacer.ts";
 import { createCertificateIssuer, issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
 import { createMembership, type Membership } from "#control/cluster/membership.ts";
 import { createAccessRepository } from "#store/repositories/access-repository.ts";
-import type { KeyValueStore } from "#store/kv/key-value-store.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
+import { createReplacementRepository } from "#store/repositories/replacement-repository.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { type IssuedCertificate, requestCertificate } from "#trust/certificate-keeper.ts";
 import { bundleAuthorities } from "#trust/authority-rotation.ts";
@@ -24,42 +26,58 @@ import {
   writeTrustMaterial,
 } from "#trust/trust-material.ts";
 import { ownAddresses } from "../addresses/advertised-address.ts";
-import type { ClusterLink } from "../cluster/cluster-link.ts";
+import { certifyMember } from "../cluster/certify-member.ts";
+import type { ClusterLink, OwnServer } from "../cluster/cluster-link.ts";
 import { createKeeper } from "../cluster/keep-certificate.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import { forgetCertificates } from "../telemetry/certificate-expirations.ts";
+import { followAccess } from "./follow-access.ts";
+import { followPeerAuthorities } from "./follow-peer-authorities.ts";
+import { startFollower } from "./start-follower.ts";
+import type { NodeStore } from "./start-store.ts";
 
 export interface ServerTrust {
   readonly access: Access;
   readonly membership: Membership;
   /** Issues this node's certificate for the API port. */
   readonly renewCertificate: Renew;
+  readonly reportTrust: OwnServer["reportTrust"];
+  readonly replacer: AuthorityReplacer;
 }
 
 type Renew = (requestPem: string, signal?: AbortSignal) => Promise<IssuedCertificate>;
 
 const STOP_TIMEOUT_MS = 2_000;
 
-interface TrustParts {
-  readonly store: KeyValueStore;
-  readonly cache: WatchCache;
-}
-
 export async function startTrust(
   environment: NodeEnvironment & { readonly telemetry: Telemetry },
-  { store, cache }: TrustParts,
-  link: Pick<ClusterLink, "certificate" | "setCertificate">,
+  { store, cache, reloadAuthorities }: Pick<NodeStore, "store" | "cache" | "reloadAuthorities">,
+  link: Pick<ClusterLink, "certificate" | "setCertificate" | "peers">,
   lifecycle: Lifecycle,
 ): Promise<ServerTrust> {
-  const { clock, config } = environment;
+  const { clock, config, telemetry } = environment;
   const { clusterId, nodeId } = environment.identity;
   const repository = createAccessRepository(store);
   const isAlone = (): boolean => {
     const { users, nodeKeys } = cache.snapshot();
     return nodeKeys.keys().every((id) => id === nodeId) && users.values().every(({ keys }) => keys.length === 0);
   };
-  const issuer = createCertificateIssuer({ repository, clusterId, clock, isAlone });
+  const replacer = createAuthorityReplacer({
+    repository: createReplacementRepository(store),
+    clusterId,
+    nodeId,
+    clock,
+    logger: telemetry.logger,
+    newOperationId: randomUUID,
+  });
+  const issuer = createCertificateIssuer({
+    repository,
+    clusterId,
+    clock,
+    isAlone,
+    keptAuthority: replacer.keptAuthority,
+  });
   const membership = createMembership({ repository, issuer, clock, view: () => cache.snapshot() });
   const node = { nodeId, addresses: await ownAddresses(config) };
 
@@ -73,7 +91,8 @@ export async function startTrust(
     const certificate = new X509Certificate(certificatePem);
     if (node.addresses.slice(0, 1).some((address) => certificate.checkIP(address) === undefined)) return false;
     const authoritiesPem = bundleAuthorities(authorities[`${name}s`]);
-    if (trusted !== authoritiesPem) return false;
+    // `followPeerAuthorities` updates those of the member.
+    if (name === "node" && trusted !== authoritiesPem) return false;
     try {
       const identity = identifyPeer(certificate, { clusterId, authoritiesPem, nowMs: clock.now() });
       if (identity.kind !== "node" || identity.nodeId !== nodeId) return false;
@@ -96,15 +115,53 @@ export async function startTrust(
   const renewCertificate: Renew = (requestPem, signal) =>
     membership.certifyOwnNode({ ...node, requestPem }, { signal });
   await link.setCertificate(await ensure("node", renewCertificate));
-  const renew: Renew = async (requestPem, signal) =>
-    issuer.forPeer(await issuer.readRequest(requestPem, "node"), node, { signal });
-  const keeper = createKeeper(environment, { name: "peer", material: await ensure("peer", renew), renew });
+  const renew: Renew = async (requestPem, signal) => {
+    try {
+      return await issuer.forPeer(await issuer.readRequest(requestPem, "node"), node, { signal });
+    } catch (error) {
+      if (!(error instanceof BlixardError) || error.code !== "REPLACEMENT_IN_PROGRESS") throw error;
+      const { peers, replacement } = await issuer.authorities({ signal });
+      const address = cache.snapshot().node(replacement?.keyHolderId ?? "")?.apiAddress;
+      if (address === undefined || reloadAuthorities === undefined) throw error;
+      const request = { certificateRequest: requestPem, addresses: [...node.addresses] };
+      const { certificatePem } = await certifyMember(link.peers, [address], request, signal);
+      // Only the store says whom to trust. A thief can still pose as the other server.
+      return { certificatePem, authoritiesPem: bundleAuthorities(peers) };
+    }
+  };
+  const material = await ensure("peer", renew).catch(async (error: unknown) => {
+    // After a recovery, the server with the key may be gone, and no leader runs before this start has ended.
+    if (authorities.replacement?.keyHolderId === undefined) throw error;
+    await replacer.takeOver();
+    return ensure("peer", renew);
+  });
+  const keeper = createKeeper(environment, { name: "peer", material, renew });
+  const wake = createWakeSignal(clock);
+  const following = followPeerAuthorities({
+    keeper,
+    replacer,
+    cached: () => ({
+      authorities: cache.snapshot().authorities,
+      reported: cache.snapshot().nodeKeys.get(nodeId)?.memberTrust,
+    }),
+    readAuthorities: (signal) => issuer.authorities({ signal }),
+    reload: reloadAuthorities,
+    report: (held, signal) => membership.reportTrust(nodeId, "memberTrust", held, { signal }),
+    wake,
+    clock,
+    tasks: telemetry.tasks,
+  });
   const stop = async (): Promise<void> => {
-    await keeper.stop();
+    await Promise.all([keeper.stop(), following.stop()]);
     forgetCertificates(environment.telemetry.metrics, "peer");
   };
   lifecycle.started({ name: "peer certificate", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
   keeper.start();
+  following.start();
+  startFollower(environment, lifecycle, {
+    name: "authorities",
+    follow: (until) => followAccess(cache, () => wake.wake(), until),
+  });
   const access = createAccess({
     repository,
     issuer,
@@ -112,6 +169,9 @@ export async function startTrust(
     clock,
     newOperationId: randomUUID,
     authorityFingerprint: () => issuerFingerprintOf(link.certificate().certificatePem),
+    serverFingerprint: () => fingerprintOf(new X509Certificate(link.certificate().certificatePem).publicKey),
   });
-  return { access, membership, renewCertificate };
+  const reportTrust: ServerTrust["reportTrust"] = (held, signal) =>
+    membership.reportTrust(nodeId, "trust", held, { signal });
+  return { access, membership, replacer, renewCertificate, reportTrust };
 }

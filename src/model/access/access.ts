@@ -1,4 +1,5 @@
 /** Access to the cluster: users with a role, nodes, and the tokens with which both get their certificates. */
+import type { HeldTrust } from "./authority.ts";
 import { type Grants, type Right, type UserRole, userRoles } from "./principal.ts";
 
 export const tokenRoles = ["node", ...userRoles] as const;
@@ -39,6 +40,8 @@ export interface CertifiedKey {
   readonly fingerprint: string;
   /** When its certificate expires. */
   readonly expireTimeMs: number;
+  /** `AuthorityState.generation` when its certificate was signed. Absent: 0. */
+  readonly generation?: number | undefined;
 }
 
 export interface User extends Grants {
@@ -54,6 +57,9 @@ export interface NodeKeys {
   readonly joinTimeMs: number;
   /** Newest last. The previous one stays until its certificate expires. */
   readonly keys: readonly CertifiedKey[];
+  /** What the node and its member have reported during the last replacement of the authorities. */
+  readonly trust?: HeldTrust | undefined;
+  readonly memberTrust?: HeldTrust | undefined;
 }
 
 export const accessLimits = {

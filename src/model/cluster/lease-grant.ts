@@ -1,4 +1,5 @@
 /** The control plane's response to each heartbeat. */
+import type { HeldTrust } from "../access/authority.ts";
 import type { ServerPart } from "./consensus.ts";
 
 export interface LeaseGrant {
@@ -20,4 +21,8 @@ export interface LeaseGrant {
   readonly registerAgain: boolean;
   /** This number changes when users, roles or keys of nodes change. Servers of the previous release send 0. */
   readonly accessRevision: bigint;
+  /** The node renews its certificate if it uses other authorities. Undefined: the cluster has none. */
+  readonly trust?: HeldTrust | undefined;
+  /** A replacement of the authorities waits for this node's report. Default false. */
+  readonly awaitsTrustReport?: boolean | undefined;
 }

@@ -50,7 +50,7 @@ export function createNodeIndex(monotonicMs: () => number): NodeIndex {
     replace(nodes, nodeId, node);
     list = undefined;
     replace(nodesToLeave, nodeId, mustLeave ? node : undefined);
-    replace(serverAddresses, nodeId, node?.server === true ? node.apiAddress : undefined);
+    replace(serverAddresses, nodeId, node?.server === true && !node.removed ? node.apiAddress : undefined);
     return true;
   }
 

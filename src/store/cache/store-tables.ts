@@ -4,6 +4,7 @@
  */
 import { BACKUP_JOBS } from "#kinds/backup-view.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
+import { type AuthorityState, noAuthorities, withoutPrivateKeys } from "#model/access/authority.ts";
 import type { ServerPart } from "#model/cluster/consensus.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
@@ -14,6 +15,7 @@ import { addUsage, noUsage } from "#model/quota.ts";
 import { parseKey, type RecordKind } from "../kv/keys.ts";
 import type { KeyValue } from "../kv/key-value-store.ts";
 import { nodeKeysCodec, userCodec } from "../records/access-codec.ts";
+import { authoritiesCodec } from "../records/authorities-codec.ts";
 import { type Cluster, clusterCodec } from "../records/cluster-codec.ts";
 import { memberReportCodec, serverPartCodec } from "../records/consensus-codec.ts";
 import { imageCodec } from "../records/image-codec.ts";
@@ -142,6 +144,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   const leaders = new Map<string, Leader>();
   /** There is one, without an ID. */
   const clusters = new Map<string, Cluster>();
+  const authorities = new Map<string, AuthorityState>();
   const strays = new Set<string>();
   let revision = 0n;
   /** Undefined after a change, until its revision is set. */
@@ -245,6 +248,11 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     cluster: recordsIn(clusters, valueOf(clusterCodec), () => ({ kind: "cluster" })),
     users: recordsIn(users, valueOf(userCodec), accessTouched),
     "node-keys": recordsIn(nodeKeys, valueOf(nodeKeysCodec), accessTouched),
+    authorities: recordsIn(
+      authorities,
+      (entry) => withoutPrivateKeys(authoritiesCodec.decode(entry).value),
+      accessTouched,
+    ),
     objects: {
       put: setObject,
       delete: setObject,
@@ -253,7 +261,6 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     claims: links(objectIndex.setClaim),
     ...backupTables(backupIndex),
     "vm-names": ignored,
-    authorities: ignored,
     tokens: ignored,
     operations: ignored,
     "image-deletions": ignored,
@@ -292,6 +299,9 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     traceRules,
     users,
     nodeKeys,
+    get authorities() {
+      return authorities.get("") ?? noAuthorities;
+    },
     get accessRevision() {
       return accessRevision ?? revision;
     },

@@ -1,6 +1,7 @@
 /** Interface for readers of the watch cache: all records, combined and indexed. */
 import type { KindView, ObjectName } from "#kinds/kind.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
+import type { AuthorityState } from "#model/access/authority.ts";
 import type { MemberReport, ServerPart } from "#model/cluster/consensus.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import type { Node, NodeAllocation, NodeRegistration, VmShare } from "#model/cluster/node.ts";
@@ -125,7 +126,9 @@ export interface StoreView extends KindView {
   readonly users: ReadonlyMap<string, User>;
   /** By node id. */
   readonly nodeKeys: ReadonlyMap<string, NodeKeys>;
-  /** A revision since which `users` and `nodeKeys` have not changed. It stays the same until they do. */
+  /** Without their private keys. */
+  readonly authorities: AuthorityState;
+  /** A revision since which `users`, `nodeKeys` and `authorities` have not changed. It stays the same until they do. */
   readonly accessRevision: bigint;
   /** Operators' settings for the node. */
   policy(nodeId: string): NodePolicy | undefined;
@@ -150,7 +153,7 @@ export interface StoreChange {
   /** IDs of changed and deleted objects, by the name of their kind. */
   readonly objectIds: ReadonlyMap<string, ReadonlySet<string>>;
   readonly traceRules: boolean;
-  /** Users, their roles, or the keys of nodes. */
+  /** Users, their roles, the keys of nodes, or the certificate authorities. */
   readonly access: boolean;
   readonly leadership: boolean;
 }

@@ -1,41 +1,26 @@
-/** Converts `authorities`, tokens/<id>, users/<name> and node-keys/<node> between model and messages. */
+/** Converts tokens/<id>, users/<name> and node-keys/<node> between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import {
   type AccessTokenRecord,
   AccessTokenRecordSchema,
   type AccessTokenUse,
   AccessTokenUseSchema,
-  AuthoritiesRecordSchema,
-  type AuthorityRecord,
-  AuthorityRecordSchema,
   type CertifiedKey as CertifiedKeyMessage,
   CertifiedKeySchema,
   NodeKeysRecordSchema,
   TokenAnswerRecordSchema,
+  type TrustRecord,
+  TrustRecordSchema,
   type UserRecord,
   UserRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { AccessToken, CertifiedKey, NodeKeys, TokenUse, User } from "#model/access/access.ts";
-import type { Authority, ClusterAuthorities } from "#model/access/authority.ts";
-import { Secret } from "#base/secret.ts";
+import type { HeldTrust } from "#model/access/authority.ts";
 import { allRights } from "#model/access/principal.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { grantsFromMessage, grantsToMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
 import { keepUnknown, restoreUnknown } from "#wire/unknown-fields.ts";
 import { createRecordCodec } from "./record-codec.ts";
-
-export const authoritiesCodec = createRecordCodec(
-  AuthoritiesRecordSchema,
-  ({ nodes, peers }): ClusterAuthorities => ({
-    nodes: nodes.map(authorityFromMessage),
-    peers: peers.map(authorityFromMessage),
-  }),
-  ({ nodes, peers }) =>
-    create(AuthoritiesRecordSchema, {
-      nodes: nodes.map(authorityToMessage),
-      peers: peers.map(authorityToMessage),
-    }),
-);
 
 export const accessTokenCodec = createRecordCodec(AccessTokenRecordSchema, tokenFromMessage, tokenToMessage);
 
@@ -66,31 +51,29 @@ export const tokenAnswerCodec = createRecordCodec(
 
 export const nodeKeysCodec = createRecordCodec(
   NodeKeysRecordSchema,
-  ({ nodeId, joinTime, keys }): NodeKeys => ({
+  ({ nodeId, joinTime, keys, trust, memberTrust }): NodeKeys => ({
     nodeId,
     joinTimeMs: timeFromMessage(joinTime),
     keys: keys.map(keyFromMessage),
+    ...(trust && { trust: trustFromMessage(trust) }),
+    ...(memberTrust && { memberTrust: trustFromMessage(memberTrust) }),
   }),
-  ({ nodeId, joinTimeMs, keys }) =>
-    create(NodeKeysRecordSchema, { nodeId, joinTime: timeToMessage(joinTimeMs), keys: keys.map(keyToMessage) }),
+  ({ nodeId, joinTimeMs, keys, trust, memberTrust }) =>
+    create(NodeKeysRecordSchema, {
+      nodeId,
+      joinTime: timeToMessage(joinTimeMs),
+      keys: keys.map(keyToMessage),
+      trust: trust && trustToMessage(trust),
+      memberTrust: memberTrust && trustToMessage(memberTrust),
+    }),
 );
 
-function authorityFromMessage(message: AuthorityRecord): Authority {
-  const authority: Authority = {
-    certificatePem: message.certificate,
-    privateKeyPem: new Secret(message.privateKey),
-    signFromMs: timeFromMessage(message.signFromTime),
-  };
-  return keepUnknown(authority, message);
+function trustFromMessage(message: TrustRecord): HeldTrust {
+  return keepUnknown({ bundle: message.bundle, issuer: message.issuer }, message);
 }
 
-function authorityToMessage(authority: Authority): AuthorityRecord {
-  const message = create(AuthorityRecordSchema, {
-    certificate: authority.certificatePem,
-    privateKey: authority.privateKeyPem.reveal(),
-    signFromTime: timeToMessage(authority.signFromMs),
-  });
-  return restoreUnknown(authority, message);
+function trustToMessage(trust: HeldTrust): TrustRecord {
+  return restoreUnknown(trust, create(TrustRecordSchema, trust));
 }
 
 function userFromMessage(message: UserRecord): User {
@@ -156,14 +139,16 @@ function useToMessage(use: TokenUse | undefined): AccessTokenUse | undefined {
 }
 
 function keyFromMessage(message: CertifiedKeyMessage): CertifiedKey {
-  const { fingerprint, expireTime } = message;
-  return keepUnknown({ fingerprint, expireTimeMs: timeFromMessage(expireTime) }, message);
+  const { fingerprint, expireTime, generation } = message;
+  const key = { fingerprint, expireTimeMs: timeFromMessage(expireTime), ...(generation === 0 ? {} : { generation }) };
+  return keepUnknown(key, message);
 }
 
 function keyToMessage(key: CertifiedKey): CertifiedKeyMessage {
   const message = create(CertifiedKeySchema, {
     fingerprint: key.fingerprint,
     expireTime: timeToMessage(key.expireTimeMs),
+    generation: key.generation ?? 0,
   });
   return restoreUnknown(key, message);
 }

@@ -25,12 +25,14 @@ import { placementRefusalReasons, vmMoveReasons } from "#model/vm/vm-placement.t
 import { vmExitCauses } from "#model/vm/vm-exit.ts";
 import { vmOperationKinds } from "#model/vm/vm.ts";
 import { withoutSecrets } from "#model/vm/vm-spec.ts";
+import { replacementSteps } from "#model/access/authority.ts";
 import { allRights } from "#model/access/principal.ts";
 import { anyVmSpec } from "#test/support/vm-spec-arbitrary.ts";
 import { createSharingDecoder } from "../cache/shared-values.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
 import { encodeVmSpec, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
-import { accessTokenCodec, authoritiesCodec, nodeKeysCodec, userCodec } from "./access-codec.ts";
+import { accessTokenCodec, nodeKeysCodec, userCodec } from "./access-codec.ts";
+import { authoritiesCodec } from "./authorities-codec.ts";
 import { clusterCodec } from "./cluster-codec.ts";
 import { memberReportCodec, serverPartCodec } from "./consensus-codec.ts";
 import { imageCodec, imageDeletionCodec } from "./image-codec.ts";
@@ -71,6 +73,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "MigrationRecord.reason": fc.constantFrom(...vmMoveReasons),
   "NodeLifeEventRecord.kind": fc.constantFrom(...nodeLifeEventKinds),
   "PlacementRefusal.reason": fc.constantFrom(...placementRefusalReasons),
+  "ReplacementRecord.step": fc.integer({ min: 1, max: replacementSteps.length }),
   "UserRecord.projects": fc.dictionary(word, role, { maxKeys: 3 }),
   "UserRecord.role": role,
   "VmExit.cause": fc.constantFrom(...vmExitCauses),

@@ -13,12 +13,12 @@ import type { CallOptions, Compare, KeyValueStore, StoreOperation } from "../kv/
 import { changeOnce, type OnceChange, type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
 import {
   accessTokenCodec,
-  authoritiesCodec,
   nodeKeysCodec,
   type TokenAnswer,
   tokenAnswerCodec,
   userCodec,
 } from "../records/access-codec.ts";
+import { authoritiesCodec } from "../records/authorities-codec.ts";
 import type { RecordCodec, Versioned } from "../records/record-codec.ts";
 import { type GrantLease, withLease } from "../kv/with-lease.ts";
 import { nodePolicyCodec, noNodePolicy } from "../records/node-codec.ts";
@@ -232,7 +232,7 @@ function firstPolicy(nodeId: string, token: AccessToken | undefined): StoreOpera
  * Users and tokens keep their projects from being deleted. Otherwise, they would have their roles in a later project
  * with the same name.
  */
-function projectUses(kind: "user" | "token", name: string, projects: Iterable<string> = [], leaseId?: string) {
+export function projectUses(kind: "user" | "token", name: string, projects: Iterable<string> = [], leaseId?: string) {
   return [...projects].flatMap((project) => {
     const used = useOfProject(project);
     const holder = create(ObjectReferenceSchema, { kind, project, name });

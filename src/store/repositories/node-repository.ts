@@ -18,6 +18,7 @@ import {
   statusPrefix,
 } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
+import { recordRemovedServer } from "./replacement-repository.ts";
 import { CONTROL_ROLE } from "../writes/leadership.ts";
 import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
 import { digestRequest, type OncePart, settleOnce } from "../writes/operations.ts";
@@ -212,6 +213,7 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
             const events = addPolicyEvent(previous?.value.events ?? [], event);
             const policy = { ...noNodePolicy, ...previous?.value, ...policiesAfter[change], events };
             const answer = { registration: node.value, policy };
+            const server = change === "remove" ? await recordRemovedServer(store, node.value, options) : undefined;
             const result = await store.transact(
               {
                 compare: [
@@ -220,11 +222,13 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
                   unchanged(key, previous),
                   // Its VMs start elsewhere. Only the lease shows for certain that the node is lost.
                   ...(change === "remove" ? [absent(livenessKey(nodeId))] : []),
+                  ...(server?.compare ?? []),
                 ],
                 success: [
                   putRecord(key, nodePolicyCodec, policy),
                   // Its certificates are no longer accepted, wherever the machine is.
                   ...(change === "remove" ? [deleteKey(nodeKeysKey(nodeId))] : []),
+                  ...(server?.success ?? []),
                   once.record(answer),
                 ],
               },

@@ -8,8 +8,9 @@ import {
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { renderProperties, renderTable, type TableLayout } from "../../output/table.ts";
+import { printable } from "../../output/text.ts";
 import { memberTable } from "./member-table.ts";
-import { changesText, leaderText, toleranceText } from "#view/cluster-texts.ts";
+import { changesText, leaderText, removedServersText, toleranceText } from "#view/cluster-texts.ts";
 import { ageText, shortDuration, timestampMs } from "#view/time.ts";
 
 export const clusterStatus = defineCommand({
@@ -56,5 +57,6 @@ function statusLines(status: GetClusterStatusResponse, nowMs: number, layout: Ta
     ...renderProperties(properties, layout),
     ...(status.members.length === 0 ? [] : ["", ...members]),
     ...(status.controlLoops.length === 0 ? [] : ["", ...loops]),
+    ...(status.removedServers.length === 0 ? [] : ["", printable(removedServersText(status.removedServers))]),
   ];
 }

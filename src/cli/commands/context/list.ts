@@ -1,5 +1,5 @@
 /** `blixard context list` */
-import { LOCAL_CONTEXT, openContextFiles } from "../../client/contexts.ts";
+import { type ClusterContext, LOCAL_CONTEXT, openContextFiles } from "../../client/contexts.ts";
 import { describeTarget, findOverride } from "../../client/selected-context.ts";
 import { defineCommand } from "../../command.ts";
 import { outputOption } from "../../node-options.ts";
@@ -17,7 +17,8 @@ export const contextList = defineCommand({
     const override = findOverride(io.environment);
     const selected = override === undefined ? current : override.context;
     const local = { name: LOCAL_CONTEXT, clusterId: "", clusterName: "", userName: "", servers: [] };
-    const contexts = [local, ...(await files.list())].map((context) => ({
+    const all: readonly ClusterContext[] = [local, ...(await files.list())];
+    const contexts = all.map(({ refusedKeys: _keys, ...context }) => ({
       ...context,
       servers: [...context.servers],
       project: files.projectOf(context.name) ?? "",

@@ -1,6 +1,7 @@
 /** `blixard node remove` */
 import { create } from "@bufbuild/protobuf";
 import { NodeService, RemoveNodeRequestSchema, RemoveNodeResponseSchema } from "#gen/api/blixard/v1/node_pb.ts";
+import { removedServersText } from "#view/cluster-texts.ts";
 import { defineCommand, flag } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
@@ -8,7 +9,7 @@ import { nodeArgument } from "./node-argument.ts";
 
 export const nodeRemove = defineCommand({
   description:
-    "Use this for a node that is down for good. VMs that may start elsewhere do so. VMs with persistent disks on the node stay in the state `lost`, and continue if the node returns after all. Nothing on the machine is deleted. The cluster removes its record of the node when no VM is left there.",
+    "Use this for a node that is down for good. VMs that may start elsewhere do so. VMs with persistent disks on the node stay in the state `lost`, and continue if the node returns after all. Nothing on the machine is deleted. The cluster removes its record of the node when no VM is left there. A node that is or was a server keeps the keys of the certificate authorities: see `blixard cluster replace-authorities`.",
   arguments: { node: nodeArgument },
   options: {
     force: flag(
@@ -30,6 +31,7 @@ export const nodeRemove = defineCommand({
     const response = await nodes.removeNode(request, { signal });
     await printer.message(RemoveNodeResponseSchema, response, () => [
       printable(`${node} is being removed: the cluster forgets it when no VM is left there`),
+      ...(response.wasServer ? [printable(removedServersText([node]))] : []),
     ]);
   },
 });

@@ -1,10 +1,10 @@
 /**
- * Makes members use a new certificate authority of their peers. etcd reads this file only when it starts, so each node
- * restarts its own member when it is its turn (`member-turn.ts`). There is enough time,
- * because a new authority is trusted for a year before it signs anything.
+ * Makes members use other certificate authorities of their peers. etcd reads this file only when it starts, so each node
+ * restarts its own member when it is its turn (`member-turn.ts`).
  */
 import type { Clock } from "#base/clock.ts";
-import type { Repetition, Tasks } from "#base/tasks.ts";
+import { pause } from "#base/waiting.ts";
+import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { TakeTurn } from "./member-turn.ts";
 import type { EtcdSupervisor } from "./supervisor.ts";
@@ -14,24 +14,26 @@ export interface AuthorityReloaderOptions {
   readonly takeTurn: TakeTurn;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly tasks: Tasks;
-  /** Interval of checks for new authorities. Default 1 min. */
-  readonly intervalMs?: number;
+  /** How long the next member waits after a restart. Default: until every node has sent a heartbeat. */
+  readonly restMs?: number;
 }
 
-const DEFAULT_INTERVAL_MS = 60_000;
+/** Resolves with whether the member now trusts the authorities in its file. @param isUrgent see `TakeTurn` */
+export type ReloadAuthorities = (signal: AbortSignal, isUrgent?: boolean) => Promise<boolean>;
 
-export function createAuthorityReloader(options: AuthorityReloaderOptions): Repetition {
-  const { supervisor, takeTurn, clock, logger, tasks, intervalMs = DEFAULT_INTERVAL_MS } = options;
+export function createAuthorityReloader(options: AuthorityReloaderOptions): ReloadAuthorities {
+  const { supervisor, takeTurn, clock, logger, restMs = heartbeatTiming.intervalMs } = options;
 
-  async function restart(): Promise<void> {
-    logger.info("the consensus member restarts to trust a new certificate authority of its peers");
+  async function restart(signal: AbortSignal): Promise<void> {
+    logger.info("the consensus member restarts to trust other certificate authorities of its peers");
     await supervisor.restart();
+    // A node whose heartbeats met several restarts in a row could reach the deadline of its guests.
+    await pause(clock, restMs, signal);
   }
 
-  const warning = "the consensus member could not take over a new certificate authority";
-  return tasks.repeat({ name: "member_authorities", warning, clock, backoff: intervalMs }, async (signal) => {
-    if (await supervisor.hasOldAuthorities()) await takeTurn(restart, signal);
-    return intervalMs;
-  });
+  return async (signal, isUrgent) => {
+    if (!(await supervisor.hasOldAuthorities())) return true;
+    await takeTurn(() => restart(signal), signal, isUrgent);
+    return !(await supervisor.hasOldAuthorities());
+  };
 }

@@ -11,15 +11,19 @@ export interface MemberTurnOptions {
   readonly clock: Clock;
 }
 
-/** Resolves with false if `work` was not done, because the cluster needs the member now. @throws errors of `work` */
-export type TakeTurn = (work: () => Promise<void>, signal: AbortSignal) => Promise<boolean>;
+/**
+ * Resolves with false if `work` was not done, because the cluster needs the member now.
+ * @param isUrgent also while the voters are changing, when the store may have to wait for this member. Default false
+ * @throws errors of `work`
+ */
+export type TakeTurn = (work: () => Promise<void>, signal: AbortSignal, isUrgent?: boolean) => Promise<boolean>;
 
 export const RESTART_ROLE = "member-restart";
 /** A full store grants no lock, and its callers must go on to free space. */
 const LOCK_TIMEOUT_MS = 10_000;
 
 export function createMemberTurns({ consensus, createLock, clock }: MemberTurnOptions): TakeTurn {
-  return async (work, signal) => {
+  return async (work, signal, isUrgent = false) => {
     const lock = createLock();
     const held = Promise.withResolvers<true>();
     const done = Promise.withResolvers<void>();
@@ -29,7 +33,9 @@ export function createMemberTurns({ consensus, createLock, clock }: MemberTurnOp
     });
     try {
       if ((await unlessAborted(atMost(clock, LOCK_TIMEOUT_MS, held.promise), signal)) !== true) return false;
-      if (!canSpareMember(await consensus.members(signal))) return false;
+      const members = await consensus.members(signal);
+      const areVotersUp = members.every(({ learner, connected }) => learner || connected);
+      if (!(isUrgent ? areVotersUp : canSpareMember(members))) return false;
       await unlessAborted(work(), signal);
       return true;
     } finally {

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/access.proto.
  */
 export const file_blixard_v1_access: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL2FjY2Vzcy5wcm90bxIKYmxpeGFyZC52MSL4AQoFVG9rZW4SEAoIdG9rZW5faWQYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHdXNlZF9ieRgGIAEoCRIQCghwcm9qZWN0cxgHIAMoCRIOCgZyaWdodHMYCCADKAkSFAoMbmV2ZXJfc2VydmVyGAkgASgIIr0CCgRVc2VyEgwKBG5hbWUYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIvCgtjcmVhdGVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMZGV2aWNlX2NvdW50GAQgASgNEi8KC2V4cGlyZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCghwcm9qZWN0cxgGIAMoCzIeLmJsaXhhcmQudjEuVXNlci5Qcm9qZWN0c0VudHJ5Eg4KBnJpZ2h0cxgHIAMoCRpHCg1Qcm9qZWN0c0VudHJ5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZToCOAEiwwEKEkNyZWF0ZVRva2VuUmVxdWVzdBIkCgRyb2xlGAEgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEgwKBG5hbWUYAiABKAkSKwoIbGlmZXRpbWUYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMb3BlcmF0aW9uX2lkGAQgASgJEhAKCHByb2plY3RzGAUgAygJEg4KBnJpZ2h0cxgGIAMoCRIUCgxuZXZlcl9zZXJ2ZXIYByABKAgiRwoTQ3JlYXRlVG9rZW5SZXNwb25zZRIgCgV0b2tlbhgBIAEoCzIRLmJsaXhhcmQudjEuVG9rZW4SDgoGc2VjcmV0GAIgASgJIhMKEUxpc3RUb2tlbnNSZXF1ZXN0IjcKEkxpc3RUb2tlbnNSZXNwb25zZRIhCgZ0b2tlbnMYASADKAsyES5ibGl4YXJkLnYxLlRva2VuIjwKElJldm9rZVRva2VuUmVxdWVzdBIQCgh0b2tlbl9pZBgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkiFQoTUmV2b2tlVG9rZW5SZXNwb25zZSKyAQoRQ3JlYXRlVXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCRIkCgRyb2xlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEjEKDnRva2VuX2xpZmV0aW1lGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG9wZXJhdGlvbl9pZBgEIAEoCRIQCghwcm9qZWN0cxgFIAMoCRIOCgZyaWdodHMYBiADKAkifgoSQ3JlYXRlVXNlclJlc3BvbnNlEh4KBHVzZXIYASABKAsyEC5ibGl4YXJkLnYxLlVzZXISIAoFdG9rZW4YAiABKAsyES5ibGl4YXJkLnYxLlRva2VuEg4KBnNlY3JldBgDIAEoCRIWCg53YXNfbGFzdF9hZG1pbhgEIAEoCCISChBMaXN0VXNlcnNSZXF1ZXN0IjQKEUxpc3RVc2Vyc1Jlc3BvbnNlEh8KBXVzZXJzGAEgAygLMhAuYmxpeGFyZC52MS5Vc2VyIkkKEVJldm9rZVVzZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEhAKCHByb2plY3RzGAMgAygJIiwKElJldm9rZVVzZXJSZXNwb25zZRIWCg53YXNfbGFzdF9hZG1pbhgBIAEoCCJRCgxMb2dpblJlcXVlc3QSDQoFdG9rZW4YASABKAkSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgCIAEoCRIVCg1wcm9wb3NlZF9uYW1lGAMgASgJIjAKEVJlbmV3TG9naW5SZXF1ZXN0EhsKE2NlcnRpZmljYXRlX3JlcXVlc3QYASABKAkiTwoSUmVuZXdMb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJEg8KB3NlcnZlcnMYAyADKAkilAEKDUxvZ2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSEgoKY2x1c3Rlcl9pZBgDIAEoCRIUCgxjbHVzdGVyX25hbWUYBCABKAkSHgoEdXNlchgFIAEoCzIQLmJsaXhhcmQudjEuVXNlchIPCgdzZXJ2ZXJzGAYgAygJMrkFCg1BY2Nlc3NTZXJ2aWNlElgKC0NyZWF0ZVRva2VuEh4uYmxpeGFyZC52MS5DcmVhdGVUb2tlblJlcXVlc3QaHy5ibGl4YXJkLnYxLkNyZWF0ZVRva2VuUmVzcG9uc2UiCPrKGAQIBBABElMKCkxpc3RUb2tlbnMSHS5ibGl4YXJkLnYxLkxpc3RUb2tlbnNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5MaXN0VG9rZW5zUmVzcG9uc2UiBvrKGAIIBBJYCgtSZXZva2VUb2tlbhIeLmJsaXhhcmQudjEuUmV2b2tlVG9rZW5SZXF1ZXN0Gh8uYmxpeGFyZC52MS5SZXZva2VUb2tlblJlc3BvbnNlIgj6yhgECAQQARJVCgpDcmVhdGVVc2VyEh0uYmxpeGFyZC52MS5DcmVhdGVVc2VyUmVxdWVzdBoeLmJsaXhhcmQudjEuQ3JlYXRlVXNlclJlc3BvbnNlIgj6yhgECAQQARJQCglMaXN0VXNlcnMSHC5ibGl4YXJkLnYxLkxpc3RVc2Vyc1JlcXVlc3QaHS5ibGl4YXJkLnYxLkxpc3RVc2Vyc1Jlc3BvbnNlIgb6yhgCCAQSVQoKUmV2b2tlVXNlchIdLmJsaXhhcmQudjEuUmV2b2tlVXNlclJlcXVlc3QaHi5ibGl4YXJkLnYxLlJldm9rZVVzZXJSZXNwb25zZSII+soYBAgEEAESRgoFTG9naW4SGC5ibGl4YXJkLnYxLkxvZ2luUmVxdWVzdBoZLmJsaXhhcmQudjEuTG9naW5SZXNwb25zZSII+soYBAgBEAESVwoKUmVuZXdMb2dpbhIdLmJsaXhhcmQudjEuUmVuZXdMb2dpblJlcXVlc3QaHi5ibGl4YXJkLnYxLlJlbmV3TG9naW5SZXNwb25zZSIK+soYBggCEAEoAmIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL2FjY2Vzcy5wcm90bxIKYmxpeGFyZC52MSL4AQoFVG9rZW4SEAoIdG9rZW5faWQYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHdXNlZF9ieRgGIAEoCRIQCghwcm9qZWN0cxgHIAMoCRIOCgZyaWdodHMYCCADKAkSFAoMbmV2ZXJfc2VydmVyGAkgASgIIr0CCgRVc2VyEgwKBG5hbWUYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIvCgtjcmVhdGVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMZGV2aWNlX2NvdW50GAQgASgNEi8KC2V4cGlyZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCghwcm9qZWN0cxgGIAMoCzIeLmJsaXhhcmQudjEuVXNlci5Qcm9qZWN0c0VudHJ5Eg4KBnJpZ2h0cxgHIAMoCRpHCg1Qcm9qZWN0c0VudHJ5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZToCOAEiwwEKEkNyZWF0ZVRva2VuUmVxdWVzdBIkCgRyb2xlGAEgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEgwKBG5hbWUYAiABKAkSKwoIbGlmZXRpbWUYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMb3BlcmF0aW9uX2lkGAQgASgJEhAKCHByb2plY3RzGAUgAygJEg4KBnJpZ2h0cxgGIAMoCRIUCgxuZXZlcl9zZXJ2ZXIYByABKAgiRwoTQ3JlYXRlVG9rZW5SZXNwb25zZRIgCgV0b2tlbhgBIAEoCzIRLmJsaXhhcmQudjEuVG9rZW4SDgoGc2VjcmV0GAIgASgJIhMKEUxpc3RUb2tlbnNSZXF1ZXN0IjcKEkxpc3RUb2tlbnNSZXNwb25zZRIhCgZ0b2tlbnMYASADKAsyES5ibGl4YXJkLnYxLlRva2VuIjwKElJldm9rZVRva2VuUmVxdWVzdBIQCgh0b2tlbl9pZBgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkiFQoTUmV2b2tlVG9rZW5SZXNwb25zZSKyAQoRQ3JlYXRlVXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCRIkCgRyb2xlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEjEKDnRva2VuX2xpZmV0aW1lGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG9wZXJhdGlvbl9pZBgEIAEoCRIQCghwcm9qZWN0cxgFIAMoCRIOCgZyaWdodHMYBiADKAkifgoSQ3JlYXRlVXNlclJlc3BvbnNlEh4KBHVzZXIYASABKAsyEC5ibGl4YXJkLnYxLlVzZXISIAoFdG9rZW4YAiABKAsyES5ibGl4YXJkLnYxLlRva2VuEg4KBnNlY3JldBgDIAEoCRIWCg53YXNfbGFzdF9hZG1pbhgEIAEoCCISChBMaXN0VXNlcnNSZXF1ZXN0IjQKEUxpc3RVc2Vyc1Jlc3BvbnNlEh8KBXVzZXJzGAEgAygLMhAuYmxpeGFyZC52MS5Vc2VyIkkKEVJldm9rZVVzZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEhAKCHByb2plY3RzGAMgAygJIiwKElJldm9rZVVzZXJSZXNwb25zZRIWCg53YXNfbGFzdF9hZG1pbhgBIAEoCCJRCgxMb2dpblJlcXVlc3QSDQoFdG9rZW4YASABKAkSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgCIAEoCRIVCg1wcm9wb3NlZF9uYW1lGAMgASgJIjAKEVJlbmV3TG9naW5SZXF1ZXN0EhsKE2NlcnRpZmljYXRlX3JlcXVlc3QYASABKAkiTwoSUmVuZXdMb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJEg8KB3NlcnZlcnMYAyADKAkiRwoQTW92ZUxvZ2luUmVxdWVzdBIMCgRuYW1lGAEgASgJEhIKCnB1YmxpY19rZXkYAiABKAkSEQoJc2lnbmF0dXJlGAMgASgJIlUKEU1vdmVMb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEisKC3N1Y2Nlc3Npb25zGAIgAygLMhYuYmxpeGFyZC52MS5TdWNjZXNzaW9uIjQKClN1Y2Nlc3Npb24SEwoLY2VydGlmaWNhdGUYASABKAkSEQoJc2lnbmF0dXJlGAIgASgJIpQBCg1Mb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJEhIKCmNsdXN0ZXJfaWQYAyABKAkSFAoMY2x1c3Rlcl9uYW1lGAQgASgJEh4KBHVzZXIYBSABKAsyEC5ibGl4YXJkLnYxLlVzZXISDwoHc2VydmVycxgGIAMoCTKNBgoNQWNjZXNzU2VydmljZRJYCgtDcmVhdGVUb2tlbhIeLmJsaXhhcmQudjEuQ3JlYXRlVG9rZW5SZXF1ZXN0Gh8uYmxpeGFyZC52MS5DcmVhdGVUb2tlblJlc3BvbnNlIgj6yhgECAQQARJTCgpMaXN0VG9rZW5zEh0uYmxpeGFyZC52MS5MaXN0VG9rZW5zUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdFRva2Vuc1Jlc3BvbnNlIgb6yhgCCAQSWAoLUmV2b2tlVG9rZW4SHi5ibGl4YXJkLnYxLlJldm9rZVRva2VuUmVxdWVzdBofLmJsaXhhcmQudjEuUmV2b2tlVG9rZW5SZXNwb25zZSII+soYBAgEEAESVQoKQ3JlYXRlVXNlchIdLmJsaXhhcmQudjEuQ3JlYXRlVXNlclJlcXVlc3QaHi5ibGl4YXJkLnYxLkNyZWF0ZVVzZXJSZXNwb25zZSII+soYBAgEEAESUAoJTGlzdFVzZXJzEhwuYmxpeGFyZC52MS5MaXN0VXNlcnNSZXF1ZXN0Gh0uYmxpeGFyZC52MS5MaXN0VXNlcnNSZXNwb25zZSIG+soYAggEElUKClJldm9rZVVzZXISHS5ibGl4YXJkLnYxLlJldm9rZVVzZXJSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZXZva2VVc2VyUmVzcG9uc2UiCPrKGAQIBBABEkYKBUxvZ2luEhguYmxpeGFyZC52MS5Mb2dpblJlcXVlc3QaGS5ibGl4YXJkLnYxLkxvZ2luUmVzcG9uc2UiCPrKGAQIARABElcKClJlbmV3TG9naW4SHS5ibGl4YXJkLnYxLlJlbmV3TG9naW5SZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZW5ld0xvZ2luUmVzcG9uc2UiCvrKGAYIAhABKAISUgoJTW92ZUxvZ2luEhwuYmxpeGFyZC52MS5Nb3ZlTG9naW5SZXF1ZXN0Gh0uYmxpeGFyZC52MS5Nb3ZlTG9naW5SZXNwb25zZSII+soYBAgBEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Token
@@ -539,6 +539,93 @@ export const RenewLoginResponseSchema: GenMessage<RenewLoginResponse> = /*@__PUR
   messageDesc(file_blixard_v1_access, 16);
 
 /**
+ * @generated from message blixard.v1.MoveLoginRequest
+ */
+export type MoveLoginRequest = Message<"blixard.v1.MoveLoginRequest"> & {
+  /**
+   * Of the user.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * SubjectPublicKeyInfo in DER, base64url.
+   *
+   * @generated from field: string public_key = 2;
+   */
+  publicKey: string;
+
+  /**
+   * By that key, over "blixard move login to " and the fingerprint of the new authority. ECDSA with SHA-256, base64url.
+   *
+   * @generated from field: string signature = 3;
+   */
+  signature: string;
+};
+
+/**
+ * Describes the message blixard.v1.MoveLoginRequest.
+ * Use `create(MoveLoginRequestSchema)` to create a new message.
+ */
+export const MoveLoginRequestSchema: GenMessage<MoveLoginRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_access, 17);
+
+/**
+ * @generated from message blixard.v1.MoveLoginResponse
+ */
+export type MoveLoginResponse = Message<"blixard.v1.MoveLoginResponse"> & {
+  /**
+   * PEM: the certificate and its certificate authority.
+   *
+   * @generated from field: string certificate = 1;
+   */
+  certificate: string;
+
+  /**
+   * They lead from earlier authorities to that one. Oldest first.
+   *
+   * @generated from field: repeated blixard.v1.Succession successions = 2;
+   */
+  successions: Succession[];
+};
+
+/**
+ * Describes the message blixard.v1.MoveLoginResponse.
+ * Use `create(MoveLoginResponseSchema)` to create a new message.
+ */
+export const MoveLoginResponseSchema: GenMessage<MoveLoginResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_access, 18);
+
+/**
+ * A certificate authority names the one that replaces it.
+ *
+ * @generated from message blixard.v1.Succession
+ */
+export type Succession = Message<"blixard.v1.Succession"> & {
+  /**
+   * PEM of the successor.
+   *
+   * @generated from field: string certificate = 1;
+   */
+  certificate: string;
+
+  /**
+   * By the predecessor, over "blixard successor " and the successor's fingerprint. ECDSA with SHA-256, base64url.
+   *
+   * @generated from field: string signature = 2;
+   */
+  signature: string;
+};
+
+/**
+ * Describes the message blixard.v1.Succession.
+ * Use `create(SuccessionSchema)` to create a new message.
+ */
+export const SuccessionSchema: GenMessage<Succession> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_access, 19);
+
+/**
  * @generated from message blixard.v1.LoginResponse
  */
 export type LoginResponse = Message<"blixard.v1.LoginResponse"> & {
@@ -584,7 +671,7 @@ export type LoginResponse = Message<"blixard.v1.LoginResponse"> & {
  * Use `create(LoginResponseSchema)` to create a new message.
  */
 export const LoginResponseSchema: GenMessage<LoginResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_access, 17);
+  messageDesc(file_blixard_v1_access, 20);
 
 /**
  * Tokens and users of the cluster.
@@ -667,6 +754,16 @@ export const AccessService: GenService<{
     methodKind: "unary";
     input: typeof RenewLoginRequestSchema;
     output: typeof RenewLoginResponseSchema;
+  },
+  /**
+   * After the certificate authorities were replaced, returns a new certificate for a key that the cluster has on record.
+   *
+   * @generated from rpc blixard.v1.AccessService.MoveLogin
+   */
+  moveLogin: {
+    methodKind: "unary";
+    input: typeof MoveLoginRequestSchema;
+    output: typeof MoveLoginResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_v1_access, 0);

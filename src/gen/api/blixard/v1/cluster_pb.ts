@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/cluster.proto.
  */
 export const file_blixard_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("ChhibGl4YXJkL3YxL2NsdXN0ZXIucHJvdG8SCmJsaXhhcmQudjEiOQoTUmVtb3ZlU2VydmVyUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIWChRSZW1vdmVTZXJ2ZXJSZXNwb25zZSI6ChRSZWFkbWl0U2VydmVyUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIXChVSZWFkbWl0U2VydmVyUmVzcG9uc2UiFQoTU2F2ZVNuYXBzaG90UmVxdWVzdCIkChRTYXZlU25hcHNob3RSZXNwb25zZRIMCgRkYXRhGAEgASgMIhkKF0dldENsdXN0ZXJTdGF0dXNSZXF1ZXN0Ip4CChhHZXRDbHVzdGVyU3RhdHVzUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEhYKDmxlYWRlcl9ub2RlX2lkGAMgASgJEioKB21lbWJlcnMYBCADKAsyGS5ibGl4YXJkLnYxLkNsdXN0ZXJNZW1iZXISEgoKc3RvcmVfa2luZBgFIAEoCRIVCg1zdG9yZV92ZXJzaW9uGAYgASgJEhgKEHRvbGVyYXRlZF9sb3NzZXMYByABKBESEgoKbm9kZV9jb3VudBgIIAEoDRIuCg1jb250cm9sX2xvb3BzGAkgAygLMhcuYmxpeGFyZC52MS5Db250cm9sTG9vcBITCgtzdG9yZV9lcnJvchgKIAEoCSKRAgoLQ29udHJvbExvb3ASDAoEbmFtZRgBIAEoCRIuCgpzdGFydF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIrCghkdXJhdGlvbhgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhI1CgdjaGFuZ2VzGAQgAygLMiQuYmxpeGFyZC52MS5Db250cm9sTG9vcC5DaGFuZ2VzRW50cnkSMAoKbGFzdF9lcnJvchgFIAEoCzIcLmJsaXhhcmQudjEuQ29udHJvbExvb3BFcnJvchouCgxDaGFuZ2VzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgNOgI4ASJbChBDb250cm9sTG9vcEVycm9yEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBGNvZGUYAiABKAkSDwoHbWVzc2FnZRgDIAEoCSKlAgoNQ2x1c3Rlck1lbWJlchIRCgltZW1iZXJfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIOCgZsZWFkZXIYAyABKAgSDwoHbGVhcm5lchgEIAEoCBIPCgdoZWFsdGh5GAUgASgIEhEKCXJhZnRfdGVybRgGIAEoBBISCgpyYWZ0X2luZGV4GAcgASgEEhoKEnJhZnRfYXBwbGllZF9pbmRleBgIIAEoBBIbChNkYXRhYmFzZV9zaXplX2J5dGVzGAkgASgEEg4KBmFsYXJtcxgKIAMoCRIPCgdub2RlX2lkGAsgASgJEg8KB3ZlcnNpb24YDCABKAkSLwoLcmVwb3J0X3RpbWUYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wMpMDCg5DbHVzdGVyU2VydmljZRJlChBHZXRDbHVzdGVyU3RhdHVzEiMuYmxpeGFyZC52MS5HZXRDbHVzdGVyU3RhdHVzUmVxdWVzdBokLmJsaXhhcmQudjEuR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlIgb6yhgCCAISWwoMUmVtb3ZlU2VydmVyEh8uYmxpeGFyZC52MS5SZW1vdmVTZXJ2ZXJSZXF1ZXN0GiAuYmxpeGFyZC52MS5SZW1vdmVTZXJ2ZXJSZXNwb25zZSII+soYBAgEEAESXgoNUmVhZG1pdFNlcnZlchIgLmJsaXhhcmQudjEuUmVhZG1pdFNlcnZlclJlcXVlc3QaIS5ibGl4YXJkLnYxLlJlYWRtaXRTZXJ2ZXJSZXNwb25zZSII+soYBAgEEAESXQoMU2F2ZVNuYXBzaG90Eh8uYmxpeGFyZC52MS5TYXZlU25hcHNob3RSZXF1ZXN0GiAuYmxpeGFyZC52MS5TYXZlU25hcHNob3RSZXNwb25zZSII+soYBAgEEAEwAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChhibGl4YXJkL3YxL2NsdXN0ZXIucHJvdG8SCmJsaXhhcmQudjEiOQoTUmVtb3ZlU2VydmVyUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIWChRSZW1vdmVTZXJ2ZXJSZXNwb25zZSI6ChRSZWFkbWl0U2VydmVyUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIXChVSZWFkbWl0U2VydmVyUmVzcG9uc2UiMQoZUmVwbGFjZUF1dGhvcml0aWVzUmVxdWVzdBIUCgxvcGVyYXRpb25faWQYASABKAkiLgoaUmVwbGFjZUF1dGhvcml0aWVzUmVzcG9uc2USEAoIcmV2aXNpb24YASABKAQiFwoVR2V0QXV0aG9yaXRpZXNSZXF1ZXN0ItoCChZHZXRBdXRob3JpdGllc1Jlc3BvbnNlEhgKEG5vZGVfYXV0aG9yaXRpZXMYASADKAkSGQoRc3RvcmVfYXV0aG9yaXRpZXMYAiADKAkSDAoEc3RlcBgDIAEoDRISCgpzdGVwX2NvdW50GAQgASgNEhgKEHN0ZXBfZGVzY3JpcHRpb24YBSABKAkSLgoKc3RhcnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMAoMcmVwbGFjZV90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIVCg1wZW5kaW5nX25vZGVzGAggAygJEhQKDG1pc3NlZF9ub2RlcxgJIAMoCRIVCg1wZW5kaW5nX3VzZXJzGAogAygJEhcKD3JlbW92ZWRfc2VydmVycxgLIAMoCRIQCghyZXZpc2lvbhgMIAEoBCIVChNTYXZlU25hcHNob3RSZXF1ZXN0IiQKFFNhdmVTbmFwc2hvdFJlc3BvbnNlEgwKBGRhdGEYASABKAwiGQoXR2V0Q2x1c3RlclN0YXR1c1JlcXVlc3QitwIKGEdldENsdXN0ZXJTdGF0dXNSZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgJEgwKBG5hbWUYAiABKAkSFgoObGVhZGVyX25vZGVfaWQYAyABKAkSKgoHbWVtYmVycxgEIAMoCzIZLmJsaXhhcmQudjEuQ2x1c3Rlck1lbWJlchISCgpzdG9yZV9raW5kGAUgASgJEhUKDXN0b3JlX3ZlcnNpb24YBiABKAkSGAoQdG9sZXJhdGVkX2xvc3NlcxgHIAEoERISCgpub2RlX2NvdW50GAggASgNEi4KDWNvbnRyb2xfbG9vcHMYCSADKAsyFy5ibGl4YXJkLnYxLkNvbnRyb2xMb29wEhMKC3N0b3JlX2Vycm9yGAogASgJEhcKD3JlbW92ZWRfc2VydmVycxgLIAMoCSKRAgoLQ29udHJvbExvb3ASDAoEbmFtZRgBIAEoCRIuCgpzdGFydF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIrCghkdXJhdGlvbhgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhI1CgdjaGFuZ2VzGAQgAygLMiQuYmxpeGFyZC52MS5Db250cm9sTG9vcC5DaGFuZ2VzRW50cnkSMAoKbGFzdF9lcnJvchgFIAEoCzIcLmJsaXhhcmQudjEuQ29udHJvbExvb3BFcnJvchouCgxDaGFuZ2VzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgNOgI4ASJbChBDb250cm9sTG9vcEVycm9yEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBGNvZGUYAiABKAkSDwoHbWVzc2FnZRgDIAEoCSKlAgoNQ2x1c3Rlck1lbWJlchIRCgltZW1iZXJfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIOCgZsZWFkZXIYAyABKAgSDwoHbGVhcm5lchgEIAEoCBIPCgdoZWFsdGh5GAUgASgIEhEKCXJhZnRfdGVybRgGIAEoBBISCgpyYWZ0X2luZGV4GAcgASgEEhoKEnJhZnRfYXBwbGllZF9pbmRleBgIIAEoBBIbChNkYXRhYmFzZV9zaXplX2J5dGVzGAkgASgEEg4KBmFsYXJtcxgKIAMoCRIPCgdub2RlX2lkGAsgASgJEg8KB3ZlcnNpb24YDCABKAkSLwoLcmVwb3J0X3RpbWUYDSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wMuMECg5DbHVzdGVyU2VydmljZRJlChBHZXRDbHVzdGVyU3RhdHVzEiMuYmxpeGFyZC52MS5HZXRDbHVzdGVyU3RhdHVzUmVxdWVzdBokLmJsaXhhcmQudjEuR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlIgb6yhgCCAISWwoMUmVtb3ZlU2VydmVyEh8uYmxpeGFyZC52MS5SZW1vdmVTZXJ2ZXJSZXF1ZXN0GiAuYmxpeGFyZC52MS5SZW1vdmVTZXJ2ZXJSZXNwb25zZSII+soYBAgEEAESXgoNUmVhZG1pdFNlcnZlchIgLmJsaXhhcmQudjEuUmVhZG1pdFNlcnZlclJlcXVlc3QaIS5ibGl4YXJkLnYxLlJlYWRtaXRTZXJ2ZXJSZXNwb25zZSII+soYBAgEEAESbQoSUmVwbGFjZUF1dGhvcml0aWVzEiUuYmxpeGFyZC52MS5SZXBsYWNlQXV0aG9yaXRpZXNSZXF1ZXN0GiYuYmxpeGFyZC52MS5SZXBsYWNlQXV0aG9yaXRpZXNSZXNwb25zZSII+soYBAgEEAESXwoOR2V0QXV0aG9yaXRpZXMSIS5ibGl4YXJkLnYxLkdldEF1dGhvcml0aWVzUmVxdWVzdBoiLmJsaXhhcmQudjEuR2V0QXV0aG9yaXRpZXNSZXNwb25zZSIG+soYAggEEl0KDFNhdmVTbmFwc2hvdBIfLmJsaXhhcmQudjEuU2F2ZVNuYXBzaG90UmVxdWVzdBogLmJsaXhhcmQudjEuU2F2ZVNuYXBzaG90UmVzcG9uc2UiCPrKGAQIBBABMAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.RemoveServerRequest
@@ -90,6 +90,147 @@ export const ReadmitServerResponseSchema: GenMessage<ReadmitServerResponse> = /*
   messageDesc(file_blixard_v1_cluster, 3);
 
 /**
+ * @generated from message blixard.v1.ReplaceAuthoritiesRequest
+ */
+export type ReplaceAuthoritiesRequest = Message<"blixard.v1.ReplaceAuthoritiesRequest"> & {
+  /**
+   * @generated from field: string operation_id = 1;
+   */
+  operationId: string;
+};
+
+/**
+ * Describes the message blixard.v1.ReplaceAuthoritiesRequest.
+ * Use `create(ReplaceAuthoritiesRequestSchema)` to create a new message.
+ */
+export const ReplaceAuthoritiesRequestSchema: GenMessage<ReplaceAuthoritiesRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_cluster, 4);
+
+/**
+ * @generated from message blixard.v1.ReplaceAuthoritiesResponse
+ */
+export type ReplaceAuthoritiesResponse = Message<"blixard.v1.ReplaceAuthoritiesResponse"> & {
+  /**
+   * Of the store. An answer of GetAuthorities with a lower one is from before this request.
+   *
+   * @generated from field: uint64 revision = 1;
+   */
+  revision: bigint;
+};
+
+/**
+ * Describes the message blixard.v1.ReplaceAuthoritiesResponse.
+ * Use `create(ReplaceAuthoritiesResponseSchema)` to create a new message.
+ */
+export const ReplaceAuthoritiesResponseSchema: GenMessage<ReplaceAuthoritiesResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_cluster, 5);
+
+/**
+ * @generated from message blixard.v1.GetAuthoritiesRequest
+ */
+export type GetAuthoritiesRequest = Message<"blixard.v1.GetAuthoritiesRequest"> & {
+};
+
+/**
+ * Describes the message blixard.v1.GetAuthoritiesRequest.
+ * Use `create(GetAuthoritiesRequestSchema)` to create a new message.
+ */
+export const GetAuthoritiesRequestSchema: GenMessage<GetAuthoritiesRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_cluster, 6);
+
+/**
+ * @generated from message blixard.v1.GetAuthoritiesResponse
+ */
+export type GetAuthoritiesResponse = Message<"blixard.v1.GetAuthoritiesResponse"> & {
+  /**
+   * Fingerprints of the trusted authorities for nodes and users, and of those for the store. Newest last.
+   *
+   * @generated from field: repeated string node_authorities = 1;
+   */
+  nodeAuthorities: string[];
+
+  /**
+   * @generated from field: repeated string store_authorities = 2;
+   */
+  storeAuthorities: string[];
+
+  /**
+   * The step of the running replacement, from 1 to `step_count`. 0: none runs.
+   *
+   * @generated from field: uint32 step = 3;
+   */
+  step: number;
+
+  /**
+   * @generated from field: uint32 step_count = 4;
+   */
+  stepCount: number;
+
+  /**
+   * What this step does.
+   *
+   * @generated from field: string step_description = 5;
+   */
+  stepDescription: string;
+
+  /**
+   * When the running replacement began.
+   *
+   * @generated from field: google.protobuf.Timestamp start_time = 6;
+   */
+  startTime?: Timestamp | undefined;
+
+  /**
+   * When the last replacement ended. Absent if there was none.
+   *
+   * @generated from field: google.protobuf.Timestamp replace_time = 7;
+   */
+  replaceTime?: Timestamp | undefined;
+
+  /**
+   * The step ends when these nodes have done their part.
+   *
+   * @generated from field: repeated string pending_nodes = 8;
+   */
+  pendingNodes: string[];
+
+  /**
+   * Nodes that are down and have missed a replacement, or a part of it.
+   *
+   * @generated from field: repeated string missed_nodes = 9;
+   */
+  missedNodes: string[];
+
+  /**
+   * Users with a device that still trusts an old authority, because it has not been used since.
+   *
+   * @generated from field: repeated string pending_users = 10;
+   */
+  pendingUsers: string[];
+
+  /**
+   * As in GetClusterStatusResponse.
+   *
+   * @generated from field: repeated string removed_servers = 11;
+   */
+  removedServers: string[];
+
+  /**
+   * Of the store.
+   *
+   * @generated from field: uint64 revision = 12;
+   */
+  revision: bigint;
+};
+
+/**
+ * Describes the message blixard.v1.GetAuthoritiesResponse.
+ * Use `create(GetAuthoritiesResponseSchema)` to create a new message.
+ */
+export const GetAuthoritiesResponseSchema: GenMessage<GetAuthoritiesResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_cluster, 7);
+
+/**
  * @generated from message blixard.v1.SaveSnapshotRequest
  */
 export type SaveSnapshotRequest = Message<"blixard.v1.SaveSnapshotRequest"> & {
@@ -100,7 +241,7 @@ export type SaveSnapshotRequest = Message<"blixard.v1.SaveSnapshotRequest"> & {
  * Use `create(SaveSnapshotRequestSchema)` to create a new message.
  */
 export const SaveSnapshotRequestSchema: GenMessage<SaveSnapshotRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 4);
+  messageDesc(file_blixard_v1_cluster, 8);
 
 /**
  * @generated from message blixard.v1.SaveSnapshotResponse
@@ -119,7 +260,7 @@ export type SaveSnapshotResponse = Message<"blixard.v1.SaveSnapshotResponse"> & 
  * Use `create(SaveSnapshotResponseSchema)` to create a new message.
  */
 export const SaveSnapshotResponseSchema: GenMessage<SaveSnapshotResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 5);
+  messageDesc(file_blixard_v1_cluster, 9);
 
 /**
  * @generated from message blixard.v1.GetClusterStatusRequest
@@ -132,7 +273,7 @@ export type GetClusterStatusRequest = Message<"blixard.v1.GetClusterStatusReques
  * Use `create(GetClusterStatusRequestSchema)` to create a new message.
  */
 export const GetClusterStatusRequestSchema: GenMessage<GetClusterStatusRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 6);
+  messageDesc(file_blixard_v1_cluster, 10);
 
 /**
  * @generated from message blixard.v1.GetClusterStatusResponse
@@ -197,6 +338,13 @@ export type GetClusterStatusResponse = Message<"blixard.v1.GetClusterStatusRespo
    * @generated from field: string store_error = 10;
    */
   storeError: string;
+
+  /**
+   * Removed nodes that have the keys of the certificate authorities. See ReplaceAuthorities.
+   *
+   * @generated from field: repeated string removed_servers = 11;
+   */
+  removedServers: string[];
 };
 
 /**
@@ -204,7 +352,7 @@ export type GetClusterStatusResponse = Message<"blixard.v1.GetClusterStatusRespo
  * Use `create(GetClusterStatusResponseSchema)` to create a new message.
  */
 export const GetClusterStatusResponseSchema: GenMessage<GetClusterStatusResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 7);
+  messageDesc(file_blixard_v1_cluster, 11);
 
 /**
  * The last pass of a control loop.
@@ -247,7 +395,7 @@ export type ControlLoop = Message<"blixard.v1.ControlLoop"> & {
  * Use `create(ControlLoopSchema)` to create a new message.
  */
 export const ControlLoopSchema: GenMessage<ControlLoop> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 8);
+  messageDesc(file_blixard_v1_cluster, 12);
 
 /**
  * @generated from message blixard.v1.ControlLoopError
@@ -274,7 +422,7 @@ export type ControlLoopError = Message<"blixard.v1.ControlLoopError"> & {
  * Use `create(ControlLoopErrorSchema)` to create a new message.
  */
 export const ControlLoopErrorSchema: GenMessage<ControlLoopError> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 9);
+  messageDesc(file_blixard_v1_cluster, 13);
 
 /**
  * @generated from message blixard.v1.ClusterMember
@@ -357,7 +505,7 @@ export type ClusterMember = Message<"blixard.v1.ClusterMember"> & {
  * Use `create(ClusterMemberSchema)` to create a new message.
  */
 export const ClusterMemberSchema: GenMessage<ClusterMember> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_cluster, 10);
+  messageDesc(file_blixard_v1_cluster, 14);
 
 /**
  * @generated from service blixard.v1.ClusterService
@@ -388,6 +536,25 @@ export const ClusterService: GenService<{
     methodKind: "unary";
     input: typeof ReadmitServerRequestSchema;
     output: typeof ReadmitServerResponseSchema;
+  },
+  /**
+   * Begins to replace both certificate authorities, and revokes all tokens. Does nothing while a replacement runs, unless
+   * a server was removed since it began.
+   *
+   * @generated from rpc blixard.v1.ClusterService.ReplaceAuthorities
+   */
+  replaceAuthorities: {
+    methodKind: "unary";
+    input: typeof ReplaceAuthoritiesRequestSchema;
+    output: typeof ReplaceAuthoritiesResponseSchema;
+  },
+  /**
+   * @generated from rpc blixard.v1.ClusterService.GetAuthorities
+   */
+  getAuthorities: {
+    methodKind: "unary";
+    input: typeof GetAuthoritiesRequestSchema;
+    output: typeof GetAuthoritiesResponseSchema;
   },
   /**
    * The snapshot contains the whole state of the cluster, including its private keys.

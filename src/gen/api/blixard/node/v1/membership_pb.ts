@@ -6,6 +6,8 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { TrustRecord } from "../../../../store/blixard/store/v1/records_pb.ts";
+import { file_blixard_store_v1_records } from "../../../../store/blixard/store/v1/records_pb.ts";
 import type { CallerRole, Grants } from "../../v1/method_rules_pb.ts";
 import { file_blixard_v1_method_rules } from "../../v1/method_rules_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
@@ -14,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/membership.proto.
  */
 export const file_blixard_node_v1_membership: GenFile = /*@__PURE__*/
-  fileDesc("CiBibGl4YXJkL25vZGUvdjEvbWVtYmVyc2hpcC5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIm4KC0pvaW5SZXF1ZXN0Eg0KBXRva2VuGAEgASgJEg8KB25vZGVfaWQYAiABKAkSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgDIAEoCRIRCglhZGRyZXNzZXMYBCADKAkSDwoHdmVyc2lvbhgFIAEoCSJzCgxKb2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSEgoKY2x1c3Rlcl9pZBgDIAEoCRIUCgxjbHVzdGVyX25hbWUYBCABKAkSDwoHc2VydmVycxgFIAMoCSI+CgxSZW5ld1JlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIRCglhZGRyZXNzZXMYAiADKAkiRgoUQ2VydGlmeU1lbWJlclJlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIRCglhZGRyZXNzZXMYAiADKAkiQQoVQ2VydGlmeU1lbWJlclJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJIjkKDVJlbmV3UmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkiPwoQQ2hlY2tLZXlzUmVxdWVzdBIrCgRrZXlzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLlByZXNlbnRlZEtleSJUCgxQcmVzZW50ZWRLZXkSEQoHbm9kZV9pZBgBIAEoCUgAEhMKCXVzZXJfbmFtZRgCIAEoCUgAEhMKC2ZpbmdlcnByaW50GAMgASgJQgcKBW93bmVyIncKEUNoZWNrS2V5c1Jlc3BvbnNlEiUKBXJvbGVzGAEgAygOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEhcKD2FjY2Vzc19yZXZpc2lvbhgCIAEoBBIiCgZncmFudHMYAyADKAsyEi5ibGl4YXJkLnYxLkdyYW50czL4AgoRTWVtYmVyc2hpcFNlcnZpY2USTQoESm9pbhIcLmJsaXhhcmQubm9kZS52MS5Kb2luUmVxdWVzdBodLmJsaXhhcmQubm9kZS52MS5Kb2luUmVzcG9uc2UiCPrKGAQIARABEk4KBVJlbmV3Eh0uYmxpeGFyZC5ub2RlLnYxLlJlbmV3UmVxdWVzdBoeLmJsaXhhcmQubm9kZS52MS5SZW5ld1Jlc3BvbnNlIgb6yhgCCAUSZgoNQ2VydGlmeU1lbWJlchIlLmJsaXhhcmQubm9kZS52MS5DZXJ0aWZ5TWVtYmVyUmVxdWVzdBomLmJsaXhhcmQubm9kZS52MS5DZXJ0aWZ5TWVtYmVyUmVzcG9uc2UiBvrKGAIIBRJcCglDaGVja0tleXMSIS5ibGl4YXJkLm5vZGUudjEuQ2hlY2tLZXlzUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5DaGVja0tleXNSZXNwb25zZSII+soYBAgFGAFiBnByb3RvMw", [file_blixard_v1_method_rules]);
+  fileDesc("CiBibGl4YXJkL25vZGUvdjEvbWVtYmVyc2hpcC5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIm4KC0pvaW5SZXF1ZXN0Eg0KBXRva2VuGAEgASgJEg8KB25vZGVfaWQYAiABKAkSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgDIAEoCRIRCglhZGRyZXNzZXMYBCADKAkSDwoHdmVyc2lvbhgFIAEoCSJzCgxKb2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSEgoKY2x1c3Rlcl9pZBgDIAEoCRIUCgxjbHVzdGVyX25hbWUYBCABKAkSDwoHc2VydmVycxgFIAMoCSI+CgxSZW5ld1JlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIRCglhZGRyZXNzZXMYAiADKAkiRgoUQ2VydGlmeU1lbWJlclJlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIRCglhZGRyZXNzZXMYAiADKAkiQQoVQ2VydGlmeU1lbWJlclJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJIjkKDVJlbmV3UmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkiQgoSUmVwb3J0VHJ1c3RSZXF1ZXN0EiwKBXRydXN0GAEgASgLMh0uYmxpeGFyZC5zdG9yZS52MS5UcnVzdFJlY29yZCIVChNSZXBvcnRUcnVzdFJlc3BvbnNlIj8KEENoZWNrS2V5c1JlcXVlc3QSKwoEa2V5cxgBIAMoCzIdLmJsaXhhcmQubm9kZS52MS5QcmVzZW50ZWRLZXkiVAoMUHJlc2VudGVkS2V5EhEKB25vZGVfaWQYASABKAlIABITCgl1c2VyX25hbWUYAiABKAlIABITCgtmaW5nZXJwcmludBgDIAEoCUIHCgVvd25lciJ3ChFDaGVja0tleXNSZXNwb25zZRIlCgVyb2xlcxgBIAMoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIXCg9hY2Nlc3NfcmV2aXNpb24YAiABKAQSIgoGZ3JhbnRzGAMgAygLMhIuYmxpeGFyZC52MS5HcmFudHMy2gMKEU1lbWJlcnNoaXBTZXJ2aWNlEk0KBEpvaW4SHC5ibGl4YXJkLm5vZGUudjEuSm9pblJlcXVlc3QaHS5ibGl4YXJkLm5vZGUudjEuSm9pblJlc3BvbnNlIgj6yhgECAEQARJOCgVSZW5ldxIdLmJsaXhhcmQubm9kZS52MS5SZW5ld1JlcXVlc3QaHi5ibGl4YXJkLm5vZGUudjEuUmVuZXdSZXNwb25zZSIG+soYAggFEmYKDUNlcnRpZnlNZW1iZXISJS5ibGl4YXJkLm5vZGUudjEuQ2VydGlmeU1lbWJlclJlcXVlc3QaJi5ibGl4YXJkLm5vZGUudjEuQ2VydGlmeU1lbWJlclJlc3BvbnNlIgb6yhgCCAUSYAoLUmVwb3J0VHJ1c3QSIy5ibGl4YXJkLm5vZGUudjEuUmVwb3J0VHJ1c3RSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlcG9ydFRydXN0UmVzcG9uc2UiBvrKGAIIBRJcCglDaGVja0tleXMSIS5ibGl4YXJkLm5vZGUudjEuQ2hlY2tLZXlzUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5DaGVja0tleXNSZXNwb25zZSII+soYBAgFGAFiBnByb3RvMw", [file_blixard_store_v1_records, file_blixard_v1_method_rules]);
 
 /**
  * @generated from message blixard.node.v1.JoinRequest
@@ -191,6 +193,36 @@ export const RenewResponseSchema: GenMessage<RenewResponse> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_membership, 5);
 
 /**
+ * @generated from message blixard.node.v1.ReportTrustRequest
+ */
+export type ReportTrustRequest = Message<"blixard.node.v1.ReportTrustRequest"> & {
+  /**
+   * @generated from field: blixard.store.v1.TrustRecord trust = 1;
+   */
+  trust?: TrustRecord | undefined;
+};
+
+/**
+ * Describes the message blixard.node.v1.ReportTrustRequest.
+ * Use `create(ReportTrustRequestSchema)` to create a new message.
+ */
+export const ReportTrustRequestSchema: GenMessage<ReportTrustRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_membership, 6);
+
+/**
+ * @generated from message blixard.node.v1.ReportTrustResponse
+ */
+export type ReportTrustResponse = Message<"blixard.node.v1.ReportTrustResponse"> & {
+};
+
+/**
+ * Describes the message blixard.node.v1.ReportTrustResponse.
+ * Use `create(ReportTrustResponseSchema)` to create a new message.
+ */
+export const ReportTrustResponseSchema: GenMessage<ReportTrustResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_membership, 7);
+
+/**
  * @generated from message blixard.node.v1.CheckKeysRequest
  */
 export type CheckKeysRequest = Message<"blixard.node.v1.CheckKeysRequest"> & {
@@ -207,7 +239,7 @@ export type CheckKeysRequest = Message<"blixard.node.v1.CheckKeysRequest"> & {
  * Use `create(CheckKeysRequestSchema)` to create a new message.
  */
 export const CheckKeysRequestSchema: GenMessage<CheckKeysRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 6);
+  messageDesc(file_blixard_node_v1_membership, 8);
 
 /**
  * @generated from message blixard.node.v1.PresentedKey
@@ -243,7 +275,7 @@ export type PresentedKey = Message<"blixard.node.v1.PresentedKey"> & {
  * Use `create(PresentedKeySchema)` to create a new message.
  */
 export const PresentedKeySchema: GenMessage<PresentedKey> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 7);
+  messageDesc(file_blixard_node_v1_membership, 9);
 
 /**
  * @generated from message blixard.node.v1.CheckKeysResponse
@@ -276,7 +308,7 @@ export type CheckKeysResponse = Message<"blixard.node.v1.CheckKeysResponse"> & {
  * Use `create(CheckKeysResponseSchema)` to create a new message.
  */
 export const CheckKeysResponseSchema: GenMessage<CheckKeysResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 8);
+  messageDesc(file_blixard_node_v1_membership, 10);
 
 /**
  * @generated from service blixard.node.v1.MembershipService
@@ -311,6 +343,16 @@ export const MembershipService: GenService<{
     methodKind: "unary";
     input: typeof CertifyMemberRequestSchema;
     output: typeof CertifyMemberResponseSchema;
+  },
+  /**
+   * Records which authorities the calling node uses, when a heartbeat asks for that.
+   *
+   * @generated from rpc blixard.node.v1.MembershipService.ReportTrust
+   */
+  reportTrust: {
+    methodKind: "unary";
+    input: typeof ReportTrustRequestSchema;
+    output: typeof ReportTrustResponseSchema;
   },
   /**
    * Checks whether the cluster still accepts the keys of callers, for nodes without a store. It needs no quorum.

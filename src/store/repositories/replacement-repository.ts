@@ -1,0 +1,100 @@
+/** Stores the progress of a replacement of the certificate authorities, and which removed servers call for one. */
+import { authorityLimits, type ClusterAuthorities } from "#model/access/authority.ts";
+import type { NodeRegistration } from "#model/cluster/node.ts";
+import type { CallOptions, Compare, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
+import { authoritiesKey, kindPrefix, nodeKeysKey, serverPartKey } from "../kv/keys.ts";
+import { type LeaderTerm, termCompare } from "../kv/leader-term.ts";
+import { settle } from "../kv/compare-and-swap.ts";
+import { accessTokenCodec, nodeKeysCodec } from "../records/access-codec.ts";
+import { authoritiesCodec } from "../records/authorities-codec.ts";
+import { changeOnce, type Operation } from "../writes/operations.ts";
+import { deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+import { projectUses } from "./access-repository.ts";
+
+/** Returns the same object if nothing is to change. */
+export type PlanAuthorities = (current: ClusterAuthorities) => Promise<ClusterAuthorities>;
+
+/** Each change also deletes all tokens, because their secrets follow from the key of an old authority. */
+export interface ReplacementRepository {
+  /** Resolves with the revision. @throws BlixardError OPERATION_ID_REUSED, STORE_* */
+  begin(operation: Operation, plan: PlanAuthorities, options?: CallOptions): Promise<bigint>;
+  /**
+   * Resolves with the revision.
+   * @param options with a `term`, the change is made only while that lasts
+   * @throws BlixardError STORE_*
+   */
+  change(plan: PlanAuthorities, options?: CallOptions & { readonly term?: LeaderTerm }): Promise<bigint>;
+}
+
+interface TransactionParts {
+  readonly compare: readonly Compare[];
+  readonly success: readonly StoreOperation[];
+}
+
+export function createReplacementRepository(store: KeyValueStore): ReplacementRepository {
+  /** Undefined if a comparison has failed. */
+  async function attempt(plan: PlanAuthorities, more: TransactionParts, options?: CallOptions) {
+    const previous = await readRecord(store, authoritiesKey, authoritiesCodec, options);
+    if (previous === undefined) throw new Error("the cluster has no certificate authority");
+    const next = await plan(previous.value);
+    const isChanged = next !== previous.value;
+    const prefix = kindPrefix("tokens");
+    const tokens = isChanged ? (await store.range(prefix, options)).entries : [];
+    const changes = [putRecord(authoritiesKey, authoritiesCodec, next), { kind: "deletePrefix", prefix } as const];
+    const { succeeded, revision } = await store.transact(
+      {
+        compare: [unchanged(authoritiesKey, previous), ...more.compare],
+        success: [...(isChanged ? changes : []), ...more.success],
+      },
+      options,
+    );
+    if (!succeeded) return undefined;
+    // They do not fit into one transaction. If this fails, they go when the token would have expired.
+    for (const { id, projects } of tokens.map((entry) => accessTokenCodec.decode(entry).value)) {
+      const success = projectUses("token", id, projects).map(({ key }) => deleteKey(key));
+      if (success.length > 0) await store.transact({ compare: [], success }, options);
+    }
+    return revision;
+  }
+
+  return {
+    begin: (operation, plan, options) =>
+      changeOnce(
+        store,
+        {
+          what: "replace the certificate authorities",
+          operation,
+          attempt: (once) => attempt(plan, { compare: [once.compare], success: [once.record] }, options),
+        },
+        options,
+      ),
+    change: (plan, { term, ...options } = {}) =>
+      settle("continue to replace the certificate authorities", async () => {
+        const revision = await attempt(plan, { compare: term ? [termCompare(term)] : [], success: [] }, options);
+        return revision === undefined ? undefined : { value: revision };
+      }),
+  };
+}
+
+/** For the transaction that removes a node. Records it if it is or was a server, and so has had a copy of the store. */
+export async function recordRemovedServer(
+  store: KeyValueStore,
+  { id: nodeId, server }: NodeRegistration,
+  options?: CallOptions,
+): Promise<TransactionParts> {
+  const [part, keys, previous] = await Promise.all([
+    store.get(serverPartKey(nodeId), options),
+    readRecord(store, nodeKeysKey(nodeId), nodeKeysCodec, options),
+    readRecord(store, authoritiesKey, authoritiesCodec, options),
+  ]);
+  // Without keys, it was removed before.
+  if ((part === undefined && !server) || keys === undefined || previous === undefined)
+    return { compare: [], success: [] };
+  const keyFingerprints = keys.value.keys.slice(-authorityLimits.keysOfRemovedServer).map((key) => key.fingerprint);
+  const removedServers = [...previous.value.removedServers, { nodeId, keyFingerprints, isCovered: false }];
+  const next = { ...previous.value, removedServers: removedServers.slice(-authorityLimits.removedServers) };
+  return {
+    compare: [unchanged(authoritiesKey, previous)],
+    success: [putRecord(authoritiesKey, authoritiesCodec, next)],
+  };
+}
