@@ -9,7 +9,9 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 import { identityOptions } from "#trust/tls-options.ts";
+import { createTrustedConnections } from "#trust/trusted-connections.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { createPeerConnections } from "./peer-connections.ts";
 
@@ -125,4 +127,35 @@ test("a stream that a peer refuses before it is read fails that read, and not th
   await assert.rejects(Array.fromAsync(client.watchVms({})), /404/);
   await assert.rejects(client.listVms({}), /404/);
   await assert.rejects(Array.fromAsync(early), /404/);
+});
+
+test("tunnels to a node end when the authority of its certificate is dropped", async (context) => {
+  const [old, next] = [await createTrustedCluster("c"), await createTrustedCluster("c")];
+  const open = new Set<TLSSocket>();
+  const options = { ...identityOptions(await old.node("node-1")), ALPNProtocols: ["h2", "blixard-port"] };
+  const server = createServer(options, (socket) => {
+    open.add(socket.on("error", () => undefined).resume());
+    socket.once("close", () => open.delete(socket));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  context.after(() => server.close());
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const [before, after] = [await old.node("node-2"), await next.node("node-2")];
+  let material = before;
+  const { watch, recheck } = createTrustedConnections(() => material.authoritiesPem);
+  const telemetry = createMemoryTelemetry();
+  const peers = createPeerConnections({ clusterId: "c", trust: () => material, watch, now: Date.now, telemetry });
+  context.after(() => peers.close());
+  const { encrypted } = peers.openTunnel({ id: "node-1", address }, "blixard-port");
+  await once(encrypted, "secureConnect");
+
+  material = { ...after, authoritiesPem: before.authoritiesPem + after.authoritiesPem };
+  recheck();
+  await new Promise(setImmediate);
+  assert.ok(!encrypted.destroyed, "a new authority ends nothing");
+  // Its handshake is still under way when the authority is dropped.
+  const late = peers.openTunnel({ id: "node-1", address }, "blixard-port").encrypted;
+  material = after;
+  recheck();
+  await waitFor("all connections to end", () => encrypted.destroyed && late.destroyed && open.size === 0);
 });

@@ -26,8 +26,11 @@ export function createTrustedConnections(authoritiesPem: () => string): TrustedC
     const certificate = new X509Certificate(der);
     if (authorities.some((authority) => isIssuedBy(certificate, authority))) return;
     const raw = open.get(encrypted);
-    if (raw?.destroyed === false) raw.resetAndDestroy();
-    encrypted.destroy();
+    // A connection must not be reset within the event of its handshake, so this waits for the next turn.
+    setImmediate(() => {
+      if (raw?.destroyed === false) raw.resetAndDestroy();
+      encrypted.destroy();
+    });
   }
 
   return {
