@@ -87,13 +87,16 @@ export async function openWatch(origin: string, identity: Identity): Promise<Inc
   return answer.on("error", () => undefined).resume();
 }
 
-/** Poses as a server, and counts what clients send it. */
+/**
+ * Poses as a server, and counts the requests of logins and commands, which use HTTP/1.1. A login may also ask it over
+ * HTTP/2 whether its authority is a successor. That request has no secret.
+ */
 export async function pose(identity: Identity) {
   let receivedBytes = 0;
   const server = createServer({ ...identity, ALPNProtocols: ["h2", "http/1.1"] }, (socket) => {
     socket.on("error", () => undefined);
     socket.on("data", (data: Buffer) => {
-      receivedBytes += data.length;
+      if (socket.alpnProtocol !== "h2") receivedBytes += data.length;
       socket.destroy();
     });
   });
