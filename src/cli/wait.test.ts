@@ -54,6 +54,7 @@ describe(
           vms: acceptAll(VmService, { vm: fakeVm() }),
           backups: acceptAll(BackupService, { id: "1" }),
           nodes: { drainNode: () => ({}), getDrain: freeze },
+          cluster: { replaceAuthorities: () => ({}), getAuthorities: freeze },
           volumes: {
             getVolume: (request, context) =>
               volumeReads++ === 0 ? { status: { vm: "web" } } : freeze(request, context),

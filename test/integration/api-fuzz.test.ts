@@ -41,7 +41,11 @@ const CONCURRENCY = 16;
 const services: readonly [DescService, ...DescService[]] = [
   Health,
   ServerReflection,
-  ...apiServices.map(({ descriptor }) => descriptor),
+  // A replacement of the authorities would end the fuzzer's own certificate.
+  ...apiServices.map(({ descriptor }) => ({
+    ...descriptor,
+    methods: descriptor.methods.filter(({ name }) => name !== "ReplaceAuthorities"),
+  })),
 ];
 
 type Protocol = "json" | "proto" | "connect+json" | "connect+proto" | "grpc" | "grpc-web" | "odd";
@@ -136,7 +140,7 @@ async function createKeyValues({ addresses }: Target): Promise<Readonly<Record<s
     callPlain(addresses.unix, { method: `blixard.v1.${method}`, body: JSON.stringify(request) });
   const vm = `vm-${randomInt(2 ** 31)}`;
   await call("VmService/CreateVm", { name: vm, spec: { image: IMAGE } });
-  const { json } = await call("AccessService/CreateToken", {});
+  const { json } = await call("AccessService/CreateToken", { role: "CALLER_ROLE_OPERATOR" });
   assert.ok(typeof json?.["secret"] === "string", JSON.stringify(json));
   return {
     vm,
