@@ -16,11 +16,11 @@ import {
   type AuthorityState,
   type ClusterAuthorities,
   hasPrivateKey,
-  type HeldTrust,
   type ReplacementStep,
   type TrustedAuthority,
   withoutPrivateKey,
 } from "#model/access/authority.ts";
+import type { HeldTrust } from "#model/cluster/held-trust.ts";
 import { bundleAuthorities } from "./authority-rotation.ts";
 import { createAuthority } from "./certificates.ts";
 import { isIssuedBy, splitCertificates } from "./identify-peer.ts";

@@ -1,6 +1,7 @@
 /** Who has not yet taken part in a replacement of the certificate authorities. Pure. */
 import type { CertifiedKey } from "#model/access/access.ts";
-import { type AuthorityState, fulfils, type ReplacementStep, replacementSteps } from "#model/access/authority.ts";
+import { type AuthorityState, type ReplacementStep, replacementSteps } from "#model/access/authority.ts";
+import { fulfils } from "#model/cluster/held-trust.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { wantedTrust } from "#trust/authority-replacement.ts";
 

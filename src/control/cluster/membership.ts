@@ -1,6 +1,6 @@
 /** Lets nodes join with a token and renew their certificates. */
 import { addKey, type NodeKeys } from "#model/access/access.ts";
-import type { HeldTrust } from "#model/access/authority.ts";
+import type { HeldTrust } from "#model/cluster/held-trust.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid, parseNodeId } from "#model/names.ts";

@@ -2,7 +2,7 @@
 import type { Clock } from "#base/clock.ts";
 import type { Repetition, Tasks } from "#base/tasks.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
-import { fulfils, type HeldTrust } from "#model/access/authority.ts";
+import { fulfils, type HeldTrust } from "#model/cluster/held-trust.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heldTrust } from "#trust/authority-replacement.ts";
 import type { CertificateKeeper } from "#trust/certificate-keeper.ts";

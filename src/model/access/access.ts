@@ -1,5 +1,5 @@
 /** Access to the cluster: users with a role, nodes, and the tokens with which both get their certificates. */
-import type { HeldTrust } from "./authority.ts";
+import type { HeldTrust } from "../cluster/held-trust.ts";
 import { type Grants, type Right, type UserRole, userRoles } from "./principal.ts";
 
 export const tokenRoles = ["node", ...userRoles] as const;

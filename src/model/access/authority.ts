@@ -93,18 +93,6 @@ export interface RemovedServer {
 /** The oldest are forgotten first. */
 export const authorityLimits = { successions: 32, removedServers: 16, keysOfRemovedServer: 2 } as const;
 
-/** Which authorities a node or its member uses. */
-export interface HeldTrust {
-  /** Hash of those that it trusts. */
-  readonly bundle: string;
-  /** Fingerprint of the one that has signed its certificate. In a demand, an empty one stands for any. */
-  readonly issuer: string;
-}
-
-export function fulfils(held: HeldTrust | undefined, wanted: HeldTrust): boolean {
-  return held?.bundle === wanted.bundle && (wanted.issuer === "" || held.issuer === wanted.issuer);
-}
-
 export function withoutPrivateKeys(state: AuthorityState): AuthorityState {
   return { ...state, nodes: state.nodes.map(withoutPrivateKey), peers: state.peers.map(withoutPrivateKey) };
 }

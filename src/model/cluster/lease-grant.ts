@@ -1,5 +1,5 @@
 /** The control plane's response to each heartbeat. */
-import type { HeldTrust } from "../access/authority.ts";
+import type { HeldTrust } from "./held-trust.ts";
 import type { ServerPart } from "./consensus.ts";
 
 export interface LeaseGrant {

@@ -15,7 +15,7 @@ import {
   UserRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { AccessToken, CertifiedKey, NodeKeys, TokenUse, User } from "#model/access/access.ts";
-import type { HeldTrust } from "#model/access/authority.ts";
+import type { HeldTrust } from "#model/cluster/held-trust.ts";
 import { allRights } from "#model/access/principal.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { grantsFromMessage, grantsToMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
