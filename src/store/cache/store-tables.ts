@@ -248,15 +248,8 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     cluster: recordsIn(clusters, valueOf(clusterCodec), () => ({ kind: "cluster" })),
     users: recordsIn(users, valueOf(userCodec), accessTouched),
     "node-keys": recordsIn(nodeKeys, valueOf(nodeKeysCodec), accessTouched),
-    authorities: recordsIn(
-      authorities,
-      (entry) => withoutPrivateKeys(authoritiesCodec.decode(entry).value),
-      accessTouched,
-    ),
-    objects: {
-      put: setObject,
-      delete: setObject,
-    },
+    authorities: recordsIn(authorities, decodeAuthorities, accessTouched),
+    objects: { put: setObject, delete: setObject },
     uses: links(objectIndex.setUse),
     claims: links(objectIndex.setClaim),
     ...backupTables(backupIndex),
@@ -327,6 +320,11 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
       accessRevision ??= revision;
     },
   };
+}
+
+/** Private keys stay in the store. */
+function decodeAuthorities(entry: KeyValue): AuthorityState {
+  return withoutPrivateKeys(authoritiesCodec.decode(entry).value);
 }
 
 function valueOf<T extends object>(codec: RecordCodec<T>): (entry: KeyValue) => T {
