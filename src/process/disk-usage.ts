@@ -1,7 +1,7 @@
 /** Measures what a directory takes on the disk. */
-import { lstat, readdir } from "node:fs/promises";
-import { join } from "node:path";
+import { lstat } from "node:fs/promises";
 import { forEachConcurrently } from "#base/concurrency.ts";
+import { ForeignFolder } from "./foreign-folder.ts";
 
 export interface DiskUsage {
   readonly bytes: number;
@@ -11,23 +11,26 @@ export interface DiskUsage {
 
 const BLOCK_BYTES = 512;
 const CONCURRENT_CALLS = 64;
+/** Each level holds a descriptor. Container images may have fewer. */
+const MAXIMUM_DEPTH = 256;
 
-/**
- * Does not follow links: Node's own recursive `readdir` does, also out of the directory and in circles. Ignores what
- * disappears meanwhile.
- */
+/** Does not follow links. Ignores what disappears meanwhile. */
 export async function measureDiskUsage(directory: string): Promise<DiskUsage> {
-  const waiting = [directory];
   let [blocks, entries] = [0, 0];
-  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-    const parent = next;
-    const found = await readdir(parent, { withFileTypes: true }).catch(() => []);
-    await forEachConcurrently(found, CONCURRENT_CALLS, async ({ name }) => {
-      const facts = await lstat(join(parent, name)).catch(() => undefined);
+
+  async function measure(opening: Promise<ForeignFolder>, depth: number): Promise<void> {
+    await using folder = await opening.catch(() => undefined);
+    if (folder === undefined) return;
+    const [names, below] = [await folder.list().catch(() => []), new Set<string>()];
+    await forEachConcurrently(names, CONCURRENT_CALLS, async (name) => {
+      const facts = await folder.at(name, (path) => lstat(path)).catch(() => undefined);
       blocks += facts?.blocks ?? 0;
+      if (facts?.isDirectory() === true) below.add(name);
     });
-    entries += found.length;
-    for (const entry of found) if (entry.isDirectory()) waiting.push(join(parent, entry.name));
+    entries += names.length;
+    for (const name of depth < MAXIMUM_DEPTH ? below : []) await measure(folder.openFolder(name), depth + 1);
   }
+
+  await measure(ForeignFolder.open(directory), 0);
   return { bytes: blocks * BLOCK_BYTES, entries };
 }

@@ -72,6 +72,7 @@ test("a socket is not found through a link", async () => {
 test("removing a folder removes its links, and not what they name", async () => {
   await using scene = await createScene();
   await symlink(scene.at("outside"), scene.at("root/sub/link"));
+  await writeFile(Buffer.concat([Buffer.from(scene.at("root/sub/")), Buffer.from([0xff])]), "");
   for (const name of ["sub", "sub"]) await scene.root.remove(name);
   assert.deepEqual([await scene.root.list(), await readdir(scene.at("outside"))], [[], ["file"]]);
 });

@@ -6,7 +6,7 @@
  */
 import { constants, type Stats } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rmdir, unlink } from "node:fs/promises";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 
@@ -14,7 +14,7 @@ import { systemCodeOf } from "#base/system-error.ts";
 export const O_PATH = 0o10000000;
 
 const WRITABLE_BY_OTHERS = 0o022;
-const MAXIMUM_DEPTH = 256;
+const MAXIMUM_DEPTH = 2048;
 
 /**
  * Paths are relative, and have no `..`. Methods throw BlixardError FILE_UNUSABLE for a link or a wrong kind of file, and
@@ -39,11 +39,6 @@ export class ForeignFolder implements AsyncDisposable {
   static async below(root: string, path: string, createMode?: number): Promise<ForeignFolder> {
     await using folder = await ForeignFolder.open(root);
     return await folder.openFolder(path, createMode);
-  }
-
-  /** For a child process that is to get this folder. */
-  get descriptor(): number {
-    return this.#handle.fd;
   }
 
   /**
@@ -94,17 +89,8 @@ export class ForeignFolder implements AsyncDisposable {
   }
 
   /** Removes an entry with all that it contains. `rm` walks by paths, and so could be led outside. Idempotent. */
-  async remove(name: string, depth = 0): Promise<void> {
-    try {
-      return await this.at(name, unlink);
-    } catch (error) {
-      unless("ENOENT", "EISDIR")(error);
-      if (systemCodeOf(error) === "ENOENT") return;
-    }
-    if (depth > MAXIMUM_DEPTH) throw refuse(this.name, "has too many levels of folders");
-    await using folder = await this.openFolder(name);
-    for (const entry of await folder.list()) await folder.remove(entry, depth + 1);
-    await this.at(name, (path) => rmdir(path)).catch(unless("ENOENT"));
+  remove(name: string): Promise<void> {
+    return this.at(name, (path) => removeEntry(Buffer.from(path), 0));
   }
 
   list(): Promise<string[]> {
@@ -149,6 +135,27 @@ export class ForeignFolder implements AsyncDisposable {
     const { uid, mode } = await this.#handle.stat();
     return uid === file.uid && (mode & WRITABLE_BY_OTHERS) === 0;
   }
+}
+
+/** For a tree of the node that has foreign folders in it. Idempotent. */
+export async function removeTree(path: string): Promise<void> {
+  await using parent = await ForeignFolder.open(dirname(path)).catch(unless("ENOENT"));
+  await parent?.remove(basename(path));
+}
+
+/** Names are bytes here, because one that is not UTF-8 must not keep its folder for ever. */
+async function removeEntry(path: Buffer, depth: number): Promise<void> {
+  const isFolder = await unlink(path).then(
+    () => false,
+    (error: unknown) => unless("ENOENT", "EISDIR")(error) ?? systemCodeOf(error) === "EISDIR",
+  );
+  if (!isFolder) return;
+  if (depth > MAXIMUM_DEPTH) throw refuse("a folder", `has more than ${MAXIMUM_DEPTH} levels`);
+  await using folder = await open(path, O_PATH | constants.O_NOFOLLOW | constants.O_DIRECTORY).catch(unless("ENOENT"));
+  if (folder === undefined) return;
+  const inside = Buffer.from(`/proc/self/fd/${folder.fd}/`);
+  for (const name of await readdir(inside, "buffer")) await removeEntry(Buffer.concat([inside, name]), depth + 1);
+  await rmdir(path).catch(unless("ENOENT"));
 }
 
 function unless(...codes: readonly string[]): (error: unknown) => undefined {

@@ -10,7 +10,6 @@
  *   recover: the guardian's list → machines, exits
  *   stop:    disconnects; guests keep running; a guardian without guests exits
  */
-import { rm } from "node:fs/promises";
 import { availableParallelism } from "node:os";
 import { join, resolve } from "node:path";
 import { ensureGuardian, type GuardianProgram } from "#guardian/ensure-guardian.ts";
@@ -20,6 +19,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { Repetition } from "#base/tasks.ts";
 import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
+import { removeTree } from "#process/foreign-folder.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { changeSnapshots, finishSnapshots, type SnapshotDisks } from "../change-snapshots.ts";
 import type { CopyRoute, LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
@@ -316,7 +316,7 @@ async function remove({ vmsDir, host, machines, copies, ended }: RuntimeParts, v
   await Promise.all([copies.end(vmId), endRelay(vmDirectoryOf(vmsDir, vmId).root), ended.tapsRemoved(vmId)]);
   await Promise.all([removeLeftTap(vmId, host.tools), host.privateNetworks?.remove(vmId)]);
   await ended.acknowledge(vmId, host.client);
-  await rm(vmDirectoryOf(vmsDir, vmId).root, { recursive: true, force: true });
+  await removeTree(vmDirectoryOf(vmsDir, vmId).root);
 }
 
 /** The VM's turn lasts until the files are disposed of. */

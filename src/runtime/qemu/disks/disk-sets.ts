@@ -8,6 +8,7 @@ import { systemCodeOf } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { SetAsideDisks } from "#model/vm/vm.ts";
 import { replaceDurableFile, syncDirectory } from "#process/durable-file.ts";
+import { removeTree } from "#process/foreign-folder.ts";
 import type { DiskSets } from "../../runtime.ts";
 import { MARK_FILE, type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
 import { diskNameOf, withStorageErrors } from "./vm-disks.ts";
@@ -36,7 +37,7 @@ export function createDiskSets(vmsDir: string, endWrites: (vmId: string) => Prom
     async takeBack(vmId, epoch) {
       const { root, older } = directoryOf(vmId);
       await withStorageErrors(async () => {
-        await rm(root, { recursive: true, force: true });
+        await removeTree(root);
         await move(join(older, String(epoch)), root);
       });
       await succeeds(rmdir(older));
@@ -54,8 +55,8 @@ export function createDiskSets(vmsDir: string, endWrites: (vmId: string) => Prom
       const { older } = directoryOf(vmId);
       const path = join(older, String(epoch));
       // The mark goes last, so that what a crash leaves is still known.
-      await rm(join(path, "guest"), { recursive: true, force: true });
-      await rm(path, { recursive: true, force: true });
+      await removeTree(join(path, "guest"));
+      await removeTree(path);
       await succeeds(rmdir(older));
     },
   };

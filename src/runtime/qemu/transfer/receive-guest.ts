@@ -2,7 +2,7 @@
 import { chown, mkdir } from "node:fs/promises";
 import type { Socket } from "node:net";
 import { join } from "node:path";
-import { ForeignFolder } from "#process/foreign-folder.ts";
+import { removeTree } from "#process/foreign-folder.ts";
 import type { GuestUser } from "../host/confinement.ts";
 import { connectToQemu } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
@@ -17,7 +17,7 @@ const DISKS = "disks.sock";
 export async function makeArrivalDirectory(guestDirectory: string, user: GuestUser | undefined): Promise<void> {
   await withStorageErrors(async () => {
     const path = join(guestDirectory, DIRECTORY);
-    await removeArrivalDirectory(guestDirectory);
+    await removeTree(path);
     await mkdir(path, { mode: 0o700 });
     if (user !== undefined) await chown(path, user.uid, user.gid);
   });
@@ -45,12 +45,7 @@ export async function awaitGuest(execute: Execute, diskNodes: readonly string[],
 /** The guest is complete, and its disks belong to this QEMU alone. */
 export async function finishArrival(execute: Execute, guestDirectory: string, diskCount: number): Promise<void> {
   if (diskCount > 0) await execute("nbd-server-stop");
-  await removeArrivalDirectory(guestDirectory);
-}
-
-async function removeArrivalDirectory(guestDirectory: string): Promise<void> {
-  await using folder = await ForeignFolder.open(guestDirectory);
-  await folder.remove(DIRECTORY);
+  await removeTree(join(guestDirectory, DIRECTORY));
 }
 
 export async function openArrival(guestDirectory: string, channel: number): Promise<Socket> {
