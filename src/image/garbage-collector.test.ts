@@ -5,7 +5,9 @@ import { test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
 import { aKernel, anInitrd } from "#test/support/image-files.ts";
 import { importImage, inPieces, listFiles, never, startImageStore } from "#test/support/image-fixture.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { createGarbageCollector } from "./garbage-collector.ts";
 import { CHUNK_SIZE_BYTES } from "./manifest.ts";
 
 test("removing an image keeps chunks that another one shares", async (context) => {
@@ -106,18 +108,26 @@ test("an import whose name was refused leaves no files", async (context) => {
   await waitFor("nothing is left", async () => (await listFiles(fixture.directory)).length === 0);
 });
 
-test("an import keeps a chunk that it needs while a sweep is already running", async (context) => {
-  const fixture = await startImageStore(context);
-  const kernel = aKernel(4096);
-  const old = await importImage(fixture, { name: "old", kernel });
-  await fixture.images.collectGarbage();
-  fixture.manifests.splice(0);
-  const listed = Promise.withResolvers<[]>();
-  fixture.store.listManifests = () => listed.promise;
-  const removed = fixture.images.remove(old);
-  const imported = await importImage(fixture, { name: "new", kernel });
-  fixture.store.listManifests = async () => fixture.manifests;
-  listed.resolve([]);
-  await removed;
-  assert.deepEqual(await readFile((await fixture.images.materialize(imported, never)).kernelPath ?? ""), kernel);
+test("a running sweep spares what an import has held since it began, and an import waits for what it is removing", async () => {
+  const [listed, removing] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const events: string[] = [];
+  const collector = createGarbageCollector(async (isHeld) => {
+    await listed.promise;
+    events.push(...["stored", "unused"].filter((name) => !isHeld(name)).map((name) => `removes ${name}`));
+    await removing.promise;
+    events.push("has swept");
+  }, strictTasks());
+  collector.request();
+  {
+    using finished = collector.hold();
+    await finished.add(["stored"]);
+  }
+  listed.resolve();
+  await waitFor("the removal", () => events.length > 0);
+  using late = collector.hold();
+  await late.add(["new"]);
+  const added = late.add(["unused"]).then(() => events.push("stores unused"));
+  removing.resolve();
+  await added;
+  assert.deepEqual(events, ["removes unused", "has swept", "stores unused"]);
 });
