@@ -173,6 +173,11 @@ test("a stolen server is locked out, also if the leader fails meanwhile", (conte
     }
     assert.deepEqual((await authoritiesOn(witness)).pendingUsers, ["eve"]);
     assert.equal(machine.receivedBytes() + impostor.receivedBytes(), 0);
+
+    // The machine is found again, and returns with the member that it had.
+    await stolen.start(["--join", await witness.node.invite()]);
+    await cluster.waitForReturn(stolen);
+    assert.equal(await ask(`${urlOf(stolen, 7002)}/version`, asPeer), undefined);
   }));
 
 test("a single server replaces its authorities, and a node that was off returns with a token", (context) =>

@@ -153,7 +153,7 @@ test("no new key is stored while a member trusts the old authority, also if that
   assert.equal(await step(["one", "two", "former"]), "nodes_drop");
   assert.equal(await step(["one", "two", "former"]), undefined);
   assert.equal(new Set([...old, ...(await keys())]).size, 4);
-  assert.deepEqual(missedNodes(await stored(), await view()), ["three", "worker"]);
+  assert.deepEqual(missedNodes(await stored(), await view()), ["worker"]);
   assert.ok(!(await view()).authorities.peers.some(hasPrivateKey), "the cache has no secrets");
 });
 

@@ -38,12 +38,13 @@ export function awaitsTrustReport(state: AuthorityState, view: Pick<StoreView, "
   return !fulfils(view.nodeKeys.get(nodeId)?.trust, wantedTrust(state, "nodes"));
 }
 
-/** The nodes that are down, and have no certificate from the newest authority. */
+/** The nodes that are down, and have no certificate from the newest authority. A server gets one by itself. */
 export function missedNodes(state: AuthorityState, view: ProgressView): readonly string[] {
+  const isServer = (id: string): boolean => view.serverParts.get(id)?.value.invitation !== undefined;
   const hasMissed = (id: string): boolean => view.nodeKeys.get(id)?.keys.every((key) => isOld(key, state)) === true;
   return view
     .nodes()
-    .flatMap(({ id, alive }) => (!alive && hasMissed(id) ? [id] : []))
+    .flatMap(({ id, alive }) => (!alive && !isServer(id) && hasMissed(id) ? [id] : []))
     .toSorted();
 }
 

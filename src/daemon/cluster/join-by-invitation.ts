@@ -11,7 +11,9 @@ import { BlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
 import { isRefused, joinCluster } from "#peer/join-cluster.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
+import { giveUpMember } from "#store/etcd/member/membership.ts";
 import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
+import { isIssuedBy, splitCertificates } from "#trust/identify-peer.ts";
 import { parseInvitation, formatServerAddress } from "#trust/invitation.ts";
 import { recogniseCluster } from "#trust/recognise-cluster.ts";
 import {
@@ -64,6 +66,8 @@ export async function joinByInvitation(
       translateRpcErrors(() => joinCluster(request)),
     );
     if (clusterId !== undefined && clusterId !== joined.clusterId) throw forAnotherCluster(dataDir);
+    // Its member would wait for peers of the old authority, and a thief with that key could give it any records.
+    if (hasMissedReplacement(await readIntactTrustMaterial(files), joined)) await giveUpMember(dataDir);
     await writeTrustMaterial(files, joined);
     await replaceDurableFile(join(dataDir, JOINED_FILE), `${formatServerAddress(address)}\n`);
     await writeServers(dataDir, [...new Set([formatServerAddress(address), ...joined.servers])]);
@@ -101,6 +105,12 @@ export async function requireOwnCluster({ node }: Config, invitation: string, cl
 export async function hasValidCertificate({ node }: Config, clock: Clock): Promise<boolean> {
   const material = await readIntactTrustMaterial(trustFilesIn(join(node.dataDir, "trust"), "node"));
   return material !== undefined && isValidNow(material, clock);
+}
+
+function hasMissedReplacement(earlier: TrustMaterial | undefined, { authoritiesPem }: TrustMaterial): boolean {
+  if (earlier === undefined) return false;
+  const certificate = new X509Certificate(earlier.certificatePem);
+  return !splitCertificates(authoritiesPem).some((authority) => isIssuedBy(certificate, authority));
 }
 
 function isValidNow({ certificatePem }: TrustMaterial, clock: Clock): boolean {

@@ -16,6 +16,7 @@ import type { MemberInvitation, PeerMember } from "#model/cluster/consensus.ts";
 import {
   ensureMemberDirectory,
   isMarkedRemoved,
+  markRemoved,
   type MemberFile,
   type MemberPaths,
   memberPathsIn,
@@ -35,6 +36,11 @@ export async function readMembership(dataDir: string): Promise<Membership> {
   const member = await readMemberFile(paths);
   if (member === undefined) return "none";
   return member.joins !== undefined && !member.bootstrapped ? "joining" : "member";
+}
+
+/** For a member that cannot learn of its removal from the others. @throws BlixardError like `readMembership`, DISK_FULL */
+export async function giveUpMember(dataDir: string): Promise<void> {
+  if ((await readMembership(dataDir)) !== "none") await markRemoved(memberPathsIn(dataDir));
 }
 
 /** Undefined if this node has no member, or one that nobody has invited and that has never served. */
