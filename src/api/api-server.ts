@@ -150,8 +150,10 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       // This only decides which limit of connections applies, so it need not wait for a check.
       isNode: (certified) => nodeIdOf(certified, true) !== undefined,
       onRequest: (request, response, certified, hold) =>
-        afterCheck(certified, () =>
-          hold(holderOf(dispatcher.dispatch(viewOf(certified), request, response).principal)),
+        afterCheck(
+          certified,
+          () => hold(holderOf(dispatcher.dispatch(viewOf(certified), request, response).principal)),
+          dispatcher.isForServers(request),
         ),
       onOverload(address) {
         callTelemetry.rejected("overload");
@@ -203,6 +205,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       tokenFile: tcp.tokenFile,
       plainFromAnywhere: tcp.plainFromAnywhere === true,
       identify: tcp.tls?.identify ?? nobody,
+      now: () => clock.now(),
     };
     const accept = createAccept((certified) => createTcpView(token, policy, certified), {
       tls: tcp.tls && createTls(tcp.tls, tcp.tunnels),

@@ -3,7 +3,7 @@
  * and forwards the others to a server.
  */
 import type { DescService } from "@bufbuild/protobuf";
-import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
+import type { ServiceImpl } from "@connectrpc/connect";
 import { NodeBackupService } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { NodeGuestService } from "#gen/api/blixard/node/v1/guest_pb.ts";
@@ -29,8 +29,7 @@ import { allKinds } from "#kinds/all-kinds.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import { forwardCalls, type ForwardCallsOptions } from "#peer/forward-calls.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import { callKey } from "./call/call.ts";
-import { CALLER_HEADER, formatForwardedCaller } from "./call/forwarded-caller.ts";
+import { nameCaller } from "./call/forwarded-caller.ts";
 import { type AccessHandlerOptions, createAccessHandler } from "./handlers/access-handler.ts";
 import { type ApplyHandlerOptions, createApplyHandler } from "./handlers/apply-handler.ts";
 import { type BackupHandlerOptions, createBackupHandler } from "./handlers/backup/backup-handler.ts";
@@ -90,7 +89,7 @@ export interface ApiServicesOptions
     Omit<AccessHandlerOptions, "cache">,
     Omit<MembershipHandlerOptions, "cache">,
     Pick<NodeHandlerOptions, "nodeAdmission" | "nodeLinks" | "diagnoseNode" | "maximumVmsPerNode" | "imagesAt">,
-    Pick<MachineHandlerOptions, "diagnose" | "tasks">,
+    Pick<MachineHandlerOptions, "diagnose" | "tasks" | "peerRights">,
     ControlPlaneHandlerOptions {
   readonly manifests: ImageHandlerOptions["manifests"] & TemplateHandlerOptions["manifests"];
   readonly nodeId: string;
@@ -109,7 +108,7 @@ export interface AgentServicesOptions
     NodeUsageHandlerOptions,
     NodeBackupHandlerOptions,
     Pick<ForwardCallsOptions, "peers" | "servers">,
-    Pick<MachineHandlerOptions, "images" | "diagnose" | "tasks"> {
+    Pick<MachineHandlerOptions, "images" | "diagnose" | "tasks" | "peerRights"> {
   readonly localMachines: MachineHandlerOptions["machines"];
 }
 
@@ -148,8 +147,9 @@ export const apiServices: readonly ApiService[] = [
   service(TrashService, createTrashHandler),
   service(ClusterService, createClusterHandler),
   service(AccessService, createAccessHandler),
-  service(MembershipService, createMembershipHandler),
-  // Forwarded too: a node that was away may know only former servers. The first answer names the present ones.
+  service(MembershipService, createMembershipHandler, ({ servers }) => ({
+    listServers: () => ({ servers: [...servers.all] }),
+  })),
   service(ControlPlaneService, createControlPlaneHandler),
   service(
     MachineService,
@@ -175,9 +175,4 @@ export function createAgentServices(options: AgentServicesOptions): readonly Ser
     const forwarded = new Set(Object.keys(implementation).filter((name) => !(name in own)));
     return { descriptor, implementation, forwarded };
   });
-}
-
-function nameCaller({ values }: HandlerContext): Readonly<Record<string, string>> {
-  const caller = values.get(callKey)?.caller;
-  return { [CALLER_HEADER]: caller === undefined ? "anonymous" : formatForwardedCaller(caller) };
 }

@@ -29,6 +29,13 @@ export interface GuestReceiver {
   readVolume(file: VolumeVersion): AsyncIterable<Uint8Array>;
 }
 
+/** What another node may fetch from this one or send to it, besides what only servers may. */
+export interface PeerRights {
+  needsChunk(nodeId: string, sha256: string): boolean;
+  keepsVolume(nodeId: string, volumeId: string): boolean;
+  sendsGuest(nodeId: string, vmId: string): boolean;
+}
+
 /** Chunks of images on this node. */
 export interface ChunkReader {
   /** @throws BlixardError IMAGE_CORRUPT if it is missing or damaged */

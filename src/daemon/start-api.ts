@@ -1,10 +1,12 @@
 /** The node's API. Its listeners, connections and tunnels are the same in every role; only its services change. */
 import { join } from "node:path";
+import type { NodeObjects } from "#agent/node/node-objects.ts";
 import { type ApiAddresses, createApiServer } from "#api/api-server.ts";
 import { createAgentServices } from "#api/api-services.ts";
 import type { ServedService } from "#api/routes.ts";
 import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
 import type { Config } from "#config/config.ts";
+import { isServer } from "#control/access/node-rights.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import { createGuestTarget } from "#peer/guest-tunnel.ts";
 import { createStoreTarget } from "#peer/store-tunnel.ts";
@@ -13,6 +15,7 @@ import { CLIENT_SOCKET_NAME } from "#store/etcd/member/etcd-arguments.ts";
 import { planApiAddress } from "./addresses/advertised-address.ts";
 import { acceptForwardedPorts } from "./agent/start-port-forwarding.ts";
 import type { ClusterLink, LocalNode } from "./cluster/cluster-link.ts";
+import { createPeerRights } from "./cluster/peer-rights.ts";
 import { createNodeDoctor } from "./doctor/diagnose-node.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { StartEnvironment } from "./node-environment.ts";
@@ -21,6 +24,7 @@ import { createCardinalityReader } from "./telemetry/telemetry-inspection.ts";
 export interface ApiParts extends Pick<LocalNode, "agent" | "backups" | "doctor" | "networks"> {
   readonly link: ClusterLink;
   readonly images: ImageStore;
+  readonly objects: NodeObjects;
 }
 
 const API_STOP_MARGIN_MS = 3_000;
@@ -37,8 +41,9 @@ export async function startApi(
   const stopping = new AbortController();
   lifecycle.started({ name: "doctor", stop: () => stopping.abort(), stopTimeoutMs: 1_000 });
   const diagnose = createNodeDoctor(config, doctor, stopping.signal);
+  const peerRights = createPeerRights(link, agent, parts.objects);
   const services = (): readonly ServedService[] =>
-    link.server?.services({ agent, backups, doctor, diagnose, networks, ownAddress: () => ownAddress }) ??
+    link.server?.services({ agent, backups, doctor, diagnose, networks, peerRights, ownAddress: () => ownAddress }) ??
     createAgentServices({
       peers: link.peers,
       servers: link.servers,
@@ -48,6 +53,7 @@ export async function startApi(
       usage: agent.usage,
       localPlane: networks,
       localBackups: backups,
+      peerRights,
       images,
       doctor,
       diagnose,
@@ -99,8 +105,7 @@ function acceptTunnels(
   const guests = createGuestTarget((vmId, nodeId, channel) => agent.openChannel(vmId, nodeId, channel));
   const store = createStoreTarget({
     memberSocketPath: join(environment.runDirectory, CLIENT_SOCKET_NAME),
-    // The leader has given it a member, now or earlier: a former server finishes its calls through another one.
-    isServer: (nodeId) => link.server?.view().serverParts.has(nodeId) === true,
+    isServer: (nodeId) => link.server !== undefined && isServer(link.server.view(), nodeId, environment.clock.now()),
   });
   const stop = (): void => {
     guests.stop();

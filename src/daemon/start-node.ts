@@ -203,7 +203,12 @@ async function startParts(
     link.follow(grant);
     role.follow(grant);
   };
-  const agent = await startAgent(environment, { ...nodeRuntime, link, images, onGrant }, lifecycle, signal);
+  const { agent, objects } = await startAgent(
+    environment,
+    { ...nodeRuntime, link, images, onGrant },
+    lifecycle,
+    signal,
+  );
   environment.telemetry.followProjects(
     (vmId) => link.server?.view().intents.get(vmId)?.value.project ?? agent.vms.find((vm) => vm.vmId === vmId)?.project,
   );
@@ -212,7 +217,7 @@ async function startParts(
   const addresses = await tracing.span(nodeStartListen, { attributes }, () =>
     startApi(
       environment,
-      { link, agent, backups, images, networks: nodeRuntime.networks, doctor: observability.doctor },
+      { link, agent, objects, backups, images, networks: nodeRuntime.networks, doctor: observability.doctor },
       lifecycle,
     ),
   );

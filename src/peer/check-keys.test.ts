@@ -37,10 +37,6 @@ test("another server checks the keys if the current one cannot", async () => {
   }
 });
 
-test("with only servers of the previous release, certificates are accepted as in that release", async () => {
-  assert.deepEqual(await askServers("down", "older"), { roles: ["node", { role: "viewer" }], accessRevision: 0n });
-});
-
 test("no key is accepted if no server answers", async () => {
-  assert.equal(await askServers("down"), undefined);
+  assert.equal(await askServers("down", "older"), undefined);
 });

@@ -7,7 +7,6 @@ import { atMost, succeeds } from "#base/waiting.ts";
 import type { PresentedKey } from "#trust/certificate-holder.ts";
 import type { KeyAnswers } from "#trust/checked-keys.ts";
 import { grantsFromMessage } from "#wire/enum-codec.ts";
-import { fromRpcError } from "#wire/rpc-error.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 import type { ServerList } from "./server-list.ts";
 
@@ -47,25 +46,13 @@ export async function checkKeys(
   const { current, all } = servers;
   const preferred = ask(current);
   if ((await atMost(clock, HEAD_START_MS, succeeds(preferred))) === true) return preferred;
-  try {
-    return await Promise.any([preferred, ...all.filter((server) => server !== current).map(ask)]);
-  } catch (error) {
-    const isOlder = (error as AggregateError).errors.some((each) => fromRpcError(each).code === "UNIMPLEMENTED");
-    return isOlder ? byCertificates(keys) : undefined;
-  }
+  return Promise.any([preferred, ...all.filter((server) => server !== current).map(ask)]).catch(() => undefined);
 }
 
 /** @param grants absent in answers of the previous release */
 function accessOf(role: CallerRole, grants: Grants | undefined): KeyAccess | undefined {
   if (role === CallerRole.NODE) return "node";
+  if (role === CallerRole.SERVER) return "server";
   const user = grantsFromMessage(grants ?? { role, projects: {}, rights: [] });
   return user.role === undefined && user.projects === undefined ? undefined : user;
-}
-
-/** Servers of the previous release cannot check keys. Until one is upgraded, every valid certificate is accepted. */
-function byCertificates(keys: readonly PresentedKey[]): KeyAnswers {
-  return {
-    roles: keys.map(({ identity }) => (identity.kind === "node" ? "node" : { role: "viewer" })),
-    accessRevision: 0n,
-  };
 }

@@ -15,6 +15,8 @@ export interface FailoverControlPlaneOptions {
   readonly servers: ServerList;
   readonly controlPlaneOf: (server: string) => ControlPlane;
   readonly clock: Clock;
+  /** Called when a server says that it does not serve. It may know those that do. Must not throw. */
+  readonly askForServers?: (formerServer: string) => Promise<void>;
 }
 
 /** An embedded store has no more. With an external one, every node can be a server, and all would call all. */
@@ -42,6 +44,16 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
         const failure = servers.judge(server, toBlixardError(error), true);
         if (servers.current === server || tries >= servers.all.length) throw failure;
       }
+    }
+  }
+
+  /** A node that was away may know only former servers. */
+  async function findingServers(server: string, granted: Promise<LeaseGrant>): Promise<LeaseGrant> {
+    try {
+      return await granted;
+    } catch (error) {
+      if (toBlixardError(error).code === "SHUTTING_DOWN") await options.askForServers?.(server);
+      throw error;
     }
   }
 
@@ -76,8 +88,11 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
 
   return {
     register: (registration, fenced, absenceMs) =>
-      call((controlPlane) => controlPlane.register(registration, fenced, absenceMs)),
-    heartbeat,
+      findingServers(
+        servers.current,
+        call((controlPlane) => controlPlane.register(registration, fenced, absenceMs)),
+      ),
+    heartbeat: (leaseId) => findingServers(servers.current, heartbeat(leaseId)),
     async *watchAssignments(signal) {
       const server = servers.current;
       const until = AbortSignal.any([signal, servers.whileCurrent]);

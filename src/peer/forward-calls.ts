@@ -1,7 +1,7 @@
 /**
  * On nodes that are not servers, the API forwards each call unchanged to a server, with the name of the caller, and
  * returns the response. If the server fails before it responds, unary calls go to the next one, unless they are
- * unrepeatable.
+ * unrepeatable. Calls of nodes are not forwarded, because the server could not verify who made them.
  */
 import {
   type DescMethod,
@@ -13,6 +13,7 @@ import {
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import { CallerRole, rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { PROOF_HEADER } from "#trust/call-proof.ts";
 import { readDataTime, writeDataTime } from "#wire/data-time.ts";
 import { toRepeatableRequest } from "#wire/repeatable-request.ts";
 import { fromRpcError, isInterrupted } from "#wire/rpc-error.ts";
@@ -22,7 +23,7 @@ import type { ServerList } from "./server-list.ts";
 export interface ForwardCallsOptions {
   readonly peers: PeerConnections;
   readonly servers: ServerList;
-  /** Header with the original caller. */
+  /** Headers with the original caller. @throws BlixardError if the call must not be forwarded */
   readonly headersOf: (context: HandlerContext) => Readonly<Record<string, string>>;
 }
 
@@ -37,20 +38,29 @@ type Message = MessageShape<DescMethod["input"]>;
 function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
   const { peers, servers, headersOf } = options;
   const { role, slow, unrepeatable } = getOption(method, rules);
-  const isLong = role !== CallerRole.NODE && (slow || method.methodKind !== "unary");
+  if (role === CallerRole.NODE) {
+    return (): never => {
+      throw notAServer();
+    };
+  }
+  const isLong = slow || method.methodKind !== "unary";
   const transportTo = (server: string, { signal }: HandlerContext) =>
     peers.transport(server, isLong ? signal : undefined);
   if (method.methodKind === "unary") {
     const unary = method as DescMethod & { readonly methodKind: "unary" };
     return async (input: Message, context: HandlerContext): Promise<MessageInitShape<DescMethod["output"]>> => {
-      const request = toRepeatableRequest(method.input, input);
+      const headers = headersOf(context);
+      // A signed request must not change, so it can be repeated only if it has its own operation ID.
+      const isSigned = PROOF_HEADER in headers;
+      const request = isSigned ? input : toRepeatableRequest(method.input, input);
+      const isSentOnce = unrepeatable || (isSigned && "operationId" in input && input.operationId === "");
       // A single server gets a second chance: the connection to it may just have closed.
-      for (let remaining = unrepeatable ? 1 : Math.max(2, servers.all.length); ;) {
+      for (let remaining = isSentOnce ? 1 : Math.max(2, servers.all.length); ;) {
         const server = servers.current;
         const timeoutMs = context.timeoutMs() ?? (slow ? 0 : undefined);
         try {
           const transport = transportTo(server, context);
-          const answer = await transport.unary(unary, context.signal, timeoutMs, headersOf(context), request);
+          const answer = await transport.unary(unary, context.signal, timeoutMs, headers, request);
           writeDataTime(context.responseHeader, readDataTime(answer.header));
           return answer.message;
         } catch (error) {
@@ -64,6 +74,7 @@ function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
     input: Message | AsyncIterable<Message>,
     context: HandlerContext,
   ): AsyncGenerator<MessageInitShape<DescMethod["output"]>> {
+    const headers = headersOf(context);
     const server = servers.current;
     const messages = Symbol.asyncIterator in input ? input : onlyOne(input);
     // A server without a quorum would send no changes, without an error. Callers can begin a watch again.
@@ -72,7 +83,7 @@ function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
     try {
       const transport = transportTo(server, context);
       const streaming = method as DescMethod & { readonly methodKind: "bidi_streaming" };
-      const { message, header } = await transport.stream(streaming, signal, 0, headersOf(context), messages);
+      const { message, header } = await transport.stream(streaming, signal, 0, headers, messages);
       writeDataTime(context.responseHeader, readDataTime(header));
       yield* message;
     } catch (error) {
@@ -85,6 +96,11 @@ function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
     for await (const output of forwardStream(input, context)) return output;
     throw new BlixardError("INTERNAL", "the server ended the call without a response");
   };
+}
+
+/** With this code, callers try their next server. */
+export function notAServer(): BlixardError {
+  return new BlixardError("SHUTTING_DOWN", "the node is not a server now", { hint: "Call another server." });
 }
 
 async function* onlyOne(message: Message): AsyncGenerator<Message> {

@@ -63,8 +63,8 @@ export function createPeerNodes(peers: Pick<PeerConnections, "client" | "openTun
 /** @param openChannel must refuse nodes from which the VM does not come */
 export function createGuestTarget(
   openChannel: (vmId: string, fromNodeId: string, channel: number) => Promise<Duplex>,
-): TunnelListener & { readonly isCheckedOnce: boolean } {
-  const listener = acceptTunnels({
+): TunnelListener {
+  return acceptTunnels({
     protocol: GUEST_TUNNEL_PROTOCOL,
     maximumConnections: MAXIMUM_CONNECTIONS,
     async open(encrypted, nodeId) {
@@ -74,6 +74,4 @@ export function createGuestTarget(
       return { socket: near, reset: () => void near.destroy() };
     },
   });
-  // A copy of a disk may be written for years. Its connection ends when the VM leaves the other node, also a removed one.
-  return { ...listener, isCheckedOnce: true };
 }

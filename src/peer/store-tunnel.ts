@@ -16,6 +16,7 @@ const STORE_TUNNEL_PROTOCOL = "blixard-store";
 
 /** One client has few connections. More of them are a fault. */
 const MAXIMUM_CONNECTIONS = 64;
+const RECHECK_MS = 1_000;
 
 export interface OtherServer {
   readonly id: string;
@@ -92,7 +93,7 @@ export async function startStoreRelay({ socketPath, peers, servers }: StoreRelay
 export interface StoreTargetOptions {
   /** Client socket of this node's member. */
   readonly memberSocketPath: string;
-  /** Whether the cluster has given this node a member, now or earlier. Other nodes must not reach the store. */
+  /** Other nodes must not reach the store. */
   readonly isServer: (nodeId: string) => boolean;
 }
 
@@ -102,7 +103,11 @@ export function createStoreTarget({ memberSocketPath, isServer }: StoreTargetOpt
     maximumConnections: MAXIMUM_CONNECTIONS,
     async open(_encrypted, nodeId) {
       if (!isServer(nodeId)) throw new BlixardError("PERMISSION_DENIED", "only servers may use the store");
-      return localEnd(connect({ path: memberSocketPath, allowHalfOpen: true }));
+      const member = localEnd(connect({ path: memberSocketPath, allowHalfOpen: true }));
+      // A former server could otherwise keep its tunnel forever. No event says when its time is over.
+      const timer = setInterval(() => isServer(nodeId) || member.reset(), RECHECK_MS).unref();
+      member.socket.once("close", () => clearInterval(timer));
+      return member;
     },
   });
 }

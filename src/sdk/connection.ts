@@ -5,7 +5,7 @@
 import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
-import { createClient, type Transport } from "@connectrpc/connect";
+import { createClient, type Interceptor, type Transport } from "@connectrpc/connect";
 import { BlixardError, isPassing } from "#base/errors.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { avoidServer, connectToCluster } from "#cli/client/cluster-socket.ts";
@@ -48,6 +48,8 @@ export interface Call {
 interface Route {
   readonly baseUrl: string;
   readonly pool: CallPool;
+  /** They sign the calls of a login. */
+  readonly signers?: readonly Interceptor[];
 }
 
 /** Less than a node allows, so that no call begins on a connection that is just being closed. */
@@ -80,10 +82,10 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
       return routeTo(first.url, open);
     }
     const cluster = avoidServer(await findAgain(first), avoided);
-    const { baseUrl, server, socket, open } = await connectToCluster(cluster, Date.now, closed.signal);
+    const { baseUrl, server, socket, open, signers } = await connectToCluster(cluster, Date.now, closed.signal);
     connected = server;
     socket.destroy();
-    return routeTo(baseUrl, () => open("h2").setNoDelay());
+    return { ...routeTo(baseUrl, () => open("h2").setNoDelay()), signers };
   }
 
   /** The CLI may have renewed the certificate, or learned of other servers. */
@@ -116,7 +118,7 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
     const used = (route ??= findRoute());
     const forget = (): void => void (route === used && (route = undefined));
     used.catch(forget);
-    const { baseUrl, pool } = await unlessAborted(used, signal);
+    const { baseUrl, pool, signers = [] } = await unlessAborted(used, signal);
     for (const each of [signal, closed.signal]) each?.throwIfAborted();
     const ended = new AbortController();
     const end = (): void => ended.abort();
@@ -140,7 +142,7 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
       readMaxBytes: MAXIMUM_MESSAGE_BYTES,
       // Nodes are usually near, so compression costs more than it saves.
       acceptCompression: [],
-      interceptors: first.project === undefined ? [] : [fillProject(first.project)],
+      interceptors: [...(first.project === undefined ? [] : [fillProject(first.project)]), ...signers],
     });
     return { transport, options: { signal: ended.signal, headers }, explain, end };
   }

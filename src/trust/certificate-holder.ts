@@ -15,8 +15,12 @@ export interface CertificateHolder {
    * @throws BlixardError CERTIFICATE_INVALID; NODE_UNREACHABLE if no server has checked the key
    */
   readonly principal: () => Principal;
-  /** Resolves when the first check of the key has ended, also if it has failed. Undefined: it is not running. */
-  readonly pendingCheck?: () => Promise<void> | undefined;
+  /**
+   * Resolves when the check of the key has ended, also if it has failed. Undefined: none is running.
+   * @param asServer the caller needs to be a server. If it is known as an agent, it is checked again, because it may just
+   * have become one
+   */
+  readonly pendingCheck?: (asServer?: boolean) => Promise<void> | undefined;
   /** ID of the node in the certificate, as long as no server has checked its key. @throws like `principal` */
   readonly uncheckedNodeId?: () => string | undefined;
 }
@@ -37,13 +41,16 @@ export interface CertificatePolicy {
  * Checks the signature once. The returned function checks the date again, because the certificate may expire while the
  * connection is open. Both: @throws BlixardError CERTIFICATE_INVALID
  */
-export function readPresentedKey(certificate: Buffer, policy: CertificatePolicy): () => PresentedKey {
+export function readPresentedKey(
+  certificate: Buffer,
+  policy: CertificatePolicy,
+): () => PresentedKey & { readonly expireTimeMs: number } {
   const { clusterId, authoritiesPem, clock } = policy;
   const parsed = new X509Certificate(certificate);
   const identify = (): PeerIdentity =>
     identifyPeer(parsed, { clusterId, authoritiesPem: authoritiesPem(), nowMs: clock.now() });
-  const key = { identity: identify(), fingerprint: fingerprintOf(parsed.publicKey) };
   const expireTimeMs = parsed.validToDate.getTime();
+  const key = { identity: identify(), fingerprint: fingerprintOf(parsed.publicKey), expireTimeMs };
   return () => {
     if (clock.now() > expireTimeMs) identify();
     return key;
@@ -54,9 +61,10 @@ export function readPresentedKey(certificate: Buffer, policy: CertificatePolicy)
 export function principalOf(identity: PeerIdentity, role: KeyAccess | undefined): Principal {
   if (identity.kind === "node") {
     if (role === "node") return identity;
+    if (role === "server") return { ...identity, isServer: true };
     throw revoked(`node ${identity.nodeId} was removed from the cluster`, "blixard cluster token create");
   }
-  if (role !== undefined && role !== "node") return { ...identity, ...role };
+  if (typeof role === "object") return { ...identity, ...role };
   throw revoked(`access of user ${identity.name} was revoked`, `blixard access create ${identity.name} --role ROLE`);
 }
 

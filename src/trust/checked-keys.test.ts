@@ -9,13 +9,13 @@ import type { CertificateHolder } from "./certificate-holder.ts";
 import { createCheckedKeys } from "./checked-keys.ts";
 
 /** Names that begin with "node" are nodes; all others are users. */
-async function aNode(context: TestContext, roles: Record<string, TokenRole | undefined>, maximumKeys = 10) {
+async function aNode(context: TestContext, roles: Record<string, TokenRole | "server" | undefined>, maximumKeys = 10) {
   const clock = createManualClock();
   const cluster = await createTrustedCluster("c", clock.now());
   const server = { roles, accessRevision: 5n, answers: true, requests: [] as string[][], isThisNode: false };
   const accessOf = (name: string): KeyAccess | undefined => {
     const role = server.roles[name];
-    return role === undefined || role === "node" ? role : { role };
+    return role === undefined || role === "node" || role === "server" ? role : { role };
   };
   const keys = createCheckedKeys({
     clusterId: "c",
@@ -45,8 +45,10 @@ async function aNode(context: TestContext, roles: Record<string, TokenRole | und
     clock,
     server,
     changes,
-    async connect(name: string): Promise<CertificateHolder> {
-      const { certificatePem } = await (name.startsWith("node") ? cluster.node(name) : cluster.user(name));
+    async connect(name: string, lifetimeMs?: number): Promise<CertificateHolder> {
+      const { certificatePem } = await (name.startsWith("node")
+        ? cluster.node(name, lifetimeMs)
+        : cluster.user(name, lifetimeMs));
       const holder = keys.identify(new X509Certificate(certificatePem).raw);
       await holder.pendingCheck?.();
       return holder;
@@ -138,4 +140,32 @@ test("a connection keeps its access when the node stops being a server, until th
   server.roles["ada"] = undefined;
   await heartbeat(++server.accessRevision);
   assert.throws(() => ada.principal(), refused);
+});
+
+test("open calls are checked again when a certificate expires, on servers and on agents", async (context) => {
+  for (const isThisNode of [true, false]) {
+    const { clock, server, changes, connect } = await aNode(context, { ada: "admin", "node-1": "node" });
+    server.isThisNode = isThisNode;
+    const [ada, node] = [await connect("ada", 10_000), await connect("node-1", 20_000)];
+    for (const holder of [ada, node]) holder.principal();
+    await clock.advance(8_000);
+    assert.equal(changes.mock.callCount(), 0);
+    await clock.advance(4_000);
+    assert.equal(changes.mock.callCount(), 1);
+    assert.throws(ada.principal, refused);
+    node.principal();
+    await clock.advance(10_000);
+    assert.equal(changes.mock.callCount(), 2);
+  }
+});
+
+test("a new server counts as one with its first call, and a former one a minute later no longer", async (context) => {
+  const { clock, server, connect } = await aNode(context, { "node-1": "node" });
+  const node = await connect("node-1");
+  server.roles["node-1"] = "server";
+  await node.pendingCheck?.(true);
+  assert.deepEqual(node.principal(), { kind: "node", nodeId: "node-1", isServer: true });
+  server.roles["node-1"] = "node";
+  await clock.advance(62_000);
+  assert.deepEqual(node.principal(), { kind: "node", nodeId: "node-1" });
 });

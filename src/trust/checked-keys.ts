@@ -25,7 +25,7 @@ import {
 export interface KeyAnswers {
   /** In the order of the keys. Undefined: the key is refused. */
   readonly roles: readonly (KeyAccess | undefined)[];
-  /** The server's revision of users and keys. 0 if its release cannot check keys. */
+  /** The server's revision of users and keys. */
   readonly accessRevision: bigint;
 }
 
@@ -45,7 +45,7 @@ export interface CheckedKeys extends Pick<Repetition, "start" | "stop"> {
   readonly identify: (certificate: Buffer) => CertificateHolder;
   /** Call this with the revision of each confirmed heartbeat. */
   follow(accessRevision: bigint): void;
-  /** Calls back when a caller may have lost access. */
+  /** Calls back when a caller may have lost access, also because a certificate has expired. */
   readonly onChanged: (listener: () => void) => void;
   /** Call this when `lookUp` may give other answers. */
   readonly announceChange: () => void;
@@ -59,10 +59,12 @@ interface Answer {
 interface Entry {
   readonly key: PresentedKey;
   answer: Answer | undefined;
-  firstCheck: Promise<void> | undefined;
+  awaitedCheck: Promise<void> | undefined;
 }
 
 const INTERVAL_MS = 1_000;
+/** A node stops counting as a server without a change of the revision. There are few of them. */
+const SERVER_CHECK_MS = 60_000;
 
 export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
   const { clock, tasks, ask, lookUp, maximumKeys = accessLimits.checkedKeys } = options;
@@ -72,6 +74,9 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
   const stopping = new AbortController();
   /** The revision of a heartbeat since the last pass. */
   let confirmed: bigint | undefined;
+  /** The first end of a certificate that is in use. Listeners check their callers again, and so find the next one. */
+  let nextExpiryMs = Infinity;
+  let serversCheckedMs = clock.monotonicMs();
 
   function entryOf(key: PresentedKey): Entry {
     const id = `${describeOwner(key)} ${key.fingerprint}`;
@@ -82,13 +87,28 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
       return known;
     }
     if (entries.size >= maximumKeys) entries.delete(leastNeeded(entries));
-    const entry: Entry = { key, answer, firstCheck: undefined };
+    const entry: Entry = { key, answer, awaitedCheck: undefined };
     entries.set(id, entry);
-    if (answer === undefined)
-      entry.firstCheck = tasks.run({ name: "key_checks" }, () =>
-        check([entry], undefined).finally(() => (entry.firstCheck = undefined)),
-      ).ended;
+    if (answer === undefined) checkNow(entry);
     return entry;
+  }
+
+  function checkNow(entry: Entry): void {
+    entry.awaitedCheck ??= tasks.run({ name: "key_checks" }, () =>
+      check([entry], entry.answer?.accessRevision).finally(() => (entry.awaitedCheck = undefined)),
+    ).ended;
+  }
+
+  function checkServers(): void {
+    serversCheckedMs = clock.monotonicMs();
+    for (const entry of entries.values()) {
+      if (entry.answer?.role === "server" && lookUp?.(entry.key) === undefined) checkAgain(entry);
+    }
+  }
+
+  /** Calls do not wait for it. */
+  function checkAgain(entry: Entry): void {
+    tasks.run({ name: "key_checks" }, () => check([entry], entry.answer?.accessRevision));
   }
 
   async function check(asked: readonly Entry[], wanted: bigint | undefined): Promise<void> {
@@ -116,6 +136,7 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
   }
 
   const repetition = tasks.repeat({ name: "key_checks", clock, backoff: INTERVAL_MS }, async () => {
+    if (clock.monotonicMs() - serversCheckedMs >= SERVER_CHECK_MS) checkServers();
     const wanted = confirmed;
     confirmed = undefined;
     const due = [...entries.values()].filter((entry) => isDue(entry, wanted));
@@ -123,11 +144,22 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
     return INTERVAL_MS;
   });
 
+  // Apart from the checks, which may wait for servers.
+  const expiries = tasks.repeat({ name: "key_checks", clock }, async () => {
+    if (clock.now() <= nextExpiryMs) return INTERVAL_MS;
+    nextExpiryMs = Infinity;
+    announceChange();
+    return INTERVAL_MS;
+  });
+
   return {
-    start: repetition.start,
-    stop() {
+    start() {
+      repetition.start();
+      expiries.start();
+    },
+    async stop() {
       stopping.abort();
-      return repetition.stop();
+      await Promise.all([repetition.stop(), expiries.stop()]);
     },
     identify(certificate) {
       const currentKey = readPresentedKey(certificate, options);
@@ -136,10 +168,15 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
       return {
         principal() {
           const { answer } = entryOf(currentKey());
+          nextExpiryMs = Math.min(nextExpiryMs, presented.expireTimeMs);
           if (answer === undefined) throw unchecked(presented);
           return principalOf(identity, answer.role);
         },
-        pendingCheck: () => entryOf(presented).firstCheck,
+        pendingCheck(asServer = false) {
+          const entry = entryOf(presented);
+          if (asServer && entry.answer?.role === "node" && lookUp?.(presented) === undefined) checkNow(entry);
+          return asServer || entry.answer === undefined ? entry.awaitedCheck : undefined;
+        },
         uncheckedNodeId: () =>
           identity.kind === "node" && entryOf(currentKey()).answer === undefined ? identity.nodeId : undefined,
       };
@@ -154,14 +191,14 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
 }
 
 /** Revisions are compared for equality, because they decrease when a snapshot is restored. */
-function isDue({ answer, firstCheck }: Entry, confirmed: bigint | undefined): boolean {
-  if (answer === undefined) return firstCheck === undefined;
+function isDue({ answer, awaitedCheck }: Entry, confirmed: bigint | undefined): boolean {
+  if (answer === undefined) return awaitedCheck === undefined;
   return confirmed !== undefined && answer.accessRevision !== confirmed;
 }
 
 /** Keys of accepted nodes stay longest, because guests depend on their connections. */
 function leastNeeded(entries: ReadonlyMap<string, Entry>): string {
-  const other = entries.entries().find(([, { answer }]) => answer?.role !== "node");
+  const other = entries.entries().find(([, { answer }]) => typeof answer?.role !== "string");
   return other?.[0] ?? entries.keys().next().value ?? "";
 }
 

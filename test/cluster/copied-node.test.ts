@@ -40,7 +40,7 @@ test("a copy of a joined node starts only after the node has stopped, and then t
   await copy.startDaemon();
   node.watch.expectEnd(/NODE_ID_TAKEN/);
   await assert.rejects(node.startDaemon(), /NODE_ID_TAKEN/);
-  await copy.json(["vm", "restart", "web", "--wait"]);
+  await server.json(["vm", "restart", "web", "--wait"]);
 });
 
 test("a copy of a server does not start while the server runs, and disturbs nobody", async () => {

@@ -13,7 +13,7 @@ import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { FakeCliIo, type FakeCliIoOptions } from "#test/support/fake-cli-io.ts";
 import { freePort } from "#test/support/free-port.ts";
-import { clientOf } from "#test/support/open-calls.ts";
+import { clientOf, logInAt } from "#test/support/open-calls.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
@@ -21,6 +21,7 @@ import { fromRpcError } from "#wire/rpc-error.ts";
 const resources = new AsyncDisposableStack();
 let server: TestNode;
 let agent: TestNode;
+let loginAtAgent: Record<string, string>;
 
 before(async () => {
   const port = await freePort();
@@ -28,6 +29,7 @@ before(async () => {
   agent = resources.use(await TestNode.prepare({ toml: clusterNodeToml("node-2", `127.0.0.2:${port}`) }));
   await server.importDisk("demo");
   await agent.startDaemon(["--join", await server.invite()]);
+  loginAtAgent = await logInAt(agent, server);
   for (const [name, node] of Object.entries({ near: "node-1", far: "node-2", wide: "node-2", deep: "node-2" })) {
     await server.json([
       "vm",
@@ -48,7 +50,8 @@ after(() => resources.disposeAsync());
 
 /** Words are separated by spaces. */
 async function blixard(node: TestNode, line: string, options: FakeCliIoOptions = {}) {
-  const environment = { BLIXARD_ENDPOINT: `unix:${(await node.endpoints()).api.unix}`, ...options.environment };
+  const own = node === agent ? loginAtAgent : { BLIXARD_ENDPOINT: `unix:${(await node.endpoints()).api.unix}` };
+  const environment = { ...own, ...options.environment };
   const io = new FakeCliIo({ ...options, environment, randomHex: (bytes) => randomBytes(bytes).toString("hex") });
   return { exitCode: await runCli(line.split(" "), io), stdout: io.output, stderr: io.errors };
 }
@@ -118,7 +121,7 @@ describe("a command", () => {
   });
 
   test("runs with one request of plain JSON, and its output is limited", async () => {
-    const { api, tokenFile = "" } = await agent.endpoints();
+    const { api, tokenFile = "" } = await server.endpoints();
     const headers = {
       "content-type": "application/json",
       authorization: `Bearer ${(await readFile(tokenFile, "utf8")).trim()}`,

@@ -28,6 +28,6 @@ test("a node whose consensus member has no vote yet runs VMs", async () => {
   await second.startDaemon();
   await first.cli(["node", "cordon", "node-1"]);
   const creation = ["vm", "create", "web", "--image", "demo", "--root", "ephemeral", "--wait"];
-  const { vm } = await second.json<{ vm: { status: { nodeId: string } } }>(creation);
+  const { vm } = await first.json<{ vm: { status: { nodeId: string } } }>(creation);
   assert.equal(vm.status.nodeId, "node-2");
 });

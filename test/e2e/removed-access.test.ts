@@ -1,6 +1,5 @@
 /** A node that is not a server refuses removed nodes and revoked users, like a server, although it has no store. */
 import assert from "node:assert/strict";
-import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type Socket } from "node:net";
 import { join } from "node:path";
@@ -8,7 +7,7 @@ import { PassThrough } from "node:stream";
 import { after, before, describe, test } from "node:test";
 import { openContextFiles } from "#cli/client/contexts.ts";
 import { runCli } from "#cli/run-cli.ts";
-import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
+import { readServers, writeServers } from "#daemon/files/cluster-place.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
@@ -17,15 +16,12 @@ import { ServerReflection } from "#gen/grpc/grpc/reflection/v1/reflection_pb.ts"
 import { joinCluster, type JoinedCluster } from "#peer/join-cluster.ts";
 import { createPeerConnections, type PeerConnections } from "#peer/peer-connections.ts";
 import { PORT_TUNNEL_PROTOCOL } from "#peer/port-target.ts";
-import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
 import { formatGreeting } from "#peer/tunnel.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
-import { aRegistration } from "#test/support/store-fixtures.ts";
 import { TestNode } from "#test/support/test-node.ts";
-import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { requestCertificate } from "#trust/certificate-keeper.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
@@ -73,14 +69,6 @@ function connectWith(material: TrustMaterial): PeerConnections {
   return peers;
 }
 
-/** Only nodes that have registered and are lost can be removed. */
-async function remove(nodeId: string, peers: PeerConnections): Promise<void> {
-  const client = peers.client(ControlPlaneService, serverAddress);
-  const controlPlane = createRemoteControlPlane({ client, instanceId: "first", tracing: telemetry.tracing });
-  await controlPlane.register(aRegistration({ id: nodeId, server: false, apiAddress: undefined }), false);
-  await waitFor("the removal", async () => (await server.cli(["node", "remove", nodeId])).exitCode === 0);
-}
-
 /** "ok", or the code of the error. */
 function outcomeOf(call: Promise<unknown>): Promise<string> {
   return call.then(
@@ -97,8 +85,8 @@ function answerTo(call: () => Promise<unknown>): Promise<string> {
   });
 }
 
-function listSnapshots(peers: PeerConnections): Promise<unknown> {
-  return peers.client(MachineService, agentAddress).listSnapshots({ vmId });
+function ping(peers: PeerConnections): Promise<unknown> {
+  return peers.client(MachineService, agentAddress).ping({});
 }
 
 /** Undefined if the connection is closed before the guest has answered. */
@@ -137,12 +125,12 @@ describe("a node that was removed", () => {
       return { certificatePem: issued.certificate, authoritiesPem: issued.authorities };
     });
     unknown = connectWith(renewed);
-    assert.equal(await answerTo(() => listSnapshots(known)), "ok");
+    assert.equal(await answerTo(() => ping(known)), "ok");
     const opened = Promise.withResolvers<void>();
     void answerTo(() => holdStream(known, opened.resolve)).then((outcome) => (streamOutcome = outcome));
     await opened.promise;
     tunnel = await waitFor("a connection to the guest", () => connectToGuest(known));
-    await remove("node-3", known);
+    await server.json(["node", "remove", "node-3"]);
   });
 
   test("loses its open calls", async () => {
@@ -155,7 +143,7 @@ describe("a node that was removed", () => {
 
   test("cannot use guests, with any of its keys", async () => {
     for (const peers of [known, unknown]) {
-      assert.equal(await answerTo(() => listSnapshots(peers)), "CERTIFICATE_INVALID");
+      assert.equal(await answerTo(() => ping(peers)), "CERTIFICATE_INVALID");
       assert.equal(await connectToGuest(peers), undefined);
     }
   });
@@ -167,11 +155,11 @@ describe("a node that was removed", () => {
 
   test("can return with a new token, but its old keys stay refused, also after a restart of the agent", async () => {
     const returned = connectWith(await joinAs("node-3"));
-    assert.equal(await answerTo(() => listSnapshots(returned)), "ok");
+    assert.equal(await answerTo(() => ping(returned)), "ok");
     await agent.endDaemon();
     await agent.startDaemon();
-    assert.equal(await answerTo(() => listSnapshots(known)), "CERTIFICATE_INVALID");
-    assert.equal(await answerTo(() => listSnapshots(returned)), "ok");
+    assert.equal(await answerTo(() => ping(known)), "CERTIFICATE_INVALID");
+    assert.equal(await answerTo(() => ping(returned)), "ok");
   });
 });
 
@@ -196,37 +184,38 @@ test("a user has the current role on an agent, and no access after a revocation"
   await waitFor("the revocation", async () => (await outcomeOf(getLogLevel({}))) === "CERTIFICATE_INVALID");
 });
 
-test("a call that an agent gets from another node, and forwards again, keeps its caller", async () => {
-  const { listUsers } = connectWith(await joinAs("node-6")).client(AccessService, agentAddress);
-  const callAs = (caller: string) => answerTo(() => listUsers({}, { headers: { "blixard-caller": caller } }));
-  assert.equal(await callAs("owner"), "ok");
-  assert.equal(await callAs("anonymous"), "UNAUTHENTICATED");
-  const { certificatePem } = await (await createTrustedCluster(clusterId)).user("eve");
-  assert.notEqual(await callAs(new X509Certificate(certificatePem).raw.toString("base64url")), "ok");
+test("another agent reaches the published ports of a VM, and nothing else of it", async () => {
+  const peers = connectWith(await joinAs("node-6"));
+  await waitFor("a connection to the guest", () => connectToGuest(peers));
+  const { listSnapshots, receiveGuest, readVolume, readChunk } = peers.client(MachineService, agentAddress);
+  assert.equal(await answerTo(() => listSnapshots({ vmId })), "PERMISSION_DENIED");
+  assert.equal(await answerTo(() => Array.fromAsync(readVolume({ volumeId: vmId }))), "PERMISSION_DENIED");
+  assert.equal(await answerTo(() => readChunk({ sha256: "0".repeat(64) })), "PERMISSION_DENIED");
+  await assert.rejects(receiveGuest({ vmId }), /does not expect VM \S+ from node-6/);
 });
 
-test("a node that knows only a former server registers through it, and learns the present ones", async () => {
-  const client = connectWith(await joinAs("node-7")).client(ControlPlaneService, agentAddress);
-  const controlPlane = createRemoteControlPlane({ client, instanceId: "first", tracing: telemetry.tracing });
-  const registration = aRegistration({ id: "node-7", server: false, apiAddress: undefined });
-  const { leaseId } = await waitFor("an answer", () =>
-    controlPlane.register(registration, false).catch(() => undefined),
-  );
-  assert.deepEqual((await controlPlane.heartbeat(leaseId)).servers, [serverAddress]);
-  await assert.rejects(controlPlane.register({ ...registration, id: "node-2" }, false), { code: "PERMISSION_DENIED" });
+test("a node that knows only a former server learns the present ones from it", async () => {
+  await using late = await TestNode.prepare({ toml: clusterNodeToml("node-7", `127.0.0.7:${await freePort()}`) });
+  const { secret } = await server.json<{ secret: string }>(["cluster", "token", "create", "--never-server"]);
+  await late.startDaemon(["--join", secret]);
+  await late.endDaemon();
+  await writeServers(late.dataDirectory, [agentAddress]);
+  await late.startDaemon();
+  await waitFor("the present server", async () => (await readServers(late.dataDirectory)).join() === serverAddress);
 });
 
-test("while no server answers, known nodes keep their access, and others reach only published ports", async () => {
+test("while no server answers, known nodes keep their access, and others get none, because they may have been removed", async () => {
   const known = connectWith(await joinAs("node-4"));
   const unknown = connectWith(await joinAs("node-5"));
-  assert.equal(await answerTo(() => listSnapshots(known)), "ok");
+  assert.equal(await answerTo(() => ping(known)), "ok");
   await waitFor("a connection to the guest", () => connectToGuest(known));
   await server.endDaemon();
 
-  assert.equal(await answerTo(() => listSnapshots(known)), "ok");
-  for (const peers of [known, unknown]) await waitFor("a connection to the guest", () => connectToGuest(peers));
-  assert.equal(await outcomeOf(listSnapshots(unknown)), "NODE_UNREACHABLE");
+  assert.equal(await answerTo(() => ping(known)), "ok");
+  await waitFor("a connection to the guest", () => connectToGuest(known));
+  assert.equal(await connectToGuest(unknown), undefined);
+  assert.equal(await outcomeOf(ping(unknown)), "NODE_UNREACHABLE");
 
   await server.startDaemon();
-  assert.equal(await answerTo(() => listSnapshots(unknown)), "ok");
+  assert.equal(await answerTo(() => ping(unknown)), "ok");
 });

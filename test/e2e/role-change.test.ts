@@ -8,7 +8,7 @@ import { VmService, VmState, type WatchVmsResponse } from "#gen/api/blixard/v1/v
 import { findTool } from "#process/find-tool.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { freePort } from "#test/support/free-port.ts";
-import { beginImport, clientOf, follow } from "#test/support/open-calls.ts";
+import { beginImport, clientOf, follow, logInAt } from "#test/support/open-calls.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -67,6 +67,7 @@ test("the only server hands the cluster over and takes it back; guests, watches 
     const { stdout } = await second.cli(["node", "get", nodeId]);
     assert.match(stdout, /^Failing tasks:? +0$/m, "no background work fails on a healthy node");
   }
+  await logInAt(second, first);
   const nodes = [first, second];
   const watches = await Promise.all(nodes.map(async (node) => follow((await clientOf(node, VmService)).watchVms({}))));
   const imports = await Promise.all(nodes.map((node, index) => beginImport(node, `upload-${index}`)));
@@ -128,6 +129,7 @@ test("nodes join at once while images are imported, and a server whose etcd star
   await using third = await prepareNode(3, port);
   await first.startDaemon();
   await Promise.all([second, third].map(async (node) => node.startDaemon(["--join", await first.invite()])));
+  await logInAt(second, first);
   let imports = 0;
   await waitFor("three servers", async () => {
     await (

@@ -165,7 +165,7 @@ test("every method declares who may call it, and calls that change something are
     for (const method of service.methods) {
       const { requiredRole, audited } = rulesOf(method);
       const name = `${service.typeName}/${method.name}`;
-      assert.notEqual(requiredRole, "node", `${name} declares no role`);
+      assert.notEqual(requiredRole, "server", `${name} declares no role`);
       assert.equal(audited, !reading.test(method.name), name);
       // Everybody may renew their own certificate.
       assert.ok(!audited || requiredRole !== "viewer" || method.name === "RenewLogin", name);

@@ -33,6 +33,7 @@ import { testSeed } from "#test/support/seeded-random.ts";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 import { createKeyPair } from "#trust/key-pair.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
+import { readTrustMaterial, trustFilesIn } from "#trust/trust-material.ts";
 import { createCertificateRequest } from "#trust/x509.ts";
 
 const CALLS = 1000;
@@ -92,7 +93,9 @@ interface Target {
   readonly addresses: { readonly unix: string; readonly tcp: string };
   readonly token: string;
   /** To call the API as another node of the cluster. */
-  readonly asNode: ConnectionOptions;
+  readonly node: ConnectionOptions;
+  /** To call it as a server. */
+  readonly server: ConnectionOptions;
 }
 
 async function prepareTarget(node: TestNode): Promise<Target> {
@@ -100,10 +103,13 @@ async function prepareTarget(node: TestNode): Promise<Target> {
   const { api, tokenFile = "" } = await node.endpoints();
   const invitation = await node.invite();
   const joined = await joinCluster({ invitation, nodeId: "other", version, addresses: ["127.0.0.1"], now: Date.now });
+  const own = await readTrustMaterial(trustFilesIn(`${node.dataDirectory}/trust`, "node"));
+  const expected = { clusterId: joined.clusterId, now: Date.now };
   return {
     addresses: { unix: api.unix.replace(/^unix:/, ""), tcp: api.tcp },
     token: (await readFile(tokenFile, "utf8")).trim(),
-    asNode: clientTlsOptions(joined, { clusterId: joined.clusterId, now: Date.now }),
+    node: clientTlsOptions(joined, expected),
+    server: clientTlsOptions(own ?? assert.fail("the node has no certificate"), expected),
   };
 }
 
@@ -111,8 +117,13 @@ interface Attempt {
   readonly call: PlainCall;
   readonly protocol: Protocol;
   readonly http2: boolean;
-  /** Only nodes may call its method. */
-  readonly isForNodes: boolean;
+  /** Undefined: users may call its method. */
+  readonly peer: "node" | "server" | undefined;
+}
+
+function peerFor(method: DescMethod): Attempt["peer"] {
+  const { requiredRole } = rulesOf(method);
+  return requiredRole === "node" || requiredRole === "server" ? requiredRole : undefined;
 }
 
 function randomAttempt(random: Random): Attempt {
@@ -130,7 +141,7 @@ function randomAttempt(random: Random): Attempt {
     },
     protocol,
     http2: random.next() < 0.5,
-    isForNodes: rulesOf(method).requiredRole === "node",
+    peer: peerFor(method),
   };
 }
 
@@ -161,7 +172,7 @@ function validAttempt(method: DescMethod, keyValues: Readonly<Record<string, unk
     call: { method: `${method.parent.typeName}/${method.name}`, body, headers },
     protocol: "grpc",
     http2: true,
-    isForNodes: rulesOf(method).requiredRole === "node",
+    peer: peerFor(method),
   };
 }
 
@@ -336,14 +347,15 @@ async function attempt(target: Target, random: Random): Promise<string> {
 }
 
 async function send(target: Target, plan: Attempt, onTcp: boolean): Promise<string> {
-  const address = onTcp || plan.isForNodes ? target.addresses.tcp : target.addresses.unix;
+  const address = onTcp || plan.peer !== undefined ? target.addresses.tcp : target.addresses.unix;
   const headers: Record<string, string> = { ...plan.call.headers };
-  if (onTcp && !plan.isForNodes) headers["authorization"] = `Bearer ${target.token}`;
+  if (onTcp && plan.peer === undefined) headers["authorization"] = `Bearer ${target.token}`;
   const { te: _te, ...plainHeaders } = headers;
   // gRPC needs HTTP/2 for its trailers.
-  const overHttp2 = plan.http2 || plan.isForNodes || headers["content-type"]?.startsWith("application/grpc") === true;
+  const overHttp2 =
+    plan.http2 || plan.peer !== undefined || headers["content-type"]?.startsWith("application/grpc") === true;
   const answer = overHttp2
-    ? await callHttp2(address, { ...plan.call, headers }, plan.isForNodes ? target.asNode : undefined)
+    ? await callHttp2(address, { ...plan.call, headers }, plan.peer && target[plan.peer])
     : await callPlain(address, {
         ...plan.call,
         headers: plainHeaders,

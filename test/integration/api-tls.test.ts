@@ -63,7 +63,7 @@ test("one port serves users with certificates over TLS, and scripts with the tok
 });
 
 test("gRPC works over TLS", async (context) => {
-  const { addresses } = await startTlsApi(context, () => ({ kind: "node", nodeId: "node-2" }));
+  const { addresses } = await startTlsApi(context, () => ({ kind: "user", name: "ada", role: "viewer" }));
   const session = connectHttp2(`https://${addresses.tcp}`, own);
   context.after(() => session.destroy());
   const stream = session.request({ ":method": "POST", ":path": listVms, "content-type": "application/json" });
@@ -88,7 +88,11 @@ test("streams of many nodes stay open, and users are still served", async (conte
     },
     limits: { maximumConnections: 2, maximumCalls: 4, maximumStreamingCalls: 2 },
   });
-  const headers = { ":method": "POST", ":path": "/blixard.v1.VmService/WatchVms", "content-type": "application/grpc" };
+  const headers = {
+    ":method": "POST",
+    ":path": "/blixard.node.v1.ControlPlaneService/WatchAssignments",
+    "content-type": "application/grpc",
+  };
   for (let node = 0; node < 20; node++) {
     const session = connectHttp2(`https://${addresses.tcp}`, own);
     context.after(() => session.destroy());

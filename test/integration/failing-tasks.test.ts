@@ -4,7 +4,7 @@ import { test, type TestContext } from "node:test";
 import { createClient, createRouterTransport } from "@connectrpc/connect";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { createMachineHandler } from "#api/handlers/machine-handler.ts";
-import { noDiagnosis, noMachines, traceReaderOf } from "#test/support/api-server.ts";
+import { noDiagnosis, noMachines, noPeerRights, traceReaderOf } from "#test/support/api-server.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { type ProjectScene, startProjects } from "#test/support/project-scene.ts";
@@ -21,6 +21,7 @@ async function startCluster(context: TestContext): Promise<ProjectScene> {
         ...unused,
         images: scene.api.images,
         controlLoops: () => [],
+        peerRights: noPeerRights,
         nodeId,
         clock,
         tasks,

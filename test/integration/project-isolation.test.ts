@@ -75,7 +75,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["GuestService/ReadFiles", aboutVm({ path: "/etc" })],
   ...withNames("GuestService", "Exec WriteFiles", ({ vm }) => [[{ message: { case: "start", value: { vm } } }]]),
   ["NodeBackupService", DENIED],
-  ...withNames("MembershipService", "Renew CertifyMember ReportTrust CheckKeys", DENIED),
+  ...withNames("MembershipService", "Renew CertifyMember ReportTrust CheckKeys ListServers", DENIED),
   ...withNames(
     "NodeService",
     "GetNode ListNodes CordonNode UncordonNode DrainNode GetDrain DiagnoseNode RemoveNode",

@@ -8,7 +8,7 @@ import { createClusterMachines } from "#peer/cluster-machines.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { noMachines, traceReaderOf } from "#test/support/api-server.ts";
+import { noMachines, noPeerRights, traceReaderOf } from "#test/support/api-server.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 
 test("the snapshots of a VM are changed and listed on its node", async () => {
@@ -20,6 +20,7 @@ test("the snapshots of a VM are changed and listed on its node", async () => {
     traces: traceReaderOf(new Map()),
     images: { keptManifests: async () => [], readChunk: () => Promise.reject(new Error("not asked for here")) },
     controlLoops: () => [],
+    peerRights: noPeerRights,
     nodeId: "node-2",
     clock,
     tasks: strictTasks(),

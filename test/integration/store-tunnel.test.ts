@@ -1,6 +1,8 @@
 /** The consensus member of one server, used by another one through the API's port, with real TLS and a real etcd. */
 import assert from "node:assert/strict";
 import { mkdtemp, rm } from "node:fs/promises";
+import { once } from "node:events";
+import { connect } from "node:http2";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -14,19 +16,21 @@ import { startTestEtcd } from "#test/support/etcd.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
 import { startTunnelPort } from "#test/support/tunnel-port.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 
 const CLUSTER_ID = "2f0f4c3a-7f0a-4d5e-9a53-0b1f6f1c9e11";
 
-test("a server may use the member of another server; other nodes and users may not", async (context) => {
+test("a server may use the member of another server; former servers, other nodes and users may not", async (context) => {
   const directory = await mkdtemp(join(tmpdir(), "blixard-store-"));
   context.after(() => rm(directory, { recursive: true, force: true }));
   const cluster = await createTrustedCluster(CLUSTER_ID);
   const etcd = await startTestEtcd();
   context.after(() => etcd[Symbol.asyncDispose]());
   const [telemetry, clock] = [createMemoryTelemetry(), createSystemClock()];
+  const servers = new Set(["server-2"]);
   const target = createStoreTarget({
     memberSocketPath: endpointAddress(etcd.supervisor.endpoint),
-    isServer: (nodeId) => nodeId === "server-2",
+    isServer: (nodeId) => servers.has(nodeId),
   });
   const material = await cluster.node("server-1");
   const port = await startTunnelPort({ clusterId: CLUSTER_ID, material, tunnel: target });
@@ -59,4 +63,12 @@ test("a server may use the member of another server; other nodes and users may n
   assert.equal((await readStatusAs("server", await cluster.node("server-2"))).memberId, own.memberId);
   await assert.rejects(readStatusAs("agent", await cluster.node("agent-1")), { code: "STORE_UNAVAILABLE" });
   await assert.rejects(readStatusAs("admin", await cluster.user("server-2")), { code: "STORE_UNAVAILABLE" });
+
+  const trust = await cluster.node("server-2");
+  const peers = createPeerConnections({ clusterId: CLUSTER_ID, trust: () => trust, now: Date.now, telemetry });
+  const { encrypted } = peers.openTunnel({ id: "server-1", address: port.address }, target.protocol);
+  const session = connect("http://store", { createConnection: () => encrypted }).on("error", () => undefined);
+  await once(session, "remoteSettings");
+  servers.clear();
+  await waitFor("the end of the open tunnel", () => encrypted.destroyed);
 });

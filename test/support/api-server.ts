@@ -28,6 +28,7 @@ import { createAuthorityReplacer } from "#control/access/authority-replacer.ts";
 import { createReplacementRepository } from "#store/repositories/replacement-repository.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
 import { createCertificateIssuer, issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
+import { needsChunk } from "#control/access/node-rights.ts";
 import { roleOfKey } from "#control/access/role-of-key.ts";
 import { createMembership, type Membership } from "#control/cluster/membership.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
@@ -167,6 +168,8 @@ export const noPlane = {
   probePort: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
 };
 
+export const noPeerRights = { needsChunk: () => false, keepsVolume: () => false, sendsGuest: () => false };
+
 export const noDoctor: TelemetryDoctor = {
   async *diagnose() {
     yield { kind: "summary", summary: { outcome: "ok", ok: 0, warnings: 0, failed: 0, skipped: 0, traceId: "" } };
@@ -247,7 +250,10 @@ async function createTrust(
     identify: createCheckedKeys({
       clusterId: CLUSTER_ID,
       authoritiesPem: () => own.authoritiesPem,
-      lookUp: (key) => ({ role: roleOfKey(cache.snapshot(), key), accessRevision: cache.snapshot().accessRevision }),
+      lookUp: (key) => ({
+        role: roleOfKey(cache.snapshot(), key, clock.now()),
+        accessRevision: cache.snapshot().accessRevision,
+      }),
       ask: () => Promise.resolve(undefined),
       clock,
       tasks: strictTasks(),
@@ -399,6 +405,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     nodeClient: options.nodeClient ?? noNodes,
     planes: options.planes ?? noPlane,
     localPlane: noPlane,
+    peerRights: { ...noPeerRights, needsChunk: (nodeId, sha256) => needsChunk(cache.snapshot(), nodeId, sha256) },
     localMachines: { ...noMachines, ...machines },
     manifests,
     images,

@@ -1,17 +1,54 @@
 /** Calls to a real node that stay open until a test continues them. */
+import assert from "node:assert/strict";
 import { connect } from "node:net";
+import { join } from "node:path";
+import { connect as connectTls } from "node:tls";
 import type { DescService } from "@bufbuild/protobuf";
-import { type Client, createClient } from "@connectrpc/connect";
+import { type Client, createClient, type Transport } from "@connectrpc/connect";
 import { createGrpcTransport } from "@connectrpc/connect-node";
+import { openContextFiles } from "#cli/client/contexts.ts";
+import { runCli } from "#cli/run-cli.ts";
 import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { signCalls } from "#trust/call-proof.ts";
+import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
+import { parseServerAddress } from "#trust/invitation.ts";
+import { clientTlsOptions } from "#trust/tls-options.ts";
+import { FakeCliIo } from "./fake-cli-io.ts";
 import type { TestNode } from "./test-node.ts";
 import { waitFor } from "./wait-for.ts";
 
 const DISK_BYTES = 1024 * 1024;
 const BOOT_SECTOR = Buffer.concat([Buffer.alloc(510), Buffer.from([0x55, 0xaa])]);
 
+const logins = new WeakMap<TestNode, () => Transport>();
+
+/**
+ * Logs an admin in at a node whose socket gives no access to the cluster. `clientOf` uses this login from then on.
+ * Resolves with the environment for commands.
+ */
+export async function logInAt(node: TestNode, server: TestNode): Promise<Record<string, string>> {
+  const { nodeId, api } = await node.endpoints();
+  const { secret } = await server.json<{ secret: string }>(["access", "create", `at-${nodeId}`, "--role", "admin"]);
+  const environment = { XDG_CONFIG_HOME: join(node.directory, "login") };
+  const io = new FakeCliIo({ environment });
+  assert.equal(await runCli(["login", `${secret}@${api.tcp}`, "--context", "test"], io), 0, io.errors);
+  const files = openContextFiles(environment);
+  const [{ clusterId }, trust] = await Promise.all([files.read("test"), files.readTrust("test")]);
+  const tls = { ...clientTlsOptions(trust, { clusterId, now: Date.now }), ...parseServerAddress(api.tcp) };
+  logins.set(node, () =>
+    createGrpcTransport({
+      baseUrl: `https://${COMMON_SERVER_NAME}`,
+      nodeOptions: { createConnection: () => connectTls({ ...tls, ALPNProtocols: ["h2"] }) },
+      interceptors: [signCalls(trust.privateKeyPem, nodeId, Date.now)],
+    }),
+  );
+  return environment;
+}
+
 /** Unlike the CLI, it repeats nothing. */
 export async function clientOf<S extends DescService>(node: TestNode, service: S): Promise<Client<S>> {
+  const login = logins.get(node);
+  if (login !== undefined) return createClient(service, login());
   const { api } = await node.endpoints();
   const nodeOptions = { createConnection: () => connect(api.unix) };
   return createClient(service, createGrpcTransport({ baseUrl: "http://localhost", nodeOptions }));

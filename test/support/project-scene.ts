@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import type { DescService } from "@bufbuild/protobuf";
-import { type Client, createClient, type Transport } from "@connectrpc/connect";
+import { type Client, createClient, type Interceptor, type Transport } from "@connectrpc/connect";
 import { createApiServer } from "#api/api-server.ts";
 import { createAgentServices } from "#api/api-services.ts";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
@@ -16,6 +16,8 @@ import { joinCluster } from "#peer/join-cluster.ts";
 import { createPeerConnections } from "#peer/peer-connections.ts";
 import { createServerList } from "#peer/server-list.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { signCalls } from "#trust/call-proof.ts";
+import type { TrustMaterial } from "#trust/trust-material.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { createCheckedKeys } from "#trust/checked-keys.ts";
 import { parseServerAddress } from "#trust/invitation.ts";
@@ -27,6 +29,7 @@ import {
   noDoctor,
   noGuests,
   noMachines,
+  noPeerRights,
   noPlane,
   noSeries,
   noUsage,
@@ -48,6 +51,7 @@ export interface Terminal {
 }
 
 export interface Person extends Terminal {
+  readonly trust: TrustMaterial;
   /** @param address default: the server */
   transport(address?: string): Transport;
   client<S extends DescService>(service: S): Client<S>;
@@ -59,6 +63,8 @@ export interface ProjectScene {
   readonly api: ApiFixture;
   /** On the server's socket. */
   readonly owner: Terminal;
+  /** On the socket of the agent, once it runs. */
+  readonly agentOwner: Terminal;
   /** @param grants options of `blixard access create` */
   logIn(name: string, grants: string): Promise<Person>;
   /** Only its manifest. */
@@ -66,6 +72,8 @@ export interface ProjectScene {
   /** Resolves with its address. */
   startAgent(): Promise<string>;
 }
+
+const AGENT_ID = "node-2";
 
 /** Commands choose operation IDs with it. */
 const randomHex = (bytes: number): string => randomBytes(bytes).toString("hex");
@@ -94,23 +102,30 @@ function connectTo(address: string, tls: ConnectionOptions): TLSSocket {
 }
 
 /** An ordinary gRPC client. The connections of nodes would give up when a server is busy for two seconds. */
-function openTransport(context: TestContext, address: string, tls: ConnectionOptions): Transport {
+export function openTransport(
+  context: TestContext,
+  address: string,
+  tls: ConnectionOptions,
+  interceptors: Interceptor[] = [],
+): Transport {
   const baseUrl = `https://${COMMON_SERVER_NAME}`;
   const createConnection = () => connectTo(address, tls);
   const sessionManager = new Http2SessionManager(baseUrl, {}, { createConnection });
   context.after(() => sessionManager.abort());
-  return createGrpcTransport({ baseUrl, sessionManager });
+  return createGrpcTransport({ baseUrl, sessionManager, interceptors });
 }
 
 export async function startProjects(context: TestContext, options: ApiFixtureOptions = {}): Promise<ProjectScene> {
   const api = await startApi(context, { ...options, trust: true });
   const owner = openTerminal({ BLIXARD_ENDPOINT: `unix:${api.addresses.unix}` });
+  const agentSocket = join(api.directory, "run", "agent.sock");
   const clock = createSystemClock();
   const parts = { now: () => clock.now(), telemetry: createMemoryTelemetry() };
 
   return {
     api,
     owner,
+    agentOwner: openTerminal({ BLIXARD_ENDPOINT: `unix:${agentSocket}` }),
     async logIn(name, grants) {
       const environment = { HOME: join(api.directory, name) };
       const terminal = openTerminal(environment);
@@ -118,11 +133,15 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
       const files = openContextFiles(environment);
       const [{ clusterId }, trust] = await Promise.all([files.read("test"), files.readTrust("test")]);
       const tls = clientTlsOptions(trust, { clusterId, now: parts.now });
+      const signers = [signCalls(trust.privateKeyPem, AGENT_ID, parts.now)];
       const transports = new Map<string, Transport>();
       const transport = (address = api.addresses.tcp): Transport =>
-        transports.getOrInsertComputed(address, () => openTransport(context, address, tls));
+        transports.getOrInsertComputed(address, () =>
+          openTransport(context, address, tls, address === api.addresses.tcp ? [] : signers),
+        );
       return {
         ...terminal,
+        trust,
         transport,
         client: (service) => createClient(service, transport()),
         connect: () => connectTo(api.addresses.tcp, tls),
@@ -134,7 +153,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
     },
     async startAgent() {
       const invitation = (await owner.run("cluster token create --role node")).trim();
-      const own = { nodeId: "node-2", version: "0.1.0", addresses: ["127.0.0.1"] };
+      const own = { nodeId: AGENT_ID, version: "0.1.0", addresses: ["127.0.0.1"] };
       const joined = await joinCluster({ ...own, invitation, now: parts.now });
       const peers = createPeerConnections({ ...parts, clusterId: joined.clusterId, trust: () => joined });
       const link = { peers, servers: createServerList([api.addresses.tcp]), clock };
@@ -147,7 +166,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
       });
       const tokenFile = join(api.directory, "agent-token");
       const server = createApiServer({
-        socketPath: join(api.directory, "run", "agent.sock"),
+        socketPath: agentSocket,
         tcp: { host: "127.0.0.1", port: 0, tokenFile, tls: { material: () => joined, identify } },
         services: createAgentServices({
           ...link,
@@ -156,6 +175,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
           guests: noGuests,
           usage: noUsage,
           localPlane: noPlane,
+          peerRights: noPeerRights,
           localBackups: noBackups,
           images: api.images,
           doctor: noDoctor,

@@ -50,6 +50,8 @@ enabled = true
 bind = "127.0.0.1:0"
 `;
 
+export const NOT_A_SERVER = /is not a server, so it may not make this call/;
+
 /** A node without QEMU. */
 export const SIMULATED_NODE = `runtime.driver = "simulated"\n${DEFAULT_TOML}`;
 
@@ -61,6 +63,8 @@ export class TestNode implements AsyncDisposable {
   readonly watch: DaemonWatch;
   /** The program that the next start of the daemon runs. */
   launcher = LAUNCHER;
+  /** For commands that are refused because this node is not a server. Undefined: they fail. */
+  findServer: (() => Promise<TestNode>) | undefined;
   readonly #prefix: readonly string[];
   #daemon: ChildProcess | undefined;
   #ended: Promise<void> | undefined;
@@ -156,14 +160,16 @@ export class TestNode implements AsyncDisposable {
   }
 
   /** Runs the CLI against this node. */
-  cli(
+  async cli(
     args: readonly string[],
     options: { readonly timeoutMs?: number; readonly environment?: Record<string, string> } = {},
   ): Promise<CliResult> {
-    return runCli(["--data-dir", this.dataDirectory, ...args], {
+    const result = await runCli(["--data-dir", this.dataDirectory, ...args], {
       ...options,
       environment: { ...this.environment, ...options.environment },
     });
+    const isForServer = this.findServer !== undefined && NOT_A_SERVER.test(result.stderr + result.stdout);
+    return isForServer ? ((await this.findServer?.())?.cli(args, options) ?? result) : result;
   }
 
   /**
@@ -180,6 +186,8 @@ export class TestNode implements AsyncDisposable {
       io.interrupt();
       throw fault;
     });
+    if (this.findServer !== undefined && NOT_A_SERVER.test(io.errors + io.output))
+      return (await this.findServer()).json(args);
     if (exitCode !== 0) throw new Error(`blixard ${args.join(" ")}: exit ${exitCode}\n${io.errors}${io.output}`);
     return JSON.parse(io.output) as T;
   }

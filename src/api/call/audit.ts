@@ -81,6 +81,7 @@ function auditDenial(
   logger.event(audit, `${method?.name ?? rpcMethod}: denied`, {
     "blixard.audit.action": rpcMethod,
     "blixard.audit.caller": describePrincipal(caller.principal),
+    "blixard.audit.forwarded_by": caller.forwardedBy,
     "blixard.audit.outcome": "denied",
     "blixard.project.name": textOf(selection?.project),
     "blixard.audit.detail": reason === "" ? undefined : reason,
@@ -110,6 +111,7 @@ function recordAudit(logger: Logger, call: Call, request: MessageShape<DescMessa
   logger.event(audit, `${method?.name ?? rpcMethod}${subject === undefined ? "" : ` ${subject}`}: accepted`, {
     "blixard.audit.action": rpcMethod,
     "blixard.audit.caller": describePrincipal(caller.principal),
+    "blixard.audit.forwarded_by": caller.forwardedBy,
     "blixard.audit.outcome": "accepted",
     "blixard.grpc.listener": caller.listener,
     "blixard.audit.subject": subject,

@@ -8,8 +8,9 @@ import type { Interceptor, StreamRequest, StreamResponse, UnaryRequest } from "@
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
+import { digestOf, notSigned } from "#trust/call-proof.ts";
 import { beginAudit } from "./audit.ts";
-import { enterProject, type ProjectDirectory } from "./call-project.ts";
+import { changeFirst, enterProject, type ProjectDirectory } from "./call-project.ts";
 import { callKey, type Call } from "./call.ts";
 import { writeDataTime } from "#wire/data-time.ts";
 import { writeRefusedKeysHeader, writeServersHeader } from "#wire/servers-header.ts";
@@ -71,7 +72,7 @@ export function createCallInterceptor(
     if (call !== undefined) call.reachedHandler = true;
     if (!request.stream) annotate(call, request.message);
     try {
-      const audit = beginAudit(logger, call, enterProject(request, call, projects?.()));
+      const audit = beginAudit(logger, call, enterProject(checkSigned(request, call), call, projects?.()));
       const response = await unlessAborted(next(withPace(audit.request, call)), request.signal);
       audit.accepted();
       writeDataTime(response.header, outdatedSinceMs?.());
@@ -90,6 +91,19 @@ export function createCallInterceptor(
 
 function withPace<T extends UnaryRequest | StreamRequest | StreamResponse>(part: T, call: Call | undefined): T {
   return part.stream && call?.pace !== undefined ? { ...part, message: paced(part.message, call.pace) } : part;
+}
+
+/** An agent must not change what its user has signed. @throws BlixardError PERMISSION_DENIED; for a stream, its first message does */
+function checkSigned(request: UnaryRequest | StreamRequest, call: Call | undefined): UnaryRequest | StreamRequest {
+  if (call?.caller.signedDigest === undefined) return request;
+  const { signedDigest, forwardedBy = "" } = call.caller;
+  function check(message: MessageShape<DescMessage>): MessageShape<DescMessage> {
+    if (digestOf(request.method.input, message) === signedDigest) return message;
+    throw notSigned(forwardedBy);
+  }
+  return request.stream
+    ? { ...request, message: changeFirst(request.message, check) }
+    : { ...request, message: check(request.message) };
 }
 
 function annotate(call: Call | undefined, message: MessageShape<DescMessage>): void {

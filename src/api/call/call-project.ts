@@ -8,6 +8,7 @@ import { BlixardError, toBlixardError } from "#base/errors.ts";
 import {
   defaultProjectOf,
   hasRole,
+  isUserRole,
   maySee,
   ownProjects,
   type Principal,
@@ -97,7 +98,7 @@ function belongsTo({ caller: { principal }, rules }: Call, { project, allProject
 
 function checkRole({ rules: { scope, requiredRole }, selection }: Call, principal: Principal): void {
   if (scope !== "project" || selection === undefined || selection.allProjects) return;
-  if (requiredRole !== "public" && requiredRole !== "node") requireRole(principal, requiredRole, selection.project);
+  if (isUserRole(requiredRole)) requireRole(principal, requiredRole, selection.project);
 }
 
 function seesLess(now: Principal, before: Principal): boolean {
@@ -109,7 +110,7 @@ function rolesChanged(): BlixardError {
   return new BlixardError("PERMISSION_DENIED", "your roles have changed during the call", { hint: "Try again." });
 }
 
-async function* changeFirst(
+export async function* changeFirst(
   messages: AsyncIterable<Message>,
   change: (message: Message) => Message,
 ): AsyncGenerator<Message> {

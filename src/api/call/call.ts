@@ -11,7 +11,7 @@ import {
   type HandlerContext,
 } from "@connectrpc/connect";
 import { BlixardError } from "#base/errors.ts";
-import { describePrincipal, type Principal, type ProjectSelection } from "#model/access/principal.ts";
+import { describePrincipal, mayCall, type Principal, type ProjectSelection } from "#model/access/principal.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
 import type { Pace } from "./guest-traffic.ts";
 import type { CallRules } from "./method-rules.ts";
@@ -25,6 +25,10 @@ export interface Caller {
   readonly principal: Principal;
   /** Client certificate (DER) of a TLS caller, so that another node can identify the caller. */
   readonly certificate?: Buffer | undefined;
+  /** ID of the node that passed the call on. */
+  readonly forwardedBy?: string | undefined;
+  /** Digest of the first message, as the user has signed it. Only calls that an agent passed on have one. */
+  readonly signedDigest?: string | undefined;
 }
 
 export interface Call {
@@ -83,6 +87,10 @@ export function callingNode(values: ContextValues): string {
   const principal = values.get(callKey)?.caller.principal;
   if (principal?.kind === "node") return principal.nodeId;
   throw new BlixardError("PERMISSION_DENIED", "only nodes of the cluster may make this call");
+}
+
+export function isCalledByServer(values: ContextValues): boolean {
+  return mayCall(principalOf(values), "server");
 }
 
 export const callKey: ContextKey<Call | undefined> = createContextKey<Call | undefined>(undefined, {

@@ -8,6 +8,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { createTurnQueue } from "#base/turns.ts";
 import { describePrincipal, maySee } from "#model/access/principal.ts";
+import { FORMER_SERVER_MS } from "#model/cluster/consensus.ts";
 import type { ManualSpan, Telemetry } from "#telemetry/port.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
 import { answerCall, type AnswerLimits, type Exchange } from "./answer-call.ts";
@@ -49,6 +50,8 @@ export interface ListenerView {
 export interface Dispatcher {
   /** Returns who has called. */
   dispatch(view: ListenerView, request: HttpRequest, response: HttpResponse): Caller;
+  /** Whether only servers may make this call. */
+  isForServers(request: HttpRequest): boolean;
   /** See `ApiServer.replaceServices`. */
   replaceRoutes(routes: DispatcherRoutes): Promise<void>;
   /** Refuses new calls, and ends streams that would not end by themselves. */
@@ -181,6 +184,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       active.set(call, served);
       return call.caller;
     },
+    isForServers: (request) => table.handlers.get(pathOf(request))?.rules.requiredRole === "server",
     async replaceRoutes(routes) {
       table = createTable(routes);
       // Health checks and reflection use no part of the node, and a load balancer's watch never ends.
@@ -192,7 +196,16 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       // Otherwise, one open watch would keep the store client and the cache of every later period as a server.
       const replaced = earlier.filter(([call]) => !outlasting.has(call));
       for (const [call] of replaced) outlasting.add(call);
+      // A former server loses the store after a while. Its watches would then fall silent, so their callers must move on.
+      const endWatches = (): void => {
+        for (const [{ method, rules, rpcMethod, abort }] of replaced) {
+          const follows = method?.methodKind === "server_streaming" && !rules.slow && rules.requiredRole !== "public";
+          if (follows && routes.forwardedPaths.has(`/${rpcMethod}`)) abort.abort(noLongerServer());
+        }
+      };
+      const timer = setTimeout(endWatches, FORMER_SERVER_MS).unref();
       await Promise.all(replaced.map(([, served]) => served));
+      clearTimeout(timer);
     },
     drain() {
       draining = true;
@@ -204,7 +217,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     },
     recheckCallers() {
       for (const call of active.keys()) {
-        const lasts = isStream(call.method) || call.rules.unrepeatable;
+        const lasts = isStream(call.method) || call.rules.unrepeatable || call.rules.slow;
         const refusal = call.refusal === undefined && lasts ? call.recheck() : undefined;
         if (refusal !== undefined) call.abort.abort(refusal.error);
       }
@@ -236,7 +249,10 @@ function isTraced({ refusal, rules }: Call): boolean {
 
 /** Unauthenticated callers without credentials would only fill the log. */
 function isWorthRecording({ caller, refusal, reachedHandler }: Call): boolean {
-  return caller.principal.kind !== "anonymous" || reachedHandler || refusal?.error.code === "CERTIFICATE_INVALID";
+  const isKnown =
+    caller.principal.kind !== "anonymous" ||
+    (caller.forwardedBy !== undefined && refusal?.error.code !== "UNAUTHENTICATED");
+  return isKnown || reachedHandler || refusal?.error.code === "CERTIFICATE_INVALID";
 }
 
 /** The reason why nothing was done. Undefined if the caller cancelled. */
@@ -251,7 +267,9 @@ function rejectionOf(call: Call): RejectionReason | undefined {
 function isDenial({ selection, caller, rules }: Call, status: string): boolean {
   const isHidden =
     rules.scope === "project" && selection?.allProjects === false && !maySee(caller.principal, selection.project);
-  return isHidden || status === "UNAUTHENTICATED" || (selection !== undefined && status === "PERMISSION_DENIED");
+  const isCheckedLate =
+    selection !== undefined || caller.signedDigest !== undefined || caller.principal.kind === "node";
+  return isHidden || status === "UNAUTHENTICATED" || (isCheckedLate && status === "PERMISSION_DENIED");
 }
 
 function isStream(method: DescMethod | undefined): boolean {

@@ -6,10 +6,11 @@ import type { CertificateHolder } from "#trust/certificate-holder.ts";
 import type { ListenerView } from "./dispatcher.ts";
 import { isAuthorized } from "../transport/bearer-token.ts";
 import type { HttpRequest } from "../transport/http-front.ts";
-import { CALLER_HEADER, parseForwardedCaller } from "./forwarded-caller.ts";
+import type { Caller } from "./call.ts";
+import { CALLER_HEADER, type ForwardedCaller, type ForwardingPolicy, readForwardedCaller } from "./forwarded-caller.ts";
 import { refuseCaller, refuseRequest, type GuardPolicy } from "../transport/request-guard.ts";
 
-/** Anyone who can open the socket has full access. */
+/** Anyone who can open the socket owns the node. Only a server's owner is an admin of the cluster. */
 export function createSocketView(): ListenerView {
   const principal: Principal = { kind: "owner" };
   return {
@@ -20,11 +21,9 @@ export function createSocketView(): ListenerView {
   };
 }
 
-export interface TcpPolicy extends GuardPolicy {
+export interface TcpPolicy extends GuardPolicy, ForwardingPolicy {
   /** Whether calls without TLS are accepted from other machines. */
   readonly plainFromAnywhere: boolean;
-  /** Returns the owner of a client certificate. @throws BlixardError CERTIFICATE_INVALID */
-  readonly identify: (certificate: Buffer) => CertificateHolder;
 }
 
 /** The client of a TLS connection. */
@@ -33,22 +32,25 @@ export interface CertifiedPeer extends CertificateHolder {
   readonly certificate: Buffer | undefined;
 }
 
-/** @param certified undefined without TLS */
+/** A view is for one call. @param certified undefined without TLS */
 export function createTcpView(token: Secret, policy: TcpPolicy, certified: CertifiedPeer | undefined): ListenerView {
+  const readCaller = createCallerReader(certified, policy);
   return {
-    identify(request, { requiredRole, scope }) {
+    identify(request, { requiredRole, scope, isOpenToNodes }) {
       const scheme = certified === undefined ? "http" : "https";
       const hasToken = isAuthorized(request.headers.authorization, token);
       const isPlainFromAfar =
         certified === undefined && !policy.plainFromAnywhere && !isLoopback(request.socket.remoteAddress);
-      const { principal, certificate, invalid } =
-        hasToken && !isPlainFromAfar
-          ? { principal: { kind: "owner" } as const, certificate: undefined }
-          : readCaller(certified, request.headers[CALLER_HEADER], policy.identify);
+      const { invalid, ...caller }: ReadCaller =
+        hasToken && !isPlainFromAfar ? { principal: { kind: "owner" } } : readCaller(request);
+      const { principal } = caller;
       const { origin } = request.headers;
-      const error = refuseRequest({ host: hostOf(request), origin, scheme, principal, requiredRole, scope }, policy);
+      const error = refuseRequest(
+        { host: hostOf(request), origin, scheme, principal, requiredRole, scope, isOpenToNodes },
+        policy,
+      );
       return {
-        caller: { listener: "tcp", principal, certificate },
+        caller: { listener: "tcp", ...caller },
         refusal: asRefusal(
           error?.code !== "UNAUTHENTICATED" ? error : isPlainFromAfar ? refusePlain() : (invalid ?? error),
         ),
@@ -57,34 +59,38 @@ export function createTcpView(token: Secret, policy: TcpPolicy, certified: Certi
   };
 }
 
-/**
- * A caller with an invalid certificate has the rights of an unauthenticated one. A node that forwards a call names its
- * caller.
- */
-function readCaller(
-  certified: CertifiedPeer | undefined,
-  forwardedFor: string | string[] | undefined,
-  identify: TcpPolicy["identify"],
-): {
-  readonly principal: Principal;
-  readonly certificate: Buffer | undefined;
+interface ReadCaller extends Omit<Caller, "listener"> {
   /** Why the certificate is not valid. */
   readonly invalid?: BlixardError;
-} {
-  // This node may forward the call again. With the certificate of the first node, the caller would get its permissions.
-  let certificate = forwardedFor === undefined ? certified?.certificate : undefined;
-  try {
-    const principal: Principal = certified?.principal() ?? { kind: "anonymous" };
-    if (principal.kind !== "node" || typeof forwardedFor !== "string") {
-      return { principal, certificate: certified?.certificate };
+}
+
+/**
+ * A caller with an invalid certificate has the rights of an unauthenticated one. Certificates and roles are checked again
+ * while the call is open. Who passed it on, and whether that node was a server, counts as it was when the call began.
+ */
+function createCallerReader(
+  certified: CertifiedPeer | undefined,
+  policy: TcpPolicy,
+): (request: HttpRequest) => ReadCaller {
+  let first: Principal | undefined;
+  let forwarded: ForwardedCaller | undefined;
+  return (request) => {
+    let forwardedBy: string | undefined;
+    const certificate = certified?.certificate;
+    try {
+      const peer: Principal = certified?.principal() ?? { kind: "anonymous" };
+      first ??= peer;
+      if (first.kind !== "node") return { principal: peer, certificate };
+      if (request.headers[CALLER_HEADER] === undefined) return { principal: first, certificate };
+      forwardedBy = first.nodeId;
+      forwarded ??= readForwardedCaller(request, first, policy);
+      return { ...forwarded, principal: forwarded.principal(), forwardedBy };
+    } catch (error) {
+      const invalid = toBlixardError(error, "CERTIFICATE_INVALID");
+      // With the certificate, an agent lets a server say why it is refused.
+      return { principal: { kind: "anonymous" }, certificate, forwardedBy, invalid };
     }
-    const caller = parseForwardedCaller(forwardedFor);
-    if (!Buffer.isBuffer(caller)) return { principal: caller, certificate: undefined };
-    certificate = caller;
-    return { principal: identify(caller).principal(), certificate };
-  } catch (error) {
-    return { principal: { kind: "anonymous" }, certificate, invalid: toBlixardError(error, "CERTIFICATE_INVALID") };
-  }
+  };
 }
 
 function refusePlain(): BlixardError {

@@ -6,6 +6,8 @@ import type { RequiredRole, Scope } from "#model/access/principal.ts";
 export interface CallRules {
   readonly requiredRole: RequiredRole;
   readonly scope: Scope;
+  /** Nodes may call it, although they have no role. */
+  readonly isOpenToNodes: boolean;
   /** The request has a field `project`. */
   readonly namesProject: boolean;
   readonly audited: boolean;
@@ -22,6 +24,7 @@ const requiredRoles: Readonly<Record<number, RequiredRole>> = {
   [CallerRole.OPERATOR]: "operator",
   [CallerRole.ADMIN]: "admin",
   [CallerRole.NODE]: "node",
+  [CallerRole.SERVER]: "server",
 };
 
 const scopes: Readonly<Record<number, Scope>> = {
@@ -34,6 +37,7 @@ const scopes: Readonly<Record<number, Scope>> = {
 export const foreignRules: CallRules = {
   requiredRole: "viewer",
   scope: "any-project",
+  isOpenToNodes: true,
   namesProject: false,
   audited: false,
   traced: true,
@@ -43,16 +47,17 @@ export const foreignRules: CallRules = {
 /** Load balancers and service managers send no credentials. */
 const PUBLIC_FOREIGN_SERVICES: ReadonlySet<string> = new Set(["grpc.health.v1.Health"]);
 
-/** If one of our methods declares no role, only nodes may call it. A test detects this. */
+/** If one of our methods declares no role, only servers may call it. A test detects this. */
 export function rulesOf(method: DescMethod): CallRules {
   const service = method.parent.typeName;
   if (!service.startsWith("blixard.")) {
     return PUBLIC_FOREIGN_SERVICES.has(service) ? { ...foreignRules, requiredRole: "public" } : foreignRules;
   }
-  const { role, scope, audited, untraced, slow, unrepeatable } = getOption(method, rulesOption);
+  const { role, scope, audited, untraced, slow, unrepeatable, openToNodes } = getOption(method, rulesOption);
   const namesProject = method.input.fields.some(({ name }) => name === "project");
   return {
-    requiredRole: requiredRoles[role] ?? "node",
+    requiredRole: requiredRoles[role] ?? "server",
+    isOpenToNodes: openToNodes,
     scope: scopes[scope] ?? (namesProject ? "project" : "cluster"),
     namesProject,
     audited,

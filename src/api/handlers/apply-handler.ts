@@ -17,7 +17,14 @@ import type { ObjectAdmission } from "#control/objects/object-admission.ts";
 import type { VmAdmission } from "#control/vm/vm-admission.ts";
 import type { Kind, Verb } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/project.ts";
-import { defaultProjectOf, describePrincipal, hasRole, mayCall, type Principal } from "#model/access/principal.ts";
+import {
+  defaultProjectOf,
+  describePrincipal,
+  hasRole,
+  isUserRole,
+  mayCall,
+  type Principal,
+} from "#model/access/principal.ts";
 import { invalid } from "#model/names.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -129,7 +136,7 @@ async function readInput(
 /** As if the caller had used the kind's own service. */
 function requireCall(principal: Principal, kind: Kind, verb: Verb, project: string): void {
   const { requiredRole: role, scope } = rulesOf(kind.methods[verb]);
-  const isInProject = scope === "project" && role !== "public" && role !== "node";
+  const isInProject = scope === "project" && isUserRole(role);
   if (isInProject ? hasRole(principal, role, project) : mayCall(principal, role, scope)) return;
   throw new BlixardError("PERMISSION_DENIED", `${describePrincipal(principal)} may not ${verb} a ${kind.name}`, {
     hint: `That needs the role ${role}${isInProject ? "" : " in the whole cluster"}.`,

@@ -26,7 +26,7 @@ import { imageRecordToMessage } from "#wire/image-codec.ts";
 import { leaseGrantToMessage } from "#wire/lease-grant-message.ts";
 import { registrationFromMessage } from "#wire/node-codec.ts";
 import { vmStatusRecordFromMessage, vmStatusRecordToMessage } from "#wire/vm-status-codec.ts";
-import { callingNode, callKey } from "../call/call.ts";
+import { callingNode, callKey, isCalledByServer } from "../call/call.ts";
 import { toConnectError } from "../call/errors.ts";
 import type { DeliveredObject } from "#kinds/delivered-object.ts";
 import { parseVmReference } from "#model/names.ts";
@@ -77,8 +77,12 @@ export function createControlPlaneHandler({
       if (registration === undefined) throw invalid("registration", "there is no registration", "Send one.");
       checkNode(context, registration.id, "registration.id");
       const { fenced, ...node } = registrationFromMessage(registration);
+      // Users and nodes would trust a node that calls itself a server.
+      const server = node.server && isCalledByServer(context.values);
       return {
-        grant: leaseGrantToMessage(await portOf(context, instanceId).register(node, fenced, Number(absenceMs))),
+        grant: leaseGrantToMessage(
+          await portOf(context, instanceId).register({ ...node, server }, fenced, Number(absenceMs)),
+        ),
       };
     },
     async *renewLease(requests, context) {

@@ -1,10 +1,11 @@
-/** MachineService: guests and traces of this node, for other servers. */
+/** MachineService: guests and traces of this node, for servers, and for nodes that share a VM or a volume with it. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { savedMachineFromMessage, savedMachineToMessage } from "#wire/template-codec.ts";
 import { projectsFromMessage, spanToMessage, traceSummaryToMessage } from "#wire/span-message.ts";
 import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import type { TraceQuery } from "#model/telemetry/trace-search.ts";
@@ -17,13 +18,15 @@ import { taskToMessage } from "#wire/node-message.ts";
 import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
 import type { Machines } from "#agent/machines.ts";
 import type { NodeDiagnosis } from "#peer/node-doctor.ts";
-import type { ChunkReader, GuestReceiver, TraceReader } from "../ports.ts";
+import type { ChunkReader, GuestReceiver, PeerRights, TraceReader } from "../ports.ts";
+import { callingNode, isCalledByServer } from "../call/call.ts";
 import { attachConsole } from "./attach-console.ts";
 
 export interface MachineHandlerOptions {
   readonly machines: Machines & GuestReceiver;
   readonly traces: Omit<TraceReader, "ingest">;
   readonly images: ChunkReader;
+  readonly peerRights: PeerRights;
   readonly controlLoops: () => readonly LoopPass[];
   /** Runs both doctors on this node. */
   readonly diagnose: (signal: AbortSignal) => Promise<NodeDiagnosis>;
@@ -33,7 +36,7 @@ export interface MachineHandlerOptions {
 }
 
 export function createMachineHandler(options: MachineHandlerOptions): ServiceImpl<typeof MachineService> {
-  const { machines, traces, images } = options;
+  const { machines, traces, images, peerRights } = options;
   return {
     listFailingTasks: () => ({ tasks: options.tasks.failing().map(taskToMessage) }),
     listControlLoops: () => ({ controlLoops: options.controlLoops().map(loopToMessage) }),
@@ -81,14 +84,28 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
         snapshot: vmSnapshotToMessage(await machines.changeSnapshots(vmId, { kind: known, name, operationId })),
       };
     },
-    async receiveGuest({ vmId, epoch, machine, bootMs }) {
+    async receiveGuest({ vmId, epoch, machine, bootMs }, { values }) {
+      const sender = callingNode(values);
+      // With this code, the sender tries again: it may have got its assignment first.
+      if (!peerRights.sendsGuest(sender, vmId)) {
+        throw new BlixardError("VM_NOT_ON_NODE", `node ${options.nodeId} does not expect VM ${vmId} from ${sender}`);
+      }
       await machines.receiveGuest(vmId, Number(epoch), { machine: savedMachineFromMessage(machine), bootMs });
       return {};
     },
     diagnose: (_request, { signal }) => options.diagnose(signal),
     ping: () => ({ nodeId: options.nodeId, unixTimeMs: options.clock.now() }),
-    readChunk: async ({ sha256 }) => ({ data: await images.readChunk(sha256) }),
-    async *readVolume({ volumeId, version }) {
+    async readChunk({ sha256 }, { values }) {
+      const caller = callingNode(values);
+      if (isCalledByServer(values) || peerRights.needsChunk(caller, sha256))
+        return { data: await images.readChunk(sha256) };
+      throw new BlixardError("PERMISSION_DENIED", `no VM of node ${caller} needs this part of an image`);
+    },
+    async *readVolume({ volumeId, version }, { values }) {
+      const caller = callingNode(values);
+      if (!peerRights.keepsVolume(caller, volumeId)) {
+        throw new BlixardError("PERMISSION_DENIED", `node ${caller} is not to keep this volume`);
+      }
       for await (const data of machines.readVolume({ volumeId, version: Number(version) })) yield { data };
     },
     listKeptImages: async () => ({ digests: (await images.keptManifests()).map(({ digest }) => digest) }),

@@ -50,13 +50,17 @@ export function createMembershipHandler(options: MembershipHandlerOptions): Serv
       await membership.reportTrust(callingNode(values), "trust", trust, { signal });
       return {};
     },
+    listServers: () => ({ servers: [...contact.serverAddresses()] }),
     checkKeys({ keys }) {
       if (keys.length > accessLimits.checkedKeys) {
         throw invalid("keys", `${keys.length} keys are too many`, `Send at most ${accessLimits.checkedKeys}.`);
       }
       const view = cache.snapshot();
       const grants = keys.map(({ owner, fingerprint }) => {
-        const access = roleOfKey(view, { identity: identityOf(owner), fingerprint }) ?? { role: undefined };
+        const access = roleOfKey(view, { identity: identityOf(owner), fingerprint }, clock.now()) ?? {
+          role: undefined,
+        };
+        if (access === "server") return { role: CallerRole.SERVER };
         return access === "node" ? { role: CallerRole.NODE } : grantsToMessage(access);
       });
       return { roles: grants.map(({ role }) => role), grants, accessRevision: view.accessRevision };

@@ -6,10 +6,6 @@ import type { CertificateHolder } from "#trust/certificate-holder.ts";
 export interface NodeTunnels {
   /** Protocol name (ALPN). */
   readonly protocol: string;
-  /** Whether a certificate is enough while no server can check its key. Default false. */
-  readonly acceptsUnchecked?: boolean;
-  /** Open tunnels are not checked again, so they outlive the certificate that opened them. Default false. */
-  readonly isCheckedOnce?: boolean;
   /** @param raw the TCP connection below the encrypted one */
   readonly accept: (encrypted: Socket, raw: Socket, nodeId: string) => void;
 }
@@ -26,24 +22,19 @@ export function createTunnelGate(): TunnelGate {
   const rechecks = new Set<() => void>();
   let isStopped = false;
 
-  function open(
-    { accept, acceptsUnchecked = false, isCheckedOnce = false }: NodeTunnels,
-    encrypted: Socket,
-    raw: Socket,
-    holder: CertificateHolder,
-  ): void {
-    const nodeId = nodeIdOf(holder, acceptsUnchecked);
+  function open({ accept }: NodeTunnels, encrypted: Socket, raw: Socket, holder: CertificateHolder): void {
+    const nodeId = nodeIdOf(holder, false);
     if (nodeId === undefined || isStopped || encrypted.destroyed) {
       encrypted.destroy();
       return;
     }
     const recheck = (): void => {
-      if (nodeIdOf(holder, acceptsUnchecked) !== undefined) return;
+      if (nodeIdOf(holder, false) !== undefined) return;
       // After a normal end, the other side could mistake partial data for complete data.
       if (!raw.destroyed) raw.resetAndDestroy();
       encrypted.destroy();
     };
-    if (!isCheckedOnce) rechecks.add(recheck);
+    rechecks.add(recheck);
     encrypted.once("close", () => rechecks.delete(recheck));
     accept(encrypted, raw, nodeId);
   }
@@ -62,13 +53,16 @@ export function createTunnelGate(): TunnelGate {
 }
 
 /** Calls `proceed` at once, unless a server is checking the caller's key. */
-export function afterCheck(holder: CertificateHolder | undefined, proceed: () => void): void {
-  const check = holder?.pendingCheck?.();
+export function afterCheck(holder: CertificateHolder | undefined, proceed: () => void, asServer = false): void {
+  const check = holder?.pendingCheck?.(asServer);
   if (check === undefined) proceed();
   else check.then(proceed, proceed);
 }
 
-/** Undefined for callers that are not nodes, or no longer belong to the cluster. */
+/**
+ * Undefined for callers that are not nodes, or no longer belong to the cluster.
+ * @param acceptsUnchecked a certificate is enough while no server can check its key. The node may have been removed
+ */
 export function nodeIdOf(holder: CertificateHolder, acceptsUnchecked: boolean): string | undefined {
   try {
     const unchecked = acceptsUnchecked ? holder.uncheckedNodeId?.() : undefined;

@@ -10,13 +10,22 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { type AddressedRequest, refuseForeignRequest } from "#base/own-host.ts";
-import { describePrincipal, mayCall, type Principal, type RequiredRole, type Scope } from "#model/access/principal.ts";
+import {
+  describePrincipal,
+  isUserRole,
+  mayCall,
+  type Principal,
+  type RequiredRole,
+  type Scope,
+} from "#model/access/principal.ts";
 
 export interface GuardedRequest extends AddressedRequest {
   readonly principal: Principal;
   readonly requiredRole: RequiredRole;
   /** Default: the whole cluster. */
   readonly scope?: Scope;
+  /** Nodes may make the call, although they have no role. Default false. */
+  readonly isOpenToNodes?: boolean;
 }
 
 export interface GuardPolicy {
@@ -44,14 +53,17 @@ export function refuseCaller(
     requiredRole,
     scope = "cluster",
     scheme,
-  }: Pick<GuardedRequest, "principal" | "requiredRole" | "scope" | "scheme">,
+    isOpenToNodes = false,
+  }: Pick<GuardedRequest, "principal" | "requiredRole" | "scope" | "scheme" | "isOpenToNodes">,
   { tokenFile }: Pick<GuardPolicy, "tokenFile">,
 ): BlixardError | undefined {
   if (mayCall(principal, requiredRole, scope)) return undefined;
+  if (principal.kind === "node") return isOpenToNodes ? undefined : refuseNode(principal, requiredRole);
   if (principal.kind !== "anonymous") {
     const where = principal.kind === "user" && principal.projects !== undefined ? places[scope] : "";
-    const needed =
-      requiredRole === "node" ? "Only nodes of the cluster" : `Only callers with the role ${requiredRole}${where}`;
+    const needed = isUserRole(requiredRole)
+      ? `Only callers with the role ${requiredRole}${where}`
+      : "Only nodes of the cluster";
     return new BlixardError("PERMISSION_DENIED", `${describePrincipal(principal)} may not make this call`, {
       hint: `${needed} may make this call. An admin can change your role: \`blixard access create NAME --role ROLE\`.`,
     });
@@ -63,4 +75,17 @@ export function refuseCaller(
     : new BlixardError("UNAUTHENTICATED", "the request has no valid token", {
         hint: `Send the header "Authorization: Bearer TOKEN" with the token in ${tokenFile}, or use the unix socket.`,
       });
+}
+
+/** Usually somebody has run a command on the machine of an agent. */
+function refuseNode({ nodeId, isServer }: Principal & { readonly kind: "node" }, required: RequiredRole): BlixardError {
+  const message =
+    isServer === true
+      ? `node ${nodeId} may not make this call`
+      : `node ${nodeId} is not a server, so it may not make this call`;
+  const hint =
+    required === "server"
+      ? "Only servers may make this call."
+      : "Run the command on a server; `blixard node list` shows them. Or log in with a token from `blixard access create NAME --role ROLE`: `blixard login TOKEN@HOST:PORT`.";
+  return new BlixardError("PERMISSION_DENIED", message, { hint });
 }

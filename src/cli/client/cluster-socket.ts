@@ -2,12 +2,15 @@
 import { X509Certificate } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
+import type { Interceptor } from "@connectrpc/connect";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
+import { signCalls } from "#trust/call-proof.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { describeExpiry } from "#trust/identify-peer.ts";
 import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
 import { clientTlsOptions, type ExpectedServer } from "#trust/tls-options.ts";
+import { readSpiffeId } from "#trust/spiffe-id.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { isUnknownAuthority } from "#wire/rpc-error.ts";
 
@@ -26,7 +29,8 @@ const NEXT_SERVER_MS = 1_000;
 
 /**
  * If the cluster has replaced its authority, the login first moves to the new one.
- * @returns an open connection for HTTP/1.1, a function that connects to the same server again, and the present trust
+ * @returns an open connection for HTTP/1.1, a function that connects to the same server again, the present trust, and
+ * the last interceptors for its calls
  * @throws BlixardError NODE_UNREACHABLE; CERTIFICATE_INVALID if our own certificate has expired
  */
 export async function connectToCluster(cluster: ClusterServers, now: () => number, signal: AbortSignal) {
@@ -85,7 +89,14 @@ async function tryServers(cluster: ClusterServers, now: () => number, signal: Ab
     try {
       const socket = await secured(open("http/1.1"), until);
       connected.abort();
-      return { baseUrl: `https://${COMMON_SERVER_NAME}`, server, address, socket, open };
+      return {
+        baseUrl: `https://${COMMON_SERVER_NAME}`,
+        server,
+        address,
+        socket,
+        open,
+        signers: signersFor(socket, cluster, now),
+      };
     } catch (error) {
       if (isUnknownAuthority(error)) strangers.push(address);
       failures.push(`${server}: ${error instanceof Error ? error.message : String(error)}`);
@@ -99,6 +110,13 @@ async function tryServers(cluster: ClusterServers, now: () => number, signal: Ab
     await Promise.race([attempts.at(-1), delay(NEXT_SERVER_MS, undefined, { ref: false })]);
   }
   return { opened: (await Promise.all(attempts)).find((opened) => opened !== undefined), failures, strangers };
+}
+
+/** The node may not be a server, or cease to be one. It then needs the user's signature to pass a call on. */
+function signersFor(socket: TLSSocket, { trust }: ClusterServers, now: () => number): readonly Interceptor[] {
+  const certificate = socket.getPeerX509Certificate();
+  const node = certificate && readSpiffeId(certificate)?.identity;
+  return node?.kind === "node" && "privateKeyPem" in trust ? [signCalls(trust.privateKeyPem, node.nodeId, now)] : [];
 }
 
 /** The same cluster, with this server as the last one to try. In a fixed circle, so that each one gets its turn. */

@@ -81,6 +81,7 @@ export async function openConnection(
       tracingInterceptor(trace, server),
       ...(project === undefined ? [] : [fillProject(project)]),
       ...(address.kind === "tcp" && address.token !== undefined ? [tokenInterceptor(address.token.reveal())] : []),
+      ...(opened.signers ?? []),
     ];
     const options = { baseUrl, interceptors, defaultTimeoutMs: UNARY_TIMEOUT_MS, open: firstOr(opened) };
     connections.defer(() => socket?.destroy());
@@ -143,6 +144,8 @@ interface OpenAddress {
   readonly trust?: ClusterServers["trust"];
   /** Open already, for the first call. Undefined if nobody has tried whether the node answers. */
   readonly socket: Socket | undefined;
+  /** They sign the calls of a login. */
+  readonly signers?: readonly Interceptor[];
   /** Opens another connection. */
   readonly open: (protocol: HttpProtocol) => Socket;
 }

@@ -2,14 +2,18 @@
 import { type CertifiedKey, grantsOf, type KeyAccess } from "#model/access/access.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { PresentedKey } from "#trust/certificate-holder.ts";
+import { isServer } from "./node-rights.ts";
 
-type AccessView = Pick<StoreView, "users" | "nodeKeys">;
+type AccessView = Pick<StoreView, "users" | "nodeKeys" | "serverParts" | "node">;
 
 /** Undefined if the cluster does not accept the key. */
-export function roleOfKey({ users, nodeKeys }: AccessView, key: PresentedKey): KeyAccess | undefined {
+export function roleOfKey(view: AccessView, key: PresentedKey, nowMs: number): KeyAccess | undefined {
   const { identity, fingerprint } = key;
-  if (identity.kind === "node") return hasKey(nodeKeys.get(identity.nodeId)?.keys, fingerprint) ? "node" : undefined;
-  const user = users.get(identity.name);
+  if (identity.kind === "node") {
+    if (!hasKey(view.nodeKeys.get(identity.nodeId)?.keys, fingerprint)) return undefined;
+    return isServer(view, identity.nodeId, nowMs) ? "server" : "node";
+  }
+  const user = view.users.get(identity.name);
   return user !== undefined && hasKey(user.keys, fingerprint) ? grantsOf(user) : undefined;
 }
 

@@ -14,6 +14,7 @@ import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
 import { MAXIMUM_CERTIFIED_ADDRESSES } from "#trust/certificates.ts";
 import { checkToken, parseJoinToken } from "#trust/join-token.ts";
 import type { CertificateIssuer, CertificateRequest, NodeSubject } from "../access/certificate-issuer.ts";
+import { isServer } from "../access/node-rights.ts";
 import { liveNodes } from "./node-gateway.ts";
 
 export interface JoinInput extends NodeSubject {
@@ -88,7 +89,7 @@ export function createMembership({ repository, issuer, clock, view }: Membership
         // Otherwise, a removed or replaced machine could return with the token that it has used.
         const isKnown = previous?.keys.some(({ fingerprint }) => fingerprint === keyFingerprint) === true;
         if (token.use !== undefined && !isKnown) throw nodeWasRemoved(node.nodeId);
-        if (token.neverServer === true && !isKnown) checkNeverServer(view(), node.nodeId, previous);
+        if (token.neverServer === true && !isKnown) checkNeverServer(view(), node.nodeId, nowMs, previous);
         // The token can still be used by another version of the program.
         if (version !== "") checkRelease({ id: node.nodeId, version }, liveNodes(view()));
         const use = token.use ?? { timeMs: nowMs, name: node.nodeId, keyFingerprint };
@@ -143,9 +144,14 @@ function checkNode({ nodeId, addresses }: NodeSubject): NodeSubject {
 }
 
 /** Such a machine must not inherit the place of a server, or of a node that may become one. */
-function checkNeverServer(view: ReturnType<MembershipOptions["view"]>, nodeId: string, previous?: NodeKeys): void {
-  const isServer = view.serverParts.get(nodeId)?.value.invitation !== undefined || view.node(nodeId)?.server === true;
-  if (!isServer && (previous === undefined || view.policy(nodeId)?.barredFromConsensus === true)) return;
+function checkNeverServer(
+  view: ReturnType<MembershipOptions["view"]>,
+  nodeId: string,
+  nowMs: number,
+  previous?: NodeKeys,
+): void {
+  if (!isServer(view, nodeId, nowMs) && (previous === undefined || view.policy(nodeId)?.barredFromConsensus === true))
+    return;
   throw new BlixardError("NODE_ID_TAKEN", `node ${nodeId} is a server or may become one, but the token forbids that`, {
     field: "nodeId",
     hint: `Choose another node.id, or run \`blixard cluster remove ${nodeId}\` first.`,

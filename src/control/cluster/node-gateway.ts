@@ -14,6 +14,7 @@ import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import type { Node } from "#model/cluster/node.ts";
+import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
 import { imageNotFound } from "#model/not-found.ts";
 import { checkRelease } from "#model/cluster/release.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
@@ -27,6 +28,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { wantedTrust } from "#trust/authority-replacement.ts";
 import { awaitsTrustReport } from "../access/replacement-progress.ts";
+import { imagesOfNode, isServer } from "../access/node-rights.ts";
 import { planLogDestination } from "./plan-log-destination.ts";
 import type { PortRoutes } from "./port-routes.ts";
 import type { ObjectDelivery } from "../objects/object-delivery.ts";
@@ -90,6 +92,11 @@ function requireReportedDisks(view: StoreView, vmId: string, epoch: number): voi
   throw new BlixardError("VM_STATE_CONFLICT", `${copy.toNodeId} has not reported its copy of the disks yet`);
 }
 
+/** Enough for an agent to know which of its images still exist. Templates contain the settings of their VMs. */
+function withoutContent({ project, name, digest, createTimeMs, operationId }: ImageManifest): ImageManifest {
+  return { project, name, digest, createTimeMs, operationId, files: [], commandLine: "", guestAgent: false };
+}
+
 export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
   const { nodeId, instanceId, nodes, assignments, statuses, images, migrations, diskCopies, clock, cache, turns } =
     options;
@@ -142,6 +149,12 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     return assignment === undefined ? { kind: "withdrawn", vmId } : { kind: "assigned", assignment };
   }
 
+  /** The cache may not have the assignment yet that the node has got from the store. */
+  async function needsImage(name: string): Promise<boolean> {
+    if (imagesOfNode(cache.snapshot(), nodeId).has(name)) return true;
+    return (await assignments.list(nodeId)).assignments.some((assignment) => imageOfVm(assignment) === name);
+  }
+
   return {
     async register(registration, fenced, absenceMs = 0) {
       const view = cache.snapshot();
@@ -182,12 +195,15 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     },
     findLogDestination: async (vmId) => planLogDestination(cache.snapshot(), vmId, nodeId),
     async resolveImage(name) {
-      const image = await images.get(name);
+      const image = (await needsImage(name)) ? await images.get(name) : undefined;
       if (image === undefined) throw imageNotFound(name);
       return image.value;
     },
     listImageDeletions: () => images.deletions(),
-    listImages: async () => (await images.list()).map(({ value }) => value),
+    async listImages() {
+      const all = (await images.list()).map(({ value }) => value);
+      return isServer(cache.snapshot(), nodeId, clock.now()) ? all : all.map(withoutContent);
+    },
     watchObjects: (signal) => options.objects.watch(nodeId, signal),
     watchPortRoutes: (signal) => options.portRoutes.watch(signal),
   };

@@ -45,7 +45,7 @@ export async function startAgent(
   { runtime, capabilities, networks, networkSupport, egressGuard, link, images, onGrant }: AgentParts,
   lifecycle: Lifecycle,
   signal: AbortSignal,
-): Promise<Agent> {
+): Promise<{ readonly agent: Agent; readonly objects: NodeObjects }> {
   const { clock, telemetry } = environment;
   const resources = await measureResources(environment);
   const ports = await preparePortForwarding(environment, link, () => agent.vms);
@@ -85,7 +85,7 @@ export async function startAgent(
   telemetry.tracing.run(undefined, () => observe(environment, node, lifecycle));
   // Finding leftovers of a crash takes a while, so nothing waits for it.
   telemetry.tasks.run({ name: "image_cleanup" }, () => images.collectGarbage());
-  return agent;
+  return { agent, objects };
 }
 
 async function measureResources({ config }: NodeEnvironment): Promise<MeasuredResources> {

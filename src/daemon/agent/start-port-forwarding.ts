@@ -60,6 +60,5 @@ export function acceptForwardedPorts(
     stop: async () => target.stop(),
     stopTimeoutMs: STOP_TIMEOUT_MS,
   });
-  // Published ports must work while no server answers, also from nodes that have not used them before.
-  return { ...target, acceptsUnchecked: true };
+  return target;
 }

@@ -6,6 +6,7 @@
  * the store says which keys are accepted. The addresses of the other servers are stored for the next start.
  */
 import { join } from "node:path";
+import type { PeerRights } from "#api/ports.ts";
 import type { ServedService } from "#api/routes.ts";
 import type { NetworkPlane } from "#network/network-plane.ts";
 import type { Agent } from "#agent/agent.ts";
@@ -26,6 +27,7 @@ import { createServerList, type ServerList } from "#peer/server-list.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { CertificateKeeper, CertificateKeeperOptions } from "#trust/certificate-keeper.ts";
 import { type CheckedKeys, createCheckedKeys } from "#trust/checked-keys.ts";
+import { parseServerAddress } from "#trust/invitation.ts";
 import { readTrustMaterial, trustFilesIn, type TrustMaterial } from "#trust/trust-material.ts";
 import { createTrustedConnections, type TrustedConnections } from "#trust/trusted-connections.ts";
 import { ownAddresses, planApiAddress } from "../addresses/advertised-address.ts";
@@ -52,6 +54,7 @@ export interface LocalNode extends Pick<Observability, "doctor"> {
   readonly agent: Agent;
   readonly networks: NetworkPlane;
   readonly backups: NodeBackups;
+  readonly peerRights: PeerRights;
   readonly diagnose: (signal: AbortSignal) => Promise<NodeDiagnosis>;
   /** `host:port` of the API for other machines. */
   readonly ownAddress: () => string;
@@ -87,6 +90,8 @@ export interface ClusterLink {
 /** Entry for this node in the list of servers. */
 const ITSELF = "this node";
 const STOP_TIMEOUT_MS = 3_000;
+const ASK_TIMEOUT_MS = 1_000;
+const MAXIMUM_KNOWN_SERVERS = 32;
 
 /** @throws BlixardError DATA_DIRECTORY_CORRUPT */
 export async function linkToCluster(environment: StartEnvironment, lifecycle: Lifecycle): Promise<ClusterLink> {
@@ -114,7 +119,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     tasks: telemetry.tasks,
     lookUp(key) {
       const view = server?.view();
-      return view && { role: roleOfKey(view, key), accessRevision: view.accessRevision };
+      return view && { role: roleOfKey(view, key, clock.now()), accessRevision: view.accessRevision };
     },
     ask: (keys, signal) => checkKeys({ peers, servers, clock }, keys, signal),
   });
@@ -151,6 +156,16 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     saving = save(saving);
   }
 
+  /** The next confirmed heartbeat replaces the list. */
+  async function askForServers(formerServer: string): Promise<void> {
+    if (server !== undefined || formerServer === ITSELF) return;
+    const { listServers: ask } = peers.client(MembershipService, formerServer);
+    const answer = await ask({}, { timeoutMs: ASK_TIMEOUT_MS }).catch(() => undefined);
+    const named = answer?.servers.filter((address) => address !== ownAddress && parseServerAddress(address)) ?? [];
+    if (server === undefined && named.length > 0)
+      setOtherServers([...new Set([...others, ...named])].slice(0, MAXIMUM_KNOWN_SERVERS));
+  }
+
   /** One after the other, so that the newest list remains. */
   async function save(earlier: Promise<void>): Promise<void> {
     await earlier;
@@ -184,7 +199,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     servers,
     callers,
     watchConnection: watch,
-    controlPlane: createFailoverControlPlane({ clock, servers, controlPlaneOf }),
+    controlPlane: createFailoverControlPlane({ clock, servers, controlPlaneOf, askForServers }),
     mesh: createMeshHealth({
       peers,
       clock,

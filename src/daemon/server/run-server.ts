@@ -6,7 +6,7 @@
  *   duties   what a server does by itself: control loops, copies of images, the care of its member
  *
  * When the member is removed, the duties end at once. The clients stay until the calls in progress have ended, such as an
- * import or a followed log, and use the member of another server meanwhile.
+ * import or a followed log, and use the member of another server meanwhile, which allows that for ten minutes.
  */
 import { once } from "node:events";
 import { storeReachable } from "#gen/telemetry/metrics.ts";

@@ -266,6 +266,7 @@ function createServices(
       throw new BlixardError("NODE_UNREACHABLE", `${id} has no address for other nodes`);
     },
     localPlane: node.networks,
+    peerRights: node.peerRights,
     planes: createClusterNetworks({ nodeId, local: node.networks, peers, addressOf }),
     machines: createClusterMachines({
       local: agent,

@@ -89,6 +89,7 @@ export const attributes = {
   "blixard.telemetry.baggage_drop_reason": { type: "string", brief: "Reason why a baggage entry was not passed on.", values: ["untrusted","malformed","not_allowed","limit"] },
   "blixard.audit.action": { type: "string", brief: "Action, as the name of the API method." },
   "blixard.audit.caller": { type: "string", brief: "Caller: the owner of the node's socket or token, a user, or a node." },
+  "blixard.audit.forwarded_by": { type: "string", brief: "ID of the node that passed the call on." },
   "blixard.audit.outcome": { type: "string", brief: "Result of the call.", values: ["accepted","denied"] },
   "blixard.audit.subject": { type: "string", brief: "Target of the call, as the caller named it." },
   "blixard.audit.detail": { type: "string", brief: "New value, if it is a single word." },

@@ -103,6 +103,7 @@ export const audit = {
   attributes: {
     "blixard.audit.action": { type: "string", requirement: "required" },
     "blixard.audit.caller": { type: "string", requirement: "required" },
+    "blixard.audit.forwarded_by": { type: "string", requirement: "conditionally_required" },
     "blixard.audit.outcome": { type: "string", requirement: "required", values: attributes["blixard.audit.outcome"].values },
     "blixard.audit.subject": { type: "string", requirement: "conditionally_required" },
     "blixard.project.name": { type: "string", requirement: "conditionally_required" },

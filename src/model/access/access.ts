@@ -78,7 +78,7 @@ export const accessLimits = {
 export const DEFAULT_TOKEN_LIFETIME_MS = 3_600_000;
 
 /** What the cluster knows about a key that it accepts. */
-export type KeyAccess = "node" | Grants;
+export type KeyAccess = "node" | "server" | Grants;
 
 /** Only the roles and rights, without empty parts, so that equal ones compare as equal. */
 export function grantsOf({ role, projects, rights }: Grants): Grants {

@@ -31,15 +31,19 @@ export interface Grants {
 }
 
 export type Principal =
-  /** Anyone who can open the node's Unix socket or read its token. Has the permissions of an admin. */
+  /** Anyone who can open the node's Unix socket or read its token. Has the permissions of an admin on that node. */
   | { readonly kind: "owner" }
   | ({ readonly kind: "user"; readonly name: string } & Grants)
-  /** Another node of the cluster. Has the permissions of an admin, because it forwards calls of its own callers. */
-  | { readonly kind: "node"; readonly nodeId: string }
+  /** Another node of the cluster. It has no role of a user. Absent `isServer`: it is an agent. */
+  | { readonly kind: "node"; readonly nodeId: string; readonly isServer?: boolean }
   | { readonly kind: "anonymous" };
 
-/** Requirement of a method: none, at least a user's role, or a node. */
-export type RequiredRole = "public" | UserRole | "node";
+/** Requirement of a method: none, at least a user's role, any node, or a server. */
+export type RequiredRole = "public" | UserRole | "node" | "server";
+
+export function isUserRole(required: RequiredRole): required is UserRole {
+  return userRoles.some((role) => role === required);
+}
 
 /** Where the caller of a method must have the role. `MethodScope` in the API describes them. */
 export type Scope = "project" | "any-project" | "nodes" | "cluster";
@@ -48,6 +52,7 @@ export type Scope = "project" | "any-project" | "nodes" | "cluster";
 export function mayCall(principal: Principal, required: RequiredRole, scope: Scope = "cluster"): boolean {
   if (required === "public") return true;
   if (required === "node") return principal.kind === "node";
+  if (required === "server") return principal.kind === "node" && principal.isServer === true;
   if (hasRole(principal, required)) return true;
   if (scope === "cluster") return false;
   if (scope === "nodes") return hasRight(principal, "nodes");
@@ -56,7 +61,7 @@ export function mayCall(principal: Principal, required: RequiredRole, scope: Sco
 
 /** @param project default: in the whole cluster */
 export function hasRole(principal: Principal, required: UserRole, project?: string): boolean {
-  if (principal.kind !== "user") return principal.kind !== "anonymous";
+  if (principal.kind !== "user") return principal.kind === "owner";
   const roles = [principal.role, project === undefined ? undefined : principal.projects?.get(project)];
   return roles.some((role) => role !== undefined && userRoles.indexOf(role) >= userRoles.indexOf(required));
 }

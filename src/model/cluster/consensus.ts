@@ -48,3 +48,6 @@ export interface MemberReport {
   readonly alarms: readonly string[];
   readonly timeMs: number;
 }
+
+/** For this long, a former server still counts as one, so that it can finish its calls, such as an import. */
+export const FORMER_SERVER_MS = 10 * 60_000;

@@ -23,6 +23,11 @@ groups:
         stability: development
         brief: "Caller: the owner of the node's socket or token, a user, or a node."
         examples: ["owner", "user alice", "node node-2"]
+      - id: blixard.audit.forwarded_by
+        type: string
+        stability: development
+        brief: ID of the node that passed the call on.
+        examples: ["node-2"]
       - id: blixard.audit.outcome
         stability: development
         brief: Result of the call.
@@ -77,6 +82,7 @@ groups:
     attributes:
       - { ref: blixard.audit.action, requirement_level: required }
       - { ref: blixard.audit.caller, requirement_level: required }
+      - { ref: blixard.audit.forwarded_by, requirement_level: { conditionally_required: if another node passed the call on } }
       - { ref: blixard.audit.outcome, requirement_level: required }
       - { ref: blixard.audit.subject, requirement_level: { conditionally_required: if the call names one } }
       - { ref: blixard.project.name, requirement_level: { conditionally_required: if the call is about one } }

@@ -6,7 +6,7 @@ import type { TestContext } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 import type { DescService } from "@bufbuild/protobuf";
-import { type Client, createClient } from "@connectrpc/connect";
+import { type Client, Code, ConnectError, createClient, type Transport } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-node";
 import { ClusterService, type GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { NodeService, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
@@ -14,7 +14,7 @@ import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { voterCountFor } from "#control/cluster/plan-voters.ts";
 import { hasRoot } from "#test/support/capability.ts";
 import { GUARDIAN_DIED, MEMBER_ENDED } from "#test/support/daemon-watch.ts";
-import { pidsMentioning, TestNode } from "#test/support/test-node.ts";
+import { NOT_A_SERVER, pidsMentioning, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import type { Interval, NodeHistory } from "./guest-history.ts";
 import { listHypervisors } from "./hypervisors.ts";
@@ -51,10 +51,18 @@ export class ClusterMachine {
   readonly #network: MachineNetwork;
   readonly #deaths: number[] = [];
   readonly #standstills: Interval[] = [];
+  readonly #findMachine: (nodeId: string) => ClusterMachine;
   #socketPath = "";
 
-  constructor(number: number, node: TestNode, network: MachineNetwork) {
+  constructor(
+    number: number,
+    node: TestNode,
+    network: MachineNetwork,
+    findMachine: (nodeId: string) => ClusterMachine,
+  ) {
     this.#network = network;
+    this.#findMachine = findMachine;
+    node.findServer = async () => (await this.#findServer()).node;
     this.number = number;
     this.id = `node-${number}`;
     this.node = node;
@@ -65,15 +73,30 @@ export class ClusterMachine {
     this.#socketPath = join(await this.node.runDirectory(), "api.sock");
   }
 
+  /** What the socket of an agent refuses goes to a server, as the error says. */
   client<S extends DescService>(service: S, defaultTimeoutMs: number = CALL_TIMEOUT_MS): Client<S> {
-    const nodeOptions = { socketPath: this.#socketPath };
-    const transport = createConnectTransport({
-      baseUrl: "http://localhost",
-      httpVersion: "1.1",
-      nodeOptions,
-      defaultTimeoutMs,
+    const orOnServer = <T>(call: (transport: Transport) => Promise<T>): Promise<T> =>
+      call(this.#transport(defaultTimeoutMs)).catch(async (error: unknown) => {
+        if (!NOT_A_SERVER.test(String(error))) throw error;
+        return call((await this.#findServer()).#transport(defaultTimeoutMs));
+      });
+    return createClient(service, {
+      unary: (...call) => orOnServer((transport) => transport.unary(...call)),
+      stream: (...call) => this.#transport(defaultTimeoutMs).stream(...call),
     });
-    return createClient(service, transport);
+  }
+
+  #transport(defaultTimeoutMs: number): Transport {
+    const nodeOptions = { socketPath: this.#socketPath };
+    return createConnectTransport({ baseUrl: "http://localhost", httpVersion: "1.1", nodeOptions, defaultTimeoutMs });
+  }
+
+  async #findServer(): Promise<ClusterMachine> {
+    const { members, leaderNodeId } = await this.status();
+    const voters = members.filter(({ learner, healthy }) => healthy && !learner).map(({ nodeId }) => nodeId);
+    const [server] = [...voters.filter((id) => id === leaderNodeId), ...voters].filter((id) => id !== "");
+    if (server === undefined) throw new ConnectError("no server is healthy", Code.Unavailable);
+    return this.#findMachine(server);
   }
 
   async vms(): Promise<readonly Vm[]> {
@@ -247,7 +270,7 @@ export class TestCluster implements AsyncDisposable {
       for (let number = 1; number <= options.nodes; number++) {
         const toml = configurationOf(number, network.address(number), options);
         const node = await TestNode.prepare({ toml, prefix: network.prefix(number) });
-        const machine = new ClusterMachine(number, node, network);
+        const machine = new ClusterMachine(number, node, network, (nodeId) => cluster.machineOf(nodeId));
         machines.push(machine);
         await machine.mountMemberDisk();
         await options.prepare?.(machine, network);

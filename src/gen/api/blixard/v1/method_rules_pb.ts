@@ -12,7 +12,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/method_rules.proto.
  */
 export const file_blixard_v1_method_rules: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL3YxL21ldGhvZF9ydWxlcy5wcm90bxIKYmxpeGFyZC52MSKiAQoLTWV0aG9kUnVsZXMSJAoEcm9sZRgBIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIPCgdhdWRpdGVkGAIgASgIEhAKCHVudHJhY2VkGAMgASgIEgwKBHNsb3cYBCABKAgSJgoFc2NvcGUYBSABKA4yFy5ibGl4YXJkLnYxLk1ldGhvZFNjb3BlEhQKDHVucmVwZWF0YWJsZRgGIAEoCCK7AQoGR3JhbnRzEiQKBHJvbGUYASABKA4yFi5ibGl4YXJkLnYxLkNhbGxlclJvbGUSMgoIcHJvamVjdHMYAiADKAsyIC5ibGl4YXJkLnYxLkdyYW50cy5Qcm9qZWN0c0VudHJ5Eg4KBnJpZ2h0cxgDIAMoCRpHCg1Qcm9qZWN0c0VudHJ5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZToCOAEqewoLTWV0aG9kU2NvcGUSHAoYTUVUSE9EX1NDT1BFX1VOU1BFQ0lGSUVEEAASGAoUTUVUSE9EX1NDT1BFX0NMVVNURVIQARIcChhNRVRIT0RfU0NPUEVfQU5ZX1BST0pFQ1QQAhIWChJNRVRIT0RfU0NPUEVfTk9ERVMQAyqgAQoKQ2FsbGVyUm9sZRIbChdDQUxMRVJfUk9MRV9VTlNQRUNJRklFRBAAEhYKEkNBTExFUl9ST0xFX1BVQkxJQxABEhYKEkNBTExFUl9ST0xFX1ZJRVdFUhACEhgKFENBTExFUl9ST0xFX09QRVJBVE9SEAMSFQoRQ0FMTEVSX1JPTEVfQURNSU4QBBIUChBDQUxMRVJfUk9MRV9OT0RFEAU6TwoFcnVsZXMSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxiviQMgASgLMhcuYmxpeGFyZC52MS5NZXRob2RSdWxlc1IFcnVsZXNiBnByb3RvMw", [file_google_protobuf_descriptor]);
+  fileDesc("Ch1ibGl4YXJkL3YxL21ldGhvZF9ydWxlcy5wcm90bxIKYmxpeGFyZC52MSK5AQoLTWV0aG9kUnVsZXMSJAoEcm9sZRgBIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIPCgdhdWRpdGVkGAIgASgIEhAKCHVudHJhY2VkGAMgASgIEgwKBHNsb3cYBCABKAgSJgoFc2NvcGUYBSABKA4yFy5ibGl4YXJkLnYxLk1ldGhvZFNjb3BlEhQKDHVucmVwZWF0YWJsZRgGIAEoCBIVCg1vcGVuX3RvX25vZGVzGAogASgIIrsBCgZHcmFudHMSJAoEcm9sZRgBIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIyCghwcm9qZWN0cxgCIAMoCzIgLmJsaXhhcmQudjEuR3JhbnRzLlByb2plY3RzRW50cnkSDgoGcmlnaHRzGAMgAygJGkcKDVByb2plY3RzRW50cnkSCwoDa2V5GAEgASgJEiUKBXZhbHVlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlOgI4ASp7CgtNZXRob2RTY29wZRIcChhNRVRIT0RfU0NPUEVfVU5TUEVDSUZJRUQQABIYChRNRVRIT0RfU0NPUEVfQ0xVU1RFUhABEhwKGE1FVEhPRF9TQ09QRV9BTllfUFJPSkVDVBACEhYKEk1FVEhPRF9TQ09QRV9OT0RFUxADKrgBCgpDYWxsZXJSb2xlEhsKF0NBTExFUl9ST0xFX1VOU1BFQ0lGSUVEEAASFgoSQ0FMTEVSX1JPTEVfUFVCTElDEAESFgoSQ0FMTEVSX1JPTEVfVklFV0VSEAISGAoUQ0FMTEVSX1JPTEVfT1BFUkFUT1IQAxIVChFDQUxMRVJfUk9MRV9BRE1JThAEEhQKEENBTExFUl9ST0xFX05PREUQBRIWChJDQUxMRVJfUk9MRV9TRVJWRVIQBjpPCgVydWxlcxIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGK+JAyABKAsyFy5ibGl4YXJkLnYxLk1ldGhvZFJ1bGVzUgVydWxlc2IGcHJvdG8z", [file_google_protobuf_descriptor]);
 
 /**
  * Who may call a method, and what the node records about a call. Every method of Blixard's services declares it.
@@ -62,6 +62,13 @@ export type MethodRules = Message<"blixard.v1.MethodRules"> & {
    * @generated from field: bool unrepeatable = 6;
    */
   unrepeatable: boolean;
+
+  /**
+   * Nodes may call it too, and so may the owner of a node that is not a server. Otherwise, nodes have no role of users.
+   *
+   * @generated from field: bool open_to_nodes = 10;
+   */
+  openToNodes: boolean;
 };
 
 /**
@@ -158,7 +165,7 @@ export const MethodScopeSchema: GenEnum<MethodScope> = /*@__PURE__*/
   enumDesc(file_blixard_v1_method_rules, 0);
 
 /**
- * Each role includes the permissions of the roles before it, except NODE, which is separate.
+ * Each role includes the permissions of the roles before it, except NODE and SERVER, which have none of those of users.
  *
  * @generated from enum blixard.v1.CallerRole
  */
@@ -202,10 +209,17 @@ export const CallerRole = {
    * @generated from enum value: CALLER_ROLE_NODE = 5;
    */
   NODE: 5,
+
+  /**
+   * Only nodes that are servers.
+   *
+   * @generated from enum value: CALLER_ROLE_SERVER = 6;
+   */
+  SERVER: 6,
 } as const;
 
 /**
- * Each role includes the permissions of the roles before it, except NODE, which is separate.
+ * Each role includes the permissions of the roles before it, except NODE and SERVER, which have none of those of users.
  *
  * @generated from enum blixard.v1.CallerRole
  */

@@ -900,6 +900,8 @@ export const ControlPlaneService: GenService<{
     output: typeof FindLogDestinationResponseSchema;
   },
   /**
+   * An agent gets only the images of its own VMs.
+   *
    * @generated from rpc blixard.node.v1.ControlPlaneService.ResolveImage
    */
   resolveImage: {
@@ -918,7 +920,7 @@ export const ControlPlaneService: GenService<{
     output: typeof ListImageDeletionsResponseSchema;
   },
   /**
-   * All images, one in each message.
+   * All images, one in each message. An agent gets only their names and digests.
    *
    * @generated from rpc blixard.node.v1.ControlPlaneService.ListImages
    */

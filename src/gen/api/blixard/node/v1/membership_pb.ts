@@ -16,7 +16,39 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/membership.proto.
  */
 export const file_blixard_node_v1_membership: GenFile = /*@__PURE__*/
-  fileDesc("CiBibGl4YXJkL25vZGUvdjEvbWVtYmVyc2hpcC5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIm4KC0pvaW5SZXF1ZXN0Eg0KBXRva2VuGAEgASgJEg8KB25vZGVfaWQYAiABKAkSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgDIAEoCRIRCglhZGRyZXNzZXMYBCADKAkSDwoHdmVyc2lvbhgFIAEoCSJzCgxKb2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSEgoKY2x1c3Rlcl9pZBgDIAEoCRIUCgxjbHVzdGVyX25hbWUYBCABKAkSDwoHc2VydmVycxgFIAMoCSI+CgxSZW5ld1JlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIRCglhZGRyZXNzZXMYAiADKAkiRgoUQ2VydGlmeU1lbWJlclJlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIRCglhZGRyZXNzZXMYAiADKAkiQQoVQ2VydGlmeU1lbWJlclJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJIjkKDVJlbmV3UmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkiQgoSUmVwb3J0VHJ1c3RSZXF1ZXN0EiwKBXRydXN0GAEgASgLMh0uYmxpeGFyZC5zdG9yZS52MS5UcnVzdFJlY29yZCIVChNSZXBvcnRUcnVzdFJlc3BvbnNlIj8KEENoZWNrS2V5c1JlcXVlc3QSKwoEa2V5cxgBIAMoCzIdLmJsaXhhcmQubm9kZS52MS5QcmVzZW50ZWRLZXkiVAoMUHJlc2VudGVkS2V5EhEKB25vZGVfaWQYASABKAlIABITCgl1c2VyX25hbWUYAiABKAlIABITCgtmaW5nZXJwcmludBgDIAEoCUIHCgVvd25lciJ3ChFDaGVja0tleXNSZXNwb25zZRIlCgVyb2xlcxgBIAMoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIXCg9hY2Nlc3NfcmV2aXNpb24YAiABKAQSIgoGZ3JhbnRzGAMgAygLMhIuYmxpeGFyZC52MS5HcmFudHMy2gMKEU1lbWJlcnNoaXBTZXJ2aWNlEk0KBEpvaW4SHC5ibGl4YXJkLm5vZGUudjEuSm9pblJlcXVlc3QaHS5ibGl4YXJkLm5vZGUudjEuSm9pblJlc3BvbnNlIgj6yhgECAEQARJOCgVSZW5ldxIdLmJsaXhhcmQubm9kZS52MS5SZW5ld1JlcXVlc3QaHi5ibGl4YXJkLm5vZGUudjEuUmVuZXdSZXNwb25zZSIG+soYAggFEmYKDUNlcnRpZnlNZW1iZXISJS5ibGl4YXJkLm5vZGUudjEuQ2VydGlmeU1lbWJlclJlcXVlc3QaJi5ibGl4YXJkLm5vZGUudjEuQ2VydGlmeU1lbWJlclJlc3BvbnNlIgb6yhgCCAUSYAoLUmVwb3J0VHJ1c3QSIy5ibGl4YXJkLm5vZGUudjEuUmVwb3J0VHJ1c3RSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlcG9ydFRydXN0UmVzcG9uc2UiBvrKGAIIBRJcCglDaGVja0tleXMSIS5ibGl4YXJkLm5vZGUudjEuQ2hlY2tLZXlzUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5DaGVja0tleXNSZXNwb25zZSII+soYBAgFGAFiBnByb3RvMw", [file_blixard_store_v1_records, file_blixard_v1_method_rules]);
+  fileDesc("CiBibGl4YXJkL25vZGUvdjEvbWVtYmVyc2hpcC5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhQKEkxpc3RTZXJ2ZXJzUmVxdWVzdCImChNMaXN0U2VydmVyc1Jlc3BvbnNlEg8KB3NlcnZlcnMYASADKAkibgoLSm9pblJlcXVlc3QSDQoFdG9rZW4YASABKAkSDwoHbm9kZV9pZBgCIAEoCRIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAMgASgJEhEKCWFkZHJlc3NlcxgEIAMoCRIPCgd2ZXJzaW9uGAUgASgJInMKDEpvaW5SZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRITCgthdXRob3JpdGllcxgCIAEoCRISCgpjbHVzdGVyX2lkGAMgASgJEhQKDGNsdXN0ZXJfbmFtZRgEIAEoCRIPCgdzZXJ2ZXJzGAUgAygJIj4KDFJlbmV3UmVxdWVzdBIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAEgASgJEhEKCWFkZHJlc3NlcxgCIAMoCSJGChRDZXJ0aWZ5TWVtYmVyUmVxdWVzdBIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAEgASgJEhEKCWFkZHJlc3NlcxgCIAMoCSJBChVDZXJ0aWZ5TWVtYmVyUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkiOQoNUmVuZXdSZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRITCgthdXRob3JpdGllcxgCIAEoCSJCChJSZXBvcnRUcnVzdFJlcXVlc3QSLAoFdHJ1c3QYASABKAsyHS5ibGl4YXJkLnN0b3JlLnYxLlRydXN0UmVjb3JkIhUKE1JlcG9ydFRydXN0UmVzcG9uc2UiPwoQQ2hlY2tLZXlzUmVxdWVzdBIrCgRrZXlzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLlByZXNlbnRlZEtleSJUCgxQcmVzZW50ZWRLZXkSEQoHbm9kZV9pZBgBIAEoCUgAEhMKCXVzZXJfbmFtZRgCIAEoCUgAEhMKC2ZpbmdlcnByaW50GAMgASgJQgcKBW93bmVyIncKEUNoZWNrS2V5c1Jlc3BvbnNlEiUKBXJvbGVzGAEgAygOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEhcKD2FjY2Vzc19yZXZpc2lvbhgCIAEoBBIiCgZncmFudHMYAyADKAsyEi5ibGl4YXJkLnYxLkdyYW50czK+BAoRTWVtYmVyc2hpcFNlcnZpY2USTQoESm9pbhIcLmJsaXhhcmQubm9kZS52MS5Kb2luUmVxdWVzdBodLmJsaXhhcmQubm9kZS52MS5Kb2luUmVzcG9uc2UiCPrKGAQIARABEk4KBVJlbmV3Eh0uYmxpeGFyZC5ub2RlLnYxLlJlbmV3UmVxdWVzdBoeLmJsaXhhcmQubm9kZS52MS5SZW5ld1Jlc3BvbnNlIgb6yhgCCAUSZgoNQ2VydGlmeU1lbWJlchIlLmJsaXhhcmQubm9kZS52MS5DZXJ0aWZ5TWVtYmVyUmVxdWVzdBomLmJsaXhhcmQubm9kZS52MS5DZXJ0aWZ5TWVtYmVyUmVzcG9uc2UiBvrKGAIIBRJgCgtSZXBvcnRUcnVzdBIjLmJsaXhhcmQubm9kZS52MS5SZXBvcnRUcnVzdFJlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuUmVwb3J0VHJ1c3RSZXNwb25zZSIG+soYAggFElwKCUNoZWNrS2V5cxIhLmJsaXhhcmQubm9kZS52MS5DaGVja0tleXNSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLkNoZWNrS2V5c1Jlc3BvbnNlIgj6yhgECAUYARJiCgtMaXN0U2VydmVycxIjLmJsaXhhcmQubm9kZS52MS5MaXN0U2VydmVyc1JlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuTGlzdFNlcnZlcnNSZXNwb25zZSII+soYBAgFGAFiBnByb3RvMw", [file_blixard_store_v1_records, file_blixard_v1_method_rules]);
+
+/**
+ * @generated from message blixard.node.v1.ListServersRequest
+ */
+export type ListServersRequest = Message<"blixard.node.v1.ListServersRequest"> & {
+};
+
+/**
+ * Describes the message blixard.node.v1.ListServersRequest.
+ * Use `create(ListServersRequestSchema)` to create a new message.
+ */
+export const ListServersRequestSchema: GenMessage<ListServersRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_membership, 0);
+
+/**
+ * @generated from message blixard.node.v1.ListServersResponse
+ */
+export type ListServersResponse = Message<"blixard.node.v1.ListServersResponse"> & {
+  /**
+   * "host:port" of their APIs.
+   *
+   * @generated from field: repeated string servers = 1;
+   */
+  servers: string[];
+};
+
+/**
+ * Describes the message blixard.node.v1.ListServersResponse.
+ * Use `create(ListServersResponseSchema)` to create a new message.
+ */
+export const ListServersResponseSchema: GenMessage<ListServersResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_membership, 1);
 
 /**
  * @generated from message blixard.node.v1.JoinRequest
@@ -59,7 +91,7 @@ export type JoinRequest = Message<"blixard.node.v1.JoinRequest"> & {
  * Use `create(JoinRequestSchema)` to create a new message.
  */
 export const JoinRequestSchema: GenMessage<JoinRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 0);
+  messageDesc(file_blixard_node_v1_membership, 2);
 
 /**
  * @generated from message blixard.node.v1.JoinResponse
@@ -102,7 +134,7 @@ export type JoinResponse = Message<"blixard.node.v1.JoinResponse"> & {
  * Use `create(JoinResponseSchema)` to create a new message.
  */
 export const JoinResponseSchema: GenMessage<JoinResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 1);
+  messageDesc(file_blixard_node_v1_membership, 3);
 
 /**
  * @generated from message blixard.node.v1.RenewRequest
@@ -124,7 +156,7 @@ export type RenewRequest = Message<"blixard.node.v1.RenewRequest"> & {
  * Use `create(RenewRequestSchema)` to create a new message.
  */
 export const RenewRequestSchema: GenMessage<RenewRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 2);
+  messageDesc(file_blixard_node_v1_membership, 4);
 
 /**
  * @generated from message blixard.node.v1.CertifyMemberRequest
@@ -146,7 +178,7 @@ export type CertifyMemberRequest = Message<"blixard.node.v1.CertifyMemberRequest
  * Use `create(CertifyMemberRequestSchema)` to create a new message.
  */
 export const CertifyMemberRequestSchema: GenMessage<CertifyMemberRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 3);
+  messageDesc(file_blixard_node_v1_membership, 5);
 
 /**
  * @generated from message blixard.node.v1.CertifyMemberResponse
@@ -168,7 +200,7 @@ export type CertifyMemberResponse = Message<"blixard.node.v1.CertifyMemberRespon
  * Use `create(CertifyMemberResponseSchema)` to create a new message.
  */
 export const CertifyMemberResponseSchema: GenMessage<CertifyMemberResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 4);
+  messageDesc(file_blixard_node_v1_membership, 6);
 
 /**
  * @generated from message blixard.node.v1.RenewResponse
@@ -190,7 +222,7 @@ export type RenewResponse = Message<"blixard.node.v1.RenewResponse"> & {
  * Use `create(RenewResponseSchema)` to create a new message.
  */
 export const RenewResponseSchema: GenMessage<RenewResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 5);
+  messageDesc(file_blixard_node_v1_membership, 7);
 
 /**
  * @generated from message blixard.node.v1.ReportTrustRequest
@@ -207,7 +239,7 @@ export type ReportTrustRequest = Message<"blixard.node.v1.ReportTrustRequest"> &
  * Use `create(ReportTrustRequestSchema)` to create a new message.
  */
 export const ReportTrustRequestSchema: GenMessage<ReportTrustRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 6);
+  messageDesc(file_blixard_node_v1_membership, 8);
 
 /**
  * @generated from message blixard.node.v1.ReportTrustResponse
@@ -220,7 +252,7 @@ export type ReportTrustResponse = Message<"blixard.node.v1.ReportTrustResponse">
  * Use `create(ReportTrustResponseSchema)` to create a new message.
  */
 export const ReportTrustResponseSchema: GenMessage<ReportTrustResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 7);
+  messageDesc(file_blixard_node_v1_membership, 9);
 
 /**
  * @generated from message blixard.node.v1.CheckKeysRequest
@@ -239,7 +271,7 @@ export type CheckKeysRequest = Message<"blixard.node.v1.CheckKeysRequest"> & {
  * Use `create(CheckKeysRequestSchema)` to create a new message.
  */
 export const CheckKeysRequestSchema: GenMessage<CheckKeysRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 8);
+  messageDesc(file_blixard_node_v1_membership, 10);
 
 /**
  * @generated from message blixard.node.v1.PresentedKey
@@ -275,7 +307,7 @@ export type PresentedKey = Message<"blixard.node.v1.PresentedKey"> & {
  * Use `create(PresentedKeySchema)` to create a new message.
  */
 export const PresentedKeySchema: GenMessage<PresentedKey> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 9);
+  messageDesc(file_blixard_node_v1_membership, 11);
 
 /**
  * @generated from message blixard.node.v1.CheckKeysResponse
@@ -308,7 +340,7 @@ export type CheckKeysResponse = Message<"blixard.node.v1.CheckKeysResponse"> & {
  * Use `create(CheckKeysResponseSchema)` to create a new message.
  */
 export const CheckKeysResponseSchema: GenMessage<CheckKeysResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_membership, 10);
+  messageDesc(file_blixard_node_v1_membership, 12);
 
 /**
  * @generated from service blixard.node.v1.MembershipService
@@ -363,6 +395,16 @@ export const MembershipService: GenService<{
     methodKind: "unary";
     input: typeof CheckKeysRequestSchema;
     output: typeof CheckKeysResponseSchema;
+  },
+  /**
+   * The servers that the called node knows. Every node answers it itself, for callers that know only former servers.
+   *
+   * @generated from rpc blixard.node.v1.MembershipService.ListServers
+   */
+  listServers: {
+    methodKind: "unary";
+    input: typeof ListServersRequestSchema;
+    output: typeof ListServersResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_node_v1_membership, 0);

@@ -1,0 +1,23 @@
+/** What other nodes may fetch from this one or send to it. It follows from what the servers have told this node. */
+import type { Agent } from "#agent/agent.ts";
+import type { NodeObjects } from "#agent/node/node-objects.ts";
+import type { PeerRights } from "#api/ports.ts";
+import { needsChunk } from "#control/access/node-rights.ts";
+import { dataOf, volumeKind } from "#kinds/volume.ts";
+import type { ClusterLink } from "./cluster-link.ts";
+
+export function createPeerRights(
+  link: Pick<ClusterLink, "server">,
+  agent: Pick<Agent, "vms">,
+  objects: Pick<NodeObjects, "list">,
+): PeerRights {
+  return {
+    needsChunk: (nodeId, sha256) => link.server !== undefined && needsChunk(link.server.view(), nodeId, sha256),
+    keepsVolume(nodeId, volumeId) {
+      const volume = objects.list(volumeKind).get(volumeId);
+      return volume !== undefined && dataOf(volume).files.some((file) => file.nodeId === nodeId);
+    },
+    sendsGuest: (nodeId, vmId) =>
+      agent.vms.find((vm) => vm.vmId === vmId)?.assignment?.migration?.fromNodeId === nodeId,
+  };
+}

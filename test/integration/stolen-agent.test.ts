@@ -1,0 +1,224 @@
+/** What somebody can do with the key of a node that is not a server. */
+import assert from "node:assert/strict";
+import { hash, X509Certificate } from "node:crypto";
+import { test, type TestContext } from "node:test";
+import { create, type DescMethod, type DescService } from "@bufbuild/protobuf";
+import { createClient, type Interceptor, type Transport } from "@connectrpc/connect";
+import { apiServices } from "#api/api-services.ts";
+import { openContextFiles } from "#cli/client/contexts.ts";
+import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
+import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { joinCluster } from "#peer/join-cluster.ts";
+import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
+import { connect } from "#sdk/main.ts";
+import { assignmentKey } from "#store/kv/keys.ts";
+import { assignmentCodec } from "#store/records/placement-codec.ts";
+import { putRecord } from "#store/writes/transaction-parts.ts";
+import { anAssignment } from "#test/support/agent-fixtures.ts";
+import { openTransport, startProjects } from "#test/support/project-scene.ts";
+import { anImage, aRegistration } from "#test/support/store-fixtures.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { PROOF_LIFETIME_MS, signCalls } from "#trust/call-proof.ts";
+import { clientTlsOptions } from "#trust/tls-options.ts";
+import type { TrustMaterial } from "#trust/trust-material.ts";
+import { deferRefusals, fromRpcError } from "#wire/rpc-error.ts";
+
+/** The methods that it may call at all. A new method is closed to it until somebody adds it here. */
+const OPEN_METHODS = {
+  AccessService: ["Login", "MoveLogin"],
+  ClusterService: ["GetClusterStatus"],
+  NodeService: ["GetNode", "ListNodes"],
+  MembershipService: ["Join", "Renew", "CertifyMember", "ReportTrust", "CheckKeys", "ListServers"],
+  // These act for the node in the certificate.
+  ControlPlaneService: [
+    "RegisterNode",
+    "RenewLease",
+    "WatchAssignments",
+    "ReportStatus",
+    "EndMigration",
+    "ChangeDiskCopy",
+    "ChangeVolume",
+    "FindLogDestination",
+    "ResolveImage",
+    "ListImageDeletions",
+    "ListImages",
+    "WatchObjects",
+    "WatchPortRoutes",
+  ],
+  MachineService: ["Ping", "AppendLog", "ReceiveGuest", "ReadChunk", "ReadVolume"],
+};
+
+async function stealAgent(context: TestContext) {
+  const scene = await startProjects(context);
+  const invitation = (await scene.owner.run("cluster token create")).trim();
+  const joined = await joinCluster({ invitation, nodeId: "stolen", version: "", addresses: [], now: Date.now });
+  const tls = clientTlsOptions(joined, { clusterId: joined.clusterId, now: Date.now });
+  const transport = (interceptors: Interceptor[] = [], address = scene.api.addresses.tcp): Transport =>
+    deferRefusals(openTransport(context, address, tls, interceptors));
+  const client = <S extends DescService>(service: S, ...interceptors: Interceptor[]) =>
+    createClient(service, transport(interceptors));
+  const tracing = scene.api.telemetry.tracing;
+  const controlPlane = createRemoteControlPlane({ client: client(ControlPlaneService), instanceId: "first", tracing });
+  return { ...scene, joined, transport, client, controlPlane };
+}
+
+function callingAs(caller: string | TrustMaterial): Interceptor {
+  const text =
+    typeof caller === "string" ? caller : new X509Certificate(caller.certificatePem).raw.toString("base64url");
+  return (next) => (request) => {
+    request.header.set("blixard-caller", text);
+    return next(request);
+  };
+}
+
+/** "ok", or the error. */
+function outcomeOf(call: Promise<unknown>): Promise<string> {
+  return call.then(
+    () => "ok",
+    (error: unknown) => `${fromRpcError(error).code}: ${fromRpcError(error).message}`,
+  );
+}
+
+async function* emptyRequest() {
+  yield {};
+}
+
+async function callOnce(transport: Transport, method: DescMethod): Promise<void> {
+  const streaming = method as DescMethod & { readonly methodKind: "bidi_streaming" };
+  // A watch may have nothing to say.
+  const timeoutMs = method.name.startsWith("Watch") && method.parent === ControlPlaneService ? 500 : 0;
+  const ended = new AbortController();
+  const { message } = await transport.stream(streaming, ended.signal, timeoutMs, {}, emptyRequest());
+  await message[Symbol.asyncIterator]()
+    .next()
+    .finally(() => ended.abort());
+}
+
+async function openMethodsAt(transport: Transport): Promise<Record<string, string[]>> {
+  const open: Record<string, string[]> = {};
+  for (const method of apiServices.flatMap(({ descriptor }) => descriptor.methods)) {
+    const outcome = await outcomeOf(callOnce(transport, method));
+    if (!/^PERMISSION_DENIED: .*may not (make this call|call for another node)/.test(outcome))
+      (open[method.parent.name] ??= []).push(method.name);
+  }
+  return open;
+}
+
+test("it may call only what nodes need, also in the name of its owner", async (context) => {
+  const { transport } = await stealAgent(context);
+  assert.deepEqual(await openMethodsAt(transport()), OPEN_METHODS);
+  assert.deepEqual(await openMethodsAt(transport([callingAs("owner")])), OPEN_METHODS);
+});
+
+test("it gets no more at another agent, or through one", async (context) => {
+  const { transport, startAgent } = await stealAgent(context);
+  const open = await openMethodsAt(transport([], await startAgent()));
+  const { ClusterService: _cluster, NodeService: _nodes, ...ofNodes } = OPEN_METHODS;
+  assert.deepEqual(open, ofNodes);
+});
+
+test("its owner sees the nodes, and is told where other commands work", async (context) => {
+  const { agentOwner, startAgent } = await startProjects(context);
+  await startAgent();
+  assert.match(await agentOwner.run("node list"), /node-2/);
+  await agentOwner.run("cluster status");
+  for (const command of ["vm list", "access create eve --role admin", "cluster token create"]) {
+    assert.match(await agentOwner.fail(command), /node-2 is not a server.*Run the command on a server.*blixard login/s);
+  }
+});
+
+test("it cannot act as a user whose certificate it has seen, or as another node", async (context) => {
+  const { client, logIn, joined, api } = await stealAgent(context);
+  const { trust } = await logIn("ada", "--role admin");
+  const list = (...interceptors: Interceptor[]) => outcomeOf(client(VmService, ...interceptors).listVms({}));
+  assert.match(await list(callingAs(trust)), /its user has not signed/);
+  assert.match(await list(callingAs(trust), signCalls(joined.privateKeyPem, "stolen", Date.now)), /has not signed/);
+  assert.match(await list(callingAs(joined)), /may not call for another node/);
+  const denied = () =>
+    api.telemetry.logs.filter(({ attributes }) => attributes["blixard.audit.forwarded_by"] === "stolen");
+  await waitFor("a record of each attempt", () => denied().length === 3);
+});
+
+test("a call that a user has signed works only unchanged, for a few minutes, and from the node that got it", async (context) => {
+  const { client, logIn } = await stealAgent(context);
+  const { trust } = await logIn("ada", "--role admin");
+  const signed = (nodeId = "stolen", ageMs = 0) => signCalls(trust.privateKeyPem, nodeId, () => Date.now() - ageMs);
+  const vms = (...interceptors: Interceptor[]) => client(VmService, callingAs(trust), ...interceptors);
+  const start = (...interceptors: Interceptor[]) => outcomeOf(vms(...interceptors).startVm({ vm: "web" }));
+  const changing =
+    (change: object): Interceptor =>
+    (next) =>
+    (request) =>
+      next({ ...request, ...change });
+  assert.match(await start(signed()), /^VM_NOT_FOUND/, "the call was accepted");
+  assert.match(await start(signed("node-2")), /has not signed/);
+  assert.match(await start(signed("stolen", PROOF_LIFETIME_MS + 1_000)), /too old/);
+  const message = { $typeName: VmService.method.startVm.input.typeName, vm: "db", project: "", operationId: "" };
+  assert.match(await start(signed(), changing({ message })), /has not signed/);
+  const url = `https://node.blixard.internal/${VmService.typeName}/DeleteVm`;
+  assert.match(await start(signed(), changing({ url })), /has not signed/);
+  const watch = vms(
+    signed(),
+    changing({
+      message: (async function* () {
+        yield create(VmService.method.watchVms.input, { allProjects: true });
+      })(),
+    }),
+  ).watchVms({});
+  assert.match(await outcomeOf(watch[Symbol.asyncIterator]().next()), /has not signed/);
+});
+
+test("commands and programs work through an agent, and the audit log names it", async (context) => {
+  const { api, logIn, startAgent, addImage } = await startProjects(context);
+  const ada = await logIn("ada", "--role admin");
+  await addImage("default", "demo");
+  const environment = { HOME: `${api.directory}/ada` };
+  const files = openContextFiles(environment);
+  const servers = [await startAgent()];
+  await files.write({ ...(await files.read("test")), servers }, ada.trust);
+  await ada.run("vm create web --image demo");
+  const record = api.telemetry.logs.find(({ attributes }) => attributes["blixard.audit.subject"] === "web");
+  const { "blixard.audit.caller": caller, "blixard.audit.forwarded_by": node } = record?.attributes ?? {};
+  assert.deepEqual([caller, node], ["user ada", "node-2"]);
+  context.mock.property(process, "env", environment);
+  await using blixard = await connect();
+  await assert.rejects(blixard.getVm("missing"), { code: "VM_NOT_FOUND" });
+});
+
+test("it cannot make others take it for a server", async (context) => {
+  const { api, controlPlane, client } = await stealAgent(context);
+  await controlPlane.register(aRegistration({ id: "stolen", server: true, apiAddress: "10.0.0.9:7001" }), false);
+  await waitFor("the registration", () => api.cache.snapshot().node("stolen"));
+  assert.deepEqual(api.cache.snapshot().serverAddresses(), []);
+  assert.match(await outcomeOf(client(MachineService).listSnapshots({})), /is not a server/);
+});
+
+test("it gets the images of its own VMs, and of others only the names", async (context) => {
+  const { api, addImage, controlPlane, client } = await stealAgent(context);
+  const chunkOf = (name: string): string => hash("sha256", name);
+  for (const name of ["own", "foreign"]) {
+    await addImage("default", name, {
+      files: anImage().files.map((file) => ({ ...file, chunkSha256: [chunkOf(name)] })),
+    });
+  }
+  const { spec, ...assignment } = anAssignment();
+  const put = putRecord(assignmentKey("stolen", assignment.vmId), assignmentCodec, {
+    ...assignment,
+    spec: { ...spec, image: "own" },
+  });
+  await api.cache.waitForRevision((await api.store.transact({ compare: [], success: [put] })).revision);
+  assert.equal((await controlPlane.resolveImage("own")).name, "own");
+  await assert.rejects(controlPlane.resolveImage("foreign"), { code: "IMAGE_NOT_FOUND" });
+  assert.deepEqual(
+    (await controlPlane.listImages()).map(({ files }) => files),
+    [[], []],
+  );
+  const { readChunk } = client(MachineService);
+  assert.match(
+    await outcomeOf(readChunk({ sha256: chunkOf("own") })),
+    /^IMAGE_CORRUPT/,
+    "the server has looked for it",
+  );
+  assert.match(await outcomeOf(readChunk({ sha256: chunkOf("foreign") })), /^PERMISSION_DENIED/);
+});
