@@ -194,6 +194,20 @@ test("it cannot make others take it for a server", async (context) => {
   assert.match(await outcomeOf(client(MachineService).listSnapshots({})), /is not a server/);
 });
 
+test("it cannot prevent its removal by sending heartbeats", async (context) => {
+  const { api, owner, controlPlane } = await stealAgent(context);
+  const { leaseId } = await controlPlane.register(aRegistration({ id: "stolen" }), false);
+  await waitFor("the registration", () => api.cache.snapshot().node("stolen")?.alive);
+  assert.match(await owner.fail("node remove stolen --force"), /still answers.*--revoke/s);
+  await controlPlane.heartbeat(leaseId);
+  const removal = owner.run("node remove stolen --revoke");
+  await waitFor("a refusal", async () =>
+    (await outcomeOf(controlPlane.heartbeat(leaseId))).startsWith("CERTIFICATE_INVALID"),
+  );
+  await api.store.revokeLease(leaseId);
+  assert.match(await removal, /is being removed/);
+});
+
 test("it gets the images of its own VMs, and of others only the names", async (context) => {
   const { api, addImage, controlPlane, client } = await stealAgent(context);
   const chunkOf = (name: string): string => hash("sha256", name);

@@ -83,8 +83,8 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
       return { node: toMessage(node), vms: remaining.map((vm) => ({ ...vm, refusals: [...vm.refusals] })), switchOff };
     },
     diagnoseNode: ({ node }, { signal }) => options.diagnoseNode(findNode(cache.snapshot(), node), signal),
-    async removeNode({ node, operationId, force }, { signal, values }) {
-      const input = { node, operationId, force, caller: callerOf(values) };
+    async removeNode({ node, operationId, force, revoke }, { signal, values }) {
+      const input = { node, operationId, force, revoke, caller: callerOf(values) };
       const removed = await admission.removeNode(input, signal);
       const wasServer = cache.snapshot().authorities.removedServers.some(({ nodeId }) => nodeId === removed.id);
       return { node: toMessage(removed), wasServer };

@@ -10,7 +10,8 @@ type AccessView = Pick<StoreView, "users" | "nodeKeys" | "serverParts" | "node">
 export function roleOfKey(view: AccessView, key: PresentedKey, nowMs: number): KeyAccess | undefined {
   const { identity, fingerprint } = key;
   if (identity.kind === "node") {
-    if (!hasKey(view.nodeKeys.get(identity.nodeId)?.keys, fingerprint)) return undefined;
+    const node = view.nodeKeys.get(identity.nodeId);
+    if (node?.isRevoked === true || !hasKey(node?.keys, fingerprint)) return undefined;
     return isServer(view, identity.nodeId, nowMs) ? "server" : "node";
   }
   const user = view.users.get(identity.name);

@@ -68,7 +68,13 @@ export function createMembership({ repository, issuer, clock, view }: Membership
       // A new token replaces the machine. Otherwise, the earlier one would keep its access, and no list would show it.
       const isReplaced = others.token !== undefined && others.token.previous.value.use === undefined;
       const keys = addKey(isReplaced ? [] : (previous?.value.keys ?? []), key, clock.now());
-      const next: NodeKeys = { joinTimeMs: clock.now(), ...previous?.value, nodeId, keys };
+      const next: NodeKeys = {
+        joinTimeMs: clock.now(),
+        ...previous?.value,
+        nodeId,
+        keys,
+        ...(isReplaced && { isRevoked: undefined }),
+      };
       const revision = await repository.apply({ ...others, nodeKeys: { previous, next } }, options);
       return revision === undefined ? undefined : { value: revision };
     });

@@ -1,6 +1,6 @@
 /** Operators' changes to nodes: cordon, drain and removal. Each is one transaction; reconciliation does the rest. */
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
 import type { NodePolicyChange } from "#model/cluster/node-history.ts";
 import { parseNodeId, parseOperationId } from "#model/names.ts";
@@ -8,6 +8,8 @@ import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { NodeRepository } from "#store/repositories/node-repository.ts";
 import type { Telemetry } from "#telemetry/port.ts";
+import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
+import { isServer } from "../access/node-rights.ts";
 import type { OperationSource, Request } from "../request.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
@@ -34,6 +36,8 @@ export interface ChangeNodeInput extends Request {
 export interface RemoveNodeInput extends ChangeNodeInput {
   /** Also if the node has VMs. */
   readonly force: boolean;
+  /** Also if it still answers, as a stolen machine does. Default false. */
+  readonly revoke?: boolean;
 }
 
 export interface NodeAdmission {
@@ -46,11 +50,15 @@ export interface NodeAdmission {
 }
 
 export interface NodeAdmissionOptions extends OperationSource {
-  readonly nodes: Pick<NodeRepository, "changePolicy">;
+  readonly nodes: Pick<NodeRepository, "changePolicy" | "revokeKeys">;
   readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
 }
+
+/** Less than the deadline of a command. */
+const LEASE_WAIT_MS = LEASE_TTL_MS + 5_000;
+const LEASE_POLL_MS = 200;
 
 export function createNodeAdmission(options: NodeAdmissionOptions): NodeAdmission {
   const { nodes, cache, clock, telemetry } = options;
@@ -84,7 +92,7 @@ export function createNodeAdmission(options: NodeAdmissionOptions): NodeAdmissio
       const standing = hasStopped(node) ? "was stopped only just now" : "still answers";
       throw new BlixardError("NODE_IN_USE", `node ${nodeId} ${standing}`, {
         field: "node",
-        hint: `Drain the node with \`blixard node drain ${nodeId}\`, and stop it. A minute later, it can be removed.`,
+        hint: `Drain the node with \`blixard node drain ${nodeId}\`, and stop it. A minute later, it can be removed. If you cannot stop it, add --revoke.`,
       });
     }
     const count = view.vmIdsOnNode(nodeId).size;
@@ -96,12 +104,40 @@ export function createNodeAdmission(options: NodeAdmissionOptions): NodeAdmissio
     });
   }
 
+  /** Only the end of its lease lets its VMs start elsewhere, so it is removed like any lost node afterwards. */
+  async function lockOut(nodeId: string, signal: AbortSignal | undefined): Promise<void> {
+    if (isServer(cache.snapshot(), nodeId, Infinity)) {
+      throw new BlixardError("NODE_IN_USE", `node ${nodeId} is a server, and needs no certificate to reach the store`, {
+        field: "node",
+        hint: `Block it in your firewall, or run \`blixard cluster remove ${nodeId}\` first.`,
+      });
+    }
+    await nodes.revokeKeys(nodeId, { signal });
+    const untilMs = clock.monotonicMs() + LEASE_WAIT_MS;
+    while (cache.snapshot().node(nodeId)?.alive === true) {
+      if (clock.monotonicMs() > untilMs) {
+        throw new BlixardError("NODE_IN_USE", `node ${nodeId} has lost its access, but its lease has not expired yet`, {
+          field: "node",
+          hint: "Run the command again. A lease lasts at most five minutes.",
+        });
+      }
+      await clock.delay(LEASE_POLL_MS, signal);
+    }
+  }
+
   return {
     setNodeCordoned: (input, signal) => changeNode(input.cordoned ? "cordon" : "uncordon", input, signal),
     drainNode: (input, signal) => changeNode("drain", input, signal),
     async removeNode(input, signal) {
       const nodeId = parseNodeId(input.node);
-      return changeNode("remove", input, signal, () => checkRemoval(nodeId, input.force));
+      const remove = (): Promise<Node> => changeNode("remove", input, signal, () => checkRemoval(nodeId, input.force));
+      // The first attempt finds out whether this is a repeated request. The node may have joined again since.
+      return remove().catch(async (error: unknown) => {
+        const answers = toBlixardError(error).code === "NODE_IN_USE" && cache.snapshot().node(nodeId)?.alive === true;
+        if (input.revoke !== true || !answers) throw error;
+        await lockOut(nodeId, signal);
+        return remove();
+      });
     },
   };
 }

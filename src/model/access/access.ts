@@ -55,6 +55,8 @@ export interface NodeKeys {
   readonly nodeId: string;
   /** When it exchanged its token, by the clock of a server. */
   readonly joinTimeMs: number;
+  /** The keys are refused, because the node is being removed while it still answers. Absent: they are accepted. */
+  readonly isRevoked?: boolean | undefined;
   /** Newest last. The previous one stays until its certificate expires. */
   readonly keys: readonly CertifiedKey[];
   /** What the node and its member have reported during the last replacement of the authorities. */

@@ -51,17 +51,19 @@ export const tokenAnswerCodec = createRecordCodec(
 
 export const nodeKeysCodec = createRecordCodec(
   NodeKeysRecordSchema,
-  ({ nodeId, joinTime, keys, trust, memberTrust }): NodeKeys => ({
+  ({ nodeId, joinTime, revoked, keys, trust, memberTrust }): NodeKeys => ({
     nodeId,
     joinTimeMs: timeFromMessage(joinTime),
+    ...(revoked && { isRevoked: true }),
     keys: keys.map(keyFromMessage),
     ...(trust && { trust: trustFromMessage(trust) }),
     ...(memberTrust && { memberTrust: trustFromMessage(memberTrust) }),
   }),
-  ({ nodeId, joinTimeMs, keys, trust, memberTrust }) =>
+  ({ nodeId, joinTimeMs, isRevoked = false, keys, trust, memberTrust }) =>
     create(NodeKeysRecordSchema, {
       nodeId,
       joinTime: timeToMessage(joinTimeMs),
+      revoked: isRevoked,
       keys: keys.map(keyToMessage),
       trust: trust && trustToMessage(trust),
       memberTrust: memberTrust && trustToMessage(memberTrust),

@@ -31,6 +31,7 @@ import {
   nodePolicyCodec,
   noNodePolicy,
 } from "../records/node-codec.ts";
+import { nodeKeysCodec } from "../records/access-codec.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
 import { withLease } from "../kv/with-lease.ts";
 import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
@@ -99,6 +100,8 @@ export interface NodeRepository {
   giveUp(silent: SilentNode, options?: CallOptions): Promise<boolean>;
   /** @throws BlixardError NODE_NOT_FOUND, OPERATION_ID_REUSED, STORE_*; errors of `check` */
   changePolicy(request: ChangeNodePolicy, options?: CallOptions): Promise<NodePolicyChanged>;
+  /** The node's certificates are refused from now on, so it loses its lease. @throws BlixardError STORE_* */
+  revokeKeys(nodeId: string, options?: CallOptions): Promise<void>;
   /**
    * Deletes a node that is lost and has no VMs. Undefined if it has returned.
    * @throws BlixardError NOT_LEADER, STORE_*
@@ -241,6 +244,7 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
         options,
       );
     },
+    revokeKeys: (nodeId, options) => revokeKeys(store, nodeId, options),
     forget: (term, nodeId) =>
       settle(`forget node ${nodeId}`, async () => {
         const deletions = [
@@ -251,6 +255,17 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
         return { value: await transactInTerm(store, term, deletions, [absent(livenessKey(nodeId))]) };
       }),
   };
+}
+
+function revokeKeys(store: KeyValueStore, nodeId: string, options?: CallOptions): Promise<void> {
+  const key = nodeKeysKey(nodeId);
+  return settle(`revoke the keys of ${nodeId}`, async () => {
+    const keys = await readRecord(store, key, nodeKeysCodec, options);
+    if (keys === undefined) return { value: undefined };
+    const success = [putRecord(key, nodeKeysCodec, { ...keys.value, isRevoked: true })];
+    const { succeeded } = await store.transact({ compare: [unchanged(key, keys)], success }, options);
+    return succeeded ? { value: undefined } : undefined;
+  });
 }
 
 /**

@@ -18,6 +18,9 @@ export const nodeRemove = defineCommand({
         short: "f",
       },
     ),
+    revoke: flag(
+      "Remove the node even if it still answers, as a stolen machine does. It loses its access at once, and the command waits until its lease has expired.",
+    ),
     operationId: operationIdOption,
     ...nodeOptions,
   },
@@ -25,9 +28,9 @@ export const nodeRemove = defineCommand({
     { command: "blixard node remove node-3", explanation: "Remove a node that was drained and switched off" },
     { command: "blixard node remove node-3 --force", explanation: "Remove a node whose machine is destroyed" },
   ],
-  run: async ({ node: connection, printer, signal }, { node }, { force, operationId = "" }) => {
+  run: async ({ node: connection, printer, signal }, { node }, { force, revoke, operationId = "" }) => {
     const nodes = await connection.client(NodeService);
-    const request = create(RemoveNodeRequestSchema, { node, operationId, force });
+    const request = create(RemoveNodeRequestSchema, { node, operationId, force, revoke });
     const response = await nodes.removeNode(request, { signal });
     await printer.message(RemoveNodeResponseSchema, response, () => [
       printable(`${node} is being removed: the cluster forgets it when no VM is left there`),
