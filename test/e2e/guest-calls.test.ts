@@ -162,7 +162,8 @@ describe("a command", () => {
     const commands = [];
     // More than fit in one connection between two nodes.
     for (const vm of ["far", "far", "deep"]) {
-      const guests = await clientOf(agent, GuestService);
+      // One user may not have so many.
+      const guests = await clientOf(vm === "far" ? server : agent, GuestService);
       commands.push(...(await Promise.all(Array.from({ length: 64 }, () => start(guests, vm, "cat", ended.signal)))));
     }
     assert.match((await blixard(agent, "vm exec far -- true")).stderr, /TOO_MANY_REQUESTS/);

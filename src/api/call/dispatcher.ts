@@ -233,9 +233,11 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
 function createTable({ handlers, forwardedPaths, unknown }: DispatcherRoutes) {
   const entries = handlers.map((handler) => {
     const rules = rulesOf(handler.method);
-    const own: CallRules = forwardedPaths.has(handler.requestPath)
-      ? { ...rules, requiredRole: "public", audited: false }
-      : rules;
+    // Calls of nodes are refused here instead of being forwarded.
+    const own: CallRules =
+      forwardedPaths.has(handler.requestPath) && rules.requiredRole !== "node"
+        ? { ...rules, requiredRole: "public", audited: false }
+        : rules;
     return [handler.requestPath, { handler, rules: own, name: handler.requestPath.slice(1) }] as const;
   });
   return { handlers: new Map(entries), unknown };
