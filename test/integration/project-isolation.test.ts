@@ -301,9 +301,9 @@ async function call(transport: Transport, method: DescMethod, request: Fields | 
   return texts.join("\n");
 }
 
-/** Times, and what each cluster chooses at random: IDs, and the addresses that follow from them. */
+/** Times, the sizes of records that hold times, and what each cluster chooses at random: IDs and addresses. */
 function withoutChance(answer: string): string {
-  return answer.replaceAll(/"(\w*[tT]ime|\w*[iI]d|address)":("[^"]*"|\d+)/g, "$1");
+  return answer.replaceAll(/"(\w*[tT]ime|\w*[iI]d|address|recordBytes)":("[^"]*"|\d+)/g, "$1");
 }
 
 /** The same request in the user's own project, in the other one, and in all. */
