@@ -16,6 +16,7 @@ import { writeDataTime } from "#wire/data-time.ts";
 import { writeRefusedKeysHeader, writeServersHeader } from "#wire/servers-header.ts";
 import { isUnexpected, toConnectError } from "./errors.ts";
 import { paced } from "./guest-traffic.ts";
+import { hideDetails, hideErrorDetails, type Reader } from "./hide-details.ts";
 import { describeRequest } from "./request-attributes.ts";
 
 /** About objects that this node reads from its copy of the store. */
@@ -43,24 +44,36 @@ export function createCallInterceptor(
   logger: Logger,
   { outdatedSinceMs, serverAddresses, refusedKeys, projects }: ClusterNews,
 ): Interceptor {
-  function describe(error: unknown): unknown {
+  function describe(error: unknown, reader: Reader | undefined): unknown {
     if (isUnexpected(error)) logger.error("a call failed with an unexpected error", {}, error);
-    return toConnectError(isMissing(error) && outdatedSinceMs?.() !== undefined ? mayExist(error) : error);
+    const known = isMissing(error) && outdatedSinceMs?.() !== undefined ? mayExist(error) : error;
+    return hideErrorDetails(toConnectError(known), reader);
+  }
+
+  function readerOf(call: Call | undefined): Reader | undefined {
+    // A call that is forwarded is public here. The server filters its answer.
+    if (call === undefined || call.rules.requiredRole === "public") return undefined;
+    return {
+      principal: call.latestPrincipal ?? call.caller.principal,
+      project: call.selection?.project,
+      nodeAt: (address) => projects?.()?.nodeAt(address),
+    };
   }
 
   async function* relay(
     messages: AsyncIterable<MessageShape<DescMessage>>,
-    signal: AbortSignal,
+    { signal, method }: Pick<UnaryRequest | StreamRequest, "signal" | "method">,
+    call: Call | undefined,
   ): AsyncGenerator<MessageShape<DescMessage>> {
     const iterator = messages[Symbol.asyncIterator]();
     try {
       for (;;) {
         const next = await unlessAborted(iterator.next(), signal);
         if (next.done === true) return;
-        yield next.value;
+        yield hideDetails(method.output, next.value, readerOf(call));
       }
     } catch (error) {
-      throw describe(error);
+      throw describe(error, readerOf(call));
     } finally {
       // Not awaited, because a handler that hangs must not keep the call open.
       iterator.return?.().catch(() => undefined);
@@ -80,11 +93,10 @@ export function createCallInterceptor(
         writeServersHeader(response.header, serverAddresses?.() ?? []);
         writeRefusedKeysHeader(response.header, refusedKeys?.() ?? []);
       }
-      return response.stream
-        ? withPace({ ...response, message: relay(response.message, request.signal) }, call)
-        : response;
+      if (response.stream) return withPace({ ...response, message: relay(response.message, request, call) }, call);
+      return { ...response, message: hideDetails(request.method.output, response.message, readerOf(call)) };
     } catch (error) {
-      throw describe(error);
+      throw describe(error, readerOf(call));
     }
   };
 }

@@ -25,6 +25,8 @@ export interface ProjectDirectory {
   has(project: string): boolean;
   /** The project of the object with this ID. */
   projectOfId(id: string): string | undefined;
+  /** The node that has this IP address. */
+  nodeAt(address: string): string | undefined;
 }
 
 type CallRequest = UnaryRequest | StreamRequest;

@@ -49,6 +49,8 @@ export interface Call {
   readonly recheck: () => Refusal | undefined;
   /** Only for calls that carry the bytes of guests. */
   readonly pace: Pace | undefined;
+  /** The caller at the last `recheck`. A stream goes on with a lower role, but shows less. */
+  latestPrincipal?: Principal;
   /** What the request is about, once it was read. Undefined if it names no project. */
   selection: ProjectSelection | undefined;
   /** Absent for refused calls. */

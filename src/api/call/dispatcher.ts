@@ -127,6 +127,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       refusal: isRefused ? place : known === undefined ? unknownMethod(path) : undefined,
       recheck() {
         const now = view.identify(request, rules);
+        call.latestPrincipal = now.caller.principal;
         return now.refusal ?? recheckProject(call, now.caller.principal);
       },
       selection: undefined,

@@ -29,7 +29,7 @@ import type { CardinalityForecast, CardinalityReader, TraceReader } from "../por
 import { createDiagnoseTelemetry, type DiagnoseTelemetryOptions } from "./diagnose-telemetry.ts";
 import { createLogLevelHandler, type LogLevelHandlerOptions } from "./log-level-handler.ts";
 import { readTrace } from "./machine-handler.ts";
-import { visibleSpans } from "./visible-spans.ts";
+import { visibleSpans, withoutCommands } from "./visible-spans.ts";
 
 export interface NodeTelemetryHandlerOptions
   extends LogLevelHandlerOptions, DiagnoseTelemetryOptions, CardinalityHandlerOptions {
@@ -139,7 +139,9 @@ export function createTelemetryHandler(options: TelemetryHandlerOptions): Servic
       const excess = parts.reduce((sum, part) => sum + part.guestSpans.length, -MAXIMUM_GUEST_SPANS);
       return {
         traceId,
-        spans: spans.toSorted((left, right) => Number(left.startTimeUnixNano - right.startTimeUnixNano)),
+        spans: spans
+          .map((span) => withoutCommands(span, principal))
+          .toSorted((left, right) => Number(left.startTimeUnixNano - right.startTimeUnixNano)),
         droppedSpans: BigInt(parts.reduce((sum, part) => sum + part.droppedSpans, Math.max(0, excess))),
         silentNodes: [...others.silentNodeIds],
       };

@@ -27,9 +27,7 @@ export function planWayOut(
   const obstacle = findEgressObstacle(cluster, ranges, { address: host, protocol, port });
   if (obstacle === undefined) return unknown("egress lets it out, and only the other machine knows whether it answers");
   if (port === 53) return unknown(`the node refuses it, unless ${host} is one of its own name servers`);
-  // A user could otherwise search a whole range for nodes.
-  const withoutNodes = findEgressObstacle({ ...cluster, nodeAddresses: [] }, ranges, { address: host, protocol, port });
-  switch (withoutNodes === "private" ? withoutNodes : obstacle) {
+  switch (obstacle) {
     case "private":
       return blocked(
         "the address is private, and not in an egress range",

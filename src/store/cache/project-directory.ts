@@ -2,13 +2,19 @@
 import { allKinds } from "#kinds/all-kinds.ts";
 import { projectKind } from "#kinds/project.ts";
 import type { VmStatus } from "#model/vm/vm.ts";
+import type { Node } from "#model/cluster/node.ts";
 import type { StoreView } from "./store-view.ts";
 
 const ID_LENGTH = 36;
 
+/** For as long as no node changes. */
+const nodesByAddress = new WeakMap<readonly Node[], ReadonlyMap<string, string>>();
+
 export function projectDirectoryOf(view: StoreView) {
   return {
     has: (project: string): boolean => view.object(projectKind, project, project) !== undefined,
+    nodeAt: (address: string): string | undefined =>
+      nodesByAddress.getOrInsertComputed(view.nodes(), indexAddresses).get(address),
     projectOfId(id: string): string | undefined {
       if (id.length !== ID_LENGTH) return undefined;
       const known = view.intents.get(id)?.value ?? view.traceRules.get(id);
@@ -25,4 +31,16 @@ export function projectDirectoryOf(view: StoreView) {
 /** Undefined if the node has no description of the orphan, and the store no record. */
 export function projectOfOrphan(view: StoreView, { vmId, orphan }: VmStatus): string | undefined {
   return view.intents.get(vmId)?.value.project ?? orphan?.description?.project;
+}
+
+function indexAddresses(nodes: readonly Node[]): ReadonlyMap<string, string> {
+  return new Map(
+    nodes.flatMap(({ id, addresses, apiAddress, peerUrl, metrics }) => {
+      // `addresses` has only IPv4.
+      const inBrackets = [apiAddress, peerUrl, metrics?.address].flatMap(
+        (text) => /\[(.+)\]/.exec(text ?? "")?.[1] ?? [],
+      );
+      return [...addresses, ...inBrackets].map((address) => [address, id] as const);
+    }),
+  );
 }

@@ -11,7 +11,8 @@
  *   await_ssh, describe_ssh, serve_ssh
  */
 export const agentHooksScript = String.raw`
-# The guest is ready when the user's command succeeds. Until then, the log shows why it fails.
+# The guest is ready when the user's command succeeds. Until then, the log shows why it fails. Viewers read the log,
+# so it does not show the command.
 await_ready_command() {
 	check=/sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard/ready-command/raw
 	[ -e $check ] || return 0
@@ -19,7 +20,7 @@ await_ready_command() {
 	reason=
 	until run_script "$check" >"$state/ready-command" 2>&1; do
 		last=$(tail -n 1 "$state/ready-command" | cut -c 1-200)
-		[ "$last" = "$reason" ] || echo "not ready: $check: $last" >/dev/console
+		[ "$last" = "$reason" ] || echo "the ready command fails: $last" >/dev/console
 		reason=$last
 		sleep 1
 	done

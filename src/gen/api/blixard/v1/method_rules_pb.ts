@@ -4,7 +4,7 @@
 
 import type { GenEnum, GenExtension, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { enumDesc, extDesc, fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
-import type { MethodOptions } from "@bufbuild/protobuf/wkt";
+import type { FieldOptions, MethodOptions } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_descriptor } from "@bufbuild/protobuf/wkt";
 import type { Message, UnknownEnum } from "@bufbuild/protobuf";
 
@@ -12,7 +12,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/method_rules.proto.
  */
 export const file_blixard_v1_method_rules: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL3YxL21ldGhvZF9ydWxlcy5wcm90bxIKYmxpeGFyZC52MSK5AQoLTWV0aG9kUnVsZXMSJAoEcm9sZRgBIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIPCgdhdWRpdGVkGAIgASgIEhAKCHVudHJhY2VkGAMgASgIEgwKBHNsb3cYBCABKAgSJgoFc2NvcGUYBSABKA4yFy5ibGl4YXJkLnYxLk1ldGhvZFNjb3BlEhQKDHVucmVwZWF0YWJsZRgGIAEoCBIVCg1vcGVuX3RvX25vZGVzGAogASgIIrsBCgZHcmFudHMSJAoEcm9sZRgBIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIyCghwcm9qZWN0cxgCIAMoCzIgLmJsaXhhcmQudjEuR3JhbnRzLlByb2plY3RzRW50cnkSDgoGcmlnaHRzGAMgAygJGkcKDVByb2plY3RzRW50cnkSCwoDa2V5GAEgASgJEiUKBXZhbHVlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlOgI4ASp7CgtNZXRob2RTY29wZRIcChhNRVRIT0RfU0NPUEVfVU5TUEVDSUZJRUQQABIYChRNRVRIT0RfU0NPUEVfQ0xVU1RFUhABEhwKGE1FVEhPRF9TQ09QRV9BTllfUFJPSkVDVBACEhYKEk1FVEhPRF9TQ09QRV9OT0RFUxADKrgBCgpDYWxsZXJSb2xlEhsKF0NBTExFUl9ST0xFX1VOU1BFQ0lGSUVEEAASFgoSQ0FMTEVSX1JPTEVfUFVCTElDEAESFgoSQ0FMTEVSX1JPTEVfVklFV0VSEAISGAoUQ0FMTEVSX1JPTEVfT1BFUkFUT1IQAxIVChFDQUxMRVJfUk9MRV9BRE1JThAEEhQKEENBTExFUl9ST0xFX05PREUQBRIWChJDQUxMRVJfUk9MRV9TRVJWRVIQBjpPCgVydWxlcxIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGK+JAyABKAsyFy5ibGl4YXJkLnYxLk1ldGhvZFJ1bGVzUgVydWxlc2IGcHJvdG8z", [file_google_protobuf_descriptor]);
+  fileDesc("Ch1ibGl4YXJkL3YxL21ldGhvZF9ydWxlcy5wcm90bxIKYmxpeGFyZC52MSK5AQoLTWV0aG9kUnVsZXMSJAoEcm9sZRgBIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIPCgdhdWRpdGVkGAIgASgIEhAKCHVudHJhY2VkGAMgASgIEgwKBHNsb3cYBCABKAgSJgoFc2NvcGUYBSABKA4yFy5ibGl4YXJkLnYxLk1ldGhvZFNjb3BlEhQKDHVucmVwZWF0YWJsZRgGIAEoCBIVCg1vcGVuX3RvX25vZGVzGAogASgIIrsBCgZHcmFudHMSJAoEcm9sZRgBIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIyCghwcm9qZWN0cxgCIAMoCzIgLmJsaXhhcmQudjEuR3JhbnRzLlByb2plY3RzRW50cnkSDgoGcmlnaHRzGAMgAygJGkcKDVByb2plY3RzRW50cnkSCwoDa2V5GAEgASgJEiUKBXZhbHVlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlOgI4ASp7CgtNZXRob2RTY29wZRIcChhNRVRIT0RfU0NPUEVfVU5TUEVDSUZJRUQQABIYChRNRVRIT0RfU0NPUEVfQ0xVU1RFUhABEhwKGE1FVEhPRF9TQ09QRV9BTllfUFJPSkVDVBACEhYKEk1FVEhPRF9TQ09QRV9OT0RFUxADKrgBCgpDYWxsZXJSb2xlEhsKF0NBTExFUl9ST0xFX1VOU1BFQ0lGSUVEEAASFgoSQ0FMTEVSX1JPTEVfUFVCTElDEAESFgoSQ0FMTEVSX1JPTEVfVklFV0VSEAISGAoUQ0FMTEVSX1JPTEVfT1BFUkFUT1IQAxIVChFDQUxMRVJfUk9MRV9BRE1JThAEEhQKEENBTExFUl9ST0xFX05PREUQBRIWChJDQUxMRVJfUk9MRV9TRVJWRVIQBjpPCgVydWxlcxIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGK+JAyABKAsyFy5ibGl4YXJkLnYxLk1ldGhvZFJ1bGVzUgVydWxlczpECg1mb3Jfb3BlcmF0b3JzEh0uZ29vZ2xlLnByb3RvYnVmLkZpZWxkT3B0aW9ucxiwiQMgASgIUgxmb3JPcGVyYXRvcnNiBnByb3RvMw", [file_google_protobuf_descriptor]);
 
 /**
  * Who may call a method, and what the node records about a call. Every method of Blixard's services declares it.
@@ -236,4 +236,12 @@ export const CallerRoleSchema: GenEnum<CallerRole> = /*@__PURE__*/
  */
 export const rules: GenExtension<MethodOptions, MethodRules> = /*@__PURE__*/
   extDesc(file_blixard_v1_method_rules, 0);
+
+/**
+ * Answers have this field only for operators of the object's project. Commands often contain passwords.
+ *
+ * @generated from extension: bool for_operators = 50352;
+ */
+export const for_operators: GenExtension<FieldOptions, boolean> = /*@__PURE__*/
+  extDesc(file_blixard_v1_method_rules, 1);
 

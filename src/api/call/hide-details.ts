@@ -1,0 +1,93 @@
+/**
+ * Removes from an answer what its caller may not read. Every answer and error of a server passes through here, so a new
+ * method or a new message cannot forget it. Pure.
+ *
+ * - Viewers get no fields with the option `for_operators`.
+ * - Users of single projects get the name of a node in place of its address, in all texts that the cluster has written.
+ */
+import { type DescField, type DescMessage, getOption, ScalarType } from "@bufbuild/protobuf";
+import { ConnectError } from "@connectrpc/connect";
+import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
+import { for_operators as forOperators } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import { hasRight, hasRole, type Principal } from "#model/access/principal.ts";
+
+export interface Reader {
+  readonly principal: Principal;
+  /** Of the request. It applies to messages that name no project. */
+  readonly project: string | undefined;
+  /** The name of the node that has this address. */
+  readonly nodeAt: (address: string) => string | undefined;
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+interface Place extends Reader {
+  readonly hidesAddresses: boolean;
+}
+
+/** Users or guests have written these, or they are addresses of VMs. Clients send them back, so they must not change. */
+const VERBATIM_FIELDS = new Set(["spec", "metadata", "assigned", "address", "hostAddress"]);
+const isVerbatim = ({ typeName, file }: DescMessage): boolean =>
+  typeName === "blixard.v1.Declaration" || file.name === "blixard/v1/guest";
+
+const IPV4_ADDRESS = /(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d)/g;
+const IPV6_ADDRESS = /(?<![\da-f:])[\da-f]{0,4}(?::[\da-f]{0,4}){2,7}(?<![\da-f]:)/g;
+
+const optionOfField = new WeakMap<DescField, boolean>();
+
+function hidesAddresses(principal: Principal): boolean {
+  return !hasRole(principal, "viewer") && !hasRight(principal, "nodes");
+}
+
+/** Never changes the message, which may belong to the cache. */
+export function hideDetails<T>(schema: DescMessage, message: T, reader: Reader | undefined): T {
+  if (reader?.principal.kind !== "user" || hasRole(reader.principal, "operator")) return message;
+  return hideInMessage(schema, message as Fields, { ...reader, hidesAddresses: hidesAddresses(reader.principal) }) as T;
+}
+
+export function hideErrorDetails(error: ConnectError, reader: Reader | undefined): ConnectError {
+  if (reader?.principal.kind !== "user" || !hidesAddresses(reader.principal)) return error;
+  const details = error
+    .findDetails(ErrorDetailSchema)
+    .map((detail) => ({ desc: ErrorDetailSchema, value: hideDetails(ErrorDetailSchema, detail, reader) }));
+  return new ConnectError(withNames(error.rawMessage, reader), error.code, error.metadata, details, error.cause);
+}
+
+function hideInMessage(schema: DescMessage, message: Fields, outer: Place): Fields {
+  if (schema.typeName.startsWith("google.")) return message;
+  const { project } = message;
+  const place = {
+    ...outer,
+    project: typeof project === "string" && project !== "" ? project : outer.project,
+    hidesAddresses: outer.hidesAddresses && !isVerbatim(schema),
+  };
+  const shown = { ...message };
+  for (const member of schema.members) {
+    const value = message[member.localName];
+    if (value === undefined) continue;
+    if (member.kind === "field") shown[member.localName] = hideInField(member, value, place);
+    else {
+      const chosen = value as { readonly case?: string; readonly value?: unknown };
+      const field = member.fields.find(({ localName }) => localName === chosen.case);
+      if (field !== undefined) shown[member.localName] = { ...chosen, value: hideInField(field, chosen.value, place) };
+    }
+  }
+  return shown;
+}
+
+function hideInField(field: DescField, value: unknown, outer: Place): unknown {
+  const isForOperators = optionOfField.getOrInsertComputed(field, () => getOption(field, forOperators));
+  if (isForOperators && !hasRole(outer.principal, "operator", outer.project)) return Array.isArray(value) ? [] : "";
+  const place = VERBATIM_FIELDS.has(field.localName) ? { ...outer, hidesAddresses: false } : outer;
+  const { message: schema, scalar } = field;
+  if (schema === undefined && !(scalar === ScalarType.STRING && place.hidesAddresses)) return value;
+  const hide = (item: unknown): unknown =>
+    schema === undefined ? withNames(item as string, place) : hideInMessage(schema, item as Fields, place);
+  if (field.fieldKind === "list") return (value as readonly unknown[]).map(hide);
+  if (field.fieldKind !== "map") return hide(value);
+  return Object.fromEntries(Object.entries(value as Fields).map(([key, item]) => [key, hide(item)]));
+}
+
+function withNames(text: string, { nodeAt }: Reader): string {
+  const name = (address: string): string => nodeAt(address) ?? address;
+  return text.replace(IPV4_ADDRESS, name).replace(IPV6_ADDRESS, name);
+}
