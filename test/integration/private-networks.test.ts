@@ -21,6 +21,7 @@ import {
 import { waitFor } from "#test/support/wait-for.ts";
 import { TAP_ADDRESS } from "#network/guest-interface.ts";
 import { planNeighbors } from "#network/plan/neighbors.ts";
+import { guestMacAddress } from "#network/guest-interface.ts";
 
 /** For an answer that must not come. */
 const SILENCE = { timeoutMs: 300 };
@@ -117,6 +118,26 @@ function testBorders(): void {
     await ipIn(other.path, `address delete ${web.address}/32 dev lo`);
     assert.ok((await two.plane.inspect("shop"))?.flows.every(({ port }) => port !== 81));
     await waitFor("it is counted", async () => (await metric(two, vmNetworkDrops, "other", "spoofed")) > 0);
+  });
+
+  it("gives a guest that claims the address and the MAC address of another none of its packets", async () => {
+    const thief = await scene.addGuest("thief", two, { address: "10.9.0.66" });
+    await ipIn(
+      thief.path,
+      `link set dev eth0 address ${guestMacAddress("db")}`,
+      `address add ${db.address}/32 dev eth0`,
+    );
+    await ipIn(thief.path, "neighbor flush dev eth0");
+    // It asks with ARP for its gateway, in the name of the other.
+    await thief.call("udp", { ...at(web, 81), from: db.address, ...SILENCE });
+    for (const guest of [web, other]) assert.equal(await guest.call("tcp", at(db)), `db sees ${guest.address}`);
+    await scene.change({ members: { thief: undefined } });
+  });
+
+  it("lets no guest answer the DHCP client of another", async () => {
+    for (const port of [68, 69]) await db.call("serve", { name: "db", port });
+    assert.equal(await web.call("udp", at(db, 69)), "db sees 10.9.0.11");
+    assert.doesNotMatch(await web.call("udp", { ...at(db, 68), ownPort: 67, ...SILENCE }), /sees/);
   });
 
   it("lets only nodes reach the tunnel's port, also after the host's firewall was reloaded", async () => {

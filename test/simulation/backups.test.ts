@@ -245,11 +245,12 @@ test("a restore without room fails with the scheduler's reasons", async (context
 test("a test boots a sealed copy that no policy selects, and a guest that does not boot fails it", async (context) => {
   const scene = await start(context);
   const network = { kind: "user", egress: true, ports: [{ hostPort: 80, guestPort: 80 }] } as const;
-  await scene.createVm("db", { ...withData, network, labels: { tier: "db" }, bootTimeoutMs: 5000 });
+  await scene.createVm("db", { ...withData, network, cpu: "host,+svm", labels: { tier: "db" }, bootTimeoutMs: 5000 });
   await scene.addPolicy({ verify: "boot", schedule: "*/5 * * * *" });
   await scene.until("the copy", () => scene.names().length === 2, 6 * MINUTE_MS);
   const { spec } = scene.vm(scene.names()[1] ?? "").intent;
   assert.deepEqual([spec.network, spec.labels], [{ kind: "user", egress: false, ports: [] }, {}]);
+  assert.equal(spec.cpu, "host");
   await scene.until("the end of all jobs", () => scene.view().backups.activeJobs.size === 0);
   const jobs = [...scene.view().backups.jobs.values()];
   assert.deepEqual(

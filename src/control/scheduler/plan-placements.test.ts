@@ -42,6 +42,16 @@ const plan = (nodes: readonly SchedulableNode[], pending: readonly PendingVm[], 
   planPlacements({ ...emptyCluster, nodes, maximumVmsPerNode }, pending).toArray();
 
 describe("placements", () => {
+  test("keep a VM off a node that needs one of its ports", () => {
+    const ownPorts = [{ protocol: "tcp", first: 7102, last: 7102, purpose: "the store" }] as const;
+    const web = vm("web", { ports: [{ hostAddress: "0.0.0.0", hostPort: 7102, guestPort: 80, protocol: "tcp" }] });
+    assert.equal(plan([node("a", { ownPorts }), node("b")], [web])[0]?.nodeId, "b");
+    assert.match(
+      JSON.stringify(plan([node("a", { ownPorts })], [web])),
+      /on a, port 7102\/tcp is reserved for the store/,
+    );
+  });
+
   test("pack VMs if requested, and separate those that must not share a node", () => {
     const nodes = [node("a"), node("b", { allocated: { vcpus: 2, memoryBytes: 0, diskBytes: 0 }, vmCount: 1 })];
     const placed = (rules: Partial<PlacementRules>, count: number) =>

@@ -173,7 +173,12 @@ function sourceChains(range: string, { innerAddress }: Neighbor, limits: Connect
   const each = Math.ceil(limits.maxConnections / CONNECTION_LISTS);
   return {
     sources: [`${FROM_GUEST} goto from_guest`, `${FROM_TUNNEL} goto from_tunnel`],
-    from_guest: ["ip saddr 0.0.0.0 udp dport 67 accept", "fib saddr . iif oif missing goto forged"],
+    from_guest: [
+      "ip saddr 0.0.0.0 udp dport 67 accept",
+      "fib saddr . iif oif missing goto forged",
+      // Only the node answers DHCP clients.
+      "udp dport 68 goto forged",
+    ],
     // Two rules, because an update that fails ends its rule.
     forged: ["update @spoofed { iifname }", "drop"],
     from_tunnel: [
