@@ -6,6 +6,7 @@ const PACKAGES = {
   // A node needs these.
   "qemu-system-x86_64": ["qemu-system-x86"],
   "qemu-img": ["qemu-utils"],
+  bwrap: ["bubblewrap"],
   xz: ["xz-utils"],
   "mkfs.ext4": ["e2fsprogs"],
   ip: ["iproute2"],

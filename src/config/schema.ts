@@ -55,7 +55,7 @@ const ipv4Address = text({
   pattern: /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/,
   expectation: "an IPv4 address",
 });
-const userName = text({ pattern: /^[a-z_][a-z0-9_-]{0,31}$/, expectation: "the name of a user" });
+
 
 export const configSchema = {
   cluster: section("The cluster that this node belongs to.", {
@@ -140,7 +140,6 @@ export const configSchema = {
       "auto",
       "How the guardian, the parent process of all guests, is started. `auto`: the node starts it when it is not running. `service`: a service manager runs `blixard guardian run`.",
     ),
-    user: optional(userName, "User that guests run as if the node runs as root."),
     unguarded_egress: withDefault(
       boolean,
       false,

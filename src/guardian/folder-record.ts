@@ -10,7 +10,7 @@ import { dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
-import { findGuests } from "./orphan-sweep.ts";
+import { findGuardians } from "./orphan-sweep.ts";
 
 interface FolderRecord {
   readonly path: string;
@@ -26,11 +26,11 @@ export async function isForeignFolder(stateDir: string): Promise<boolean> {
 export async function refuseCopyInUse(stateDir: string): Promise<void> {
   const origin = await readForeignRecord(stateDir);
   if (origin === undefined) return;
-  const guests = findGuests(origin.identity);
-  if (guests.length === 0) return;
+  const guardians = findGuardians(origin.identity);
+  if (guardians.length === 0) return;
   const [here, there] = [dirname(stateDir), dirname(origin.path)];
   const isMoved = readDirectoryIdentity(stateDir) === origin.identity;
-  const giveUp = `kill ${[...new Set(guests.map(({ parentPid }) => parentPid))].join(" ")}`;
+  const giveUp = `kill ${guardians.join(" ")}`;
   throw new BlixardError("DATA_DIRECTORY_COPIED", describe({ here, there, isMoved }), {
     hint: isMoved
       ? `Move it back, stop its VMs and the node, and move it again. Or end its guests now: \`${giveUp}\`.`

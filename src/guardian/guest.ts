@@ -71,6 +71,7 @@ export async function startGuest(options: StartGuestOptions): Promise<Guest> {
     command: program,
     args,
     cwd: command.workingDir,
+    jail: command.jail,
     environment: guestEnvironment(stateDir),
     stdin: "pipe",
     stdout: writeEnd,

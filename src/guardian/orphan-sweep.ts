@@ -33,14 +33,12 @@ export async function sweepOrphans(stateDir: string): Promise<number> {
   return orphans.length;
 }
 
-/**
- * Running processes that were started for the folder with this identity, wherever it is now. The parent is the
- * guardian.
- */
-export function findGuests(directory: string): readonly { readonly parentPid: number }[] {
-  return findProcesses((environment) => environment.includes(`${DIRECTORY_MARK}=${directory}`)).flatMap(
-    ({ pid }) => readProcessStat(pid) ?? [],
-  );
+/** PIDs of the guardians whose guests were started for the folder with this identity, wherever it is now. */
+export function findGuardians(directory: string): readonly number[] {
+  const pids = findProcesses((environment) => environment.includes(`${DIRECTORY_MARK}=${directory}`)).map(({ pid }) => pid);
+  const parents = pids.flatMap((pid) => readProcessStat(pid)?.parentPid ?? []);
+  // The parent of a guest in the jail is another marked process.
+  return [...new Set(parents)].filter((pid) => !pids.includes(pid));
 }
 
 function isDirectoryMark(variable: string): boolean {

@@ -12,6 +12,7 @@
  */
 import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
+import type { Jail } from "#process/spawn.ts";
 
 export const PROTOCOL_VERSION = 1;
 export const MAXIMUM_LINE_BYTES = 256 * 1024;
@@ -50,6 +51,7 @@ export interface GuestCommand {
   /** The first item is an absolute path. */
   readonly argv: readonly string[];
   readonly workingDir: string;
+  readonly jail?: Jail | undefined;
   /** Directory of the serial log. It must exist. */
   readonly logDir: string;
   readonly channels: readonly string[];
@@ -250,6 +252,7 @@ function parseGuestCommand(value: Readonly<Record<string, unknown>>): GuestComma
     instanceId: asId(value["instanceId"], "instanceId"),
     argv: asCommand(value["argv"], "argv"),
     workingDir: asAbsolutePath(value["workingDir"], "workingDir"),
+    jail: value["jail"] === undefined ? undefined : parseJail(asObject(value["jail"], "jail")),
     logDir: asAbsolutePath(value["logDir"], "logDir"),
     channels,
     powerOff: value["powerOff"] === undefined ? undefined : parsePowerOff(asObject(value["powerOff"], "powerOff")),
@@ -258,6 +261,14 @@ function parseGuestCommand(value: Readonly<Record<string, unknown>>): GuestComma
     limits: value["limits"] === undefined ? undefined : parseLimits(value["limits"]),
     metadata,
   };
+}
+
+function parseJail(value: Readonly<Record<string, unknown>>): Jail {
+  const wrapper = asCommand(value["wrapper"], "jail.wrapper");
+  if (value["sandbox"] === undefined) return { wrapper };
+  const { args, filter } = asObject(value["sandbox"], "jail.sandbox");
+  const words = asList(args, "jail.sandbox.args", MAXIMUM_ARGUMENTS).map((word) => asText(word, "jail.sandbox.args"));
+  return { wrapper, sandbox: { args: words, filter: filter === undefined ? undefined : asText(filter, "filter") } };
 }
 
 function parseLimits(limits: unknown): GroupLimits {

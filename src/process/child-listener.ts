@@ -3,9 +3,9 @@
  * keep a reference to it. It accepts connections from the start, even if the child does so later.
  */
 import type { Socket as UdpSocket } from "node:dgram";
-import { closeSync, linkSync, openSync, unlinkSync } from "node:fs";
+import { chmodSync, chownSync, closeSync, linkSync, openSync, rmSync, unlinkSync } from "node:fs";
 import { createServer, type Server, Socket } from "node:net";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { KEEP_ALIVE } from "#base/keep-alive.ts";
 import { O_PATH } from "./foreign-folder.ts";
@@ -52,6 +52,28 @@ export function listenInChild<T>(
     server.close();
     closeSync(directory);
   }
+}
+
+/**
+ * A socket with a name, on which a child listens that cannot create it. It replaces an earlier one.
+ * @param start as for `listenInChild`
+ * @param access who may connect. Default: our user
+ */
+export function listenAtPath<T>(
+  path: string,
+  start: (descriptor: number) => T,
+  { mode = 0o600, uid = -1, gid = -1 }: { readonly mode?: number; readonly uid?: number; readonly gid?: number } = {},
+): T {
+  const temporaryName = `${basename(path)}.new`;
+  for (const old of [path, `${path}.new`]) rmSync(old, { force: true });
+  const grantAndStart = (descriptor: number): T => {
+    chmodSync(path, mode);
+    chownSync(path, uid, gid);
+    return start(descriptor);
+  };
+  const { started, listener } = listenInChild(dirname(path), temporaryName, grantAndStart, path);
+  listener.close();
+  return started;
 }
 
 /** Of a socket that listens. Node.js has no public way to read it. @throws BlixardError INTERNAL */

@@ -4,7 +4,7 @@
  * itself.
  */
 import { findTool, type FindToolOptions } from "./find-tool.ts";
-import { type Device, grantDevices } from "./own-devices.ts";
+import { type Device, grantDevices } from "./jail/own-devices.ts";
 
 export interface UnprivilegedUser {
   readonly uid: number;

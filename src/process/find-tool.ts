@@ -17,6 +17,7 @@ export interface FindToolOptions {
 const packages: Readonly<Record<string, string>> = {
   arping: "iputils-arping",
   bridge: "iproute2",
+  bwrap: "bubblewrap",
   conntrack: "conntrack",
   etcd: "etcd-server",
   etcdctl: "etcd-client",
@@ -27,6 +28,7 @@ const packages: Readonly<Record<string, string>> = {
   nft: "nftables",
   nice: "coreutils",
   nsenter: "util-linux",
+  perl: "perl-base",
   prlimit: "util-linux",
   "qemu-img": "qemu-utils",
   "qemu-nbd": "qemu-utils",

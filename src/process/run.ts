@@ -4,7 +4,7 @@ import { type ExitStatus, type SpawnOptions, spawnProcess } from "./spawn.ts";
 
 export interface RunOptions extends Pick<
   SpawnOptions,
-  "command" | "args" | "cwd" | "environment" | "umask" | "niceness" | "extra"
+  "command" | "args" | "cwd" | "jail" | "environment" | "umask" | "niceness" | "extra"
 > {
   readonly timeoutMs: number;
   /** Maximum size of stdout. Default 1 MiB. */

@@ -6,22 +6,36 @@
  * program:
  *
  *   setpriv --pdeathsig … → nice -n … → program
+ *
+ * Only the jail has a fork. Its handle has the identity of the program too, and hides the process that waits for it.
  */
 import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
 import { accessSync, constants } from "node:fs";
-import { Duplex, type Readable, type Writable } from "node:stream";
+import { constants as system } from "node:os";
+import { Duplex, PassThrough, pipeline, type Readable, type Writable } from "node:stream";
+import { text } from "node:stream/consumers";
 import { setImmediate as nextTurn, setTimeout as delay } from "node:timers/promises";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { type ProcessIdentity, readIdentity } from "./identity.ts";
+import { endProcess, signalProcess } from "./kill-ladder.ts";
 
 /** `ignore` is /dev/null. A number is one of our descriptors. A stream is handed over and must not have been read. */
 export type ChildDescriptor = "ignore" | "pipe" | number | Duplex;
+
+/** As `jailProgram` makes it. It is JSON, so that the guardian can get it. */
+export interface Jail {
+  /** Beginning of the command line. With a sandbox, it ends with bubblewrap. */
+  readonly wrapper: readonly string[];
+  /** bubblewrap's arguments up to the program, and a seccomp filter in base64. */
+  readonly sandbox?: { readonly args: readonly string[]; readonly filter: string | undefined } | undefined;
+}
 
 export interface SpawnOptions {
   /** Absolute path. */
   readonly command: string;
   readonly args: readonly string[];
   readonly cwd?: string | undefined;
+  readonly jail?: Jail | undefined;
   /** The complete environment. Default: only PATH. */
   readonly environment?: Readonly<Record<string, string | undefined>>;
   /** Default `ignore`. */
@@ -73,6 +87,8 @@ export interface ChildHandle {
 }
 
 const STDERR_TAIL_BYTES = 4096;
+/** bubblewrap, like a shell, exits with this plus the number of the signal that has ended its program. */
+const SIGNAL_EXIT_CODE = 128;
 // The last output may still be in the pipes, but a grandchild may keep them open forever.
 const OUTPUT_WAIT_MS = 500;
 
@@ -89,6 +105,7 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
     options.stdout ?? "ignore",
     options.stderr === undefined || options.stderr === "tail" ? "pipe" : options.stderr,
     ...(options.extra ?? []),
+    ...(options.jail?.sandbox === undefined ? [] : (["pipe", "pipe"] as const)),
     ...(options.onHandle === undefined ? [] : ["ipc" as const]),
   ];
   const child = withUmask(options.umask, () =>
@@ -105,7 +122,41 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
   const handle = toHandle(child, identity, options);
   await started(child, command);
   if (handle === undefined) throw new BlixardError("INTERNAL", `${options.command} has no pid`);
-  return handle;
+  const sandbox = options.jail?.sandbox;
+  return sandbox === undefined ? handle : enterSandbox(child, handle, sandbox.filter, firstFreeDescriptor(options));
+}
+
+function firstFreeDescriptor({ extra = [] }: SpawnOptions): number {
+  return 3 + extra.length;
+}
+
+/** Gives bubblewrap its filter, and learns the PID of the program. If bubblewrap fails before, the handle is its own. */
+async function enterSandbox(
+  child: ChildProcess,
+  outer: ChildHandle,
+  filter: string | undefined,
+  first: number,
+): Promise<ChildHandle> {
+  const [information, rules] = [ownEnd(child, first), ownEnd(child, first + 1)];
+  rules?.end(Buffer.from(filter ?? "", "base64"), () => rules.destroy());
+  // A short program may end before the caller has begun to read its output, which Node.js would then discard.
+  const [stdout, stderr] = [outer.stdout, outer.stderr].map((from) => from && pipeline(from, new PassThrough(), () => {}));
+  const report = information === undefined ? "" : await text(information).catch(() => "");
+  const identity = readIdentity(Number(/"child-pid": (\d+)/.exec(report)?.[1]));
+  // Somebody may have killed the outer process. The program must not run when its end is reported.
+  const ended = outer.ended.then(async (status) => {
+    if (identity !== undefined) await endProcess(identity, { graceMs: 0 });
+    return unwrap(status);
+  });
+  const handle = { ...outer, stdout, stderr, ended, exited: outer.exited.then(() => ended) };
+  if (identity === undefined) return handle;
+  return { ...handle, pid: identity.pid, identity, kill: (signal) => void signalProcess(identity, signal) };
+}
+
+function unwrap(status: ExitStatus): ExitStatus {
+  const signals = Object.entries(system.signals) as [NodeJS.Signals, number][];
+  const [signal] = signals.find(([, number]) => status.code === SIGNAL_EXIT_CODE + number) ?? [];
+  return signal === undefined ? status : { code: undefined, signal };
 }
 
 function wrapCommand(options: SpawnOptions): [string, ...string[]] {
@@ -114,6 +165,11 @@ function wrapCommand(options: SpawnOptions): [string, ...string[]] {
     wrapped.push("setpriv", "--pdeathsig", options.parentDeathSignal, "--");
   }
   if (options.niceness !== undefined) wrapped.push("nice", "-n", String(options.niceness), "--");
+  wrapped.push(...(options.jail?.wrapper ?? []));
+  if (options.jail?.sandbox !== undefined) {
+    const [{ args, filter }, free] = [options.jail.sandbox, firstFreeDescriptor(options)];
+    wrapped.push("--info-fd", `${free}`, ...(filter === undefined ? [] : ["--seccomp", `${free + 1}`]), ...args);
+  }
   const [first, ...rest] = [...wrapped, options.command, ...options.args];
   return [first ?? options.command, ...rest];
 }

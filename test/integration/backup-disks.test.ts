@@ -80,7 +80,7 @@ async function aScene(context: TestContext, { device = "block", args = [], sizeM
   const content = Buffer.alloc(16 * MEBIBYTE);
 
   const host = {
-    confinement: createConfinement({ tools: testTools, isRoot: false, user: undefined }),
+    confinement: createConfinement({ tools: testTools, directories: undefined }),
     tools: testTools,
   };
 

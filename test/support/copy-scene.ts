@@ -33,7 +33,7 @@ interface CopyScene extends AsyncDisposable {
 
 const clock = createSystemClock({ keepsAlive: true });
 const tools = {
-  confinement: createConfinement({ tools: testTools, isRoot: false, user: undefined }),
+  confinement: createConfinement({ tools: testTools, directories: undefined }),
   tools: testTools,
 };
 export const DISK = { name: "data", node: "disk0", base: undefined };

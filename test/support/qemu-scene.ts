@@ -71,7 +71,6 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
         tools: testTools,
         accelerator,
         machine,
-        user: undefined,
         copyPorts: testCopyPorts,
         ownPorts: [],
         egressGuard,

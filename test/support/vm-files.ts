@@ -6,6 +6,6 @@ import { vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
 
 export function vmFilesIn(vmsDir: string, vmId = "vm"): VmFiles {
   const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
-  const confinement = createConfinement({ tools, isRoot: false, user: undefined });
+  const confinement = createConfinement({ tools, directories: undefined });
   return { vmId, directory: vmDirectoryOf(vmsDir, vmId), host: { confinement, tools } };
 }

@@ -17,8 +17,7 @@ const DATA = ["usr/share/qemu", "usr/share/seabios", "usr/lib/ipxe/qemu"];
 
 export async function provideNewerQemu(): Promise<Provision> {
   const release = process.env["BLIXARD_TEST_QEMU_RELEASE"] ?? "trixie";
-  // Guests of a node that runs as root have users of their own, who cannot read root's home directory.
-  const directory = join(isRoot ? "/var/cache/blixard" : findCacheDir(process.env), "qemu", release);
+  const directory = join(findCacheDir(process.env), "newer-qemu", release);
   if (!existsSync(directory)) await unpackQemu(release, directory);
   const installed = findExecutable("qemu-system-x86_64", splitPath(process.env["PATH"] ?? "")) ?? "";
   return { programsDir: join(directory, "bin"), environment: { BLIXARD_TEST_INSTALLED_QEMU: installed } };
@@ -27,7 +26,8 @@ export async function provideNewerQemu(): Promise<Provision> {
 /** To get a newer build of the same release, delete the directory. */
 async function unpackQemu(release: string, directory: string): Promise<void> {
   const partial = `${directory}.partial`;
-  const [state, root, bin] = [join(partial, "apt"), join(partial, "root"), join(partial, "bin")];
+  // The jail shows a program the folder `lib` beside its `bin`.
+  const [state, root, bin] = [join(partial, "apt"), join(partial, "lib"), join(partial, "bin")];
   rmSync(partial, { recursive: true, force: true });
   for (const folder of ["lists/partial", "cache/archives/partial"]) mkdirSync(join(state, folder), { recursive: true });
   const mirror = await runCommand([
@@ -58,9 +58,9 @@ async function unpackQemu(release: string, directory: string): Promise<void> {
   }
   rmSync(state, { recursive: true });
   mkdirSync(bin);
-  const data = DATA.flatMap((folder) => ["-L", join(directory, "root", folder)]);
-  writeProgram(join(bin, "qemu-system-x86_64"), join(directory, "root"), data);
-  writeProgram(join(bin, "qemu-img"), join(directory, "root"), []);
+  const data = DATA.flatMap((folder) => ["-L", join(directory, "lib", folder)]);
+  writeProgram(join(bin, "qemu-system-x86_64"), join(directory, "lib"), data);
+  writeProgram(join(bin, "qemu-img"), join(directory, "lib"), []);
   renameSync(partial, directory);
 }
 

@@ -58,7 +58,7 @@ function createRuntime(
   networks: NetworkPlane,
   egressGuard: EgressGuard | undefined,
 ): Runtime {
-  const { driver, qemuBinary, accelerator, machine, user, guardian, warmStart } = config.runtime;
+  const { driver, qemuBinary, accelerator, machine, guardian, warmStart } = config.runtime;
   if (driver === "simulated") {
     return createSimulatedRuntime({ clock, readUptimeMs: () => readUptimeSeconds() * 1000 });
   }
@@ -70,7 +70,6 @@ function createRuntime(
     tools,
     accelerator,
     machine,
-    user,
     egressGuard,
     ownPorts: planOwnPorts(config),
     copyPorts: copyPortsOf(config),

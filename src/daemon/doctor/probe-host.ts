@@ -22,10 +22,11 @@ import type { HelloReply } from "#guardian/protocol.ts";
 import { readGuardianState } from "#guardian/state-file.ts";
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
 import { readIdentity } from "#process/identity.ts";
-import { readDeviceState } from "#process/own-devices.ts";
+import { JAIL_TOOLS, type JailedProgram } from "#process/jail/jail.ts";
+import { readDeviceState } from "#process/jail/own-devices.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
 import { judgeProbe, runProbeGuest } from "#runtime/qemu/host/accelerator-probe.ts";
-import { createConfinement } from "#runtime/qemu/host/confinement.ts";
+import { confineProbe } from "#runtime/qemu/host/confinement.ts";
 import { probeDiskAccess } from "#runtime/qemu/host/host-io.ts";
 import { createVersionReader } from "#runtime/qemu/host/qemu-version.ts";
 import { findUefiFirmware } from "#runtime/qemu/host/uefi-firmware.ts";
@@ -44,10 +45,7 @@ export interface ProbeHostOptions {
 }
 
 /** QEMU, and the beginning of a guest's command line. */
-interface ConfinedQemu {
-  readonly qemuPath: string;
-  readonly wrapper: readonly string[];
-}
+
 
 const COMMAND_TIMEOUT_MS = 10_000;
 /** The node tries again after a timeout. The doctor has only one attempt. */
@@ -125,7 +123,7 @@ const optionalTools = {
   xz: "images that are compressed with xz",
 } as const;
 
-async function probeTools({ config: { runtime, store }, tools, signal }: ProbeHostOptions): Promise<ToolFact[]> {
+async function probeTools({ config: { runtime, store }, tools, isRoot, signal }: ProbeHostOptions): Promise<ToolFact[]> {
   const probe = async (
     name: string,
     neededFor: string | undefined,
@@ -145,7 +143,7 @@ async function probeTools({ config: { runtime, store }, tools, signal }: ProbeHo
     ...(store.endpoints === undefined
       ? [probe("etcd", undefined, () => withVersion(store.etcdBinary, etcdVersion))]
       : []),
-    ...["setpriv", "unshare", "mount"].map((name) => probe(name, undefined, () => ({ path: findTool(name, tools) }))),
+    ...(isRoot ? JAIL_TOOLS : ["setpriv"]).map((name) => probe(name, undefined, () => ({ path: findTool(name, tools) }))),
     ...Object.entries(optionalTools).map(([name, neededFor]) =>
       probe(name, neededFor, () => ({ path: findTool(name, tools) })),
     ),
@@ -153,11 +151,9 @@ async function probeTools({ config: { runtime, store }, tools, signal }: ProbeHo
   ]);
 }
 
-function findConfinedQemu({ config: { runtime }, tools, isRoot }: ProbeHostOptions): ConfinedQemu | undefined {
+function findConfinedQemu({ config: { runtime }, tools, isRoot }: ProbeHostOptions): JailedProgram | undefined {
   try {
-    const confinement = createConfinement({ tools, isRoot, user: runtime.user });
-    const wrapper = confinement.wrapperFor("probe", { needsHostNetwork: false, devices: ["kvm"] });
-    return { qemuPath: findTool(runtime.qemuBinary, tools), wrapper };
+    return confineProbe({ qemuPath: findTool(runtime.qemuBinary, tools), tools, isRoot }, ["kvm"]);
   } catch (error) {
     // `probeTools` reports it.
     if (toBlixardError(error).code === "TOOL_MISSING") return undefined;
@@ -167,16 +163,15 @@ function findConfinedQemu({ config: { runtime }, tools, isRoot }: ProbeHostOptio
 
 // --- The kernel
 
-async function probeKvm({ config, clock, signal }: ProbeHostOptions, qemu: ConfinedQemu | undefined) {
+async function probeKvm({ config, clock, signal }: ProbeHostOptions, qemu: JailedProgram | undefined) {
   const configured = config.runtime.accelerator;
   const flag = /^flags\s*:.*\b(vmx|svm)\b/m.exec(await readText("/proc/cpuinfo"))?.[1];
   const module = flag === undefined ? undefined : flag === "vmx" ? ("kvm_intel" as const) : ("kvm_amd" as const);
   if (qemu === undefined || configured === "tcg") return { configured, module, verdict: undefined };
-  // The user of the probe guest may have no access to the folder in TMPDIR.
   await using directory = await mkdtempDisposable(join(isWritable("/tmp") ? "/tmp" : tmpdir(), "blixard-doctor-"));
-  await chmod(directory.path, 0o711);
   const run = await runProbeGuest("kvm", {
-    ...qemu,
+    qemuPath: qemu.command,
+    jail: qemu.jail,
     directory: directory.path,
     timeoutMs: KVM_TIMEOUT_MS,
     clock,
@@ -273,7 +268,7 @@ async function probeTunnelPort(port: number): Promise<HostFacts["tunnelPorts"][n
   return { port, isTaken };
 }
 
-async function probeDisk({ config: { node }, clock }: ProbeHostOptions, qemu: ConfinedQemu | undefined) {
+async function probeDisk({ config: { node }, clock }: ProbeHostOptions, qemu: JailedProgram | undefined) {
   const directory = resolve(node.dataDir);
   let existing = directory;
   while (!existsSync(existing)) existing = dirname(existing);
@@ -283,7 +278,7 @@ async function probeDisk({ config: { node }, clock }: ProbeHostOptions, qemu: Co
     return {
       freeBytes: bavail * bsize,
       fdatasyncMs: await measureFdatasync({ directory: scratch.path, clock }),
-      access: await probeDiskAccess(scratch.path, qemu === undefined ? [] : [...qemu.wrapper, qemu.qemuPath]),
+      access: await probeDiskAccess(scratch.path, qemu),
     };
   }
   const measured = await measure().catch((error: unknown) => ({

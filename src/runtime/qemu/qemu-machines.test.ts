@@ -58,7 +58,7 @@ describe("the machines of a host", () => {
       vmsDir,
       ended,
       egressGuard: undefined,
-      host: { confinement: createConfinement({ tools, isRoot: false, user: undefined }), tools },
+      host: { confinement: createConfinement({ tools, directories: undefined }), tools },
       client: async () => client,
       clock: createManualClock(),
       telemetry,

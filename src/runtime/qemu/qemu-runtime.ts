@@ -49,6 +49,8 @@ import { discardCapture, type TemplateFiles, captureTemplate } from "./saved/cap
 import { openSnapshotDisks } from "./saved/snapshot-disks.ts";
 import { stayConnected } from "./monitor/stay-connected.ts";
 import { isSuspended, readSuspension, suspendGuest } from "./saved/suspended-guest.ts";
+import { confineProbe } from "./host/confinement.ts";
+import { createSealedMemory } from "./host/sealed-memory.ts";
 import { type DiskAccess, probeDiskAccess } from "./host/host-io.ts";
 import { type VmDirectory, vmDirectoryOf } from "./host/vm-directory.ts";
 import { createDiskLogFiles } from "./machine/vm-log.ts";
@@ -184,7 +186,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       await started.backups.stop();
       machines.letGo();
       copies.stop();
-      await Promise.all([bridges.stop(), offers.stop()]);
+      await Promise.all([bridges.stop(), offers.stop(), host.sealedMemory.stop()]);
       await link.stop();
     },
   };
@@ -218,9 +220,8 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     telemetry,
   });
   const renewals = createRenewalQueue(availableParallelism(), clock);
-  const probeQemu = [...prepared.confinement.wrapperFor("probe", { needsHostNetwork: false }), prepared.qemuPath];
   let probed: Promise<DiskAccess> | undefined;
-  const diskAccess = (): Promise<DiskAccess> => (probed ??= probeDiskAccess(vmsDir, probeQemu));
+  const diskAccess = (): Promise<DiskAccess> => (probed ??= probeDiskAccess(vmsDir, confineProbe(prepared)));
   const reservedMemoryBytes = options.reservedMemoryBytes ?? 0;
   const host = {
     ...prepared,
@@ -231,6 +232,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     ownPorts: options.ownPorts,
     privateNetworks,
     renewals,
+    sealedMemory: createSealedMemory({ tools, clock, tasks: telemetry.tasks }),
     client,
     addMachine: machines.add,
   };

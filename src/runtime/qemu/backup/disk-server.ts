@@ -4,7 +4,7 @@ import { open } from "node:fs/promises";
 import type { NbdAddress } from "#model/backup/archive.ts";
 import type { MaterializedDisk } from "#model/image/image.ts";
 import { listenInChild } from "#process/child-listener.ts";
-import { findTool, toolEnvironment } from "#process/find-tool.ts";
+import { findTool } from "#process/find-tool.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { diskFileName, OVERLAY_NAME } from "../disks/vm-disks.ts";
@@ -35,18 +35,16 @@ export async function serveDisks({ vmId, directory, host }: VmFiles, disks: Serv
   const program = findTool("qemu-storage-daemon", host.tools);
   // A reader of an earlier server must not find this one.
   const session = randomUUID();
-  const [command = "", ...args] = [
-    ...host.confinement.wrapperFor(vmId, { needsHostNetwork: false }),
-    ...[program, "--nbd-server", `addr.type=fd,addr.str=${DESCRIPTORS.listener}`],
+  const jailed = host.confinement.confine(vmId, program, { folder: disks.folder });
+  const args = [
+    ...["--nbd-server", `addr.type=fd,addr.str=${DESCRIPTORS.listener}`],
     ...disks.names.flatMap((name, index) => planExport(disks, name, `disk${index}`, `${session}-${name}`)),
   ];
   await using base = disks.base && (await open(disks.base.path, "r"));
   const start = (descriptor: number): Promise<ChildHandle> =>
     spawnProcess({
-      command,
+      ...jailed,
       args,
-      cwd: disks.folder,
-      environment: toolEnvironment(program, host.tools),
       extra: [descriptor, ...(base === undefined ? [] : [base.fd])],
       parentDeathSignal: "KILL",
     });

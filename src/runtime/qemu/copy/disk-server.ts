@@ -41,7 +41,7 @@ export type DiskServer = z.output<typeof serverSchema>;
 /** The listener is the first one, as with systemd's socket activation. */
 const BASE_DESCRIPTOR = 4;
 /** The process waits for a line. So it never opens the disk if the daemon crashes before it has recorded it. */
-const GATE = ["/bin/sh", "-c", 'read -r _ && LISTEN_FDS=1 LISTEN_PID=$$ exec "$@"', "sh"];
+const GATE = 'read -r _ && LISTEN_FDS=1 LISTEN_PID=$$ exec "$@"';
 /** The relay, this node's daemon, and two that have not ended yet. */
 const MAXIMUM_CLIENTS = 4;
 
@@ -58,17 +58,12 @@ export async function startDiskServer(
   record: (server: DiskServer) => Promise<void>,
 ): Promise<DiskServer> {
   const key = randomBytes(32).toString("hex");
-  await using keyDirectory = await open(await writeKey(files, disk.name, key), "r");
+  const keyFolder = await writeKey(files, disk.name, key);
   await using base = disk.base && (await open(disk.base.path, "r"));
-  const descriptors = [...(base ? [base.fd] : []), keyDirectory.fd];
-  // qemu-nbd leaves its working directory before it reads the key.
-  const tls = [
-    `--object=tls-creds-psk,id=tls,endpoint=server,dir=/proc/self/fd/${descriptors.length + 3}`,
-    "--tls-creds=tls",
-  ];
+  const tls = [`--object=tls-creds-psk,id=tls,endpoint=server,dir=${keyFolder.replaceAll(",", ",,")}`, "--tls-creds=tls"];
   const options = [...tls, "--cache=writethrough", "--discard=unmap", `--shared=${MAXIMUM_CLIENTS}`];
   const { listener, port } = await listenOnFreePort(ports);
-  const starting = spawnServer(files, disk, options, [descriptorOf(listener), ...descriptors]);
+  const starting = spawnServer(files, disk, options, [descriptorOf(listener), ...(base ? [base.fd] : [])], { keyFolder });
   listener.close();
   const child = await starting;
   const server = { identity: child.identity, port, key };
@@ -86,7 +81,7 @@ export async function openSnapshot(files: VmFiles, disk: ServedDisk, tag: string
   await using base = disk.base && (await open(disk.base.path, "r"));
   const options = ["--read-only", `--load-snapshot=snapshot.name=${tag}`];
   const { started, listener } = listenInChild(files.directory.root, "snapshot.sock", (descriptor) =>
-    spawnServer(files, disk, options, [descriptor, ...(base ? [base.fd] : [])], { "force-share": true }),
+    spawnServer(files, disk, options, [descriptor, ...(base ? [base.fd] : [])], { isShared: true }),
   );
   try {
     const child = await started;
@@ -106,28 +101,20 @@ async function spawnServer(
   { name, base }: ServedDisk,
   options: readonly string[],
   descriptors: readonly number[],
-  more: Readonly<Record<string, unknown>> = {},
+  { keyFolder, isShared = false }: { readonly keyFolder?: string; readonly isShared?: boolean },
 ): Promise<ChildHandle> {
   const program = findTool("qemu-nbd", tools);
   const file = { driver: "file", filename: diskFileName(name) };
+  const more = isShared ? { "force-share": true } : {};
   // Never open the backing file that the header of the disk names.
   const node = { driver: "qcow2", file, backing: base ? baseNode(base.format) : null, ...diskTables, ...more };
-  const wrapper = confinement.wrapperFor(vmId, { needsHostNetwork: false, outlivesDaemon: true });
+  const reads = keyFolder === undefined ? [] : [keyFolder];
+  const jailed = confinement.confine(vmId, findTool("sh", tools), { folder: directory.guest, reads, starts: [program] });
   // For those who read `ps`.
   const description = `--description=${directory.root}`;
-  const argv: readonly string[] = [
-    ...wrapper,
-    ...GATE,
-    program,
-    description,
-    ...options,
-    `json:${JSON.stringify(node)}`,
-  ];
-  const [command = "", ...args] = argv;
   const child = await spawnProcess({
-    command,
-    args,
-    cwd: directory.guest,
+    ...jailed,
+    args: ["-c", GATE, "sh", program, description, ...options, `json:${JSON.stringify(node)}`],
     environment: toolEnvironment(program, tools),
     stdin: "pipe",
     stderr: "ignore",

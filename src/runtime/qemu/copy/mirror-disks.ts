@@ -247,7 +247,7 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
 
 /** The guest's one relay, and the connection to it. */
 function keepRelay(options: DiskMirrorOptions) {
-  const { files, hypervisor, place, clock, lifetime } = options;
+  const { files, hypervisor, clock, lifetime } = options;
   const { root } = files.directory;
   const turns = createSlots(1);
   let link: RelayLink | undefined;
@@ -264,7 +264,7 @@ function keepRelay(options: DiskMirrorOptions) {
     // Not again for a relay that has crashed, because the monitor may then wait for a write.
     sizes ??= await inspectDisks(options);
     const disks = sizes.map(({ name, sizeBytes }) => ({ name, sizeBytes }));
-    return startRelay(root, { disks, hypervisor, user: place.user }, clock);
+    return startRelay(files, hypervisor, { disks }, clock);
   }
 
   return {

@@ -1,5 +1,5 @@
 /** The daemon's side of a guest's relay (`relay-main.ts`): starts it, finds that of an earlier daemon, and ends it. */
-import { readFile, rm } from "node:fs/promises";
+import { open, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
@@ -7,16 +7,19 @@ import { BlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { atMost } from "#base/waiting.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
+import { listenAtPath } from "#process/child-listener.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
-import { isSameProcess, type ProcessIdentity } from "#process/identity.ts";
+import { isAlive, isSameProcess, type ProcessIdentity } from "#process/identity.ts";
+import { filesOfEntry } from "#process/jail/program-files.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import { COMPILER_GUARD } from "#process/node-flags.ts";
-import { spawnProcess } from "#process/spawn.ts";
+import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
+import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { exists } from "../disks/vm-disks.ts";
 import { connectToQemu } from "../monitor/qemu-socket.ts";
 import { identitySchema } from "./disk-server.ts";
-import { CONTROL_SOCKET, type RelayCommand, type RelaySettings } from "./relay-protocol.ts";
+import { CONTROL_SOCKET, QEMU_SOCKET, type RelayCommand, type RelaySettings } from "./relay-protocol.ts";
 import type { Ticket } from "./secure-nbd.ts";
 
 /** Methods reject with BlixardError HYPERVISOR_FAILED if the relay has ended or hangs. Disposing of it leaves the relay running. */
@@ -52,21 +55,30 @@ const RECORD = "relay.json";
 const TIMEOUT_MS = 20_000;
 const MAXIMUM_LINE_BYTES = 2 ** 20;
 
-/** Ends the VM's previous relay first. @param root the VM's directory */
-export async function startRelay(root: string, settings: RelaySettings, clock: Clock): Promise<RelayLink> {
+/** Ends the VM's previous relay first. @param hypervisor the relay ends with this process */
+export async function startRelay(
+  { vmId, directory: { root, guest }, host: { confinement } }: VmFiles,
+  hypervisor: ProcessIdentity,
+  settings: RelaySettings,
+  clock: Clock,
+): Promise<RelayLink> {
   await endRelay(root);
-  const child = await spawnProcess({
-    command: process.execPath,
-    args: [COMPILER_GUARD, ENTRY, root, JSON.stringify(settings)],
-    stdout: "pipe",
-    stderr: "ignore",
-    detached: true,
-  });
+  await using stat = await open(`/proc/${hypervisor.pid}/stat`).catch(() => undefined);
+  if (stat === undefined || !isAlive(hypervisor)) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
+  // It carries the guest's writes, so it keeps the node's priority.
+  const rules = { isRelay: true, network: "host", reads: filesOfEntry(ENTRY), niceness: undefined } as const;
+  const jailed = confinement.confine(vmId, process.execPath, rules);
+  const args = [COMPILER_GUARD, ENTRY, root, JSON.stringify(settings)];
+  const start = (...listeners: readonly number[]): Promise<ChildHandle> =>
+    spawnProcess({ ...jailed, args, extra: [...listeners, stat.fd], stdout: "pipe", stderr: "ignore", detached: true });
+  const child = await listenAtPath(join(root, CONTROL_SOCKET), (control) =>
+    listenAtPath(join(guest, QEMU_SOCKET), (qemu) => start(control, qemu), confinement.userOf(vmId)),
+  );
   child.unref();
   try {
     await replaceVolatileFile(
       join(root, RECORD),
-      JSON.stringify({ relay: child.identity, hypervisor: settings.hypervisor }),
+      JSON.stringify({ relay: child.identity, hypervisor }),
     );
     const isReady = new Promise((resolve) => {
       child.stdout?.once("data", () => resolve(true)).once("close", () => resolve(false));

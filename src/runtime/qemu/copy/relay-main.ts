@@ -4,16 +4,16 @@
  *
  *   QEMU ─► socket ─► relay ═══ TLS ═══► qemu-nbd on the other node ─► the copy
  *
- * It starts as root, because other users may not be allowed to read its code, and then becomes the user of the VM.
+ * It runs in the jail, and sees no file of the VM. The directory only identifies it in `ps`.
  */
-import { once } from "node:events";
-import { chmodSync, chownSync, rmSync } from "node:fs";
+import { readSync } from "node:fs";
 import { createServer, type Socket } from "node:net";
+import { systemCodeOf } from "#base/system-error.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
-import { isAlive } from "#process/identity.ts";
+import { parseProcessStat } from "#process/identity.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import { createRelayDisk, type RelayDisk } from "./relay-disk.ts";
-import { CONTROL_SOCKET, QEMU_SOCKET, type RelayCommand, type RelaySettings } from "./relay-protocol.ts";
+import { DESCRIPTORS, type RelayCommand, type RelaySettings } from "./relay-protocol.ts";
 import { connectSecurely, NBD_GREETING, nbdOption, readExactly, type Ticket } from "./secure-nbd.ts";
 
 interface Disk {
@@ -32,10 +32,8 @@ const MAXIMUM_WAITS = 64;
 const WATCH_INTERVAL_MS = 500;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
-const [directory = "", settingsText = ""] = process.argv.slice(2);
+const [, settingsText = ""] = process.argv.slice(2);
 const settings = JSON.parse(settingsText) as RelaySettings;
-// Paths of sockets must be short.
-process.chdir(directory);
 let problem = "";
 let waits: { startTimeMs: number; timeMs: number }[] = [];
 const relayOptions = {
@@ -150,24 +148,26 @@ function takeStatus(): unknown {
   return status;
 }
 
-async function listen(path: string, onConnection: (socket: Socket) => void): Promise<void> {
-  rmSync(path, { force: true });
+function listen(fd: number, onConnection: (socket: Socket) => void): void {
   const server = createServer((socket) => onConnection(socket.on("error", () => undefined)));
   server.maxConnections = 2 * disks.size + 4;
-  await once(server.listen(path), "listening");
-  chmodSync(path, 0o600);
+  server.listen({ fd });
 }
 
-await listen(CONTROL_SOCKET, serveDaemon);
-await listen(`guest/${QEMU_SOCKET}`, (socket) => {
+/** The file cannot be read after its process was reaped. */
+function hasHypervisor(): boolean {
+  try {
+    const text = Buffer.alloc(1024);
+    const length = readSync(DESCRIPTORS.hypervisorStat, text, { position: 0 });
+    return parseProcessStat(text.toString("utf8", 0, length))?.state !== "Z";
+  } catch (error) {
+    return systemCodeOf(error) !== "ESRCH";
+  }
+}
+
+listen(DESCRIPTORS.control, serveDaemon);
+listen(DESCRIPTORS.qemu, (socket) => {
   greetQemu(socket).catch(() => socket.destroy());
 });
-if (settings.user !== undefined) {
-  const { uid, gid } = settings.user;
-  chownSync(`guest/${QEMU_SOCKET}`, uid, gid);
-  process.setgroups?.([]);
-  process.setgid?.(gid);
-  process.setuid?.(uid);
-}
-setInterval(() => isAlive(settings.hypervisor) || process.exit(0), WATCH_INTERVAL_MS);
+setInterval(() => hasHypervisor() || process.exit(0), WATCH_INTERVAL_MS);
 process.stdout.on("error", () => undefined).write("ready\n");

@@ -1,14 +1,10 @@
 /** What a daemon and a relay say to each other: lines of JSON, one answer for each command. */
 import type { ByteRange } from "#nbd/nbd-client.ts";
-import type { ProcessIdentity } from "#process/identity.ts";
 import type { Ticket } from "./secure-nbd.ts";
 
 /** The relay's argument. */
 export interface RelaySettings {
   readonly disks: readonly { readonly name: string; readonly sizeBytes: number }[];
-  /** The relay ends with this process. */
-  readonly hypervisor: ProcessIdentity;
-  readonly user: { readonly uid: number; readonly gid: number } | undefined;
 }
 
 export type RelayCommand =
@@ -18,6 +14,9 @@ export type RelayCommand =
   | { readonly kind: "lock"; readonly disk: string; readonly range: ByteRange }
   | { readonly kind: "unlock" }
   | { readonly kind: "release" };
+
+/** What the relay inherits: two sockets that listen, and /proc/PID/stat of the QEMU with which it ends. */
+export const DESCRIPTORS = { control: 3, qemu: 4, hypervisorStat: 5 };
 
 /** In QEMU's working directory. */
 export const QEMU_SOCKET = "copy.sock";

@@ -66,7 +66,7 @@ for (const [what, damage, message] of hiddenDamages) {
   test(`no guest starts from a copy whose file ${what}`, async (t) => {
     const { directory, path } = await aCopy(t);
     const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
-    const confinement = createConfinement({ tools, isRoot: false, user: undefined });
+    const confinement = createConfinement({ tools, directories: undefined });
     const files = { vmId: "vm", directory, host: { tools, confinement } };
     await writeFile(`${path}.raw`, Buffer.alloc(2 ** 20, 1));
     const args = ["convert", "-f", "raw", "-O", "qcow2", `${path}.raw`, path];

@@ -1,7 +1,7 @@
 /** A guest may have taken over its QEMU and written anything into the files of its disks, so qemu-img is confined like it. */
 import { BlixardError } from "#base/errors.ts";
 import { parseJson } from "#base/json.ts";
-import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
+import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
 import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
 import type { Confinement } from "../host/confinement.ts";
@@ -29,10 +29,11 @@ export async function runQemuImg(
   const program = findTool("qemu-img", tools);
   // Never open the backing file that the header of the disk names.
   const node = { driver: "qcow2", file: { driver: "file", filename }, backing: null, ...diskTables };
-  const wrapper = confinement.wrapperFor(vmId, { needsHostNetwork: false });
-  const [command = "", ...rest] = [...wrapper, program, ...args, `json:${JSON.stringify(node)}`, ...lastArgs];
-  const environment = toolEnvironment(program, tools);
-  const result = await runCommand({ command, args: rest, environment, cwd: directory.guest, timeoutMs: TIMEOUT_MS });
+  const result = await runCommand({
+    ...confinement.confine(vmId, program, { folder: directory.guest }),
+    args: [...args, `json:${JSON.stringify(node)}`, ...lastArgs],
+    timeoutMs: TIMEOUT_MS,
+  });
   const failure = hostFailureOf("qemu-img", result);
   if (failure !== undefined) throw failure;
   return result;

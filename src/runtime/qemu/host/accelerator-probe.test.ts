@@ -98,9 +98,9 @@ describe("probing this host", () => {
     assert.deepEqual(await readdir(root), []);
   });
 
-  it("starts QEMU with the same wrapper as for other guests", async () => {
+  it("starts QEMU in the same jail as other guests", async () => {
     const wrapper = [await fakeQemu('printf "%s " "$1" "$2" "$3"'), "--as-user"];
-    const { letters } = await runProbeGuest("tcg", { ...options, wrapper });
+    const { letters } = await runProbeGuest("tcg", { ...options, jail: { wrapper } });
     assert.equal(letters, `--as-user ${qemuPath} -M `);
   });
 

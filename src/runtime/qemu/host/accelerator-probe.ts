@@ -5,10 +5,11 @@
  * hang, crash, or run a thousand times too slowly. So a ROM of half a KiB (`images/kvm-probe`) does what a kernel does,
  * and KVM is only used if it succeeds. `choose-accelerator.ts` decides when it runs. An image may still fail to boot.
  */
-import { chmod, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { chmod, mkdtemp, open, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { runCommand } from "#process/run.ts";
+import type { Jail } from "#process/spawn.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { kvmProbeCode } from "./kvm-probe-rom.ts";
 import type { RunProbe } from "./guardian-probes.ts";
@@ -18,11 +19,7 @@ export interface ProbeGuestOptions {
   readonly qemuPath: string;
   /** Existing folder for the guest's ROM, which is removed afterwards. Users that run guests must have access to it. */
   readonly directory: string;
-  /**
-   * Command that starts QEMU, as for guests: an absolute path and its arguments. If it changes the user, it must also
-   * set `--pdeathsig KILL`.
-   */
-  readonly wrapper?: readonly string[];
+  readonly jail?: Jail;
   /** Default: as a child of this process, whose rights may differ from those of guests. */
   readonly run?: RunProbe;
   /** Default 5 s. */
@@ -98,13 +95,12 @@ export function judgeProbe({ letters, timedOut, exitCode, stderr, durationMs }: 
  * @throws BlixardError TOOL_MISSING, DATA_DIRECTORY_UNUSABLE; the signal's reason
  */
 export async function runProbeGuest(accelerator: "kvm" | "tcg", options: ProbeGuestOptions): Promise<ProbeRun> {
-  const { clock, wrapper = [], run, timeoutMs = TIMEOUT_MS, signal } = options;
+  const { clock, jail, run, timeoutMs = TIMEOUT_MS, signal } = options;
   await using rom = await writeRom(options.directory);
-  const romPath = run === undefined ? rom.path : "/proc/self/fd/3";
-  const [command = options.qemuPath, ...args] = [...wrapper, options.qemuPath, ...probeArgs(accelerator, romPath)];
-  const program = { command, args, timeoutMs, signal };
+  await using file = await open(rom.path);
+  const program = { command: options.qemuPath, args: probeArgs(accelerator), jail, timeoutMs, signal };
   const startMs = clock.monotonicMs();
-  const result = await (run?.({ ...program, files: [rom.path] }) ?? runCommand(program));
+  const result = await (run?.({ ...program, files: [rom.path] }) ?? runCommand({ ...program, extra: [file.fd] }));
   return {
     exitCode: result.code,
     letters: result.stdout,
@@ -114,7 +110,7 @@ export async function runProbeGuest(accelerator: "kvm" | "tcg", options: ProbeGu
   };
 }
 
-function probeArgs(accelerator: "kvm" | "tcg", romPath: string): string[] {
+function probeArgs(accelerator: "kvm" | "tcg"): string[] {
   const cpu = accelerator === "kvm" ? "host" : "max";
   return [
     `-M microvm -accel ${accelerator} -cpu ${cpu} -m 16M -nodefaults -no-user-config -display none -no-reboot`,
@@ -122,7 +118,7 @@ function probeArgs(accelerator: "kvm" | "tcg", romPath: string): string[] {
     "-chardev stdio,id=letters,signal=off -device isa-debugcon,iobase=0xe9,chardev=letters",
   ]
     .flatMap((line) => line.split(" "))
-    .concat("-bios", romPath);
+    .concat("-bios", "/proc/self/fd/3");
 }
 
 /** The code is at the beginning. The processor starts at the end, with a far jump to F000:0000. */
@@ -143,7 +139,6 @@ async function writeRom(parent: string): Promise<AsyncDisposable & { readonly pa
     const path = join(directory, "rom");
     await writeFile(path, createProbeRom());
     // Independent of the umask, because QEMU may run as another user.
-    await chmod(directory, 0o755);
     await chmod(path, 0o644);
     return { path, [Symbol.asyncDispose]: remove };
   } catch (cause) {

@@ -12,10 +12,9 @@ import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { atMost, succeeds, unlessAborted } from "#base/waiting.ts";
 import type { RunResult } from "#process/run.ts";
+import type { SpawnOptions } from "#process/spawn.ts";
 
-export interface ProbeProgram {
-  /** Absolute path. */
-  readonly command: string;
+export interface ProbeProgram extends Pick<SpawnOptions, "command" | "jail"> {
   readonly args: readonly string[];
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
@@ -61,7 +60,7 @@ export function createGuardianProbes({ runDir, client, clock, tasks }: GuardianP
   }
 
   return {
-    async run({ command, args, timeoutMs, signal, files = [], talk }) {
+    async run({ command, args, jail, timeoutMs, signal, files = [], talk }) {
       signal?.throwIfAborted();
       const id = `${PREFIX}${randomUUID()}`;
       const logDir = join(runDir, id);
@@ -71,7 +70,7 @@ export function createGuardianProbes({ runDir, client, clock, tasks }: GuardianP
       try {
         await mkdir(logDir, { mode: 0o700 });
         const place = { vmId: id, instanceId: id, workingDir: "/", logDir };
-        const rest = { files, fenced: false, metadata: null };
+        const rest = { jail, files, fenced: false, metadata: null };
         await guardian.spawn({ ...place, ...rest, argv: [command, ...args], channels: talk ? ["probe"] : [] });
         const kill = async (): Promise<void> => guardian.kill(id, { reason: "forced", graceMs: 0 });
         // If this fails, the program's own output says why.

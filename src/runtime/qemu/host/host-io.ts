@@ -1,6 +1,7 @@
 /** Finds out how QEMU can reach disks on this host. docs/decisions.md has the reasons. */
 import { constants, open, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
+import type { JailedProgram } from "#process/jail/jail.ts";
 import { runCommand } from "#process/run.ts";
 
 export interface DiskAccess {
@@ -22,11 +23,11 @@ const PROBE_TIMEOUT_MS = 20_000;
  * @param directory on the file system of the disks
  * @param qemu QEMU's command, confined like a guest
  */
-export async function probeDiskAccess(directory: string, qemu: readonly string[]): Promise<DiskAccess> {
+export async function probeDiskAccess(directory: string, qemu: JailedProgram | undefined): Promise<DiskAccess> {
   const type = (await statfs(directory).catch(() => undefined))?.type ?? 0;
   const isInMemory = type === TMPFS;
   const isDirect = !isInMemory && !ZFS_AND_BTRFS.includes(type) && (await opensDirectly(directory));
-  return { isDirect, isInMemory, aio: isDirect && (await hasIoUring(qemu)) ? "io_uring" : "threads" };
+  return { isDirect, isInMemory, aio: isDirect && qemu !== undefined && (await hasIoUring(qemu)) ? "io_uring" : "threads" };
 }
 
 async function opensDirectly(directory: string): Promise<boolean> {
@@ -42,12 +43,12 @@ async function opensDirectly(directory: string): Promise<boolean> {
 }
 
 /** QEMU's build, the kernel, its settings and a container's system call filter can each rule it out. */
-async function hasIoUring([command = "", ...args]: readonly string[]): Promise<boolean> {
+async function hasIoUring(qemu: JailedProgram): Promise<boolean> {
   // Any file that the user of a guest may read will do.
   const node = "driver=file,node-name=probe,filename=/proc/self/exe,read-only=on,locking=off,aio=io_uring";
   const result = await runCommand({
-    command,
-    args: [...args, "-machine", "none", "-nodefaults", "-display", "none", "-blockdev", node, "-qmp", "stdio"],
+    ...qemu,
+    args: ["-machine", "none", "-nodefaults", "-display", "none", "-blockdev", node, "-qmp", "stdio"],
     input: '{"execute":"qmp_capabilities"}\n{"execute":"quit"}\n',
     timeoutMs: PROBE_TIMEOUT_MS,
   }).catch(() => undefined);

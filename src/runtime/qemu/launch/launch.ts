@@ -10,7 +10,7 @@ import { unlessAborted } from "#base/waiting.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
-import { readDeviceState } from "#process/own-devices.ts";
+import { readDeviceState } from "#process/jail/own-devices.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import { startWithCopy } from "../copy/mirror-state.ts";
@@ -27,6 +27,7 @@ import { findResumeSource } from "../saved/resume-source.ts";
 import { planStartError } from "./start-error.ts";
 import { forgetSuspension } from "../saved/suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
+import { planContinuation } from "../plan/machine-compatibility.ts";
 import { networkQueuesOf } from "../plan/guest-devices.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
 import { ensureDisks, ensureUefiVariables, OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
@@ -60,6 +61,27 @@ export async function launchVm(
   });
   if (request.copy !== undefined) await startWithCopy(directory, request.instanceId, request.copy, disks);
   const saved = await findResumeSource(request, directory, host);
+  if (saved?.memoryPath === undefined || planContinuation(saved.machine, host).opensMemoryReadOnly === true) {
+    return launchOnDisks(request, directory, host, { disks, saved }, signal);
+  }
+  const used = Promise.withResolvers<unknown>();
+  try {
+    const sealed = { ...saved, memoryPath: await host.sealedMemory.lend(saved.memoryPath, used.promise) };
+    const machine = await launchOnDisks(request, directory, host, { disks, saved: sealed }, signal);
+    used.resolve(machine.ended);
+    return machine;
+  } finally {
+    used.resolve(undefined);
+  }
+}
+
+async function launchOnDisks(
+  request: LaunchRequest,
+  directory: VmDirectory,
+  host: OfferingHost,
+  { disks, saved }: Pick<MadeParts, "disks" | "saved">,
+  signal: AbortSignal,
+): Promise<QemuMachine> {
   const diskAccess = disks.length === 0 ? undefined : await host.diskAccess();
   const queues = networkQueuesOf({ spec: request.spec, saved });
   const isBooting = saved === undefined && request.arriving === undefined;

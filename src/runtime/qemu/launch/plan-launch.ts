@@ -1,4 +1,4 @@
-/** Plans the launch of a VM: the machine that QEMU creates, and the guardian's command. Changes nothing. */
+/** Plans the launch of a VM: the machine that QEMU creates, and the guardian's command. Starts nothing. */
 import type { GuestCommand, PowerOff } from "#guardian/protocol.ts";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -182,24 +182,27 @@ function planCommand(
     readyCommand: directory.readyCommand,
     container: directory.container,
     seed: directory.seed,
-    memory: image.guest?.memoryPath,
+    memory: saved?.memoryPath,
     devices: saved?.devicesPath,
   };
-  const wrapper = host.confinement.wrapperFor(vmId, {
-    needsHostNetwork: network.needsHostNetwork,
+  const { networkNamespace: namespacePath, needsHostNetwork, publishedPorts } = network;
+  const hasLowPorts = note.isKeptFromHost === true && publishedPorts.some(({ hostPort }) => hostPort < 1024);
+  const qemu = host.confinement.confine(vmId, host.qemuPath, {
+    folder: directory.guest,
+    network: namespacePath === undefined ? (needsHostNetwork ? "host" : "none") : { namespacePath },
     devices: planHostDevices(plan),
+    capabilities: hasLowPorts ? ["net_bind_service"] : [],
     isKeptFromHost: note.isKeptFromHost,
-    hasLowPorts: note.isKeptFromHost && network.publishedPorts.some(({ hostPort }) => hostPort < 1024),
-    networkNamespace: network.networkNamespace,
-    templateGroup: saved?.memory !== "private" ? undefined : host.confinement.templateGroupOf(image.digest),
+    usesIoUring: plan.diskAccess?.aio === "io_uring",
   });
   // It only matters whether the image has a disk.
   const guest = { spec, imageDiskBytes: image.disk === undefined ? 0 : 1 };
   return {
     vmId,
     instanceId,
-    argv: [...wrapper, host.qemuPath, ...planQemuArguments(plan)],
-    workingDir: directory.guest,
+    argv: [qemu.command, ...planQemuArguments(plan)],
+    workingDir: qemu.cwd,
+    jail: qemu.jail,
     logDir: directory.root,
     channels: planChannels(plan),
     powerOff: { ...planPowerOff(note), timeoutMs: stopTimeoutOf(guest, plan.accelerator) },

@@ -7,6 +7,8 @@ import { BlixardError, causeChain } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { Processor } from "#model/cluster/processor.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
+import type { Jail } from "#process/spawn.ts";
+import { confineProbe } from "../host/confinement.ts";
 import { judgeProbe, type KvmVerdict, runProbeGuest } from "../host/accelerator-probe.ts";
 import { type AcceleratorChoice, chooseAccelerator, retryKvm } from "../host/choose-accelerator.ts";
 import type { RunProbe } from "../host/guardian-probes.ts";
@@ -32,7 +34,7 @@ const UPGRADE_CHECK_MS = 60_000;
 const BOOT_SECONDS = 180;
 
 export function createHostOffers(options: HostOptions, host: LaunchHost, run: RunProbe): HostOffers {
-  const { clock, qemuPath, confinement, readVersion } = host;
+  const { clock, qemuPath, readVersion } = host;
   const { logger } = host.telemetry;
   const stopped = new AbortController();
   const { signal } = stopped;
@@ -44,19 +46,14 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
   let background: Promise<unknown> | undefined;
   let missingLimits = "";
 
-  const wrapperFor = (accelerator: "kvm" | "tcg"): readonly string[] =>
-    confinement.wrapperFor("probe", { needsHostNetwork: false, devices: planHostDevices({ accelerator }) });
+  const jailFor = (accelerator: "kvm" | "tcg"): Jail => confineProbe(host, planHostDevices({ accelerator })).jail;
 
   async function askQemu(accelerator: "kvm" | "tcg"): Promise<Processor> {
-    const [command = qemuPath, ...args] = [
-      ...wrapperFor(accelerator),
-      qemuPath,
-      ...processorQueryArguments(accelerator),
-    ];
     let answer: Promise<Processor> | undefined;
     const { stderr } = await run({
-      command,
-      args,
+      command: qemuPath,
+      args: processorQueryArguments(accelerator),
+      jail: jailFor(accelerator),
       timeoutMs: QUERY_TIMEOUT_MS,
       signal,
       async talk(stream) {
@@ -79,7 +76,7 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
 
   async function probe(timeoutMs: number): Promise<KvmVerdict> {
     try {
-      const guest = { qemuPath, directory: options.runDir, wrapper: wrapperFor("kvm"), run, timeoutMs, clock, signal };
+      const guest = { qemuPath, directory: options.runDir, jail: jailFor("kvm"), run, timeoutMs, clock, signal };
       return judgeProbe(await runProbeGuest("kvm", guest));
     } catch (error) {
       return {

@@ -1,5 +1,6 @@
 /** What the QEMU runtime knows about its host when it launches, saves or suspends guests. */
 import { chmod, mkdir } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestReport } from "#guardian/protocol.ts";
 import type { Clock } from "#base/clock.ts";
@@ -15,6 +16,7 @@ import type { DiskAccess } from "../host/host-io.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import type { QemuMachine } from "./qemu-machine.ts";
 import type { RenewalQueue } from "../guest/renewal-queue.ts";
+import type { SealedMemory } from "../host/sealed-memory.ts";
 import { createVersionReader } from "../host/qemu-version.ts";
 
 /** What new guests get at one moment. See `host-offer.ts`. */
@@ -41,6 +43,7 @@ export interface LaunchHost {
   readonly reservedMemoryBytes: number;
   /** Undefined: the node has none. */
   readonly privateNetworks: GuestInterfaces | undefined;
+  readonly sealedMemory: SealedMemory;
   readonly renewals: RenewalQueue;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
@@ -59,8 +62,6 @@ export interface HostOptions {
   readonly tools: FindToolOptions;
   readonly accelerator: "auto" | "kvm" | "tcg";
   readonly machine: "auto" | "q35" | "microvm";
-  /** One user for all guests. Default: a separate one for each VM. Only as root. */
-  readonly user: string | undefined;
   readonly isRoot: boolean;
   readonly clock: Clock;
 }
@@ -71,7 +72,8 @@ type PreparedHost = Pick<LaunchHost, "readVersion" | "qemuPath" | "tools" | "isR
 export async function prepareHost(options: HostOptions): Promise<PreparedHost> {
   const { vmsDir, runDir, tools, isRoot, clock } = options;
   const qemuPath = findTool(options.qemuBinary, tools);
-  const confinement = createConfinement({ tools, isRoot, user: options.user });
+  const directories = { vmsDir, runDir, usersDir: join(dirname(vmsDir), "users") };
+  const confinement = createConfinement({ tools, directories: isRoot ? directories : undefined });
   await mkdir(runDir, { recursive: true });
   await mkdir(vmsDir, { recursive: true, mode: 0o700 });
   await chmod(vmsDir, 0o700);

@@ -15,7 +15,7 @@ import {
   tapNameOf,
 } from "#network/guest-interface.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
-import { readDeviceState } from "#process/own-devices.ts";
+import { readDeviceState } from "#process/jail/own-devices.ts";
 import { runCommand } from "#process/run.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import type { GuestUser } from "../host/confinement.ts";

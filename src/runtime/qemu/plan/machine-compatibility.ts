@@ -21,6 +21,7 @@ import type { QemuPlan } from "./qemu-plan.ts";
 
 /** Version 7.2 cannot open files for a migration, and version 11 accepts only sockets and pipes as descriptors. */
 const FIRST_VERSION_WITH_STATE_FILES = 10;
+const FIRST_VERSION_WITH_READ_ONLY_MEMORY = 8.2;
 /** Earlier versions of Blixard gave every guest with KVM all of its host's processor, and saved only a description. */
 const DESCRIBED_CPU = / \(features [0-9a-f]{8}\)$/;
 
@@ -76,12 +77,13 @@ export function cpuOf({ cpu }: SavedMachine): string {
 export function planContinuation(
   saved: Pick<SavedMachine, "hypervisorVersion">,
   { capabilities }: Pick<MachineHost, "capabilities">,
-): Pick<QemuPlan, "machineVersion" | "opensStateFiles"> {
+): Pick<QemuPlan, "machineVersion" | "opensStateFiles" | "opensMemoryReadOnly"> {
   const offered = minorVersionOf(capabilities.hypervisorVersion);
   return {
     // Some distributions name the machine of their own version differently.
     machineVersion: saved.hypervisorVersion === offered ? undefined : saved.hypervisorVersion,
     opensStateFiles: Number.parseInt(offered, 10) >= FIRST_VERSION_WITH_STATE_FILES,
+    opensMemoryReadOnly: Number(offered) >= FIRST_VERSION_WITH_READ_ONLY_MEMORY,
   };
 }
 

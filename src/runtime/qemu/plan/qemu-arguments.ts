@@ -110,7 +110,7 @@ function memoryArguments(plan: QemuPlan): readonly string[] {
   const incoming = ["-incoming", "defer", ...stateFileArguments(plan)];
   if (memory.kind === "state" || memory.kind === "arriving") return incoming;
   const path = memory.kind === "shared" ? memory.fileName : openedFile(plan, "memory");
-  const share = memory.kind === "shared" ? "on" : "off";
+  const share = memory.kind === "shared" ? "on" : plan.opensMemoryReadOnly === true ? "off,readonly=on,rom=off" : "off";
   const backend = `memory-backend-file,id=${memoryNameOf(plan)},size=${memoryBytes},mem-path=${path},share=${share}`;
   return ["-object", backend, ...incoming];
 }

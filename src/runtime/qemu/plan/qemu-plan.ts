@@ -1,5 +1,5 @@
 /** What QEMU is started with for a VM, and the descriptors that the guardian opens for it. Pure. */
-import type { Device } from "#process/own-devices.ts";
+import type { Device } from "#process/jail/own-devices.ts";
 import type { DiskFirmware, DiskFormat, GuestDevices } from "#model/image/image.ts";
 import type { GuestLease } from "#network/guest-interface.ts";
 import type { DiskAccess } from "../host/host-io.ts";
@@ -25,6 +25,8 @@ export interface QemuPlan {
   readonly machineVersion?: string | undefined;
   /** QEMU opens the file with a saved state by its name. Otherwise, it only accepts the descriptor. */
   readonly opensStateFiles?: boolean;
+  /** QEMU can map the memory of a template from a file that it may not write. */
+  readonly opensMemoryReadOnly?: boolean;
   readonly vcpus: number;
   readonly memoryBytes: number;
   readonly kernel: { readonly hasInitrd: boolean } | undefined;

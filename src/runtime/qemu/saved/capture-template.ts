@@ -231,17 +231,14 @@ async function shareMemory(
   for (const name of planOpenedFiles(copy)) {
     descriptors.push(files.use(await open(paths[name as keyof typeof paths], "r")).fd);
   }
-  const [command = "", ...args] = [
-    ...host.confinement.wrapperFor(machine.vmId, {
-      needsHostNetwork: tap !== undefined,
-      devices: planHostDevices(copy),
-    }),
-    host.qemuPath,
-    ...planQemuArguments(copy),
-  ];
+  const qemu = host.confinement.confine(machine.vmId, host.qemuPath, {
+    folder: directory.save,
+    network: tap === undefined ? "none" : "host",
+    devices: planHostDevices(copy),
+    usesIoUring: copy.diskAccess?.aio === "io_uring",
+  });
   const extra = [...planChannels(copy).map(() => "pipe" as const), ...descriptors];
-  const spawnOptions = { command, args, cwd: directory.save, extra, parentDeathSignal: "KILL" } as const;
-  const child = await spawnProcess(spawnOptions);
+  const child = await spawnProcess({ ...qemu, args: planQemuArguments(copy), extra, parentDeathSignal: "KILL" });
   const [monitor] = child.extra;
   const end = (): void => child.kill("SIGKILL");
   signal.addEventListener("abort", end, { once: true });

@@ -59,8 +59,8 @@ export function createPreparedGuestStore(directory: string, clock: Clock): Prepa
         const kept = join(partial, role);
         await rename(path, kept);
         if (process.getuid?.() === 0) await chown(kept, 0, 0);
-        // The hypervisors of all VMs open the disk again, each as its own user. Others cannot reach it.
-        if (role === "disk") await chmod(kept, 0o444);
+        // The hypervisors of all VMs open the files again, each as its own user. Others cannot reach them.
+        await chmod(kept, 0o444);
         await using file = await open(kept, "r");
         await markUnchanged(file);
         await file.sync();

@@ -1,5 +1,5 @@
 /** Decides whether a guest boots, or continues from a template or from its own suspension. */
-import { chmod, chown, stat } from "node:fs/promises";
+import { stat } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
 import { findOtherSetting } from "#model/image/template.ts";
 import { succeeds } from "#base/waiting.ts";
@@ -10,12 +10,13 @@ import type { OfferingHost } from "../machine/launch-host.ts";
 import { findDifferences } from "../plan/machine-compatibility.ts";
 import { forgetSuspension, readSuspension, type Suspension } from "./suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
-import { withStorageErrors } from "../disks/vm-disks.ts";
 
 /** A state that the guest continues from, instead of a boot. */
 export interface ResumeSource extends Suspension {
   readonly memory: "private" | "state" | "arriving";
   readonly devicesPath: string | undefined;
+  /** Only of a template. */
+  readonly memoryPath?: string;
 }
 
 /** Undefined: the guest boots. */
@@ -93,14 +94,5 @@ async function findTemplate(
     host.telemetry.logger.warn(reason, attributes);
     return undefined;
   }
-  await withStorageErrors(() => openToGuests(guest.memoryPath, host.confinement.templateGroupOf(image.digest)));
   return { ...guest, memory: "private" };
-}
-
-/** QEMU opens the memory for writing, although it maps it privately. */
-async function openToGuests(path: string, group: number | undefined): Promise<void> {
-  const { uid, gid, mode } = await stat(path);
-  const wanted = { gid: group ?? gid, mode: group === undefined ? 0o600 : 0o460 };
-  if (gid !== wanted.gid) await chown(path, uid, wanted.gid);
-  if ((mode & 0o777) !== wanted.mode) await chmod(path, wanted.mode);
 }

@@ -36,7 +36,7 @@ describe("snapshots of a stopped VM", () => {
       directory,
       machine: undefined,
       host: {
-        confinement: createConfinement({ tools, isRoot: false, user: undefined }),
+        confinement: createConfinement({ tools, directories: undefined }),
         tools,
         telemetry: createMemoryTelemetry(),
       },

@@ -5,7 +5,7 @@
  * The kernel refuses new device nodes in a user namespace. There the program uses the host's nodes, with their groups.
  */
 import { readFileSync, statSync } from "node:fs";
-import { findTool, type FindToolOptions } from "./find-tool.ts";
+import { findTool, type FindToolOptions } from "../find-tool.ts";
 
 /** A path below /dev. */
 export type Device = "kvm" | "net/tun" | "vhost-net";

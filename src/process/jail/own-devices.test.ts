@@ -4,10 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { hasRoot } from "#test/support/capability.ts";
-import { dropRights, NOBODY } from "./drop-rights.ts";
-import { findTool } from "./find-tool.ts";
-import type { Device } from "./own-devices.ts";
-import { runCommandOrThrow } from "./tool-failure.ts";
+import { findTool } from "../find-tool.ts";
+import { runCommandOrThrow } from "../tool-failure.ts";
+import { jailProgram } from "./jail.ts";
+import { grantDevices } from "./own-devices.ts";
+import { fixedUser } from "./user-ids.ts";
 
 const tools = { path: process.env["PATH"] ?? "" };
 
@@ -21,10 +22,9 @@ mknod -m 600 /dev/kvm c 1 5
 mknod -m 600 /dev/net/tun c 1 5
 `;
 
-/** Runs a script on a host whose mounts are private and whose devices are closed. `"$@"` starts a confined program. */
-async function runOnHost(script: string, devices: readonly Device[]): Promise<string> {
+/** Runs a script on a host whose mounts are private and whose devices are closed. `"$@"` is the wrapper. */
+async function runOnHost(script: string, wrapper = grantDevices(["kvm"], tools).wrapper): Promise<string> {
   await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-devices-"));
-  const wrapper = dropRights({ user: NOBODY, devices, hasNetwork: false, tools });
   return await runCommandOrThrow({
     command: findTool("unshare", tools),
     args: ["--mount", "sh", "-c", CLOSED_DEVICES + script, "sh", ...wrapper],
@@ -33,18 +33,15 @@ async function runOnHost(script: string, devices: readonly Device[]): Promise<st
   });
 }
 
-describe("a program without rights", () => {
+describe("a program that needs devices", () => {
   it("opens the devices that it needs and sees no others, and the host's devices stay closed", async (context) => {
     if (!hasRoot(context)) return;
-    const script = `"$@" sh -c 'true <>/dev/net/tun && ! touch /dev/net/file && cd /dev && echo * net/*'
+    const rules = { user: fixedUser("probes"), devices: ["net/tun", "vhost-net"] } as const;
+    const { command, jail } = jailProgram(findTool("sh", tools), rules, tools);
+    const script = `"$@" -c 'true <>/dev/net/tun && cd /dev && echo * net/*'
       stat --format %a /dev/net/tun /dev/kvm`;
-    assert.equal(await runOnHost(script, ["net/tun", "vhost-net"]), "net null urandom net/tun\n600\n600\n");
-  });
-
-  it("is the process that was started, and gets its input and its descriptors", async (context) => {
-    if (!hasRoot(context)) return;
-    const script = `echo input | sh -c 'echo $$; exec "$@"' sh "$@" sh -c 'echo $$; cat >&3' 3>&1`;
-    assert.match(await runOnHost(script, ["kvm"]), /^(\d+)\n\1\ninput\n$/);
+    const output = await runOnHost(script, [...jail.wrapper, ...(jail.sandbox?.args ?? []), command]);
+    assert.equal(output, "net null urandom net/tun\n600\n600\n");
   });
 
   it("keeps no file system and no network namespace of the host busy, except for its own folder", async (context) => {
@@ -56,7 +53,7 @@ describe("a program without rights", () => {
       unshare --net=namespace true
       cd data
       "$@" findmnt --list --output SOURCE`;
-    const sources = await runOnHost(script, ["kvm"]);
+    const sources = await runOnHost(script);
     assert.match(sources, /own-data/);
     assert.doesNotMatch(sources, /old-disk|nsfs/);
   });
@@ -75,6 +72,6 @@ describe("a program without rights", () => {
         echo >unmounted
         echo "$before $(cat)"
       }`;
-    assert.equal(await runOnHost(script, ["kvm"]), "1 0\n");
+    assert.equal(await runOnHost(script), "1 0\n");
   });
 });

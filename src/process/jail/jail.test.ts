@@ -1,0 +1,134 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync, readlinkSync } from "node:fs";
+import { chmod, mkdir, mkdtempDisposable, readFile, rename, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { hasRoot } from "#test/support/capability.ts";
+import { findTool } from "../find-tool.ts";
+import { isAlive, readProcessStat } from "../identity.ts";
+import { runCommand } from "../run.ts";
+import { type ChildHandle, spawnProcess } from "../spawn.ts";
+import { runCommandOrThrow } from "../tool-failure.ts";
+import { jailProgram, type JailRules } from "./jail.ts";
+import { copyResolver } from "./resolver-copy.ts";
+import { fixedUser } from "./user-ids.ts";
+
+const tools = { path: process.env["PATH"] ?? "" };
+const user = fixedUser("probes");
+const timeoutMs = 60_000;
+
+const jailed = (name: string, rules: Partial<JailRules> = {}) =>
+  jailProgram(findTool(name, tools), { user, ...rules }, tools);
+
+const runScript = (script: string, rules?: Partial<JailRules>): Promise<string> =>
+  runCommandOrThrow({ ...jailed("sh", rules), args: ["-c", script], timeoutMs });
+
+/** Runs the script when it gets a line. */
+async function startWaiting(script = "", rules?: Partial<JailRules>): Promise<ChildHandle & AsyncDisposable> {
+  const args = ["-c", `echo; read -r _; ${script}`];
+  const child = await spawnProcess({ ...jailed("sh", rules), args, stdin: "pipe", stdout: "pipe" });
+  assert.ok(child.stdout);
+  await Promise.race([once(child.stdout, "data"), child.exited]);
+  assert.ok(isAlive(child.identity), child.stderrTail());
+  return {
+    ...child,
+    async [Symbol.asyncDispose]() {
+      child.kill("SIGKILL");
+      await child.exited;
+    },
+  };
+}
+
+describe("a program in the jail", () => {
+  it("has its own user and namespaces, no capabilities, and a filter for system calls", async (context) => {
+    if (!hasRoot(context)) return;
+    await using child = await startWaiting();
+    const status = readFileSync(`/proc/${child.pid}/status`, "utf8");
+    assert.match(status, new RegExp(`^Uid:(\\t${user.uid}){4}\\nGid:(\\t${user.gid}){4}$`, "m"));
+    assert.match(status, /^Groups:\s*$/m);
+    assert.equal(status.match(/^Cap\w+:\t0{16}$/gm)?.length, 5);
+    assert.match(status, /^NoNewPrivs:\t1\nSeccomp:\t2$/m);
+    for (const kind of ["pid", "mnt", "net", "ipc", "uts"]) {
+      assert.notEqual(readlinkSync(`/proc/${child.pid}/ns/${kind}`), readlinkSync(`/proc/self/ns/${kind}`), kind);
+    }
+  });
+
+  it("sees only itself, its libraries and two devices, and can write nowhere", async (context) => {
+    if (!hasRoot(context)) return;
+    const script = `echo /* /etc/* /dev/* /usr/bin/* /proc/[0-9]*
+      for folder in / /dev /usr/lib; do (: >$folder/file) 2>/dev/null && echo "writes $folder"; done; true`;
+    const seen = (await runScript(script)).trim().split(" ");
+    const allowed = /^\/(bin|dev(\/null|\/urandom)?|etc(\/ld.so.cache)?|lib(64)?|proc(\/1)?|usr(\/bin\/(\w*sh|setpriv))?)$/;
+    assert.deepEqual(
+      seen.filter((path) => !allowed.test(path)),
+      [],
+    );
+  });
+
+  it("changes its folder, and only reads the files that it was shown, also below a private folder", async (context) => {
+    if (!hasRoot(context)) return;
+    await using parent = await mkdtempDisposable(join(tmpdir(), "blixard-jail-"));
+    const [folder, shown] = [join(parent.path, "own"), join(parent.path, "shown")];
+    await mkdir(folder);
+    for (const name of ["shown", "hidden"]) await writeFile(join(parent.path, name), `${name}\n`);
+    for (const path of [folder, shown]) await chmod(path, 0o777);
+    const script = `read -r text <../shown; echo $text >copy; (echo >../shown) 2>/dev/null || echo ../*`;
+    assert.equal(await runScript(script, { folder, reads: [shown] }), "../own ../shown\n");
+    assert.equal(await readFile(join(folder, "copy"), "utf8"), "shown\n");
+  });
+
+  it("cannot make namespaces, in which it would have capabilities again", async (context) => {
+    if (!hasRoot(context)) return;
+    const { stderr } = await runCommand({ ...jailed("unshare"), args: ["--user"], timeoutMs });
+    assert.match(stderr, /unshare failed: Operation not permitted/);
+  });
+
+  it("follows the host's resolver, also when the host replaces the file", async (context) => {
+    if (!hasRoot(context)) return;
+    await using runDir = await mkdtempDisposable(join(tmpdir(), "blixard-jail-"));
+    const original = join(runDir.path, "original");
+    await writeFile(original, "nameserver 192.0.2.1\n");
+    const resolverDir = copyResolver(runDir.path, original);
+    await using child = await startWaiting("read -r line </etc/resolv.conf; echo $line", { resolverDir });
+    await writeFile(`${original}.new`, "nameserver 192.0.2.2\n");
+    await rename(`${original}.new`, original);
+    copyResolver(runDir.path, original);
+    assert.ok(child.stdout);
+    child.stdin?.write("\n");
+    assert.equal(String(await once(child.stdout, "data")), "nameserver 192.0.2.2\n");
+  });
+
+  it("reports its exit code, its output and the signal that ended it", async (context) => {
+    if (!hasRoot(context)) return;
+    const { code, stdout, stderr } = await runCommand({ ...jailed("sh"), args: ["-c", "echo out; echo error >&2; exit 7"], timeoutMs });
+    assert.deepEqual({ code, stdout, stderr }, { code: 7, stdout: "out\n", stderr: "error\n" });
+    await using child = await startWaiting();
+    child.kill("SIGKILL");
+    assert.deepEqual(await child.ended, { code: undefined, signal: "SIGKILL" });
+  });
+
+  it("has ended when its end is reported, also if somebody kills the process that waits for it", async (context) => {
+    if (!hasRoot(context)) return;
+    await using child = await startWaiting();
+    const parentPid = readProcessStat(child.pid)?.parentPid;
+    assert.ok(parentPid !== undefined && parentPid !== process.pid);
+    process.kill(parentPid, "SIGKILL");
+    await child.ended;
+    assert.equal(isAlive(child.identity), false);
+  });
+
+  it("does not start if the jail cannot be made, and the reason is kept", async (context) => {
+    if (!hasRoot(context)) return;
+    const result = await runCommand({ ...jailed("sh", { writes: ["/no/such/folder"] }), args: ["-c", "echo"], timeoutMs });
+    assert.deepEqual([result.code, result.stdout], [1, ""]);
+    assert.match(result.stderr, /\/no\/such\/folder/);
+  });
+});
+
+describe("a program of a node without root", () => {
+  it("cannot gain privileges", async () => {
+    assert.match(await runScript("cat /proc/self/status", { user: undefined }), /^NoNewPrivs:\t1$/m);
+  });
+});

@@ -1,0 +1,118 @@
+/**
+ * The jail for programs that read a stranger's bytes. docs/explanation/security.md lists them.
+ *
+ *   [network] → [own devices] → bubblewrap ─fork─► setpriv → program
+ *
+ * Each arrow is an exec call. bubblewrap makes the namespaces and an empty root, and stays as a small parent that only
+ * waits. setpriv then changes the user and removes the capabilities. The program is the first process of its PID
+ * namespace, so it gets only the signals that it handles, and SIGKILL and SIGSTOP.
+ *
+ * A descriptor of a folder leads out of the root, so never pass one to a program. Name the folder in its rules.
+ */
+import { dirname } from "node:path";
+import { findTool, type FindToolOptions, toolEnvironment } from "../find-tool.ts";
+import type { Jail, SpawnOptions } from "../spawn.ts";
+import { type Device, grantDevices } from "./own-devices.ts";
+import { type Mount, planReadableFiles } from "./program-files.ts";
+import { planSystemCallFilter } from "./system-call-filter.ts";
+import type { JailUser } from "./user-ids.ts";
+
+export interface JailRules {
+  /** Undefined: the node is not root. Then only `no_new_privs`, the folder and the limits apply. */
+  readonly user: JailUser | undefined;
+  /** The only additional groups of that user. */
+  readonly groups?: readonly number[];
+  /** Its working directory, which it may change as far as the modes of the files allow. Default: the empty root. */
+  readonly folder?: string | undefined;
+  /** Files and folders that it sees at their paths, and cannot change. Those that do not exist are left out. */
+  readonly reads?: readonly string[];
+  /** Further folders like `folder`. */
+  readonly writes?: readonly string[];
+  /** Programs that it starts. */
+  readonly starts?: readonly string[];
+  /** Default `none`. Another network is given by the path of its namespace. */
+  readonly network?: "none" | "host" | { readonly namespacePath: string };
+  /** It looks up names. The folder has the host's present `resolv.conf`: see `resolver-copy.ts`. */
+  readonly resolverDir?: string | undefined;
+  readonly devices?: readonly Device[];
+  /** Without the prefix, for example `net_admin`. Default: none. */
+  readonly capabilities?: readonly string[];
+  readonly usesIoUring?: boolean;
+  /** Options of prlimit(1), for example `--nofile=1024`. */
+  readonly limits?: readonly string[];
+  readonly niceness?: number | undefined;
+  /** It gets this signal when the process that waits for it ends. Default `KILL`. */
+  readonly parentDeathSignal?: "KILL" | "TERM";
+}
+
+/** Add the arguments, and pass it to `spawnProcess` or `runCommand`. */
+export interface JailedProgram extends Required<Pick<SpawnOptions, "command" | "environment">> {
+  readonly cwd: string;
+  readonly jail: Jail;
+}
+
+/** A node that runs as root needs these programs. */
+export const JAIL_TOOLS = ["bwrap", "setpriv", "unshare", "mount"] as const;
+
+const NAME_FILES = ["/etc/hosts", "/etc/nsswitch.conf"];
+
+/** @param command an absolute path. @throws BlixardError TOOL_MISSING */
+export function jailProgram(command: string, rules: JailRules, tools: FindToolOptions): JailedProgram {
+  const { user, limits = [], niceness, folder: cwd = "/" } = rules;
+  const setpriv = findTool("setpriv", tools);
+  const limited = [
+    ...(limits.length === 0 ? [] : [findTool("prlimit", tools), ...limits, "--"]),
+    ...(niceness === undefined ? [] : [findTool("nice", tools), "-n", String(niceness), "--"]),
+  ];
+  const environment = toolEnvironment(command, tools);
+  if (user === undefined) {
+    return { command, cwd, environment, jail: { wrapper: [...limited, setpriv, "--no-new-privs", "--"] } };
+  }
+  const grant = grantDevices(rules.devices ?? [], tools);
+  const wrapper = [...limited, ...planNetwork(rules, tools), ...grant.wrapper, findTool("bwrap", tools)];
+  const args = [
+    ...["--unshare-pid", "--as-pid-1", "--unshare-ipc", "--unshare-uts", "--hostname", "jail", "--new-session"],
+    ...planRoot([setpriv, command, ...(rules.starts ?? [])], rules, tools),
+    ...["--chdir", cwd, "--", setpriv],
+    ...planRights(user, [...(rules.groups ?? []), ...grant.groups], rules),
+  ];
+  const filter = planSystemCallFilter({ usesIoUring: rules.usesIoUring ?? false })?.toString("base64");
+  return { command, cwd, environment, jail: { wrapper, sandbox: { args, filter } } };
+}
+
+/** bubblewrap's own option would also start the loopback interface, for which the guardian has no capability. */
+function planNetwork({ network = "none" }: JailRules, tools: FindToolOptions): readonly string[] {
+  if (network === "host") return [];
+  if (network === "none") return [findTool("unshare", tools), "--net", "--"];
+  return [findTool("nsenter", tools), `--net=${network.namespacePath}`, "--"];
+}
+
+function planRoot(programs: readonly string[], rules: JailRules, tools: FindToolOptions): readonly string[] {
+  const { folder, reads = [], writes = [], devices = [], resolverDir } = rules;
+  const names = resolverDir === undefined ? [] : [...NAME_FILES, resolverDir];
+  const mounts: readonly Mount[] = [
+    ...planReadableFiles(programs, [...reads, ...names], tools),
+    ...(resolverDir === undefined ? [] : [["--symlink", `${resolverDir}/resolv.conf`, "/etc/resolv.conf"] as const]),
+    ...[...(folder === undefined ? [] : [folder]), ...writes].map((path) => ["--bind", path, path] as const),
+    // A device that the host lacks is left out, so that the program reports it.
+    ...["null", "urandom", ...devices].map((name) => ["--dev-bind-try", `/dev/${name}`, `/dev/${name}`] as const),
+  ];
+  // Only root could pass the folders that bubblewrap makes by itself.
+  const parents = new Set(mounts.map(([, , path]) => dirname(path)).filter((path) => path !== "/"));
+  return [...[...parents].flatMap((path) => ["--dir", path]), ...mounts.flat(), "--proc", "/proc", "--remount-ro", "/"];
+}
+
+function planRights({ uid, gid }: JailUser, groups: readonly number[], rules: JailRules): readonly string[] {
+  const { capabilities = [], parentDeathSignal = "KILL" } = rules;
+  const kept = ["-all", ...capabilities.map((name) => `+${name}`)].join(",");
+  return [
+    `--reuid=${uid}`,
+    `--regid=${gid}`,
+    groups.length === 0 ? "--clear-groups" : `--groups=${groups.join(",")}`,
+    ...["bounding-set", "inh-caps", "ambient-caps"].map((set) => `--${set}=${kept}`),
+    "--no-new-privs",
+    // Changing the user clears this signal, so bubblewrap's own option does not work.
+    `--pdeathsig=${parentDeathSignal}`,
+    "--",
+  ];
+}
