@@ -43,6 +43,7 @@ export type TaskName =
   | "objects"
   | "prepared_guest"
   | "proxy"
+  | "resolver"
   | "server_role"
   | "silent_servers"
   | "status_reports"

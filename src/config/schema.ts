@@ -56,7 +56,6 @@ const ipv4Address = text({
   expectation: "an IPv4 address",
 });
 
-
 export const configSchema = {
   cluster: section("The cluster that this node belongs to.", {
     name: withDefault(name, "blixard", "Name of the cluster. It is `service.namespace` on every signal."),

@@ -35,7 +35,9 @@ export async function sweepOrphans(stateDir: string): Promise<number> {
 
 /** PIDs of the guardians whose guests were started for the folder with this identity, wherever it is now. */
 export function findGuardians(directory: string): readonly number[] {
-  const pids = findProcesses((environment) => environment.includes(`${DIRECTORY_MARK}=${directory}`)).map(({ pid }) => pid);
+  const pids = findProcesses((environment) => environment.includes(`${DIRECTORY_MARK}=${directory}`)).map(
+    ({ pid }) => pid,
+  );
   const parents = pids.flatMap((pid) => readProcessStat(pid)?.parentPid ?? []);
   // The parent of a guest in the jail is another marked process.
   return [...new Set(parents)].filter((pid) => !pids.includes(pid));

@@ -33,8 +33,10 @@ export async function openSealedCopy(path: string, tools: FindToolOptions): Prom
     parentDeathSignal: "KILL",
   });
   try {
-    const printed = child.stdout && (await Promise.race([once(child.stdout, "data"), child.exited.then(() => undefined)]));
-    if (printed === undefined) throw new BlixardError("TOOL_FAILED", `cannot copy ${path}: ${child.stderrTail().trim()}`);
+    const printed =
+      child.stdout && (await Promise.race([once(child.stdout, "data"), child.exited.then(() => undefined)]));
+    if (printed === undefined)
+      throw new BlixardError("TOOL_FAILED", `cannot copy ${path}: ${child.stderrTail().trim()}`);
     return await open(`/proc/${child.pid}/fd/${Number(String(printed[0]))}`);
   } finally {
     child.stdin?.end();

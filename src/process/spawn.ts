@@ -140,7 +140,9 @@ async function enterSandbox(
   const [information, rules] = [ownEnd(child, first), ownEnd(child, first + 1)];
   rules?.end(Buffer.from(filter ?? "", "base64"), () => rules.destroy());
   // A short program may end before the caller has begun to read its output, which Node.js would then discard.
-  const [stdout, stderr] = [outer.stdout, outer.stderr].map((from) => from && pipeline(from, new PassThrough(), () => {}));
+  const [stdout, stderr] = [outer.stdout, outer.stderr].map(
+    (from) => from && pipeline(from, new PassThrough(), () => {}),
+  );
   const report = information === undefined ? "" : await text(information).catch(() => "");
   const identity = readIdentity(Number(/"child-pid": (\d+)/.exec(report)?.[1]));
   // Somebody may have killed the outer process. The program must not run when its end is reported.

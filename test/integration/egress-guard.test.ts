@@ -8,7 +8,8 @@ import { toBlixardError } from "#base/errors.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
-import { egressUserOf } from "#network/egress-users.ts";
+import { openUserIds } from "#process/jail/user-ids.ts";
+import { egressGroupOf } from "#network/egress-users.ts";
 import { createEgressGuard, type EgressProgram } from "#network/egress/egress-guard.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { hasRoot } from "#test/support/capability.ts";
@@ -39,8 +40,9 @@ async function findOut(): Promise<Findings> {
   const { logger, tasks } = createMemoryTelemetry();
   const host = { tools: testTools, isRoot, runDir: directory, resolverPath };
   const options = { ...host, clock: createSystemClock(), logger, tasks, intervalMs: 50 };
+  const users = openUserIds("guests", join(directory, "users"));
   const programOf = (owner: string, ranges: readonly string[]) =>
-    ({ owner, groupId: egressUserOf(owner).gid, ranges, networkNamespace: readNetworkNamespace() }) as const;
+    ({ owner, groupId: egressGroupOf(users.userOf(owner)), ranges, networkNamespace: readNetworkNamespace() }) as const;
   const [plain, trusted] = [programOf("vm-1", []), programOf("vm-2", ["0.0.0.0/0"])];
   const reachedBy = (groupId: number) => reachableBy(network, (work) => asGroup(groupId, work));
   const until = (what: string, { groupId }: EgressProgram, name: Name, wanted: boolean) =>

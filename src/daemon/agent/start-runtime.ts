@@ -5,6 +5,7 @@ import { currentUserId } from "#config/paths.ts";
 import { createEgressGuard, type EgressGuard } from "#network/egress/egress-guard.ts";
 import type { NetworkPlane, NetworkSupport } from "#network/network-plane.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
+import { copyResolver, RESOLVER_REFRESH_MS } from "#process/jail/resolver-copy.ts";
 import { withPreparedGuests } from "#runtime/qemu/prepared-guests.ts";
 import { createQemuRuntime } from "#runtime/qemu/qemu-runtime.ts";
 import type { Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
@@ -34,6 +35,7 @@ const STOP_TIMEOUT_MS = 5_000;
 export async function startRuntime(environment: RuntimeEnvironment, lifecycle: Lifecycle): Promise<NodeRuntime> {
   const egressGuard = createGuard(environment);
   lifecycle.started({ name: "egress guard", stop: () => egressGuard?.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
+  keepResolverCopy(environment, lifecycle);
   const networks = await createNetworks(environment, egressGuard);
   const runtime = createRuntime(environment, networks, egressGuard);
   lifecycle.started({ name: "private networks", stop: () => networks.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
@@ -44,6 +46,17 @@ export async function startRuntime(environment: RuntimeEnvironment, lifecycle: L
   await Promise.allSettled(starts);
   const [capabilities, networkSupport] = await Promise.all(starts);
   return { runtime, capabilities, networks, networkSupport, egressGuard };
+}
+
+/** Programs in the jail outlive the daemon, and look up names as the host does. */
+function keepResolverCopy({ clock, runDirectory, telemetry }: RuntimeEnvironment, lifecycle: Lifecycle): void {
+  const warning = "guests may not follow a change of the host's name servers";
+  const copies = telemetry.tasks.repeat({ name: "resolver", warning, clock }, async () => {
+    copyResolver(resolve(runDirectory));
+    return RESOLVER_REFRESH_MS;
+  });
+  copies.start();
+  lifecycle.started({ name: "copy of the resolver", stop: () => copies.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
 }
 
 function createGuard({ config, tools, clock, runDirectory, telemetry }: RuntimeEnvironment): EgressGuard | undefined {

@@ -46,7 +46,6 @@ export interface ProbeHostOptions {
 
 /** QEMU, and the beginning of a guest's command line. */
 
-
 const COMMAND_TIMEOUT_MS = 10_000;
 /** The node tries again after a timeout. The doctor has only one attempt. */
 const KVM_TIMEOUT_MS = 20_000;
@@ -123,7 +122,12 @@ const optionalTools = {
   xz: "images that are compressed with xz",
 } as const;
 
-async function probeTools({ config: { runtime, store }, tools, isRoot, signal }: ProbeHostOptions): Promise<ToolFact[]> {
+async function probeTools({
+  config: { runtime, store },
+  tools,
+  isRoot,
+  signal,
+}: ProbeHostOptions): Promise<ToolFact[]> {
   const probe = async (
     name: string,
     neededFor: string | undefined,
@@ -143,7 +147,9 @@ async function probeTools({ config: { runtime, store }, tools, isRoot, signal }:
     ...(store.endpoints === undefined
       ? [probe("etcd", undefined, () => withVersion(store.etcdBinary, etcdVersion))]
       : []),
-    ...(isRoot ? JAIL_TOOLS : ["setpriv"]).map((name) => probe(name, undefined, () => ({ path: findTool(name, tools) }))),
+    ...(isRoot ? JAIL_TOOLS : ["setpriv"]).map((name) =>
+      probe(name, undefined, () => ({ path: findTool(name, tools) })),
+    ),
     ...Object.entries(optionalTools).map(([name, neededFor]) =>
       probe(name, neededFor, () => ({ path: findTool(name, tools) })),
     ),

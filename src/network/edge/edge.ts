@@ -12,6 +12,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { NetworkMember, NetworkPeer, NetworkService, PrivateNetwork } from "#model/network/network.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
+import { openUserIds } from "#process/jail/user-ids.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { EgressGuard } from "../egress/egress-guard.ts";
 import type { Changed, NetworkChange, NetworkPlane, NetworkReport } from "../network-plane.ts";
@@ -76,6 +77,8 @@ export function createEdge(options: EdgeOptions): Edge {
   const host = {
     tools,
     qemuBinary,
+    runDir: options.runDir,
+    users: openUserIds("networkPrograms", join(options.runDir, "network-users")),
     egressGuard,
     ownPorts,
     codeVersion,

@@ -1,9 +1,8 @@
 /**
- * Entry point of the programs of a network: `main.ts ROLE DIRECTORY [UID]`. Prints one line when it is
+ * Entry point of the programs of a network: `main.ts ROLE DIRECTORY`. Prints one line when it is
  * ready. It ends on SIGTERM, and when its journal is deleted.
  *
- * It starts as root, because other users may not be allowed to read its code, and changes its user when its ports are
- * open. That happens before the event loop first reads from them.
+ * It runs in the jail, and its directory is its working directory. The argument only identifies it in `ps`.
  */
 import { causeChain } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
@@ -24,7 +23,7 @@ const HAND_OVER_MS = 3_600_000;
 const clock = createSystemClock({ keepsAlive: true });
 const tasks = createStderrTasks();
 
-async function run<Value>(role: Role<Value>, uid: number | undefined): Promise<void> {
+async function run<Value>(role: Role<Value>): Promise<void> {
   const startTimeMs = Date.now();
   const journal = followJournal<Value>(JOURNAL_NAME, (key, value) => role.set(key, value));
   if (!journal.read()) throw new Error("its journal is missing");
@@ -43,11 +42,6 @@ async function run<Value>(role: Role<Value>, uid: number | undefined): Promise<v
     return { startTimeMs, counts, problems: [...problems, ...failing] };
   });
   await role.start();
-  if (uid !== undefined) {
-    process.setgroups?.([]);
-    process.setgid?.(uid);
-    process.setuid?.(uid);
-  }
 
   async function stop(): Promise<void> {
     await follow();
@@ -74,10 +68,7 @@ function exitWith(error: Error): never {
 
 process.on("uncaughtException", exitWith);
 
-const [roleName, dir = ".", user] = process.argv.slice(2);
-// Its user cannot reach the directory by its path.
-process.chdir(dir);
-const uid = user === undefined ? undefined : Number(user);
-if (roleName === "responder") await run(createResponder(clock, tasks), uid);
-else if (roleName === "proxy") await run(createProxy(clock, tasks), uid);
-else await run(createFloatingAddress(clock, tasks), uid);
+const [roleName] = process.argv.slice(2);
+if (roleName === "responder") await run(createResponder(clock, tasks));
+else if (roleName === "proxy") await run(createProxy(clock, tasks));
+else await run(createFloatingAddress(clock, tasks));

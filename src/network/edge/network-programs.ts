@@ -7,12 +7,16 @@ import type { Tasks } from "#base/tasks.ts";
 import { type OwnPorts, requireNotReserved } from "#model/cluster/own-ports.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
+import { jailProgram, type JailRules } from "#process/jail/jail.ts";
+import { filesOfEntry } from "#process/jail/program-files.ts";
+import { copyResolver } from "#process/jail/resolver-copy.ts";
+import type { UserIds } from "#process/jail/user-ids.ts";
 import { COMPILER_GUARD } from "#process/node-flags.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { EgressGuard } from "../egress/egress-guard.ts";
 import { removeEgressLink, startEgressLink } from "../egress/egress-link.ts";
-import { egressUserOf } from "../egress-users.ts";
 import { createNetworkTools } from "../host/network-tools.ts";
+import { listenForQuestions } from "../programs/control-socket.ts";
 import { type Journal, openJournal } from "../programs/journal.ts";
 import {
   type KeptProgram,
@@ -62,6 +66,8 @@ export interface NetworkPrograms {
 export interface ProgramHost {
   readonly tools: FindToolOptions;
   readonly qemuBinary: string;
+  readonly runDir: string;
+  readonly users: UserIds;
   /** Undefined: guests may connect anywhere. */
   readonly egressGuard: EgressGuard | undefined;
   /** No service gets them. */
@@ -75,6 +81,8 @@ export interface ProgramHost {
 }
 
 const SPEC_NAME = "spec";
+/** It is the only file that a program can write. */
+const MAXIMUM_STDERR_BYTES = 2 ** 20;
 
 /** When run from source, it is in this folder; in a bundle, it is beside the entry point. */
 const ENTRY_PATH = join(
@@ -117,45 +125,38 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
   }
 
   async function launch({ spec, dir }: Program, start: StartProcess): Promise<void> {
-    const user = egressUserOf(dir);
-    const node = (capabilities: readonly string[]): string[] => [
-      findTool("setpriv", tools),
-      "--no-new-privs",
-      `--bounding-set=-all${capabilities.map((name) => `,+${name}`).join("")}`,
-      "--inh-caps=-all",
-      "--",
-      process.execPath,
-      COMPILER_GUARD,
-      "--max-semi-space-size=2",
-      ENTRY_PATH,
-      spec.role,
-      dir,
-    ];
-    const inNetwork = (): string[] => [
-      findTool("nsenter", tools),
-      `--net=${namespacePath}`,
-      "--",
-      ...node(["dac_override", "net_bind_service", "setuid", "setgid"]),
-      `${user.uid}`,
-    ];
+    const rules = { user: host.users.userOf(dir), folder: dir, limits: [`--fsize=${MAXIMUM_STDERR_BYTES}`] };
+    const startRole = (more: Partial<JailRules>, ...descriptors: readonly number[]): Promise<void> => {
+      const reads = [...filesOfEntry(ENTRY_PATH), ...(more.reads ?? [])];
+      const program = jailProgram(process.execPath, { ...rules, ...more, reads }, tools);
+      const args = [COMPILER_GUARD, "--max-semi-space-size=2", ENTRY_PATH, spec.role, dir];
+      return listenForQuestions(dir, (questions) => start({ ...program, args, extra: [questions, ...descriptors] }));
+    };
+    const inNetwork = { network: { namespacePath } };
     switch (spec.role) {
       case "responder":
-        return start(inNetwork());
+        return startRole(inNetwork);
       case "proxy":
         requireNotReserved(host.ownPorts, [{ ...spec.listener, hostPort: spec.listener.port }]);
-        return listenOnHost(spec.listener, toolsIn(undefined), (descriptor) =>
-          start(inNetwork(), { extra: [descriptor] }),
-        );
-      case "floating":
-        return start(node(["dac_override", "net_admin", "net_raw"]));
-      case "egress":
+        return listenOnHost(spec.listener, toolsIn(undefined), (descriptor) => startRole(inNetwork, descriptor));
+      case "floating": {
+        const starts = ["ip", "arping"].map((name) => findTool(name, tools));
+        // It asks the service's proxy.
+        return startRole({ network: "host", capabilities: ["net_admin", "net_raw"], starts, reads: [networkDir] });
+      }
+      case "egress": {
         await guardEgress(dir, spec.ranges, false);
-        return startEgressLink({ ...egressLink, dir, user, tools, qemuBinary: host.qemuBinary }, start);
+        const resolverDir = copyResolver(host.runDir);
+        return startEgressLink(
+          { ...egressLink, dir, rules: { ...rules, resolverDir }, tools, qemuBinary: host.qemuBinary },
+          start,
+        );
+      }
     }
   }
 
   async function guardEgress(owner: string, ranges: readonly string[], isRunning: boolean): Promise<void> {
-    const program = { owner, groupId: egressUserOf(owner).gid, networkNamespace: readNetworkNamespace() };
+    const program = { owner, groupId: host.users.userOf(owner).gid, networkNamespace: readNetworkNamespace() };
     await host.egressGuard?.close({ ...program, ranges, isRunning });
   }
 
@@ -209,7 +210,7 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
       for (const program of programs.values()) {
         const { spec, dir, journal, kept } = program;
         if (kept === undefined) {
-          makeProgramDirectory(dir, egressUserOf(dir).gid);
+          makeProgramDirectory(dir, host.users.userOf(dir).gid);
           writeFileSync(join(dir, `${SPEC_NAME}.new`), JSON.stringify(spec));
           renameSync(join(dir, `${SPEC_NAME}.new`), join(dir, SPEC_NAME));
         }

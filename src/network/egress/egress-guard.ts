@@ -29,7 +29,7 @@ import { EGRESS_TABLE, planEgressRules } from "./plan-egress-rules.ts";
 
 /** A QEMU that opens connections for guests. */
 export interface EgressProgram {
-  /** As for `egressUserOf`. */
+  /** The ID of a VM, or the directory of a network's program. */
   readonly owner: string;
   readonly groupId: number;
   /** The private ranges that it may reach. */

@@ -5,8 +5,9 @@
  *   guest → router, masquerade → tap `out0` → QEMU (user of egress-users.ts) → egress guard → outside
  */
 import { succeeds } from "#base/waiting.ts";
-import { dropRights, type UnprivilegedUser } from "#process/drop-rights.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import { jailProgram, type JailRules } from "#process/jail/jail.ts";
+import type { JailUser } from "#process/jail/user-ids.ts";
 import type { StartProcess } from "../programs/kept-program.ts";
 import type { ToolsIn } from "../host/network-tools.ts";
 
@@ -17,7 +18,7 @@ export interface EgressLinkOptions {
   readonly toolsIn: ToolsIn;
   /** The tap's name for the moment that it is on the host. */
   readonly temporaryName: string;
-  readonly user: UnprivilegedUser;
+  readonly rules: JailRules & { readonly user: JailUser };
   readonly qemuBinary: string;
   readonly tools: FindToolOptions;
 }
@@ -42,12 +43,12 @@ table ip egress {
 
 /** @throws BlixardError TOOL_MISSING, TOOL_FAILED */
 export async function startEgressLink(options: EgressLinkOptions, start: StartProcess): Promise<void> {
-  const { namespacePath, temporaryName, user, tools } = options;
+  const { namespacePath, temporaryName, rules, tools } = options;
   const [host, inside] = [options.toolsIn(undefined), options.toolsIn(namespacePath)];
-  const command = [
-    ...[findTool("prlimit", tools), `--nofile=${MAXIMUM_SOCKETS}`, "--"],
-    ...dropRights({ user, devices: ["net/tun"], hasNetwork: true, outlivesParent: true, tools }),
-    findTool(options.qemuBinary, tools),
+  const limits = [...(rules.limits ?? []), `--nofile=${MAXIMUM_SOCKETS}`];
+  const program = findTool(options.qemuBinary, tools);
+  const qemu = jailProgram(program, { ...rules, limits, network: "host", devices: ["net/tun"] }, tools);
+  const args = [
     ...["-name", options.dir.replaceAll(",", ",,")],
     ...["-machine", "none", "-nodefaults", "-no-user-config", "-display", "none"],
     ...["-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"],
@@ -59,8 +60,8 @@ export async function startEgressLink(options: EgressLinkOptions, start: StartPr
   ];
   await removeEgressLink(options);
   try {
-    await host.ip([`tuntap add dev ${temporaryName} mode tap user ${user.uid}`]);
-    await start(command);
+    await host.ip([`tuntap add dev ${temporaryName} mode tap user ${rules.user.uid}`]);
+    await start({ ...qemu, args });
     await host.ip([`link set dev ${temporaryName} netns ${namespacePath} name ${INTERFACE}`]);
     await inside.nft([MASQUERADE]);
     await inside.ip([

@@ -67,6 +67,8 @@ export const routerSettings: Readonly<Record<string, number>> = {
   "netfilter/nf_conntrack_tcp_timeout_close_wait": 3_600,
   "netfilter/nf_conntrack_tcp_timeout_last_ack": 150,
   "netfilter/nf_conntrack_tcp_timeout_time_wait": 120,
+  // The name server has no capability.
+  "ipv4/ip_unprivileged_port_start": 0,
   "ipv4/ip_forward": 1,
 };
 

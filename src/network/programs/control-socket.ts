@@ -1,12 +1,13 @@
 /** Questions to a program: one line of JSON in each direction, on a Unix socket in its directory. */
 import { once } from "node:events";
-import { rmSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
+import { join } from "node:path";
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { matchJson, parseJson } from "#base/json.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
+import { listenAtPath } from "#process/child-listener.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 
 const questionSchema = z.union([
@@ -29,9 +30,16 @@ export const statusSchema = z.object({
 export type ProgramStatus = z.output<typeof statusSchema>;
 
 const SOCKET_NAME = "socket";
+const QUESTIONS_DESCRIPTOR = 3;
 const MAXIMUM_LINE_BYTES = 4 << 20;
 
-/** Listens in the current directory. `answer` gets a signal that is aborted when the caller has left. */
+/** @param start gives the socket to the program as `QUESTIONS_DESCRIPTOR`, before it waits for anything */
+export function listenForQuestions<T>(dir: string, start: (descriptor: number) => T): T {
+  // Only the daemon and the programs of the same network can reach the directory.
+  return listenAtPath(join(dir, SOCKET_NAME), start, { mode: 0o666 });
+}
+
+/** `answer` gets a signal that is aborted when the caller has left. */
 export async function serveQuestions(
   answer: (question: Question, signal: AbortSignal) => Promise<unknown>,
 ): Promise<Server> {
@@ -51,8 +59,7 @@ export async function serveQuestions(
     socket.on("data", (chunk: Buffer) => splitter.push(chunk));
     socket.on("error", () => {}).on("close", () => left.abort());
   });
-  rmSync(SOCKET_NAME, { force: true });
-  await once(server.listen(SOCKET_NAME), "listening");
+  await once(server.listen({ fd: QUESTIONS_DESCRIPTOR }), "listening");
   return server;
 }
 

@@ -60,7 +60,7 @@ export function openJournal<Value>(path: string): Journal<Value> {
         lineCount = appendedCount;
       } else {
         writeFileSync(`${path}.new`, linesOf(values.keys()));
-        // Only its program can reach the directory.
+        // Only the programs of its network can reach the directory.
         chmodSync(`${path}.new`, 0o644);
         renameSync(`${path}.new`, path);
         lineCount = values.size;

@@ -13,7 +13,7 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
@@ -22,6 +22,7 @@ import type { Tasks } from "#base/tasks.ts";
 import { atMost, backoffMs, pause, succeeds, withDeadline } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import { isAlive, type ProcessIdentity } from "#process/identity.ts";
+import type { JailedProgram } from "#process/jail/jail.ts";
 import { endProcess, signalProcess } from "#process/kill-ladder.ts";
 import { type SpawnOptions, spawnProcess } from "#process/spawn.ts";
 import type { Logger } from "#telemetry/port.ts";
@@ -38,10 +39,7 @@ export interface KeptProgram {
 }
 
 /** Starts the process before it waits for anything. Resolves when the program has written to stdout. */
-export type StartProcess = (
-  command: readonly string[],
-  options?: Pick<SpawnOptions, "extra" | "environment">,
-) => Promise<void>;
+export type StartProcess = (program: JailedProgram & Pick<SpawnOptions, "args" | "extra">) => Promise<void>;
 
 export interface KeepProgramOptions {
   readonly dir: string;
@@ -76,7 +74,9 @@ const RESTART_BACKOFF = { initialMs: 200, maximumMs: 5_000 };
 export function makeProgramDirectory(dir: string, groupId: number): void {
   mkdirSync(dir, { recursive: true, mode: 0o700 });
   chownSync(dir, 0, groupId);
-  chmodSync(dir, 0o750);
+  // The holder of a floating address sees the folders of its network, to reach the socket of the proxy.
+  chmodSync(dirname(dir), 0o711);
+  chmodSync(dir, 0o751);
 }
 
 export function keepProgram(options: KeepProgramOptions): KeptProgram {
@@ -93,9 +93,9 @@ export function keepProgram(options: KeepProgramOptions): KeptProgram {
     renameSync(join(dir, "record.new"), join(dir, "record"));
   }
 
-  const start: StartProcess = async ([command = "", ...args], more) => {
+  const start: StartProcess = async (program) => {
     const stderr = openSync(join(dir, "stderr"), "w", 0o600);
-    const starting = spawnProcess({ ...more, command, args, cwd: dir, stdout: "pipe", stderr, detached: true });
+    const starting = spawnProcess({ ...program, stdout: "pipe", stderr, detached: true });
     closeSync(stderr);
     const child = await starting;
     child.unref();

@@ -4,7 +4,7 @@ import type { Question } from "./control-socket.ts";
 export interface Role<Value> {
   /** An entry of the journal has changed. Undefined: it is gone. */
   set(key: string, value: Value | undefined): void;
-  /** Called once, after the journal was read, and before the process gives up its rights. */
+  /** Called once, after the journal was read. */
   start(): Promise<void>;
   status(): { readonly counts: Readonly<Record<string, number>>; readonly problems: readonly string[] };
   answer?(question: Question, signal: AbortSignal): Promise<unknown>;

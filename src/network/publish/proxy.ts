@@ -37,7 +37,7 @@ interface Listener {
   close(): Promise<void>;
 }
 
-const LISTENER_DESCRIPTOR = 3;
+const LISTENER_DESCRIPTOR = 4;
 /** The VM of a lost node is silent. After this time the next one is tried too, and the first that answers is used. */
 const NEXT_ATTEMPT_MS = 250;
 const MAXIMUM_ATTEMPTS = 8;

@@ -60,7 +60,8 @@ describe("a program in the jail", () => {
     const script = `echo /* /etc/* /dev/* /usr/bin/* /proc/[0-9]*
       for folder in / /dev /usr/lib; do (: >$folder/file) 2>/dev/null && echo "writes $folder"; done; true`;
     const seen = (await runScript(script)).trim().split(" ");
-    const allowed = /^\/(bin|dev(\/null|\/urandom)?|etc(\/ld.so.cache)?|lib(64)?|proc(\/1)?|usr(\/bin\/(\w*sh|setpriv))?)$/;
+    const allowed =
+      /^\/(bin|dev(\/null|\/urandom)?|etc(\/ld.so.cache)?|lib(64)?|proc(\/1)?|usr(\/bin\/(\w*sh|setpriv))?)$/;
     assert.deepEqual(
       seen.filter((path) => !allowed.test(path)),
       [],
@@ -102,7 +103,11 @@ describe("a program in the jail", () => {
 
   it("reports its exit code, its output and the signal that ended it", async (context) => {
     if (!hasRoot(context)) return;
-    const { code, stdout, stderr } = await runCommand({ ...jailed("sh"), args: ["-c", "echo out; echo error >&2; exit 7"], timeoutMs });
+    const { code, stdout, stderr } = await runCommand({
+      ...jailed("sh"),
+      args: ["-c", "echo out; echo error >&2; exit 7"],
+      timeoutMs,
+    });
     assert.deepEqual({ code, stdout, stderr }, { code: 7, stdout: "out\n", stderr: "error\n" });
     await using child = await startWaiting();
     child.kill("SIGKILL");
@@ -121,7 +126,11 @@ describe("a program in the jail", () => {
 
   it("does not start if the jail cannot be made, and the reason is kept", async (context) => {
     if (!hasRoot(context)) return;
-    const result = await runCommand({ ...jailed("sh", { writes: ["/no/such/folder"] }), args: ["-c", "echo"], timeoutMs });
+    const result = await runCommand({
+      ...jailed("sh", { writes: ["/no/such/folder"] }),
+      args: ["-c", "echo"],
+      timeoutMs,
+    });
     assert.deepEqual([result.code, result.stdout], [1, ""]);
     assert.match(result.stderr, /\/no\/such\/folder/);
   });

@@ -24,7 +24,8 @@ describe("users of the jail", () => {
 
   it("stay the same for the next daemon, also in a data directory that has moved", async () => {
     await using dir = await temporary();
-    const userIn = (data: string) => openUserIds("guests", join(dir.path, data, "users")).userOf(join(dir.path, data, "vm"));
+    const userIn = (data: string) =>
+      openUserIds("guests", join(dir.path, data, "users")).userOf(join(dir.path, data, "vm"));
     mkdirSync(join(dir.path, "old", "vm"), { recursive: true });
     const user = userIn("old");
     await rename(join(dir.path, "old"), join(dir.path, "new"));

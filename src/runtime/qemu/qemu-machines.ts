@@ -12,7 +12,6 @@ import type { Clock } from "#base/clock.ts";
 import type { LaunchRequest, RecoveredMachine } from "../runtime.ts";
 import type { BridgedGuest } from "./network/bridge-watch.ts";
 import type { VmFiles } from "./disks/confined-qemu-img.ts";
-import { egressUserOf } from "#network/egress-users.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { EndedGuests } from "./machine/ended-guests.ts";
 import { findComplaints, planVmExit } from "./machine/exit-cause.ts";
@@ -120,7 +119,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
   async function recoverMachine(report: GuestReport, client: GuardianClient): Promise<RecoveredMachine> {
     const note = parseInstanceNote(report.metadata);
     const machine = add(report, note);
-    if (note.isKeptFromHost) await closeEgressAgain(report, note, client, egressGuard, telemetry);
+    if (note.isKeptFromHost) await closeEgressAgain(report, note, client, options);
     let isWatched = false;
     const connect = async (): Promise<void> => {
       await machine.connect(await currentClient());
@@ -201,11 +200,10 @@ async function closeEgressAgain(
   { vmId }: GuestReport,
   { egressRanges: ranges }: InstanceNote,
   { hello: { networkNamespace } }: GuardianClient,
-  egressGuard: EgressGuard | undefined,
-  { logger }: Telemetry,
+  { egressGuard, host, telemetry: { logger } }: QemuMachinesOptions,
 ): Promise<void> {
   await egressGuard
-    ?.close({ owner: vmId, groupId: egressUserOf(vmId).gid, ranges, networkNamespace, isRunning: true })
+    ?.close({ owner: vmId, groupId: host.confinement.egressGroupOf(vmId), ranges, networkNamespace, isRunning: true })
     .catch((error: unknown) =>
       logger.error("a guest may reach this host's own services", { "blixard.vm.id": vmId }, error),
     );

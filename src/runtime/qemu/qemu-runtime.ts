@@ -182,7 +182,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     setDeadline: async (uptimeMs) => parts().link.setDeadline(uptimeMs === undefined ? undefined : uptimeMs / 1000),
     async stop() {
       if (started === undefined) return;
-      const { machines, copies, bridges, offers, link } = started;
+      const { machines, host, copies, bridges, offers, link } = started;
       await started.backups.stop();
       machines.letGo();
       copies.stop();

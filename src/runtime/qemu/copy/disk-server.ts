@@ -60,10 +60,15 @@ export async function startDiskServer(
   const key = randomBytes(32).toString("hex");
   const keyFolder = await writeKey(files, disk.name, key);
   await using base = disk.base && (await open(disk.base.path, "r"));
-  const tls = [`--object=tls-creds-psk,id=tls,endpoint=server,dir=${keyFolder.replaceAll(",", ",,")}`, "--tls-creds=tls"];
+  const tls = [
+    `--object=tls-creds-psk,id=tls,endpoint=server,dir=${keyFolder.replaceAll(",", ",,")}`,
+    "--tls-creds=tls",
+  ];
   const options = [...tls, "--cache=writethrough", "--discard=unmap", `--shared=${MAXIMUM_CLIENTS}`];
   const { listener, port } = await listenOnFreePort(ports);
-  const starting = spawnServer(files, disk, options, [descriptorOf(listener), ...(base ? [base.fd] : [])], { keyFolder });
+  const starting = spawnServer(files, disk, options, [descriptorOf(listener), ...(base ? [base.fd] : [])], {
+    keyFolder,
+  });
   listener.close();
   const child = await starting;
   const server = { identity: child.identity, port, key };
@@ -109,7 +114,11 @@ async function spawnServer(
   // Never open the backing file that the header of the disk names.
   const node = { driver: "qcow2", file, backing: base ? baseNode(base.format) : null, ...diskTables, ...more };
   const reads = keyFolder === undefined ? [] : [keyFolder];
-  const jailed = confinement.confine(vmId, findTool("sh", tools), { folder: directory.guest, reads, starts: [program] });
+  const jailed = confinement.confine(vmId, findTool("sh", tools), {
+    folder: directory.guest,
+    reads,
+    starts: [program],
+  });
   // For those who read `ps`.
   const description = `--description=${directory.root}`;
   const child = await spawnProcess({

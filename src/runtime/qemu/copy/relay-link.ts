@@ -76,10 +76,7 @@ export async function startRelay(
   );
   child.unref();
   try {
-    await replaceVolatileFile(
-      join(root, RECORD),
-      JSON.stringify({ relay: child.identity, hypervisor }),
-    );
+    await replaceVolatileFile(join(root, RECORD), JSON.stringify({ relay: child.identity, hypervisor }));
     const isReady = new Promise((resolve) => {
       child.stdout?.once("data", () => resolve(true)).once("close", () => resolve(false));
     });

@@ -1,6 +1,7 @@
 /** Puts the programs of a VM into the jail, and gives each VM its own user. */
 import { lchownSync, lstatSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { egressGroupOf } from "#network/egress-users.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { JAIL_TOOLS, type JailedProgram, jailProgram, type JailRules } from "#process/jail/jail.ts";
 import { copyResolver } from "#process/jail/resolver-copy.ts";
@@ -11,6 +12,8 @@ export type GuestUser = JailUser;
 export interface Confinement {
   /** User of the VM's QEMU, who also owns its disks. Undefined: the node's own user. */
   userOf(vmId: string): GuestUser | undefined;
+  /** The group by which the egress guard recognizes the VM's QEMU. Without root, there is no guard, and this is 0. */
+  egressGroupOf(vmId: string): number;
   /** @param program an absolute path. @throws BlixardError TOOL_MISSING */
   confine(vmId: string, program: string, rules: VmRules): JailedProgram;
 }
@@ -36,6 +39,7 @@ export function createConfinement({ tools, directories }: ConfinementOptions): C
   if (directories === undefined) {
     return {
       userOf: () => undefined,
+      egressGroupOf: () => 0,
       confine: (_, program, rules) => jailProgram(program, { niceness: NICENESS, ...rules, user: undefined }, tools),
     };
   }
@@ -45,10 +49,11 @@ export function createConfinement({ tools, directories }: ConfinementOptions): C
   const userOf = (vmId: string): GuestUser => users.userOf(join(directories.vmsDir, vmId));
   return {
     userOf,
+    egressGroupOf: (vmId) => egressGroupOf(userOf(vmId)),
     confine(vmId, program, { isKeptFromHost = false, isRelay = false, ...rules }) {
       const own = userOf(vmId);
       if (rules.folder !== undefined) handOver(rules.folder, own);
-      const gid = isKeptFromHost ? companionOf(own, "egressGroups").gid : own.gid;
+      const gid = isKeptFromHost ? egressGroupOf(own) : own.gid;
       const user = isRelay ? companionOf(own, "relays") : { ...own, gid };
       const resolverDir = rules.network === "host" ? copyResolver(directories.runDir) : undefined;
       return jailProgram(program, { niceness: NICENESS, ...rules, user, resolverDir }, tools);

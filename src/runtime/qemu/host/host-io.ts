@@ -27,7 +27,11 @@ export async function probeDiskAccess(directory: string, qemu: JailedProgram | u
   const type = (await statfs(directory).catch(() => undefined))?.type ?? 0;
   const isInMemory = type === TMPFS;
   const isDirect = !isInMemory && !ZFS_AND_BTRFS.includes(type) && (await opensDirectly(directory));
-  return { isDirect, isInMemory, aio: isDirect && qemu !== undefined && (await hasIoUring(qemu)) ? "io_uring" : "threads" };
+  return {
+    isDirect,
+    isInMemory,
+    aio: isDirect && qemu !== undefined && (await hasIoUring(qemu)) ? "io_uring" : "threads",
+  };
 }
 
 async function opensDirectly(directory: string): Promise<boolean> {

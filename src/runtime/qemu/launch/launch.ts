@@ -36,7 +36,6 @@ import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { prepareFileSystem } from "../disks/file-system.ts";
 import { requireVolume } from "../disks/volume-files.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
-import { egressUserOf } from "#network/egress-users.ts";
 
 // Another program may take a chosen port before QEMU opens it.
 const PORT_ATTEMPTS = 3;
@@ -188,7 +187,7 @@ async function makeNetwork(
     if (hasEgress(request) && egressGuard !== undefined) {
       const { networkNamespace } = (await host.client()).hello;
       const ranges = egressRangesOf(spec.network);
-      await egressGuard.close({ owner: vmId, groupId: egressUserOf(vmId).gid, ranges, networkNamespace });
+      await egressGuard.close({ owner: vmId, groupId: confinement.egressGroupOf(vmId), ranges, networkNamespace });
     }
     return ensureNetwork({
       vmId,
