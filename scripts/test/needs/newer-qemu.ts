@@ -4,7 +4,6 @@
  */
 import { chmodSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { isRoot } from "#test/support/capability.ts";
 import { findCacheDir } from "../../setup/cache-dir.mjs";
 import { findExecutable, splitPath } from "../../setup/host.mjs";
 import { runCommand } from "../../setup/run-command.mjs";

@@ -4,7 +4,7 @@
  */
 import { createSocket } from "node:dgram";
 import { accessSync, constants, existsSync } from "node:fs";
-import { chmod, mkdtempDisposable, readdir, readFile, realpath, statfs } from "node:fs/promises";
+import { mkdtempDisposable, readdir, readFile, realpath, statfs } from "node:fs/promises";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join, matchesGlob, resolve } from "node:path";

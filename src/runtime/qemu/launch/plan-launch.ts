@@ -186,7 +186,7 @@ function planCommand(
     devices: saved?.devicesPath,
   };
   const { networkNamespace: namespacePath, needsHostNetwork, publishedPorts } = network;
-  const hasLowPorts = note.isKeptFromHost === true && publishedPorts.some(({ hostPort }) => hostPort < 1024);
+  const hasLowPorts = note.isKeptFromHost && publishedPorts.some(({ hostPort }) => hostPort < 1024);
   const qemu = host.confinement.confine(vmId, host.qemuPath, {
     folder: directory.guest,
     network: namespacePath === undefined ? (needsHostNetwork ? "host" : "none") : { namespacePath },
