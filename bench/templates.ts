@@ -154,7 +154,7 @@ async function exists(vms: Vms, vm: string): Promise<boolean> {
 async function readPrivateBytes(vmId: string): Promise<number> {
   for (const pid of await readdir("/proc")) {
     const commandLine = /^\d+$/.test(pid) ? await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "") : "";
-    if (!commandLine.includes("qemu-system") || !commandLine.includes(vmId)) continue;
+    if (!/^[^\0]*qemu-system/.test(commandLine) || !commandLine.includes(vmId)) continue;
     const rollup = await readFile(`/proc/${pid}/smaps_rollup`, "utf8");
     const sizes = rollup.matchAll(/^Private_(?:Clean|Dirty):\s+(\d+) kB/gm);
     return sizes.reduce((bytes, [, size]) => bytes + Number(size) * 1024, 0);

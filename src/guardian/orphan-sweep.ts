@@ -39,7 +39,7 @@ export function findGuardians(directory: string): readonly number[] {
     ({ pid }) => pid,
   );
   const parents = pids.flatMap((pid) => readProcessStat(pid)?.parentPid ?? []);
-  // The parent of a guest in the jail is another marked process.
+  // The processes that wait for a guest in the jail are marked too.
   return [...new Set(parents)].filter((pid) => !pids.includes(pid));
 }
 

@@ -1,5 +1,5 @@
 /** Identifies a process by PID, start time and boot ID. A PID alone is not sufficient, because PIDs are reused. */
-import { readFileSync, readlinkSync } from "node:fs";
+import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 
 export interface ProcessIdentity {
   readonly pid: number;
@@ -43,6 +43,19 @@ export function isAlive(identity: ProcessIdentity): boolean {
     stat.startTicks === identity.startTicks &&
     readBootId() === identity.bootId
   );
+}
+
+/** A child of a process with one thread. Undefined if it has none. */
+export function readFirstChild(pid: number): ProcessIdentity | undefined {
+  let candidates: readonly string[];
+  try {
+    candidates = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ");
+  } catch {
+    // The process has ended, or the kernel was built without CONFIG_PROC_CHILDREN.
+    candidates = readdirSync("/proc");
+  }
+  const child = candidates.map(Number).find((candidate) => readProcessStat(candidate)?.parentPid === pid);
+  return child === undefined ? undefined : readIdentity(child);
 }
 
 export function isSameProcess(one: ProcessIdentity, other: ProcessIdentity): boolean {

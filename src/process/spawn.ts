@@ -7,7 +7,7 @@
  *
  *   setpriv --pdeathsig … → nice -n … → program
  *
- * Only the jail has a fork. Its handle has the identity of the program too, and hides the process that waits for it.
+ * Only the jail has a fork. Its handle has the identity of the program too, and hides the processes that wait for it.
  */
 import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
 import { accessSync, constants } from "node:fs";
@@ -16,7 +16,7 @@ import { Duplex, PassThrough, pipeline, type Readable, type Writable } from "nod
 import { text } from "node:stream/consumers";
 import { setImmediate as nextTurn, setTimeout as delay } from "node:timers/promises";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
-import { type ProcessIdentity, readIdentity } from "./identity.ts";
+import { isAlive, type ProcessIdentity, readFirstChild, readIdentity } from "./identity.ts";
 import { endProcess, signalProcess } from "./kill-ladder.ts";
 
 /** `ignore` is /dev/null. A number is one of our descriptors. A stream is handed over and must not have been read. */
@@ -53,7 +53,7 @@ export interface SpawnOptions {
   readonly umask?: number;
   /**
    * The kernel sends this signal to the child when this process ends. It is cleared if the child changes its UID, so
-   * set it afterwards.
+   * set it afterwards. A program in a sandbox always gets SIGKILL.
    */
   readonly parentDeathSignal?: "KILL" | "TERM";
   readonly niceness?: number;
@@ -122,8 +122,7 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
   const handle = toHandle(child, identity, options);
   await started(child, command);
   if (handle === undefined) throw new BlixardError("INTERNAL", `${options.command} has no pid`);
-  const sandbox = options.jail?.sandbox;
-  return sandbox === undefined ? handle : enterSandbox(child, handle, sandbox.filter, firstFreeDescriptor(options));
+  return options.jail?.sandbox === undefined ? handle : enterSandbox(child, handle, options);
 }
 
 function firstFreeDescriptor({ extra = [] }: SpawnOptions): number {
@@ -131,28 +130,42 @@ function firstFreeDescriptor({ extra = [] }: SpawnOptions): number {
 }
 
 /** Gives bubblewrap its filter, and learns the PID of the program. If bubblewrap fails before, the handle is its own. */
-async function enterSandbox(
-  child: ChildProcess,
-  outer: ChildHandle,
-  filter: string | undefined,
-  first: number,
-): Promise<ChildHandle> {
-  const [information, rules] = [ownEnd(child, first), ownEnd(child, first + 1)];
-  rules?.end(Buffer.from(filter ?? "", "base64"), () => rules.destroy());
+async function enterSandbox(child: ChildProcess, outer: ChildHandle, options: SpawnOptions): Promise<ChildHandle> {
+  const free = firstFreeDescriptor(options);
+  const [information, rules] = [ownEnd(child, free), ownEnd(child, free + 1)];
+  rules?.end(Buffer.from(options.jail?.sandbox?.filter ?? "", "base64"), () => rules.destroy());
   // A short program may end before the caller has begun to read its output, which Node.js would then discard.
   const [stdout, stderr] = [outer.stdout, outer.stderr].map(
     (from) => from && pipeline(from, new PassThrough(), () => {}),
   );
   const report = information === undefined ? "" : await text(information).catch(() => "");
-  const identity = readIdentity(Number(/"child-pid": (\d+)/.exec(report)?.[1]));
+  const first = readIdentity(Number(/"child-pid": (\d+)/.exec(report)?.[1]));
+  const identity = first !== undefined && hasInit(options) ? await waitForChildOf(first) : first;
   // Somebody may have killed the outer process. The program must not run when its end is reported.
   const ended = outer.ended.then(async (status) => {
-    if (identity !== undefined) await endProcess(identity, { graceMs: 0 });
+    if (first !== undefined) await endProcess(first, { graceMs: 0 });
     return unwrap(status);
   });
   const handle = { ...outer, stdout, stderr, ended, exited: outer.exited.then(() => ended) };
   if (identity === undefined) return handle;
   return { ...handle, pid: identity.pid, identity, kill: (signal) => void signalProcess(identity, signal) };
+}
+
+/**
+ * bubblewrap's outer process has no capabilities, so the kernel does not deliver the signal of its death to a program of
+ * another user. Its init belongs to root too. It gets that signal, and its end kills everything in its namespace.
+ */
+function hasInit({ parentDeathSignal }: SpawnOptions): boolean {
+  return parentDeathSignal !== undefined;
+}
+
+/** bubblewrap reports only its init, which starts the program after the mounts. Undefined: both have ended. */
+async function waitForChildOf(init: ProcessIdentity): Promise<ProcessIdentity | undefined> {
+  for (; isAlive(init); await delay(1)) {
+    const child = readFirstChild(init.pid);
+    if (child !== undefined) return child;
+  }
+  return undefined;
 }
 
 function unwrap(status: ExitStatus): ExitStatus {
@@ -170,6 +183,7 @@ function wrapCommand(options: SpawnOptions): [string, ...string[]] {
   wrapped.push(...(options.jail?.wrapper ?? []));
   if (options.jail?.sandbox !== undefined) {
     const [{ args, filter }, free] = [options.jail.sandbox, firstFreeDescriptor(options)];
+    wrapped.push(hasInit(options) ? "--die-with-parent" : "--as-pid-1");
     wrapped.push("--info-fd", `${free}`, ...(filter === undefined ? [] : ["--seccomp", `${free + 1}`]), ...args);
   }
   const [first, ...rest] = [...wrapped, options.command, ...options.args];

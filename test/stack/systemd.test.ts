@@ -64,7 +64,7 @@ const getVm = async (name: string): Promise<Vm> =>
 
 /** The PID of the VM's QEMU, which must be in the guardian's control group. */
 async function guestOf(vm: Vm): Promise<number | undefined> {
-  const isGuest = (commandLine: string): boolean => /qemu-system/.test(commandLine) && commandLine.includes(vm.id);
+  const isGuest = (commandLine: string): boolean => /^\S*qemu-system/.test(commandLine) && commandLine.includes(vm.id);
   const others = [...(await machine.processesOf(NODE)).values()].filter(isGuest);
   assert.deepEqual(others, [], "no guest is in the node's control group");
   return [...(await machine.processesOf(GUARDIAN))].find(([, commandLine]) => isGuest(commandLine))?.[0];

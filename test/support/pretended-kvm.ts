@@ -2,7 +2,7 @@
  * A QEMU that pretends to have KVM: it refuses the accelerator until `allow` is called, and then emulates instead. It
  * complains about the model Nehalem. `test/kvm/` has the real one.
  */
-import { chmod, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { chmod, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { findTool } from "#process/find-tool.ts";
@@ -15,7 +15,10 @@ export interface PretendedKvm extends AsyncDisposable {
 
 export async function pretendKvm(): Promise<PretendedKvm> {
   const directory = await mkdtemp(join(tmpdir(), "blixard-kvm-"));
-  const [qemuPath, device] = [join(directory, "qemu"), join(directory, "kvm")];
+  // A program in the jail sees the folder `lib` of its installation.
+  const [programs, libraries] = [join(directory, "bin"), join(directory, "lib")];
+  const [qemuPath, device] = [join(programs, "qemu"), join(libraries, "kvm")];
+  await Promise.all([mkdir(programs), mkdir(libraries)]);
   const script = `#!/bin/sh
 for word; do
   shift
@@ -31,7 +34,7 @@ exec ${findTool("qemu-system-x86_64", testTools)} "$@"
 `;
   await writeFile(qemuPath, script);
   // Guests have users of their own.
-  await Promise.all([chmod(qemuPath, 0o755), chmod(directory, 0o755)]);
+  await Promise.all([chmod(qemuPath, 0o755), chmod(libraries, 0o755)]);
   return {
     qemuPath,
     allow: () => writeFile(device, ""),

@@ -8,14 +8,14 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { mkdtemp, readFile, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { runCli as runInProcess } from "#cli/run-cli.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { daemonFaultSignal, DaemonWatch } from "./daemon-watch.ts";
 import { BACKUP_ROOT } from "./backup-root.ts";
 import { FakeCliIo } from "./fake-cli-io.ts";
-import { DEADLINE_MS } from "./wait-for.ts";
+import { DEADLINE_MS, waitFor } from "./wait-for.ts";
 
 const LAUNCHER = resolve(import.meta.dirname, "../../bin/blixard");
 
@@ -220,13 +220,7 @@ export class TestNode implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.endDaemon("SIGTERM");
     this.watch[Symbol.dispose]();
-    for (const pid of await pidsMentioning(this.dataDirectory, await this.runDirectory())) {
-      try {
-        process.kill(pid, "SIGKILL");
-      } catch {
-        // It has ended by itself.
-      }
-    }
+    await killMentioning(this.dataDirectory, await this.runDirectory());
     await rm(await this.runDirectory(), { recursive: true, force: true });
     await rm(this.directory, { recursive: true, force: true, maxRetries: 5 });
   }
@@ -261,13 +255,38 @@ export async function runCli(
   return { exitCode: child.exitCode ?? 128, stdout, stderr };
 }
 
-/** Processes whose command line contains one of these directories: a node's guardian, etcd and guests. */
+/**
+ * Programs whose command line contains one of these directories: a node's guardian, etcd and guests. The parent of a
+ * program in the jail has the same words, and is left out.
+ */
 export async function pidsMentioning(...directories: readonly string[]): Promise<number[]> {
-  const pids: number[] = [];
+  return (await listMentioning(directories))
+    .filter(({ program }) => basename(program) !== "bwrap")
+    .map(({ pid }) => pid);
+}
+
+/** A program that is just entering its jail survives its parent, so this looks until nothing is left. */
+export async function killMentioning(...directories: readonly string[]): Promise<void> {
+  await waitFor("the end of the node's processes", async () => {
+    const found = await listMentioning(directories);
+    for (const { pid } of found) {
+      try {
+        process.kill(pid, "SIGKILL");
+      } catch {
+        // It has ended by itself.
+      }
+    }
+    return found.length === 0;
+  });
+}
+
+async function listMentioning(directories: readonly string[]): Promise<{ pid: number; program: string }[]> {
+  const found = [];
   for (const entry of await readdir("/proc")) {
     if (!/^\d+$/.test(entry) || Number(entry) === process.pid) continue;
     const commandLine = await readFile(`/proc/${entry}/cmdline`, "utf8").catch(() => "");
-    if (directories.some((directory) => commandLine.includes(directory))) pids.push(Number(entry));
+    const [program = ""] = commandLine.split("\0");
+    if (directories.some((directory) => commandLine.includes(directory))) found.push({ pid: Number(entry), program });
   }
-  return pids;
+  return found;
 }

@@ -10,7 +10,7 @@ import { runCommand } from "#process/run.ts";
 
 export type HostSupport = { readonly hasWireGuard: boolean } | { readonly reason: string };
 
-const TOOLS = ["ip", "bridge", "nft", "conntrack", "nsenter", "setpriv", "sh"];
+const TOOLS = ["ip", "bridge", "nft", "conntrack", "nsenter", "setpriv", "bwrap", "sh"];
 const TIMEOUT_MS = 30_000;
 
 /** Tries the devices in a namespace that ends at once. */

@@ -6,8 +6,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { hasRoot } from "#test/support/capability.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 import { findTool } from "../find-tool.ts";
-import { isAlive, readProcessStat } from "../identity.ts";
+import { isAlive, readFirstChild, readIdentity, readProcessStat } from "../identity.ts";
 import { runCommand } from "../run.ts";
 import { type ChildHandle, spawnProcess } from "../spawn.ts";
 import { runCommandOrThrow } from "../tool-failure.ts";
@@ -61,7 +62,7 @@ describe("a program in the jail", () => {
       for folder in / /dev /usr/lib; do (: >$folder/file) 2>/dev/null && echo "writes $folder"; done; true`;
     const seen = (await runScript(script)).trim().split(" ");
     const allowed =
-      /^\/(bin|dev(\/null|\/urandom)?|etc(\/ld.so.cache)?|lib(64)?|proc(\/1)?|usr(\/bin\/(\w*sh|setpriv))?)$/;
+      /^\/(bin|dev(\/null|\/urandom)?|etc(\/ld.so.cache)?|lib(64)?|proc(\/[12])?|usr(\/bin\/(\w*sh|setpriv))?)$/;
     assert.deepEqual(
       seen.filter((path) => !allowed.test(path)),
       [],
@@ -122,6 +123,24 @@ describe("a program in the jail", () => {
     process.kill(parentPid, "SIGKILL");
     await child.ended;
     assert.equal(isAlive(child.identity), false);
+  });
+
+  it("ends with its caller if that was asked for, together with everything that it has started", async (context) => {
+    if (!hasRoot(context)) return;
+    const options = { ...jailed("sh", { starts: [findTool("sleep", tools)] }), parentDeathSignal: "KILL" };
+    const source = `import { spawnProcess } from ${JSON.stringify(import.meta.resolve("../spawn.ts"))};
+      const args = ["-c", "sleep 600 & echo; wait"];
+      const child = await spawnProcess({ ...${JSON.stringify(options)}, args, stdout: "pipe" });
+      child.stdout.once("data", () => console.log(child.pid));`;
+    const args = ["--input-type=module", "--eval", source];
+    const caller = await spawnProcess({ command: process.execPath, args, stdout: "pipe" });
+    assert.ok(caller.stdout);
+    const pid = Number(await Promise.race([once(caller.stdout, "data"), caller.exited]));
+    const [program, started] = [readIdentity(pid), readFirstChild(pid)];
+    assert.ok(program && started, caller.stderrTail());
+    assert.match(readFileSync(`/proc/${pid}/status`, "utf8"), new RegExp(`^Uid:\\t${user.uid}\\t`, "m"));
+    caller.kill("SIGKILL");
+    await waitFor("the end of both", () => !isAlive(program) && !isAlive(started));
   });
 
   it("does not start if the jail cannot be made, and the reason is kept", async (context) => {

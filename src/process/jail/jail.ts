@@ -1,11 +1,13 @@
 /**
  * The jail for programs that read a stranger's bytes. docs/explanation/security.md lists them.
  *
- *   [network] → [own devices] → bubblewrap ─fork─► setpriv → program
+ *   [network] → [own devices] → bubblewrap ─fork─► [bubblewrap's init ─fork─►] setpriv → program
  *
  * Each arrow is an exec call. bubblewrap makes the namespaces and an empty root, and stays as a small parent that only
- * waits. setpriv then changes the user and removes the capabilities. The program is the first process of its PID
- * namespace, so it gets only the signals that it handles, and SIGKILL and SIGSTOP.
+ * waits. setpriv then changes the user and removes the capabilities.
+ *
+ * A program that must end with its caller runs below bubblewrap's init, and is killed with it: see `spawn.ts`. Any other
+ * program is the first process of its PID namespace, so it gets only the signals that it handles, SIGKILL and SIGSTOP.
  *
  * A descriptor of a folder leads out of the root, so never pass one to a program. Name the folder in its rules.
  */
@@ -41,8 +43,6 @@ export interface JailRules {
   /** Options of prlimit(1), for example `--nofile=1024`. */
   readonly limits?: readonly string[];
   readonly niceness?: number | undefined;
-  /** It gets this signal when the process that waits for it ends. Default `KILL`. */
-  readonly parentDeathSignal?: "KILL" | "TERM";
 }
 
 /** Add the arguments, and pass it to `spawnProcess` or `runCommand`. */
@@ -54,6 +54,8 @@ export interface JailedProgram extends Required<Pick<SpawnOptions, "command" | "
 /** A node that runs as root needs these programs. */
 export const JAIL_TOOLS = ["bwrap", "setpriv", "unshare", "mount"] as const;
 
+/** bubblewrap needs the first one to enter the folder, and setpriv needs the others. The program keeps none. */
+const ENTRY_CAPABILITIES = ["dac_override", "setuid", "setgid", "setpcap"];
 const NAME_FILES = ["/etc/hosts", "/etc/nsswitch.conf"];
 
 /** @param command an absolute path. @throws BlixardError TOOL_MISSING */
@@ -71,8 +73,10 @@ export function jailProgram(command: string, rules: JailRules, tools: FindToolOp
   const grant = grantDevices(rules.devices ?? [], tools);
   const wrapper = [...limited, ...planNetwork(rules, tools), ...grant.wrapper, findTool("bwrap", tools)];
   const args = [
-    ...["--unshare-pid", "--as-pid-1", "--unshare-ipc", "--unshare-uts", "--hostname", "jail", "--new-session"],
+    ...["--unshare-pid", "--unshare-ipc", "--unshare-uts", "--hostname", "jail", "--new-session"],
     ...planRoot([setpriv, command, ...(rules.starts ?? [])], rules, tools),
+    ...["--cap-drop", "ALL"],
+    ...[...ENTRY_CAPABILITIES, ...(rules.capabilities ?? [])].flatMap((name) => ["--cap-add", `cap_${name}`]),
     ...["--chdir", cwd, "--", setpriv],
     ...planRights(user, [...(rules.groups ?? []), ...grant.groups], rules),
   ];
@@ -103,7 +107,7 @@ function planRoot(programs: readonly string[], rules: JailRules, tools: FindTool
 }
 
 function planRights({ uid, gid }: JailUser, groups: readonly number[], rules: JailRules): readonly string[] {
-  const { capabilities = [], parentDeathSignal = "KILL" } = rules;
+  const { capabilities = [] } = rules;
   const kept = ["-all", ...capabilities.map((name) => `+${name}`)].join(",");
   return [
     `--reuid=${uid}`,
@@ -111,8 +115,6 @@ function planRights({ uid, gid }: JailUser, groups: readonly number[], rules: Ja
     groups.length === 0 ? "--clear-groups" : `--groups=${groups.join(",")}`,
     ...["bounding-set", "inh-caps", "ambient-caps"].map((set) => `--${set}=${kept}`),
     "--no-new-privs",
-    // Changing the user clears this signal, so bubblewrap's own option does not work.
-    `--pdeathsig=${parentDeathSignal}`,
     "--",
   ];
 }
