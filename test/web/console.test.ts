@@ -138,7 +138,11 @@ test("every kind has a list and a page for each object, which follow changes", a
     const noun = kind.name.split("-");
     await page.goto(`${origin}${objectPath(kind)}`);
     // An example may name a folder.
-    await node.json([...noun, "create", ...kind.example.map((word) => word.replace(/^\//, `${node.directory}/`))]);
+    await node.json([
+      ...noun,
+      "create",
+      ...kind.example.map((word) => (word.startsWith("/") ? newTargetFolder() : word)),
+    ]);
     await page.getByRole("row").getByRole("link", { name, exact: true }).click();
     await page.getByRole("heading", { name, level: 1 }).waitFor();
     await node.json([...noun, "update", name, "--label", "team=web"]);
