@@ -7,6 +7,7 @@ import { test, type TestContext } from "node:test";
 import { inspect } from "node:util";
 import { createDirectArchive } from "#backup/direct-archive.ts";
 import { BlixardError } from "#base/errors.ts";
+import type { BackupTargetSpec } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { accessOf, backupTargetKind } from "#kinds/backup-target.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import type { ApiFixtureOptions } from "#test/support/api-server.ts";
@@ -100,6 +101,25 @@ test("a folder that another node does not see is refused, and that node is named
   const errors = await owner.fail(`backup target create nas ${place} --no-encryption`);
   assert.match(errors, /node node-2 cannot use the target[^]*no such folder[^]*Mount the same folder on every node/);
   assert.equal(await owner.run("backup target list -q"), "");
+});
+
+test("an agent checks a folder without its key, and gets no credentials of a bucket", async (context) => {
+  const sent: string[] = [];
+  async function checkTarget(spec: BackupTargetSpec): Promise<void> {
+    sent.push(`${spec.url} ${spec.key}${spec.accessKeyId}${spec.secretAccessKey}`.trim());
+    throw new BlixardError("BACKUP_KEY_WRONG", "the target is encrypted");
+  }
+  const { api, owner, place, key } = await start(context, { nodeBackups: { ...noBackups, checkTarget } });
+  await api.nodes.register({
+    registration: aRegistration({ id: "node-2", server: false }),
+    instanceId: "a",
+    leaseTtlMs: 600_000,
+  });
+  await api.cache.waitForRevision(api.store.revision);
+  await owner.run(`backup target create nas ${place} --key-file ${key}`);
+  const credentials = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret" };
+  await owner.run(`backup target create offsite s3://bucket --key-file ${key}`, credentials);
+  assert.deepEqual(sent, [place]);
 });
 
 test("a restore takes the newest backup, the newest up to a time, or the one with an ID", async (context) => {

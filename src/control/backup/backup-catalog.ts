@@ -15,6 +15,7 @@ import type { ObjectOf } from "#kinds/kind.ts";
 import { BACKUP_ID, type BackupSummary } from "#model/backup/archive.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { Listing } from "#store/repositories/backup-repository.ts";
+import { isServer } from "../access/node-rights.ts";
 import type { ObjectCheck } from "../objects/object-admission.ts";
 import type { BackupEnvironment } from "./backup-environment.ts";
 
@@ -79,11 +80,16 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
     const unchecked = nodes.filter(({ id, alive }) => alive && !(isNew && id === environment.nodeId));
     // More nodes would not be done in time. The others report a problem with their first backup.
     await forEachConcurrently(unchecked.slice(0, MAXIMUM_CHECKS), MAXIMUM_CHECKS, async ({ id }) => {
+      // An agent gets secrets only with a backup of its own VMs. It can find a folder without them.
+      const isTrusted = isServer(cache.snapshot(), id, clock.now());
+      if (!isTrusted && !spec.url.startsWith("/")) return;
+      const sent = isTrusted ? spec : { ...spec, key: "", noEncryption: true };
       try {
-        await environment.nodes(id).checkTarget(spec, project, signal);
+        await environment.nodes(id).checkTarget(sent, project, signal);
       } catch (cause) {
         signal.throwIfAborted();
         const { code, hint } = toBlixardError(cause);
+        if (code === "BACKUP_KEY_WRONG" && sent.key !== spec.key) return;
         // It says nothing about the target that a node is away, or has an older release.
         if (!code.startsWith("BACKUP_")) return;
         throw new BlixardError(code, `node ${id} cannot use the target`, {
