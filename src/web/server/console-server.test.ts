@@ -209,4 +209,21 @@ describe("calls of the pages", () => {
     );
     await ended.promise;
   });
+
+  test("lose their streams with their session", async (context) => {
+    answer = {
+      ...answer,
+      async *stream(_method, _request, signal) {
+        yield create(WatchVmsResponseSchema, { event: { case: "deleted", value: "1" } });
+        await once(signal, "abort");
+      },
+    };
+    const client = createClient(VmService, await connect());
+    context.mock.timers.enable({ apis: ["setInterval"] });
+    const events = client.watchVms({}, { timeoutMs: 20_000 })[Symbol.asyncIterator]();
+    await events.next();
+    nowMs += 12 * HOUR_MS;
+    context.mock.timers.tick(60_000);
+    await assert.rejects(events.next(), (error) => ConnectError.from(error).code !== Code.DeadlineExceeded);
+  });
 });

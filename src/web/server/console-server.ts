@@ -14,7 +14,7 @@ import { type FormReading, type FormValues, VM_FORM_PATH } from "../vm-form.ts";
 import { type CalledNode, createForwarder, MAXIMUM_REQUEST_BYTES } from "./forwarded-calls.ts";
 import { API_PATH, bearerKey, refuseRequest, refuseTerminal, SESSION_PATH, terminalKey } from "./request-check.ts";
 import { headersOf } from "./response-headers.ts";
-import { Sessions, type SessionSources } from "./sessions.ts";
+import { SESSION_CHECK_MS, Sessions, type SessionSources } from "./sessions.ts";
 import { bridgeTerminal } from "./terminal-bridge.ts";
 
 export interface ConsoleOptions {
@@ -94,6 +94,9 @@ export async function startConsoleServer(options: ConsoleOptions): Promise<Conso
     if (path === SESSION_PATH) return beginSession(request, response);
     if (path.startsWith(`${API_PATH}/`)) {
       const method = path.slice(API_PATH.length);
+      const key = bearerKey(request.headers);
+      const sessionCheck = setInterval(() => sessions.isOpen(key) || response.destroy(), SESSION_CHECK_MS);
+      response.once("close", () => clearInterval(sessionCheck));
       const answered = method === VM_FORM_PATH ? readForm(request, response) : forward(method, request, response);
       // The browser has closed the page, or does not read.
       answered.catch(() => response.destroy());

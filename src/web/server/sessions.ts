@@ -6,6 +6,8 @@ import { createHash } from "node:crypto";
 
 /** A working day. */
 const SESSION_MS = 12 * 60 * 60_000;
+/** A stream or a terminal that only shows output sends nothing for which its session would be checked. */
+export const SESSION_CHECK_MS = 60_000;
 /** The oldest ends when another one begins. */
 const MAXIMUM_SESSIONS = 16;
 const KEY_BYTES = 32;

@@ -11,14 +11,13 @@ import { type AttachVmConsoleResponse, VmService } from "#gen/api/blixard/v1/vm_
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { TerminalEnd, TerminalRequest, TerminalSize } from "../terminal-protocol.ts";
 import type { CalledNode } from "./forwarded-calls.ts";
+import { SESSION_CHECK_MS } from "./sessions.ts";
 
 /** Output that the page has not shown yet. So much still arrives after Ctrl-C. */
 const WINDOW_BYTES = 128 * 1024;
 /** Input that the guest has not read yet. The socket cannot pause instead, because the confirmations use it, too. */
 const MAXIMUM_WAITING_BYTES = 4 * 1024 * 1024;
 const MAXIMUM_WAITING_MESSAGES = 10_000;
-/** A terminal that only shows output sends nothing for which its session would be checked. */
-const SESSION_CHECK_MS = 60_000;
 
 const extent = z.int().check(z.minimum(1), z.maximum(65_535));
 const size = { columns: extent, rows: extent };

@@ -1,4 +1,4 @@
-/** The session of this browser. Its key is stored by origin, which includes the port, so other programs never get it. */
+/** The session of this browser. Its key is stored by origin, which includes the port, so pages on other ports never get it. */
 
 const STORED_KEY = "blixard-session";
 
