@@ -54,7 +54,7 @@ export function createCallInterceptor(
     // A call that is forwarded is public here. The server filters its answer.
     if (call === undefined || call.rules.requiredRole === "public") return undefined;
     return {
-      principal: call.latestPrincipal ?? call.caller.principal,
+      principal: call.latestPrincipal,
       project: call.selection?.project,
       nodeAt: (address) => projects?.()?.nodeAt(address),
     };

@@ -6,7 +6,9 @@ import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { StreamRequest, UnaryRequest } from "@connectrpc/connect";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import {
+  allRights,
   defaultProjectOf,
+  hasRight,
   hasRole,
   isUserRole,
   maySee,
@@ -14,6 +16,8 @@ import {
   type Principal,
   type ProjectSelection,
   requireRole,
+  type UserRole,
+  userRoles,
 } from "#model/access/principal.ts";
 import { invalid } from "#model/names.ts";
 import { projectNotFound } from "#model/not-found.ts";
@@ -44,7 +48,7 @@ export function enterProject(request: CallRequest, call: Call | undefined, proje
     const allProjects = fields["allProjects"] === true;
     const project = chooseProject(call, fields, projects);
     call.selection = { project, allProjects };
-    checkRole(call, call.caller.principal);
+    checkRole(call);
     // Otherwise, a typing error would give an empty list.
     const isList = call.rules.scope === "project" && fields["allProjects"] === false;
     if (isList && projects?.has(project) === false) throw projectNotFound(project);
@@ -57,13 +61,13 @@ export function enterProject(request: CallRequest, call: Call | undefined, proje
 }
 
 /** Why a call that has begun must end, now that its caller has other roles. */
-export function recheckProject(call: Call, now: Principal): Refusal | undefined {
-  const { selection, caller } = call;
+export function recheckProject(call: Call, before: Principal): Refusal | undefined {
+  const { selection, rules, latestPrincipal: now } = call;
   try {
-    checkRole(call, now);
-    // These calls filter by the roles with which they began.
-    const isFiltered = selection?.allProjects === true || call.rules.scope === "any-project";
-    if (isFiltered && seesLess(now, caller.principal)) throw rolesChanged();
+    checkRole(call);
+    // The handlers of these calls decide for several projects, by the roles that they have read once.
+    const isForSeveral = selection?.allProjects === true || rules.scope === "any-project";
+    if (isForSeveral && (rules.requiredRole === "viewer" ? seesLess : mayLess)(now, before)) throw rolesChanged();
     return undefined;
   } catch (error) {
     return { reason: "auth", error: toBlixardError(error) };
@@ -72,7 +76,7 @@ export function recheckProject(call: Call, now: Principal): Refusal | undefined 
 
 /** Empty if the caller has several projects, and the method needs none. */
 function chooseProject(
-  { caller: { principal }, rules }: Call,
+  { latestPrincipal: principal, rules }: Call,
   fields: Readonly<Record<string, unknown>>,
   projects: ProjectDirectory | undefined,
 ): string {
@@ -93,19 +97,28 @@ function chooseProject(
 }
 
 /** The call is about nothing else, so the users of the project may see its span. */
-function belongsTo({ caller: { principal }, rules }: Call, { project, allProjects }: ProjectSelection): boolean {
+function belongsTo({ latestPrincipal: principal, rules }: Call, { project, allProjects }: ProjectSelection): boolean {
   if (rules.scope === "project" && !allProjects) return true;
   return !hasRole(principal, "viewer") && ownProjects(principal).join() === project;
 }
 
-function checkRole({ rules: { scope, requiredRole }, selection }: Call, principal: Principal): void {
+function checkRole({ rules: { scope, requiredRole }, selection, latestPrincipal }: Call): void {
   if (scope !== "project" || selection === undefined || selection.allProjects) return;
-  if (isUserRole(requiredRole)) requireRole(principal, requiredRole, selection.project);
+  if (isUserRole(requiredRole)) requireRole(latestPrincipal, requiredRole, selection.project);
+}
+
+function hasLost(role: UserRole, now: Principal, before: Principal): boolean {
+  const places = [undefined, ...ownProjects(before)];
+  return places.some((project) => hasRole(before, role, project) && !hasRole(now, role, project));
 }
 
 function seesLess(now: Principal, before: Principal): boolean {
-  if (hasRole(now, "viewer")) return false;
-  return hasRole(before, "viewer") || ownProjects(before).some((project) => !maySee(now, project));
+  return hasLost("viewer", now, before);
+}
+
+function mayLess(now: Principal, before: Principal): boolean {
+  const hasLostRight = allRights.some((right) => hasRight(before, right) && !hasRight(now, right));
+  return hasLostRight || userRoles.some((role) => hasLost(role, now, before));
 }
 
 function rolesChanged(): BlixardError {

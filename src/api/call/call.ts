@@ -2,6 +2,7 @@
  * State of one call: caller, method, span and result. The dispatcher creates it; gate, interceptor and handlers find it
  * in Connect's context values.
  */
+import { X509Certificate } from "node:crypto";
 import type { DescMethod } from "@bufbuild/protobuf";
 import {
   createContextKey,
@@ -13,6 +14,7 @@ import {
 import { BlixardError } from "#base/errors.ts";
 import { describePrincipal, mayCall, type Principal, type ProjectSelection } from "#model/access/principal.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
+import { fingerprintOf } from "#trust/key-pair.ts";
 import type { Pace } from "./guest-traffic.ts";
 import type { CallRules } from "./method-rules.ts";
 
@@ -49,8 +51,8 @@ export interface Call {
   readonly recheck: () => Refusal | undefined;
   /** Only for calls that carry the bytes of guests. */
   readonly pace: Pace | undefined;
-  /** The caller at the last `recheck`. A stream goes on with a lower role, but shows less. */
-  latestPrincipal?: Principal;
+  /** The caller at the last `recheck`. Decisions use this one, because a caller can hold its request back. */
+  latestPrincipal: Principal;
   /** What the request is about, once it was read. Undefined if it names no project. */
   selection: ProjectSelection | undefined;
   /** Absent for refused calls. */
@@ -67,7 +69,7 @@ export interface Refusal {
 }
 
 export function principalOf(values: ContextValues): Principal {
-  return values.get(callKey)?.caller.principal ?? { kind: "anonymous" };
+  return values.get(callKey)?.latestPrincipal ?? { kind: "anonymous" };
 }
 
 /** What `control/` needs to know of a request about an object of a project. */
@@ -89,6 +91,12 @@ export function callingNode(values: ContextValues): string {
   const principal = values.get(callKey)?.caller.principal;
   if (principal?.kind === "node") return principal.nodeId;
   throw new BlixardError("PERMISSION_DENIED", "only nodes of the cluster may make this call");
+}
+
+/** Fingerprint of the key in the caller's certificate. Empty if it has none. */
+export function callingKey(values: ContextValues): string {
+  const certificate = values.get(callKey)?.caller.certificate;
+  return certificate === undefined ? "" : fingerprintOf(new X509Certificate(certificate).publicKey);
 }
 
 export function isCalledByServer(values: ContextValues): boolean {

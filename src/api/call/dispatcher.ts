@@ -56,7 +56,7 @@ export interface Dispatcher {
   replaceRoutes(routes: DispatcherRoutes): Promise<void>;
   /** Refuses new calls, and ends streams that would not end by themselves. */
   drain(): void;
-  /** Ends streams whose callers would be refused now. Short calls end normally: one may be the change itself. */
+  /** Ends calls that would be refused now. Short ones whose handler runs end normally: one may be the change itself. */
   recheckCallers(): void;
   /** Aborts the remaining calls. */
   abort(): void;
@@ -127,9 +127,11 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       refusal: isRefused ? place : known === undefined ? unknownMethod(path) : undefined,
       recheck() {
         const now = view.identify(request, rules);
+        const before = call.latestPrincipal;
         call.latestPrincipal = now.caller.principal;
-        return now.refusal ?? recheckProject(call, now.caller.principal);
+        return now.refusal ?? recheckProject(call, before);
       },
+      latestPrincipal: caller.principal,
       selection: undefined,
       span: undefined,
       reachedHandler: false,
@@ -218,7 +220,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     },
     recheckCallers() {
       for (const call of active.keys()) {
-        const lasts = isStream(call.method) || call.rules.unrepeatable || call.rules.slow;
+        const lasts = isStream(call.method) || call.rules.unrepeatable || call.rules.slow || !call.reachedHandler;
         const refusal = call.refusal === undefined && lasts ? call.recheck() : undefined;
         if (refusal !== undefined) call.abort.abort(refusal.error);
       }
@@ -267,9 +269,9 @@ function rejectionOf(call: Call): RejectionReason | undefined {
   return isMistaken && !call.reachedHandler ? "invalid" : undefined;
 }
 
-function isDenial({ selection, caller, rules }: Call, status: string): boolean {
+function isDenial({ selection, caller, latestPrincipal, rules }: Call, status: string): boolean {
   const isHidden =
-    rules.scope === "project" && selection?.allProjects === false && !maySee(caller.principal, selection.project);
+    rules.scope === "project" && selection?.allProjects === false && !maySee(latestPrincipal, selection.project);
   const isCheckedLate =
     selection !== undefined || caller.signedDigest !== undefined || caller.principal.kind === "node";
   return isHidden || status === "UNAUTHENTICATED" || (isCheckedLate && status === "PERMISSION_DENIED");

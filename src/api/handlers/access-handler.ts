@@ -21,7 +21,7 @@ import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { optionalTimeToMessage, timeToMessage } from "#wire/common-codec.ts";
 import { grantsToMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
-import { callKey } from "../call/call.ts";
+import { callingKey, callKey } from "../call/call.ts";
 
 export interface ClusterContact {
   readonly clusterId: string;
@@ -114,7 +114,7 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
         });
       }
       const key = certificateRequest || new X509Certificate(certificate).publicKey;
-      const renewed = await access.renew(principal.name, key, { signal });
+      const renewed = await access.renew(principal.name, callingKey(values), key, { signal });
       await readBack(cache, clock, renewed.revision, signal);
       return {
         certificate: renewed.certificatePem,

@@ -12,7 +12,7 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
 import type { PeerIdentity } from "#trust/spiffe-id.ts";
 import { grantsToMessage } from "#wire/enum-codec.ts";
-import { callingNode } from "../call/call.ts";
+import { callingKey, callingNode } from "../call/call.ts";
 import type { ClusterContact } from "./access-handler.ts";
 
 export interface MembershipHandlerOptions {
@@ -40,7 +40,7 @@ export function createMembershipHandler(options: MembershipHandlerOptions): Serv
     },
     async renew({ certificateRequest, addresses }, { signal, values }) {
       const input = { nodeId: callingNode(values), addresses, requestPem: certificateRequest };
-      return toMessage(await membership.renew(input, { signal }));
+      return toMessage(await membership.renew({ ...input, heldKey: callingKey(values) }, { signal }));
     },
     async certifyMember({ certificateRequest, addresses }, { signal, values }) {
       const input = { nodeId: callingNode(values), addresses, requestPem: certificateRequest };

@@ -73,6 +73,14 @@ async function join(token: string, nodeId: string, requestPem?: string) {
 describe("a person with a token", () => {
   beforeEach(openStore);
 
+  it("renews only with a key of the user, also on a server that has not heard of a revocation", async () => {
+    const heldKey = (await logIn(await newToken("viewer"))).user.keys[0]?.fingerprint ?? "";
+    await access.renew("ada-laptop", heldKey, await newRequest());
+    await access.revokeUser("ada-laptop");
+    await access.createUser({ name: "ada-laptop", role: "admin" });
+    await assert.rejects(access.renew("ada-laptop", heldKey, await newRequest()), { code: "TOKEN_INVALID" });
+  });
+
   it("becomes a user with the token's role, and gets a certificate with the user's name", async () => {
     const { user, certificatePem, authoritiesPem } = await logIn(await newToken("operator"));
     assert.equal(user.role, "operator");
@@ -194,10 +202,13 @@ describe("a node with a token", () => {
     const { authoritiesPem, certificatePem } = await join(await newToken("node"), "node-2");
     const policy = { clusterId, authoritiesPem, nowMs: clock.now() };
     assert.deepEqual(identifyPeer(new X509Certificate(certificatePem), policy), { kind: "node", nodeId: "node-2" });
-    await membership.renew({ nodeId: "node-2", addresses: [], requestPem: await newRequest() });
+    const heldKey = (await repository.nodeKeys("node-2"))?.value.keys[0]?.fingerprint ?? "";
+    const renewal = { nodeId: "node-2", heldKey, addresses: [], requestPem: await newRequest() };
+    await membership.renew(renewal);
     assert.equal((await repository.nodeKeys("node-2"))?.value.keys.length, 2);
-    const stranger = { nodeId: "node-9", addresses: [], requestPem: await newRequest() };
-    await assert.rejects(membership.renew(stranger), { code: "NODE_NOT_FOUND" });
+    await assert.rejects(membership.renew({ ...renewal, nodeId: "node-9" }), { code: "NODE_NOT_FOUND" });
+    await join(await newToken("node", "node-2"), "node-2");
+    await assert.rejects(membership.renew(renewal), { code: "NODE_NOT_FOUND" }, "another machine has its name now");
   });
 
   it("is like any other when it joins again after it was removed, also if VMs still wait for its disks", async () => {

@@ -1,6 +1,6 @@
 /** Exchanges tokens for personal certificates, and renews these. access.ts creates the tokens. */
 import type { KeyObject } from "node:crypto";
-import { accessLimits, addKey, type CertifiedKey, grantRole, type User } from "#model/access/access.ts";
+import { accessLimits, addKey, type CertifiedKey, grantRole, hasKey, type User } from "#model/access/access.ts";
 import type { Succession } from "#model/access/authority.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -30,8 +30,12 @@ export interface Login extends IssuedCertificate {
 export interface Logins {
   /** @throws BlixardError TOKEN_INVALID, INVALID_ARGUMENT, TOO_MANY_REQUESTS, STORE_* */
   login(input: LoginInput, options?: CallOptions): Promise<Login>;
-  /** Another certificate for an existing user. @throws BlixardError TOKEN_INVALID if the user was revoked; STORE_* */
-  renew(userName: string, key: string | KeyObject, options?: CallOptions): Promise<Login>;
+  /**
+   * Another certificate for an existing user.
+   * @param heldKey fingerprint of the caller's key. A later user with the same name does not have it
+   * @throws BlixardError TOKEN_INVALID if the user was revoked; STORE_*
+   */
+  renew(userName: string, heldKey: string, key: string | KeyObject, options?: CallOptions): Promise<Login>;
   /**
    * Another certificate for a key on record, after the authority of its certificate was replaced. That certificate
    * proves nothing, because a thief may have the authority's key.
@@ -95,11 +99,11 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
       });
       return { ...entered, ...(await issuer.forUser(request, entered.user.name, options)) };
     },
-    async renew(userName, key, options) {
+    async renew(userName, heldKey, key, options) {
       const request = await issuer.readRequest(key, "user");
       const renewed = await settle("renew a login", async () => {
         const previous = await repository.user(userName, options);
-        if (previous === undefined) throw wasRevoked(userName);
+        if (previous === undefined || !hasKey(previous.value, heldKey)) throw wasRevoked(userName);
         const user = { ...previous.value, keys: addKey(previous.value.keys, request.key, clock.now()) };
         const revision = await repository.apply({ user: { previous, next: user } }, options);
         return revision === undefined ? undefined : { value: { user, revision } };

@@ -1,5 +1,5 @@
 /** Permissions come from the store, so changed roles and revoked users apply at the next call. */
-import { type CertifiedKey, grantsOf, type KeyAccess } from "#model/access/access.ts";
+import { grantsOf, hasKey, type KeyAccess } from "#model/access/access.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { PresentedKey } from "#trust/certificate-holder.ts";
 import { isServer } from "./node-rights.ts";
@@ -11,13 +11,9 @@ export function roleOfKey(view: AccessView, key: PresentedKey, nowMs: number): K
   const { identity, fingerprint } = key;
   if (identity.kind === "node") {
     const node = view.nodeKeys.get(identity.nodeId);
-    if (node?.isRevoked === true || !hasKey(node?.keys, fingerprint)) return undefined;
+    if (node?.isRevoked === true || !hasKey(node, fingerprint)) return undefined;
     return isServer(view, identity.nodeId, nowMs) ? "server" : "node";
   }
   const user = view.users.get(identity.name);
-  return user !== undefined && hasKey(user.keys, fingerprint) ? grantsOf(user) : undefined;
-}
-
-function hasKey(keys: readonly CertifiedKey[] = [], fingerprint: string): boolean {
-  return keys.some((key) => key.fingerprint === fingerprint);
+  return user !== undefined && hasKey(user, fingerprint) ? grantsOf(user) : undefined;
 }

@@ -1,5 +1,5 @@
 /** Lets nodes join with a token and renew their certificates. */
-import { addKey, type NodeKeys } from "#model/access/access.ts";
+import { addKey, hasKey, type NodeKeys } from "#model/access/access.ts";
 import type { HeldTrust } from "#model/cluster/held-trust.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -31,8 +31,11 @@ export interface RenewInput extends NodeSubject {
 export interface Membership {
   /** @throws BlixardError TOKEN_INVALID, NODE_ID_TAKEN, VERSION_UNSUPPORTED, INVALID_ARGUMENT, STORE_* */
   join(input: JoinInput, options?: CallOptions): Promise<IssuedCertificate & { readonly revision: bigint }>;
-  /** @throws BlixardError NODE_NOT_FOUND if the node was removed; INVALID_ARGUMENT, STORE_* */
-  renew(input: RenewInput, options?: CallOptions): Promise<IssuedCertificate>;
+  /**
+   * `heldKey` is the fingerprint of the caller's key. A later machine with the same name does not have it.
+   * @throws BlixardError NODE_NOT_FOUND if the node was removed; INVALID_ARGUMENT, STORE_*
+   */
+  renew(input: RenewInput & { readonly heldKey: string }, options?: CallOptions): Promise<IssuedCertificate>;
   /**
    * Certificate for the consensus member that the cluster has added for the node.
    * @throws BlixardError PERMISSION_DENIED if there is none
@@ -93,7 +96,7 @@ export function createMembership({ repository, issuer, clock, view }: Membership
         const token = stored.value;
         checkNodeId(node.nodeId, token.use?.name ?? token.name, previous);
         // Otherwise, a removed or replaced machine could return with the token that it has used.
-        const isKnown = previous?.keys.some(({ fingerprint }) => fingerprint === keyFingerprint) === true;
+        const isKnown = hasKey(previous, keyFingerprint);
         if (token.use !== undefined && !isKnown) throw nodeWasRemoved(node.nodeId);
         if (token.neverServer === true && !isKnown) checkNeverServer(view(), node.nodeId, nowMs, previous);
         // The token can still be used by another version of the program.
@@ -103,11 +106,11 @@ export function createMembership({ repository, issuer, clock, view }: Membership
       });
       return { revision, ...(await issuer.forNode(request, node, options)) };
     },
-    async renew({ requestPem, ...input }, options) {
+    async renew({ requestPem, heldKey, ...input }, options) {
       const node = checkNode(input);
       const request = await issuer.readRequest(requestPem, "node");
       await addNodeKey(node.nodeId, request, options, async (previous) => {
-        if (previous !== undefined) return {};
+        if (hasKey(previous, heldKey)) return {};
         throw nodeWasRemoved(node.nodeId);
       });
       return issuer.forNode(request, node, options);

@@ -100,6 +100,10 @@ export function grantRole(
   return grantsOf(projects.length === 0 ? { role, rights } : { role: undefined, projects: roles, rights });
 }
 
+export function hasKey(holder: Pick<User | NodeKeys, "keys"> | undefined, fingerprint: string): boolean {
+  return holder?.keys.some((key) => key.fingerprint === fingerprint) === true;
+}
+
 /** Adds a key and removes those whose certificate has expired. */
 export function addKey(keys: readonly CertifiedKey[], key: CertifiedKey, nowMs: number): readonly CertifiedKey[] {
   const others = keys.filter(
