@@ -7,6 +7,7 @@ import { createHash, hash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
 import type { ImageFile, ImageFileRole } from "#model/image/image.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { borrowUser } from "#process/jail/user-ids.ts";
 import { createByteReader, type ByteReader } from "./formats/byte-reader.ts";
 import { readAnnounced } from "./convert/announced-bytes.ts";
 import { allocateChunkSpace, type ChunkStore } from "./chunk-store.ts";
@@ -39,7 +40,8 @@ export interface ImageReceiver {
   ): Promise<ImageFile[]>;
 }
 
-export interface ImageReceiverOptions extends Omit<ConvertOptions, "maximumBytes"> {
+export interface ImageReceiverOptions extends Omit<ConvertOptions, "maximumBytes" | "user"> {
+  readonly isRoot: boolean;
   readonly chunks: ChunkStore;
   readonly files: FileStore;
 }
@@ -67,10 +69,11 @@ export function createImageReceiver(options: ImageReceiverOptions): ImageReceive
     const maximumBytes = Math.min(roomBytes, MAXIMUM_FILE_BYTES[announced.role]);
     const sent = createByteReader(readAnnounced(reader, announced), signal);
     let content = sent;
+    using user = options.isRoot ? borrowUser("converters") : undefined;
     try {
       const { role, isSaved = false, containerImage } = announced;
       if (role === "disk" && !isSaved)
-        content = await openDisk(sent, { ...options, containerImage, maximumBytes }, signal);
+        content = await openDisk(sent, { ...options, user, containerImage, maximumBytes }, signal);
       const sizeBytes = content === sent ? announced.sizeBytes : undefined;
       return await storeFile(announced, startsAlone, content, sizeBytes, reception);
     } catch (error) {

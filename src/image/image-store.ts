@@ -11,7 +11,7 @@
  * Files are synced before they get their final name, so they are always complete.
  */
 import { randomUUID } from "node:crypto";
-import { chmod, mkdir, rm } from "node:fs/promises";
+import { chmod, mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { imageDelete, imageMaterialize } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
@@ -20,6 +20,7 @@ import type { ImageFile, ImageManifest, ImageReference, MaterializedImage } from
 import type { Metrics, Telemetry } from "#telemetry/port.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import { createDurableFiles, type OpenFile } from "#process/durable-file.ts";
+import { removeTree } from "#process/foreign-folder.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { imageStorageUsage } from "#gen/telemetry/metrics.ts";
 import { type ChunkStore, createChunkStore } from "./chunk-store.ts";
@@ -129,7 +130,7 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
 
   return {
     async start() {
-      await inDirectory(() => rm(temporaryDirectory, { recursive: true, force: true }));
+      await inDirectory(() => removeTree(temporaryDirectory));
       await makeDirectories();
       usage = observeStorage(telemetry.metrics, { chunks, files });
     },

@@ -12,8 +12,8 @@ const SHORTAGE =
   /Resource temporarily unavailable|Cannot allocate memory|failed to (?:allocate|reserve)|out of memory|memory exhausted|Memory allocation failed|failed to create new OS thread|failed to map segment|Too many open files/i;
 /** Registers and stack frames at the end of the output. */
 const GO_CRASH = /^(?:rflags +0x|goroutine \d+ \[)/m;
-/** Messages of the programs that start the tool (see `dropRights`), and of the dynamic loader. */
-const LAUNCHER = /^(?:unshare|setpriv|prlimit|nice): |: error while loading shared libraries: /m;
+/** Messages of the programs that start the tool (see `jailProgram`), and of the dynamic loader. */
+const LAUNCHER = /^(?:bwrap|unshare|setpriv|prlimit|nice): |: error while loading shared libraries: /m;
 
 export type ToolResult = Pick<RunResult, "code" | "signal" | "stderr" | "timedOut">;
 

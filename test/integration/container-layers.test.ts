@@ -151,6 +151,68 @@ test("deletions, replacements and attributes follow the specification", async (c
   assert.match(await look(`ea_list /${longName}`), /user\.note \(4\) = "kept"/);
 });
 
+/** CAP_NET_RAW and CAP_SETFCAP. These bytes are not valid as text. */
+const FILE_CAPABILITY = Buffer.from("0100000200200080000000000000000000000000", "hex");
+
+test("files keep their owners, modes and capabilities, and folders that no layer lists belong to root", async (context) => {
+  if (!hasRoot(context)) return;
+  // As in the node's service.
+  const umask = process.umask(0o077);
+  context.after(() => process.umask(umask));
+  const owned = (uid: number, gid: number) => ({ uid: String(uid), gid: String(gid) });
+  const look = await importLayers(
+    archiveOfLayers([
+      layer(
+        app,
+        { name: "bin/su", mode: 0o4755 },
+        { name: "bin/wall", mode: 0o6711, pax: owned(65_532, 5) },
+        { name: "bin/ping", pax: { "SCHILY.xattr.security.capability": FILE_CAPABILITY, ...owned(7, 8) } },
+        { name: "link", type: "2", linkName: "/bin/su", pax: owned(33, 34) },
+        { name: "closed", type: "5", mode: 0o000, pax: owned(1_000_660_000, 197_121) },
+        { name: "closed/shadow", mode: 0o000, content: "secret" },
+        { name: "shared", type: "5", mode: 0o3775, pax: owned(0, 50) },
+      ),
+      layer({ name: "shared/unlisted/file" }, { name: "closed/hard", type: "1", linkName: "bin/wall" }),
+    ]),
+  );
+  const expected = {
+    "/": "0755 0:0",
+    "/lost+found": "0700 0:0",
+    "/bin": "0755 0:0",
+    "/bin/su": "04755 0:0",
+    "/bin/wall": "06711 65532:5",
+    "/bin/ping": "0644 7:8",
+    "/link": "0777 33:34",
+    "/closed": "0000 1000660000:197121",
+    "/closed/shadow": "0000 0:0",
+    "/closed/hard": "06711 65532:5",
+    "/shared": "03775 0:50",
+    "/shared/unlisted": "02755 0:50",
+  };
+  for (const [path, facts] of Object.entries(expected)) {
+    const [, mode, uid, gid] = /Mode: +(\d+).*User: +(\d+) +Group: +(\d+)/s.exec(await look(`stat ${path}`)) ?? [];
+    assert.equal(`${mode} ${uid}:${gid}`, facts, path);
+  }
+  assert.equal(await look("cat /closed/shadow"), "secret");
+  assert.match(await look("ea_list /bin/ping"), /security\.capability \(20\) = 01 00 00 02 00 20 00 80 /);
+});
+
+test("attributes that only the host's root may set are left out, and the layer is still checked", async (context) => {
+  if (!hasRoot(context)) return;
+  const pax = {
+    "SCHILY.xattr.security.capability": FILE_CAPABILITY,
+    "SCHILY.xattr.security.ima": "signature",
+    "SCHILY.xattr.trusted.note": "of the builder",
+    "SCHILY.xattr.user.note": "kept",
+  };
+  const marked = layer({ ...app, pax });
+  const look = await importLayers(archiveOfLayers([marked, marked], { pack: gzipSync }));
+  const names = (await look("ea_list /bin/app")).match(/\w+\.\w+/g);
+  assert.deepEqual(names?.toSorted(), ["security.capability", "user.note"]);
+  const { cause } = await refusal(archiveOfLayers([layer(app)], { pack: () => marked }));
+  assert.match(String(cause), /cannot be unpacked/);
+});
+
 for (const [name, pack, mediaType] of [
   ["gzip", gzipSync, "application/vnd.docker.image.rootfs.diff.tar.gzip"],
   ["zstd", zstdCompressSync, "application/vnd.oci.image.layer.v1.tar+zstd"],
@@ -230,6 +292,8 @@ test("a sparse file or a small layer that would fill the node's disk is refused 
   assert.match(String(sparse.cause), /more data than an image may have/);
   const deep = await refusal(archiveOfLayers([layer({ name: "x", pax: { path: `${"d/".repeat(400_000)}x` } })]));
   assert.match(String(deep.cause), /a path with 400001 parts/);
+  const pax = { "SCHILY.xattr.security.capability": FILE_CAPABILITY, path: `${"d/".repeat(200)}x` };
+  assert.match(String((await refusal(archiveOfLayers([layer({ name: "x", pax })]))).cause), /a path with 201 parts/);
 });
 
 test("a small archive with a huge file is refused before the file fills the disk of the node", async (context) => {

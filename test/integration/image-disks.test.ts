@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
-import { chmod, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
+import { mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { before, after, test, type TestContext } from "node:test";
@@ -128,18 +128,21 @@ async function withStarvedQemuImg(context: TestContext, failures: number): Promi
   context.after(() => rm(folder, { recursive: true }));
   // At least 20 MB are needed to load the program and its libraries, and always more than 100 MB for its threads.
   const memoryBytes = 60_000_000;
-  // The converter has no privileges and counts its runs here.
-  await chmod(folder, 0o777);
   const real = findTool("qemu-img", imageTools.tools);
-  const script = `#!/bin/sh
-echo run >> ${folder}/runs
-[ "$(wc -l < ${folder}/runs)" -gt ${failures} ] || exec prlimit --as=${memoryBytes} ${real} "$@"
-exec ${real} "$@"
-`;
-  await writeFile(join(folder, "qemu-img"), script, { mode: 0o755 });
+  const install = (limit: string): Promise<void> =>
+    writeFile(join(folder, "qemu-img"), `#!/bin/sh\nexec ${limit} ${real} "$@"\n`, { mode: 0o755 });
+  await install(`prlimit --as=${memoryBytes}`);
+  let attempts = 0;
   const store = await openImageStore(join(folder, "images"), {
     tools: { ...imageTools.tools, path: `${folder}:${imageTools.tools.path}` },
-    clock: { ...imageTools.clock, delay: () => Promise.resolve() },
+    clock: {
+      ...imageTools.clock,
+      async delay(delayMs, signal) {
+        // Only the pauses between attempts are that long.
+        if (delayMs < 1_000) return imageTools.clock.delay(delayMs, signal);
+        if (++attempts === failures) await install("");
+      },
+    },
   });
   context.after(() => store.stop());
   return store;

@@ -5,17 +5,13 @@ import { formatTarHeader, tarPaddingBytes, type TarHeader } from "#base/tar-head
 export interface LayerEntry extends Omit<TarHeader, "sizeBytes"> {
   readonly content?: string | Buffer;
   /** PAX records, for example a long path or extended attributes. */
-  readonly pax?: Readonly<Record<string, string>>;
+  readonly pax?: Readonly<Record<string, string | Buffer>>;
 }
 
 export function tarOf(entries: readonly LayerEntry[]): Buffer {
   const blocks = entries.flatMap(({ content = "", pax, ...header }) => {
     const data = Buffer.from(content);
-    const records = Buffer.from(
-      Object.entries(pax ?? {})
-        .map(paxRecord)
-        .join(""),
-    );
+    const records = Buffer.concat(Object.entries(pax ?? {}).map(paxRecord));
     return [
       ...(pax === undefined ? [] : [...withHeader({ name: "pax", type: "x" }, records)]),
       ...withHeader(header, data),
@@ -28,11 +24,11 @@ function withHeader(header: Omit<TarHeader, "sizeBytes">, data: Buffer): readonl
   return [formatTarHeader({ ...header, sizeBytes: data.length }), data, Buffer.alloc(tarPaddingBytes(data.length))];
 }
 
-function paxRecord([key, value]: [string, string]): string {
-  const rest = ` ${key}=${value}\n`;
-  let length = Buffer.byteLength(rest);
-  while (length !== Buffer.byteLength(rest) + String(length).length) length++;
-  return `${length}${rest}`;
+function paxRecord([key, value]: [string, string | Buffer]): Buffer {
+  const rest = Buffer.concat([` ${key}=`, value, "\n"].map((part) => Buffer.from(part)));
+  let length = rest.length;
+  while (length !== rest.length + String(length).length) length++;
+  return Buffer.concat([Buffer.from(String(length)), rest]);
 }
 
 export interface LayerImageOptions {

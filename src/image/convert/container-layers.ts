@@ -1,18 +1,19 @@
 /**
  * Prepares the layers of a container image for umoci: decompresses them, and refuses layers that would become too
- * large, because umoci has no limits.
+ * large, because umoci has no limits. It also hides the attributes at which umoci would fail in the jail.
  */
 import { createHash } from "node:crypto";
+import { createReadStream } from "node:fs";
 import { open, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { invalidOciImage } from "#model/image/oci-image.ts";
 import { toStorageError } from "#process/storage-error.ts";
-import { type ByteReader, createByteReader, remainingOf } from "../formats/byte-reader.ts";
-import type { Confined } from "./confine.ts";
+import { createByteReader, remainingOf } from "../formats/byte-reader.ts";
+import type { Confined } from "./jail-converter.ts";
 import { COMPRESSION_START_BYTES, decompress, recognizeCompression } from "./decompress.ts";
 import { TooMuchData } from "./too-much-data.ts";
-import { readTar } from "../formats/tar-reader.ts";
+import { readTar, type TarEntry } from "../formats/tar-reader.ts";
 
 export interface LayerOptions extends Confined {
   /** Limit for all files of all layers, unpacked. */
@@ -22,6 +23,8 @@ export interface LayerOptions extends Confined {
 export interface PreparedLayer {
   /** Checksum of the uncompressed archive, which is its name in the directory. */
   readonly sha256: string;
+  /** The checksum that it had before its attributes were hidden. */
+  readonly originalSha256: string;
   readonly sizeBytes: number;
 }
 
@@ -31,6 +34,8 @@ const MAXIMUM_FILES = 2_000_000;
 const MAXIMUM_DEPTH = 200;
 /** A directory or a small file takes this much of the disk. */
 const BLOCK_BYTES = 4_096;
+/** Setting these needs CAP_SYS_ADMIN. They describe the machine that built the image, not the program. */
+const PRIVILEGED_ATTRIBUTE = /^SCHILY\.xattr\.(?:trusted\.|security\.(?!capability$))/;
 
 /**
  * @param names of the layers in the directory; a layer may occur several times
@@ -50,10 +55,10 @@ export async function prepareLayers(
     const packed = createByteReader(file.createReadStream({ autoClose: false }) as AsyncIterable<Buffer>, signal);
     const compression = recognizeCompression(await packed.peek(COMPRESSION_START_BYTES));
     const unpacked = compression === undefined ? remainingOf(packed) : decompress(compression, packed, options);
-    const sha256 = await storeChecked(unpacked, `${path}.tar`, budget, signal);
+    const { sha256, originalSha256 } = await storeChecked(unpacked, `${path}.tar`, budget, signal);
     if (sha256 !== name) await rm(path);
     await rename(`${path}.tar`, join(directory, sha256));
-    prepared.set(name, { sha256, sizeBytes: (await stat(join(directory, sha256))).size });
+    prepared.set(name, { sha256, originalSha256, sizeBytes: (await stat(join(directory, sha256))).size });
   }
   return names.flatMap((name) => prepared.get(name) ?? []);
 }
@@ -63,13 +68,12 @@ interface Budget {
   files: number;
 }
 
-/** @returns the checksum */
 async function storeChecked(
   layer: AsyncIterable<Uint8Array>,
   path: string,
   budget: Budget,
   signal: AbortSignal,
-): Promise<string> {
+): Promise<Omit<PreparedLayer, "sizeBytes">> {
   await using file = await open(path, "wx", 0o600);
   const hash = createHash("sha256");
   let remainingBytes = budget.bytes;
@@ -78,24 +82,40 @@ async function storeChecked(
       remainingBytes -= piece.length;
       if (remainingBytes < 0) throw new TooMuchData("container image");
       hash.update(piece);
-      await file.writeFile(piece).catch((error: unknown) => {
-        throw toStorageError(error);
-      });
+      await file.writeFile(piece).catch(throwStorageError);
       yield piece;
     }
   }
+  let hiddenCount = 0;
+  async function hideAttribute(key: string, position: number): Promise<void> {
+    if (!PRIVILEGED_ATTRIBUTE.test(key)) return;
+    // Readers ignore a key that they do not know.
+    await file.write("X", position).catch(throwStorageError);
+    hiddenCount++;
+  }
   const reader = createByteReader(copied(), signal);
   try {
-    await requireBounded(reader, budget);
+    await requireBounded(readTar(reader, hideAttribute), budget);
   } finally {
     reader.close();
   }
+  const originalSha256 = hash.digest("hex");
+  return { originalSha256, sha256: hiddenCount === 0 ? originalSha256 : await sumOf(path, signal) };
+}
+
+async function sumOf(path: string, signal: AbortSignal): Promise<string> {
+  const hash = createHash("sha256");
+  for await (const piece of createReadStream(path, { signal })) hash.update(piece as Buffer);
   return hash.digest("hex");
 }
 
-async function requireBounded(layer: ByteReader, budget: Budget): Promise<void> {
+function throwStorageError(error: unknown): never {
+  throw toStorageError(error);
+}
+
+async function requireBounded(entries: AsyncIterable<TarEntry>, budget: Budget): Promise<void> {
   let previous: readonly string[] = [];
-  for await (const { name, unpackedBytes } of readTar(layer)) {
+  for await (const { name, unpackedBytes } of entries) {
     const path = name.split("/");
     if (path.length > MAXIMUM_DEPTH) throw invalidOciImage(`a layer has a path with ${path.length} parts`);
     // A single entry may create many directories.

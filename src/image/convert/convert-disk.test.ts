@@ -15,7 +15,7 @@ it("closes its files when the conversion cannot begin: Node.js ends a process th
   const opened: FileHandle[] = [];
   const options = {
     ...imageTools,
-    isRoot: true,
+    user: { uid: 1, gid: 1 },
     temporaryDirectory,
     maximumBytes: 1,
     async open(...args: Parameters<typeof open>) {

@@ -1,5 +1,5 @@
 /**
- * Converts disks of other hypervisors to qcow2 with qemu-img. It runs without permissions and gets two open files
+ * Converts disks of other hypervisors to qcow2 with qemu-img. It runs in the jail and gets two open files
  * without names. It can access nothing else, and a crash leaves nothing behind.
  */
 import { randomUUID } from "node:crypto";
@@ -12,7 +12,6 @@ import type { OpenFile } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { messageOf } from "#process/tool-failure.ts";
 import { type ByteReader, remainingOf } from "../formats/byte-reader.ts";
-import { confine, confinedUser } from "./confine.ts";
 import { hasMagic } from "../formats/file-signatures.ts";
 import { runTool, type ToolOptions } from "./run-tool.ts";
 import { TooMuchData } from "./too-much-data.ts";
@@ -85,7 +84,7 @@ export async function* toQcow2(
   options: ConvertOptions,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
-  const user = confinedUser(options);
+  const { user } = options;
   if (user !== undefined) await original.chown(user.uid, user.gid);
   const converted = await openNameless(options);
   try {
@@ -128,7 +127,7 @@ async function openNameless(options: ConvertOptions): Promise<FileHandle> {
   try {
     file = await (options.open ?? open)(path, "wx+", 0o600);
     await rm(path);
-    const user = confinedUser(options);
+    const { user } = options;
     if (user !== undefined) await file.chown(user.uid, user.gid);
     return file;
   } catch (error) {
@@ -161,7 +160,7 @@ async function runQemuImg(
   // The formats are explicit, so that qemu-img does not guess them from the content or open a backing file.
   const source = `json:${JSON.stringify({ driver: format, file, ...(format === "vmdk" ? { backing: null } : {}) })}`;
   const args = ["convert", "-O", "qcow2", source, "/proc/self/fd/4"];
-  const run = { tool: "qemu-img", args, confine, extra: [original, converted], timeoutMs: TIMEOUT_MS };
+  const run = { tool: "qemu-img", args, extra: [original, converted], timeoutMs: TIMEOUT_MS };
   const rejection = await runTool(run, options, signal);
   if (rejection === undefined) return;
   if (rejection.signal === "SIGXFSZ" || /File too large/.test(rejection.stderr)) throw new TooMuchData("disk");

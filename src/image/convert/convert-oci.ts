@@ -1,9 +1,13 @@
 /**
  * Converts a container image to a disk. The layers become an ext4 file system, together with a script that starts the
  * image's program. umoci applies the layers with their deletions, and does not follow paths and links to the outside.
+ *
+ * Files of all owners need a few capabilities, so each program sees only its input, and can change only one folder:
+ *
+ *   layout ─umoci─► unpacked/bundle/rootfs ─mkfs.ext4─► disk/disk.raw
  */
 import { createHash } from "node:crypto";
-import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readFile, realpath, rm, stat, writeFile } from "node:fs/promises";
 import { constants } from "node:os";
 import { join } from "node:path";
 import * as z from "zod/mini";
@@ -20,14 +24,15 @@ import {
 } from "#model/image/oci-image.ts";
 import { quoteWordsForShell } from "#base/shell-words.ts";
 import { type DiskUsage, measureDiskUsage } from "#process/disk-usage.ts";
-import { ForeignFolder } from "#process/foreign-folder.ts";
+import { ForeignFolder, removeTree } from "#process/foreign-folder.ts";
+import type { JailUser } from "#process/jail/user-ids.ts";
 import { messageOf } from "#process/tool-failure.ts";
 import type { ByteReader } from "../formats/byte-reader.ts";
-import { confineAsRoot, MAXIMUM_WRITTEN_BYTES } from "./confine.ts";
 import { storeContainerArchive } from "./container-archive.ts";
 import { type PreparedLayer, prepareLayers } from "./container-layers.ts";
 import { type ConvertOptions, toQcow2 } from "./convert-disk.ts";
-import { runTool } from "./run-tool.ts";
+import { MAXIMUM_WRITTEN_BYTES } from "./jail-converter.ts";
+import { runTool, type ToolRun } from "./run-tool.ts";
 import { MKE2FS_CONFIG } from "#model/image/mke2fs-config.ts";
 
 const NAME = "image";
@@ -39,6 +44,8 @@ const DISK_BYTES_PER_INODE = 16_384;
 /** As C libraries number them on Linux. */
 const FIRST_REAL_TIME_SIGNAL = 34;
 const LAST_SIGNAL = 64;
+/** In this order: owners, files of other owners (two), setgid bits, file capabilities, and device nodes. */
+const UNPACKING_CAPABILITIES = ["chown", "dac_override", "fowner", "fsetid", "setfcap", "mknod"];
 const UNKNOWN_USER = "Its USER is not in its /etc/passwd or /etc/group. Create the user in the image, or use a number.";
 const AGAIN = "Save it again, and compare its checksum with that of its source.";
 
@@ -48,57 +55,73 @@ export async function* convertOciArchive(
   options: ConvertOptions,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
-  if (!options.isRoot) {
+  const { user } = options;
+  if (user === undefined) {
     throw new BlixardError("UNIMPLEMENTED", "only a node that runs as root can convert container images", {
       hint: "Import the image through such a node: its files keep their owners.",
     });
   }
-  const directory = await mkdtemp(join(options.temporaryDirectory, "oci-"));
+  // Only root may enter it, so nobody can start the setuid programs of the image. No jail shows it.
+  const directory = await mkdtemp(join(await realpath(options.temporaryDirectory), "oci-"));
   try {
-    const disk = join(directory, "disk.raw");
-    await makeDisk(source, directory, disk, options, signal);
+    await makeDisk(source, directory, { ...options, user }, signal);
     await using folder = await ForeignFolder.open(directory);
-    await using file = await folder.openFile("disk.raw");
+    await using file = await folder.openFile("disk/disk.raw");
     yield* toQcow2("raw", file, options, signal);
   } finally {
-    await rm(directory, { recursive: true, force: true });
+    await removeTree(directory);
   }
 }
 
 async function makeDisk(
   source: ByteReader,
   directory: string,
-  disk: string,
-  options: ConvertOptions,
+  options: ConvertOptions & { readonly user: JailUser },
   signal: AbortSignal,
 ): Promise<void> {
-  const environment = { MKE2FS_CONFIG: join(directory, "mke2fs.conf") };
-  await writeFile(environment.MKE2FS_CONFIG, MKE2FS_CONFIG);
-  const run = async (tool: string, args: readonly string[], hint: string, output?: string): Promise<void> => {
-    const call = { tool, args, environment, confine: confineAsRoot, cwd: directory, timeoutMs: TIMEOUT_MS };
-    const rejection = await runTool(output === undefined ? call : { ...call, output }, options, signal);
+  const run = async (call: Omit<ToolRun, "timeoutMs">, hint: string): Promise<void> => {
+    const rejection = await runTool({ ...call, timeoutMs: TIMEOUT_MS }, options, signal);
     if (rejection === undefined) return;
-    const cause = new BlixardError("INTERNAL", messageOf(tool, rejection));
+    const cause = new BlixardError("INTERNAL", messageOf(call.tool, rejection));
     const lacksUser = /unable to find (?:user|group)/.test(cause.message);
     const advice = lacksUser ? UNKNOWN_USER : hint;
     throw new BlixardError("IMAGE_INVALID", "the container image cannot be unpacked", { cause, hint: advice });
   };
-  const blobs = join(directory, "layout", "blobs", "sha256");
+  const [layout, unpacked, disk] = [join(directory, "layout"), join(directory, "unpacked"), join(directory, "disk")];
+  for (const folder of [unpacked, disk]) await mkdir(folder);
+  const blobs = join(layout, "blobs", "sha256");
   await mkdir(blobs, { recursive: true });
   const image = await storeContainerArchive(source, blobs, options.maximumBytes, options.containerImage);
   const configPath = join(blobs, image.config);
   if ((await stat(configPath)).size > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its config is too large");
   const config = parseOciJson(ociConfigSchema, await readFile(configPath, "utf8"), `config sha256:${image.config}`);
   requireOciPlatform(config);
-  await writeLayout(directory, config, await prepareLayers(blobs, image.layers, options, signal));
-  await run("umoci", ["unpack", "--image", `layout:${NAME}`, "bundle"], AGAIN, join(directory, "bundle"));
-  await rm(join(directory, "layout"), { recursive: true });
-  const root = join(directory, "bundle", "rootfs");
-  await writeStart(directory, config);
+  await writeLayout(layout, config, await prepareLayers(blobs, image.layers, options, signal));
+
+  const bundle = join(unpacked, "bundle");
+  const unpack = ["unpack", "--image", `../layout:${NAME}`, "bundle"];
+  const unpacking = { folder: unpacked, reads: [layout], capabilities: UNPACKING_CAPABILITIES };
+  await run({ tool: "umoci", args: unpack, rules: unpacking, output: bundle }, AGAIN);
+  await rm(layout, { recursive: true });
+  // Folders that a layer does not list belong to root, but umoci has made them as its own user.
+  const owning = { folder: unpacked, capabilities: ["chown", "dac_override"] };
+  for (const change of [
+    [`--from=${options.user.uid}`, "0"],
+    [`--from=:${options.user.gid}`, ":0"],
+  ]) {
+    await run({ tool: "chown", args: ["--recursive", "--no-dereference", ...change, "."], rules: owning }, AGAIN);
+  }
+  // This also refuses a root that is a link.
+  await writeStart(unpacked, config);
+
+  const [root, environment] = [join(bundle, "rootfs"), { MKE2FS_CONFIG: join(directory, "mke2fs.conf") }];
+  await writeFile(environment.MKE2FS_CONFIG, MKE2FS_CONFIG);
   const { mebibytes, inodes } = planRootDisk(await measureDiskUsage(root));
-  const layOut = ["-q", "-m", "0", "-N", String(inodes), "-d", root, disk, `${mebibytes}M`];
-  await run("mkfs.ext4", layOut, "Check the disk space of the node.", disk);
-  await rm(join(directory, "bundle"), { recursive: true });
+  const output = join(disk, "disk.raw");
+  const args = ["-q", "-m", "0", "-N", String(inodes), "-d", root, output, `${mebibytes}M`];
+  const rules = { folder: disk, reads: [root, environment.MKE2FS_CONFIG], capabilities: ["dac_override"] };
+  await run({ tool: "mkfs.ext4", args, rules, environment, output }, "Check the disk space of the node.");
+  await removeTree(unpacked);
 }
 
 /** Half of the disk remains free for files of the program, or less if the tools could not write such a disk. Pure. */
@@ -109,8 +132,7 @@ export function planRootDisk({ bytes, entries }: DiskUsage): { readonly mebibyte
 }
 
 /** umoci needs a directory with one image. */
-async function writeLayout(directory: string, config: OciConfig, layers: readonly PreparedLayer[]): Promise<void> {
-  const layout = join(directory, "layout");
+async function writeLayout(layout: string, config: OciConfig, layers: readonly PreparedLayer[]): Promise<void> {
   const describe = async (kind: string, sha256: string): Promise<OciDescriptor> => {
     const { size } = await stat(join(layout, "blobs", "sha256", sha256));
     return { mediaType: `application/vnd.oci.image.${kind}`, digest: `sha256:${sha256}`, size };
@@ -121,11 +143,14 @@ async function writeLayout(directory: string, config: OciConfig, layers: readonl
     await writeFile(join(layout, "blobs", "sha256", sha256), text);
     return describe(kind, sha256);
   };
+  // umoci still refuses a layer that was not what the config says.
+  const changed = new Map(layers.map((layer) => [`sha256:${layer.originalSha256}`, `sha256:${layer.sha256}`]));
+  const sums = config.rootfs?.diff_ids?.map((sum) => changed.get(sum) ?? sum);
   const manifest = {
     schemaVersion: 2,
     mediaType: "application/vnd.oci.image.manifest.v1+json",
     // umoci refuses an image that does not name its system.
-    config: await store("config.v1+json", { ...config, os: "linux" }),
+    config: await store("config.v1+json", { ...config, os: "linux", rootfs: { ...config.rootfs, diff_ids: sums } }),
     layers: await Promise.all(layers.map(({ sha256 }) => describe("layer.v1.tar", sha256))),
   };
   const annotations = { "org.opencontainers.image.ref.name": NAME };
@@ -147,6 +172,7 @@ const bundleSchema = z.object({ process: omittable(processSchema) });
 async function writeStart(directory: string, image: OciConfig): Promise<void> {
   await using bundle = await ForeignFolder.below(directory, "bundle");
   await using config = await bundle.openFile("config.json");
+  if ((await config.stat()).size > 2 * MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its config is too large");
   const { process = {} } = parseOciJson(bundleSchema, await config.readFile("utf8"), "config.json of umoci");
   const program = planProgram(process, image);
   await using root = await bundle.openFolder("rootfs");

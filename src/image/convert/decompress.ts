@@ -1,15 +1,14 @@
-/** Decompresses disks. Node.js supports gzip and zstd; xz is a separate program. */
-import { Readable, type Transform } from "node:stream";
+/** Decompresses disks and layers in the jail. Node.js has the decoders for gzip and zstd; xz is a separate program. */
+import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { constants, createGunzip, createZstdDecompress } from "node:zlib";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
-import { findTool } from "#process/find-tool.ts";
+import { NODE_FLAGS } from "#process/node-flags.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
 import { type ByteReader, remainingOf } from "../formats/byte-reader.ts";
 import { hasMagic, skipMetadataFrames } from "../formats/file-signatures.ts";
-import { type Confined, confine } from "./confine.ts";
+import { type Confined, jailConverter } from "./jail-converter.ts";
 
 const COMPRESSIONS = [
   { name: "gzip", magic: "\x1f\x8b" },
@@ -34,66 +33,37 @@ const MAXIMUM_WINDOW_LOG = 27;
 /** The strongest preset of xz needs 65 MiB. */
 const XZ_MEMORY_BYTES = 256 * 2 ** 20;
 
+/** Zeros may follow the compressed data. They are read, too, because the file's checksum is only known at its end. */
+const DECODER = `const zlib = require("node:zlib"), chunkSize = 2 ** 18;
+const params = { [zlib.constants.ZSTD_d_windowLogMax]: ${MAXIMUM_WINDOW_LOG} };
+const decoder = process.argv[1] === "gzip" ? zlib.createGunzip({ chunkSize }) : zlib.createZstdDecompress({ chunkSize, params });
+decoder.on("error", ({ message }) => process.stderr.write(message, () => process.exit(1)));
+process.stdin.pipe(decoder).pipe(process.stdout);`;
+
+function planDecoder(compression: Compression): readonly [tool: string, ...args: string[]] {
+  if (compression !== "xz") return [process.execPath, ...NODE_FLAGS, "--eval", DECODER, compression];
+  return ["xz", "--decompress", "--stdout", "--threads=1", `--memlimit-decompress=${XZ_MEMORY_BYTES}`];
+}
+
 /**
  * The decompressed bytes. Memory use is limited; the caller must limit the size.
  * @throws BlixardError IMAGE_INVALID if they are damaged, TOOL_MISSING, RESOURCES_EXHAUSTED; errors of `source`
  */
-export function decompress(
+export async function* decompress(
   compression: Compression,
   source: ByteReader,
   confined: Confined,
 ): AsyncGenerator<Uint8Array, void> {
-  switch (compression) {
-    case "gzip":
-      return transform(compression, source, createGunzip());
-    case "zstd":
-      return transform(
-        compression,
-        source,
-        createZstdDecompress({ params: { [constants.ZSTD_d_windowLogMax]: MAXIMUM_WINDOW_LOG } }),
-      );
-    case "xz":
-      return runXz(source, confined);
-  }
-}
-
-async function* transform(
-  compression: Compression,
-  source: ByteReader,
-  decoder: Transform,
-): AsyncGenerator<Uint8Array, void> {
-  // Ends the decoder if the source fails, and the source if the decoder is cancelled.
-  const sent = pipeline(Readable.from(remainingOf(source)), decoder).then(
-    () => undefined,
-    (error: unknown) => error,
-  );
-  try {
-    // Zeros may follow the compressed data. They are read, too, because the file's checksum is only known at its end.
-    for await (const piece of decoder.iterator({ destroyOnReturn: false })) yield piece as Buffer;
-    const failure = await sent;
-    if (failure !== undefined) throw failure;
-  } catch (error) {
-    if (error instanceof BlixardError || !isDecoderError(error)) throw error;
-    throw damaged(compression, error.message, error);
-  } finally {
-    decoder.destroy();
-  }
-}
-
-function isDecoderError(error: unknown): error is Error {
-  return error instanceof Error && "code" in error && /^(Z_|ZSTD_)/.test(String(error.code));
-}
-
-async function* runXz(source: ByteReader, confined: Confined): AsyncGenerator<Uint8Array, void> {
-  const options = ["--decompress", "--stdout", "--threads=1", `--memlimit-decompress=${XZ_MEMORY_BYTES}`];
+  const [tool, ...args] = planDecoder(compression);
   const child = await spawnProcess({
-    ...confine(confined, findTool("xz", confined.tools), options),
+    ...jailConverter(tool, confined),
+    args,
     parentDeathSignal: "KILL",
     stdin: "pipe",
     stdout: "pipe",
   });
   const { stdin, stdout } = child;
-  if (stdin === undefined || stdout === undefined) throw new BlixardError("INTERNAL", "xz has no pipes");
+  if (stdin === undefined || stdout === undefined) throw new BlixardError("INTERNAL", "the decoder has no pipes");
   const sent = pipeline(Readable.from(remainingOf(source)), stdin).then(
     () => undefined,
     (error: unknown) => error,
@@ -101,12 +71,12 @@ async function* runXz(source: ByteReader, confined: Confined): AsyncGenerator<Ui
   try {
     for await (const piece of stdout) yield piece as Buffer;
     const ended = { ...(await child.exited), stderr: child.stderrTail(), timedOut: false };
-    // If the source failed, xz misses the end of the file. If the pipe broke, xz failed.
+    // If the source failed, the decoder misses the end of the file. If the pipe broke, the decoder failed.
     const failure = await sent;
     if (failure !== undefined && !isBrokenPipe(failure)) throw failure;
-    const hostFailure = hostFailureOf("xz", ended);
+    const hostFailure = hostFailureOf(compression, ended);
     if (hostFailure !== undefined) throw hostFailure;
-    if (ended.code !== 0) throw damaged("xz", messageOf("xz", ended).replace("(stdin): ", ""));
+    if (ended.code !== 0) throw damaged(compression, messageOf(compression, ended).replace("(stdin): ", ""));
   } finally {
     child.kill("SIGKILL");
     stdin.destroy();
@@ -118,9 +88,8 @@ function isBrokenPipe(error: unknown): boolean {
   return ["EPIPE", "ECONNRESET"].includes(systemCodeOf(error) ?? "");
 }
 
-function damaged(compression: Compression, why: string, cause?: unknown): BlixardError {
+function damaged(compression: Compression, why: string): BlixardError {
   return new BlixardError("IMAGE_INVALID", `the file cannot be decompressed with ${compression}: ${why}`, {
-    cause,
     hint: "Download or copy it again, and compare its size and checksum with those of its source.",
   });
 }

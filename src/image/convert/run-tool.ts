@@ -1,22 +1,22 @@
 /** Runs programs that read images. Distinguishes a bad image from a host that has no resources left. */
-import { rm } from "node:fs/promises";
 import type { Clock } from "#base/clock.ts";
 import { toBlixardError } from "#base/errors.ts";
 import { retryWhile } from "#base/waiting.ts";
-import { findTool } from "#process/find-tool.ts";
+import { removeTree } from "#process/foreign-folder.ts";
 import { runCommand, type RunOptions } from "#process/run.ts";
 import { hostFailureOf, type ToolResult } from "#process/tool-failure.ts";
-import { type CommandLine, type Confined } from "./confine.ts";
+import { type Confined, type ConverterRules, jailConverter } from "./jail-converter.ts";
 
 export interface ToolOptions extends Confined {
   readonly clock: Clock;
 }
 
-export interface ToolRun extends Pick<RunOptions, "cwd" | "extra" | "timeoutMs"> {
+export interface ToolRun extends Pick<RunOptions, "extra" | "timeoutMs"> {
   readonly tool: string;
   readonly args: readonly string[];
-  readonly confine: (confined: Confined, command: string, args: readonly string[]) => CommandLine;
-  /** In addition to that of `confine`. */
+  /** Default: it sees no file of the import. */
+  readonly rules?: ConverterRules;
+  /** In addition to that of the jail. */
   readonly environment?: Readonly<Record<string, string>>;
   /** Removed before the tool runs again. */
   readonly output?: string;
@@ -38,16 +38,17 @@ export async function runTool(
   const mayRetry = (error: unknown, failures: number): boolean =>
     toBlixardError(error).code === "RESOURCES_EXHAUSTED" && failures < ATTEMPTS;
   return retryWhile({ clock: options.clock, backoff: BACKOFF, signal }, mayRetry, async (earlierFailures) => {
-    if (earlierFailures > 0 && run.output !== undefined) await rm(run.output, { recursive: true, force: true });
+    if (earlierFailures > 0 && run.output !== undefined) await removeTree(run.output);
     return runOnce(run, options, signal);
   });
 }
 
 async function runOnce(run: ToolRun, options: ToolOptions, signal: AbortSignal): Promise<ToolResult | undefined> {
-  const { tool, args, confine, cwd, extra, timeoutMs } = run;
-  const commandLine = confine(options, findTool(tool, options.tools), args);
-  const environment = { ...commandLine.environment, ...run.environment };
-  const result = await runCommand({ ...commandLine, environment, cwd, extra, timeoutMs, signal });
+  const { tool, args, rules, extra, timeoutMs } = run;
+  const jailed = jailConverter(tool, options, rules);
+  const environment = { ...jailed.environment, ...run.environment };
+  // Without input, it would get the host's /dev/null, whose owner a program with capabilities could change.
+  const result = await runCommand({ ...jailed, args, environment, extra, input: "", timeoutMs, signal });
   const failure = hostFailureOf(tool, result);
   if (failure !== undefined) throw failure;
   return result.code === 0 ? undefined : result;

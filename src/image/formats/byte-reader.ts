@@ -1,6 +1,8 @@
 /** Reads a stream in pieces with a maximum size. */
 import { unlessAborted } from "#base/waiting.ts";
 export interface ByteReader {
+  /** Number of bytes that `read` has returned. */
+  readonly position: number;
   /**
    * The next 1 to `maximumBytes` bytes, or undefined at the end. Copy them if you keep them.
    * @throws the reason of the signal, even while no data arrives
@@ -15,8 +17,12 @@ export interface ByteReader {
 export function createByteReader(source: AsyncIterable<Uint8Array>, signal: AbortSignal): ByteReader {
   const iterator = source[Symbol.asyncIterator]();
   let rest: Uint8Array = new Uint8Array(0);
+  let position = 0;
 
   return {
+    get position() {
+      return position;
+    },
     async read(maximumBytes) {
       while (rest.length === 0) {
         const result = await unlessAborted(iterator.next(), signal);
@@ -25,6 +31,7 @@ export function createByteReader(source: AsyncIterable<Uint8Array>, signal: Abor
       }
       const piece = rest.subarray(0, maximumBytes);
       rest = rest.subarray(piece.length);
+      position += piece.length;
       return piece;
     },
     async peek(bytes) {

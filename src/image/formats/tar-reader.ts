@@ -32,8 +32,14 @@ const MAXIMUM_EXTENSION_BYTES = 2 ** 20;
 /** Links, devices, directories and pipes have no content, whatever their size says. */
 const WITHOUT_CONTENT = "123456";
 
-/** @throws BlixardError IMAGE_INVALID if the archive is damaged or incomplete; what `reader` throws */
-export async function* readTar(reader: ByteReader): AsyncGenerator<TarEntry, void> {
+/**
+ * @param onPaxKey gets each key of an extended header, with its position in the archive
+ * @throws BlixardError IMAGE_INVALID if the archive is damaged or incomplete; what `reader` throws
+ */
+export async function* readTar(
+  reader: ByteReader,
+  onPaxKey?: (key: string, position: number) => Promise<void>,
+): AsyncGenerator<TarEntry, void> {
   let extensions = new Map<string, string>();
   for (;;) {
     const header = await readBlock(reader);
@@ -48,10 +54,14 @@ export async function* readTar(reader: ByteReader): AsyncGenerator<TarEntry, voi
     const size = Number(extensions.get("size") ?? readNumber(header, 124, 12));
     if (!Number.isSafeInteger(size) || size < 0) throw damagedTar("a file has no valid size");
     if ("xgLK".includes(type)) {
-      const text = await readExtension(reader, size);
-      if (type === "x") extensions = new Map([...extensions, ...parsePax(text)]);
-      if (type === "L") extensions.set("path", text.replace(/\0.*$/s, ""));
-      if (type === "K") extensions.set("linkpath", text.replace(/\0.*$/s, ""));
+      const { position } = reader;
+      const bytes = await readExtension(reader, size);
+      for (const { key, value, keyOffset } of type === "x" ? parsePax(bytes) : []) {
+        extensions.set(key, value);
+        await onPaxKey?.(key, position + keyOffset);
+      }
+      if (type === "L") extensions.set("path", readText(bytes, 0, size));
+      if (type === "K") extensions.set("linkpath", readText(bytes, 0, size));
       continue;
     }
     const sparse = await readSparse(reader, { header, type, extensions, size });
@@ -104,11 +114,11 @@ async function skipPadding(reader: ByteReader, contentBytes: number): Promise<vo
   }
 }
 
-async function readExtension(reader: ByteReader, bytes: number): Promise<string> {
+async function readExtension(reader: ByteReader, bytes: number): Promise<Buffer> {
   if (bytes > MAXIMUM_EXTENSION_BYTES) throw damagedTar("the names and attributes of a file are too long");
   const pieces = await Array.fromAsync(readContent(reader, bytes));
   await skipPadding(reader, bytes);
-  return Buffer.concat(pieces).toString("utf8");
+  return Buffer.concat(pieces);
 }
 
 // --- Headers
@@ -136,19 +146,16 @@ function readNumber(header: Buffer, offset: number, length: number): number {
   return field.reduce((value, byte, index) => value * 256 + (index === 0 ? byte & 0x7f : byte), 0);
 }
 
-/** Records of the form `LENGTH KEY=VALUE\n`, where the length is in bytes. */
-function parsePax(text: string): [string, string][] {
-  const records: [string, string][] = [];
-  const bytes = Buffer.from(text);
+/** Records of the form `LENGTH KEY=VALUE\n`, where the length is in bytes. A value need not be text. */
+function* parsePax(bytes: Buffer): Generator<{ key: string; value: string; keyOffset: number }, void> {
   for (let offset = 0; offset < bytes.length;) {
     const length = Number.parseInt(bytes.toString("latin1", offset, offset + 20), 10);
     if (!(length > 0)) break;
     const record = bytes.toString("utf8", offset, offset + length - 1);
     const [, key, value] = /^\d+ ([^=]+)=(.*)$/s.exec(record) ?? [];
-    if (key !== undefined && value !== undefined) records.push([key, value]);
+    if (key !== undefined && value !== undefined) yield { key, value, keyOffset: offset + record.indexOf(" ") + 1 };
     offset += length;
   }
-  return records;
 }
 
 // --- Sparse files

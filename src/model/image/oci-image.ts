@@ -42,6 +42,7 @@ export const ociConfigSchema = z.looseObject({
       StopSignal: text,
     }),
   ),
+  rootfs: omittable(z.looseObject({ diff_ids: texts })),
 });
 export type OciConfig = z.output<typeof ociConfigSchema>;
 

@@ -37,7 +37,10 @@ export interface JailRules {
   /** It looks up names. The folder has the host's present `resolv.conf`: see `resolver-copy.ts`. */
   readonly resolverDir?: string | undefined;
   readonly devices?: readonly Device[];
-  /** Without the prefix, for example `net_admin`. Default: none. */
+  /**
+   * Without the prefix, for example `net_admin`. Default: none. With one that overrides the owners or modes of files, it
+   * gets neither /proc nor devices, because it could change those of the host. Then give it only pipes as descriptors.
+   */
   readonly capabilities?: readonly string[];
   readonly usesIoUring?: boolean;
   /** Options of prlimit(1), for example `--nofile=1024`. */
@@ -56,6 +59,7 @@ export const JAIL_TOOLS = ["bwrap", "setpriv", "unshare", "mount"] as const;
 
 /** bubblewrap needs the first one to enter the folder, and setpriv needs the others. The program keeps none. */
 const ENTRY_CAPABILITIES = ["dac_override", "setuid", "setgid", "setpcap"];
+const FILE_CAPABILITIES = ["chown", "dac_override", "dac_read_search", "fowner"];
 const NAME_FILES = ["/etc/hosts", "/etc/nsswitch.conf"];
 
 /** @param command an absolute path. @throws BlixardError TOOL_MISSING */
@@ -94,16 +98,19 @@ function planNetwork({ network = "none" }: JailRules, tools: FindToolOptions): r
 function planRoot(programs: readonly string[], rules: JailRules, tools: FindToolOptions): readonly string[] {
   const { folder, reads = [], writes = [], devices = [], resolverDir } = rules;
   const names = resolverDir === undefined ? [] : [...NAME_FILES, resolverDir];
+  const overridesModes = rules.capabilities?.some((name) => FILE_CAPABILITIES.includes(name)) ?? false;
+  const shownDevices = overridesModes ? [] : ["null", "urandom", ...devices];
   const mounts: readonly Mount[] = [
     ...planReadableFiles(programs, [...reads, ...names], tools),
     ...(resolverDir === undefined ? [] : [["--symlink", `${resolverDir}/resolv.conf`, "/etc/resolv.conf"] as const]),
     ...[...(folder === undefined ? [] : [folder]), ...writes].map((path) => ["--bind", path, path] as const),
     // A device that the host lacks is left out, so that the program reports it.
-    ...["null", "urandom", ...devices].map((name) => ["--dev-bind-try", `/dev/${name}`, `/dev/${name}`] as const),
+    ...shownDevices.map((name) => ["--dev-bind-try", `/dev/${name}`, `/dev/${name}`] as const),
   ];
   // Only root could pass the folders that bubblewrap makes by itself.
   const parents = new Set(mounts.map(([, , path]) => dirname(path)).filter((path) => path !== "/"));
-  return [...[...parents].flatMap((path) => ["--dir", path]), ...mounts.flat(), "--proc", "/proc", "--remount-ro", "/"];
+  const proc = overridesModes ? [] : ["--proc", "/proc"];
+  return [...[...parents].flatMap((path) => ["--dir", path]), ...mounts.flat(), ...proc, "--remount-ro", "/"];
 }
 
 function planRights({ uid, gid }: JailUser, groups: readonly number[], rules: JailRules): readonly string[] {

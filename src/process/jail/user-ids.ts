@@ -34,7 +34,8 @@ export const sharedIds: Readonly<Record<IdRange, number>> = {
   relays: 65_534,
   egressGroups: 65_533,
   networkPrograms: 65_533,
-  converters: 65_532,
+  // Files of this user in a container image would become root's, and many images use 65532.
+  converters: 65_519,
   fixed: 65_531,
 };
 
@@ -76,9 +77,7 @@ export function openUserIds(range: IdRange, recordsDir: string, monotonicMs = ()
 
   function giveOut(folder: string): number {
     if (owners.size >= sweepCount) sweep(GRACE_MS);
-    // At random, so that several nodes on one machine hardly ever choose the same one.
-    let index = randomInt(RANGE_SIZE);
-    while (taken.has(index)) index = (index + 1) % RANGE_SIZE;
+    const index = chooseIndex(taken);
     mkdirSync(recordsDir, { recursive: true, mode: 0o700 });
     symlinkSync(relative(recordsDir, folder), recordOf(index));
     return remember(folder, index);
@@ -97,6 +96,22 @@ export function openUserIds(range: IdRange, recordsDir: string, monotonicMs = ()
       return userIn(range, known === undefined ? giveOut(folder) : remember(folder, known.index));
     },
   };
+}
+
+const borrowed = new Set<number>();
+
+/** A user for work that ends with this process, and leaves no files. Nobody else has it until it is disposed of. */
+export function borrowUser(range: IdRange): JailUser & Disposable {
+  const index = chooseIndex(borrowed);
+  borrowed.add(index);
+  return { ...userIn(range, index), [Symbol.dispose]: () => void borrowed.delete(index) };
+}
+
+/** At random, so that several nodes on one machine hardly ever choose the same one. */
+function chooseIndex(taken: ReadonlySet<number>): number {
+  let index = randomInt(RANGE_SIZE);
+  while (taken.has(index)) index = (index + 1) % RANGE_SIZE;
+  return index;
 }
 
 export function fixedUser(name: keyof typeof FIXED_USERS): JailUser {

@@ -2,14 +2,15 @@
  * Gives a disk with a path its file system. The host does this, because only it can see that no byte of a disk has ever
  * been written. It replaces the file in one step, so a crash leaves no half of a file system.
  */
-import { mkdir, open, rm, writeFile } from "node:fs/promises";
+import { chown, mkdir, open, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { parseJson } from "#base/json.ts";
 import { MKE2FS_CONFIG } from "#model/image/mke2fs-config.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
-import { findTool, toolEnvironment } from "#process/find-tool.ts";
+import { findTool } from "#process/find-tool.ts";
+import { removeTree } from "#process/foreign-folder.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { unreadable } from "../monitor/qmp-query.ts";
 import { inspectDisk, qemuImgOnDisk, type VmFiles } from "./confined-qemu-img.ts";
@@ -59,22 +60,24 @@ async function format({ vmId, directory, host }: VmFiles, { name, sizeBytes }: V
   const { tools, confinement } = host;
   const folder = join(directory.root, "formatting");
   const [raw, config] = [join(folder, "disk.raw"), join(folder, "mke2fs.conf")];
-  const run = async (tool: string, args: readonly string[]): Promise<void> => {
-    const command = findTool(tool, tools);
-    const environment = { ...toolEnvironment(command, tools), MKE2FS_CONFIG: config };
-    await runCommandOrThrow({ command, args, environment, timeoutMs: TIMEOUT_MS, signal });
+  const user = confinement.userOf(vmId);
+  const run = async (tool: string, args: readonly string[], writes: readonly string[] = []): Promise<void> => {
+    const jailed = confinement.confine(vmId, findTool(tool, tools), { folder, writes });
+    const environment = { ...jailed.environment, MKE2FS_CONFIG: config };
+    await runCommandOrThrow({ ...jailed, args, environment, timeoutMs: TIMEOUT_MS, signal });
   };
-  await replaceFile({ dir: directory.guest, user: confinement.userOf(vmId) }, diskFileName(name), async (target) => {
-    await rm(folder, { recursive: true, force: true });
+  await replaceFile({ dir: directory.guest, user }, diskFileName(name), async (target) => {
+    await removeTree(folder);
     await mkdir(folder, { mode: 0o700 });
     try {
       await writeFile(config, MKE2FS_CONFIG);
       const size = `${Math.min(sizeBytes, MAXIMUM_FORMATTED_BYTES) / 1024}K`;
-      await run("mkfs.ext4", ["-q", "-m", "0", "-i", String(BYTES_PER_INODE), "-L", name.slice(0, 16), raw, size]);
       await createDisk({ findQemuImg: () => findTool("qemu-img", tools), signal }, target, [], sizeBytes);
-      await run("qemu-img", ["convert", "-n", "--target-is-zero", "-f", "raw", "-O", "qcow2", raw, target]);
+      if (user !== undefined) for (const path of [config, folder, target]) await chown(path, user.uid, user.gid);
+      await run("mkfs.ext4", ["-q", "-m", "0", "-i", String(BYTES_PER_INODE), "-L", name.slice(0, 16), raw, size]);
+      await run("qemu-img", ["convert", "-n", "--target-is-zero", "-f", "raw", "-O", "qcow2", raw, target], [target]);
     } finally {
-      await rm(folder, { recursive: true, force: true });
+      await removeTree(folder);
     }
   });
 }

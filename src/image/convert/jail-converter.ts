@@ -1,0 +1,34 @@
+/** Puts a program that reads an untrusted image into the jail, with limits. */
+import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import { type JailedProgram, jailProgram, type JailRules } from "#process/jail/jail.ts";
+import type { JailUser } from "#process/jail/user-ids.ts";
+
+export interface Confined {
+  readonly tools: FindToolOptions;
+  /** No other import has this user. Undefined: the node is not root. */
+  readonly user: JailUser | undefined;
+}
+
+export type ConverterRules = Pick<JailRules, "folder" | "reads" | "capabilities">;
+
+const MAXIMUM_MEMORY_BYTES = 2 ** 30;
+/** Limit for files that they write, whatever the image contains. */
+export const MAXIMUM_WRITTEN_BYTES = 65 * 2 ** 30;
+
+/** With the umask of the node's service, only root could enter the folders that a layer does not list. */
+const USUAL_UMASK = ["/bin/sh", "-c", 'umask 022; exec "$@"', "sh"];
+
+/** @param tool a name, or an absolute path. @throws BlixardError TOOL_MISSING */
+export function jailConverter(tool: string, { tools, user }: Confined, rules: ConverterRules = {}): JailedProgram {
+  // Node.js reserves far more address space than it uses.
+  const memory = tool === process.execPath ? "data" : "as";
+  const limits = [`--${memory}=${MAXIMUM_MEMORY_BYTES}`, `--fsize=${MAXIMUM_WRITTEN_BYTES}`, "--core=0"];
+  const jailed = jailProgram(findTool(tool, tools), { ...rules, user, limits }, tools);
+  const wrapper = [...(rules.folder === undefined ? [] : USUAL_UMASK), ...jailed.jail.wrapper];
+  // Otherwise glibc reserves 64 MiB of address space per thread, and the threads of qemu-img reach the limit.
+  return {
+    ...jailed,
+    jail: { ...jailed.jail, wrapper },
+    environment: { ...jailed.environment, MALLOC_ARENA_MAX: "1" },
+  };
+}
