@@ -25,6 +25,9 @@ extern struct settings {
   const char *renewal;
 } settings;
 
+// Called by start.c. Returns the exit code.
+int dispatch(long count, char **arguments, char **environment);
+
 // --- port.c: sessions and frames
 
 enum frame_type { OPEN = 1, STARTED, DATA, END, CREDIT, SIGNAL, RESIZE, RESULT, CLOSE };

@@ -9,15 +9,12 @@ import fc from "fast-check";
 import * as frames from "#runtime/qemu/channel/frames.ts";
 import { greetAgent, type NativeAgent, startNativeAgent } from "#test/support/native-agent.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { compileAgent } from "./build.ts";
+import { compileAgent, SANITIZER_FLAGS } from "./build.ts";
 
 let agent: NativeAgent;
 
 before(async () => {
-  // With a compiler, undefined behaviour such as an index out of bounds also ends the agent.
-  const checks = ["-O0", "-fsanitize=undefined,bounds-strict", "-fsanitize-undefined-trap-on-error"];
-  const program = await compileAgent(checks).catch(() => undefined);
-  agent = await startNativeAgent(program === undefined ? {} : { program });
+  agent = await startNativeAgent({ program: await compileAgent(SANITIZER_FLAGS) });
   agent.stream.resume();
 });
 

@@ -12,11 +12,17 @@ import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 
 const TARGET = join(import.meta.dirname, "../../src/runtime/qemu/seed/agent-program.ts");
+/** start.c does the part of the hardening that a C library would do. */
 const FLAGS = [
-  ...["-std=gnu2x", "-Os", "-Wall", "-Wextra", "-Werror", "-static", "-nostdlib", "-ffreestanding", "-fno-pie"],
-  ...["-no-pie", "-fno-stack-protector", "-fno-asynchronous-unwind-tables", "-fcf-protection=none", "-fno-ident"],
-  "-Wl,-z,noexecstack,-z,noseparate-code,--build-id=none,-s",
+  ...["-std=gnu2x", "-Os", "-Wall", "-Wextra", "-Werror", "-nostdlib", "-ffreestanding", "-fpie", "-static-pie"],
+  // The canary is a variable, because the agent has no thread-local storage.
+  ...["-fstack-protector-strong", "-mstack-protector-guard=global", "-fstack-clash-protection", "-fcf-protection=none"],
+  ...["-ftrivial-auto-var-init=zero", "-fsanitize=bounds-strict", "-fsanitize-undefined-trap-on-error"],
+  ...["-fno-strict-overflow", "-fno-delete-null-pointer-checks", "-fno-asynchronous-unwind-tables", "-fno-ident"],
+  "-Wl,-z,noexecstack,-z,separate-code,-z,relro,-z,now,-z,text,--fatal-warnings,--build-id=none,-s",
 ];
+/** With these, all undefined behaviour that the compiler can detect ends the agent. */
+export const SANITIZER_FLAGS = ["-O0", "-fsanitize=undefined", "-fstrict-overflow"];
 
 function listSources(): readonly string[] {
   const names = readdirSync(import.meta.dirname).filter((name) => /\.[ch]$/.test(name));
@@ -42,6 +48,7 @@ export async function describeCompiler(): Promise<string> {
   return `${version} for ${(await runGcc(["-dumpmachine"])).trim()}`;
 }
 
+/** @param moreFlags may also name further sources @throws BlixardError TOOL_MISSING, TOOL_FAILED */
 export async function compileAgent(moreFlags: readonly string[] = []): Promise<Buffer> {
   const directory = await mkdtemp(join(tmpdir(), "blixard-agent-"));
   try {
@@ -54,7 +61,8 @@ export async function compileAgent(moreFlags: readonly string[] = []): Promise<B
 }
 
 if (import.meta.main) {
-  const program = await compileAgent();
+  // The fuzzer needs this build, so sources that break it are not shipped.
+  const [program] = await Promise.all([compileAgent(), compileAgent(SANITIZER_FLAGS)]);
   const lines = program.toString("base64").match(/.{1,112}/g) ?? [];
   await writeFile(
     TARGET,

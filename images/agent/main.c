@@ -85,8 +85,7 @@ static int run_and_record(const char *status_file, char **command, char **enviro
   return write_fully(open_file(status_file, O_WRONLY | O_CREAT | O_TRUNC), digits.text, length_of(digits.text)) != 0;
 }
 
-static int dispatch(long count, char **arguments) {
-  char **environment = arguments + count + 1;
+int dispatch(long count, char **arguments, char **environment) {
   const char *verb = count < 2 ? "" : arguments[1];
   if (equal(verb, "serve") && parse_settings(arguments + 2)) return serve();
   if (equal(verb, "grow") && count == 4) return !grow_file_system(arguments[2], arguments[3]);
@@ -96,10 +95,3 @@ static int dispatch(long count, char **arguments) {
   write_fully(2, usage, sizeof usage - 1);
   return USAGE;
 }
-
-// The kernel leaves the number of arguments on the stack, followed by the arguments and the environment.
-__attribute__((used)) static void start(long *stack) {
-  exit_with(dispatch(stack[0], (char **)(stack + 1)));
-}
-
-__asm__(".text\n.globl _start\n_start: mov %rsp, %rdi\n and $-16, %rsp\n call start\n");

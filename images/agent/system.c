@@ -43,7 +43,7 @@ void *allocate(size_t size) {
 
 // --- Memory and text
 
-void copy(void *target, const void *source, size_t size) {
+void (copy)(void *target, const void *source, size_t size) {
   typedef uint64_t __attribute__((may_alias, aligned(1))) word;
   char *to = target;
   const char *from = source;
@@ -119,7 +119,7 @@ char *join(char *target, size_t size, const char *const *parts) {
   return target;
 }
 
-size_t pack(char *target, size_t size, const char *const *words) {
+size_t (pack)(char *target, size_t size, const char *const *words) {
   size_t length = 0;
   for (; *words != NULL; words++) {
     size_t more = length_of(*words) + 1;
@@ -141,7 +141,7 @@ void close_file(int *file) {
   *file = -1;
 }
 
-long read_fully(int file, void *target, size_t size) {
+long (read_fully)(int file, void *target, size_t size) {
   size_t length = 0;
   while (length < size) {
     long more = sys(read, file, (char *)target + length, size - length);
@@ -161,7 +161,7 @@ long write_fully(int file, const void *source, size_t size) {
   return 0;
 }
 
-size_t read_text(const char *path, char *target, size_t size) {
+size_t (read_text)(const char *path, char *target, size_t size) {
   int file = open_file(path, O_RDONLY);
   long length = file < 0 ? 0 : read_fully(file, target, size - 1);
   close_file(&file);
@@ -170,7 +170,7 @@ size_t read_text(const char *path, char *target, size_t size) {
   return length;
 }
 
-char *read_line(const char *path, char *target, size_t size) {
+char *(read_line)(const char *path, char *target, size_t size) {
   read_text(path, target, size);
   return split(&target, '\n');
 }

@@ -80,3 +80,17 @@ struct directory {
 void open_directory(struct directory *directory, const char *path);
 // Skips "." and "..". NULL: there are no more, or `end` is a negative error.
 const char *next_name(struct directory *directory);
+
+// --- Does what _FORTIFY_SOURCE does for a C library: the agent ends if a target of known size is too small.
+// The definitions have their names in parentheses, so that these macros do not apply to them.
+
+static inline size_t require_room(size_t room, size_t size) {
+  if (size > room) __builtin_trap();
+  return size;
+}
+#define FITTING(target, size) require_room(__builtin_dynamic_object_size(target, 0), size)
+#define copy(target, source, size) copy(target, source, FITTING(target, size))
+#define pack(target, size, ...) pack(target, FITTING(target, size), __VA_ARGS__)
+#define read_fully(file, target, size) read_fully(file, target, FITTING(target, size))
+#define read_text(path, target, size) read_text(path, target, FITTING(target, size))
+#define read_line(path, target, size) read_line(path, target, FITTING(target, size))

@@ -17,6 +17,7 @@ const NOBODY = 65_534;
 export interface NativeAgent extends AsyncDisposable {
   /** Its state, and where its commands begin. */
   readonly directory: string;
+  readonly pid: number | undefined;
   readonly stream: Duplex;
   readonly hasEnded: boolean;
 }
@@ -48,6 +49,7 @@ export async function startNativeAgent(options: NativeAgentOptions = {}): Promis
   const stream = child.stdio[3] as Duplex;
   return {
     directory,
+    pid: child.pid,
     stream,
     get hasEnded() {
       return child.exitCode !== null || child.signalCode !== null;
