@@ -59,7 +59,8 @@ function inspect(pid: number) {
   const mounts = readProc(pid, "mountinfo").trim().split("\n");
   const writable = mounts.map((line) => line.split(" ").slice(4, 6)).filter(([, flags]) => flags?.startsWith("rw"));
   // A device node or a setuid program that it makes has no effect.
-  for (const [path, flags = ""] of writable) if (!path?.startsWith("/dev/")) assert.match(flags, /nosuid,nodev/, path);
+  for (const [path = "", flags = ""] of writable)
+    if (!path.startsWith("/dev/")) assert.match(flags, /nosuid,nodev/, path);
   const writes = writable.map(([path = ""]) => (path.startsWith(directory) ? basename(path) : path)).toSorted();
   if (held.length > 0) {
     assert.deepEqual(
