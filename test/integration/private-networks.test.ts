@@ -195,7 +195,13 @@ function testBorders(): void {
       { id: one.id, address: "", port: 0, wireGuard: undefined, isHealthy: true },
     ]).get(one.id)?.innerAddress;
     await using proxy = await scene.lab.enter(web.routerPath);
+    const published = { hostAddress: "0.0.0.0", hostPort: 8080 };
+    const ways = [["tcp", 80], ["tcp", 90], ["udp", 90]] as const;
+    const services = ways.map(([protocol, targetPort], index) =>
+      aService(`published-${index}`, { address: `10.9.254.${index + 1}`, protocol, targetPort, published }),
+    );
     three.isCutOff = true;
+    await scene.change({ services: Object.fromEntries(services.map((each) => [each.id, each])) });
     const property = fc.asyncProperty(labels, labels, rules, async (from, to, values) => {
       const all = values.map((each, index) => aRule(`rule-${index}`, each));
       await Promise.all([
@@ -204,11 +210,7 @@ function testBorders(): void {
         scene.changeMember("db", { labels: to }),
       ]);
       for (const [client, source] of [[web, from] as const, [proxy, "outside"] as const]) {
-        for (const [protocol, port] of [
-          ["tcp", 80],
-          ["tcp", 90],
-          ["udp", 90],
-        ] as const) {
+        for (const [protocol, port] of ways) {
           const answer = await client.call(protocol, {
             ...at(db, port),
             from: client === web ? web.address : (nodeAddress ?? ""),
@@ -223,6 +225,7 @@ function testBorders(): void {
       }
     });
     await fc.assert(property, { numRuns: 10 });
+    await scene.change({ services: Object.fromEntries(services.map(({ id }) => [id, undefined])) });
     await three.reconnect();
     await scene.changeMember("web", { labels: { app: "web" } });
     await scene.changeMember("db", { labels: { app: "db" } });

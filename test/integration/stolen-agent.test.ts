@@ -9,6 +9,7 @@ import { openContextFiles } from "#cli/client/contexts.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { TunnelEndpoint } from "#model/network/network.ts";
 import { joinCluster } from "#peer/join-cluster.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
 import { connect } from "#sdk/main.ts";
@@ -192,6 +193,22 @@ test("it cannot make others take it for a server", async (context) => {
   await waitFor("the registration", () => api.cache.snapshot().node("stolen"));
   assert.deepEqual(api.cache.snapshot().serverAddresses(), []);
   assert.match(await outcomeOf(client(MachineService).listSnapshots({})), /is not a server/);
+});
+
+test("it cannot put text into the firewall rules and tunnels of other nodes", async (context) => {
+  const { controlPlane } = await stealAgent(context);
+  const wireGuard = { publicKey: Buffer.alloc(32, 1).toString("base64"), port: 7002 };
+  const register = (values: Partial<TunnelEndpoint>) => {
+    const tunnel = { address: "10.0.0.9", port: 7001, wireGuard, ...values };
+    return outcomeOf(controlPlane.register(aRegistration({ id: "stolen", tunnel }), false));
+  };
+  for (const values of [
+    ...["10.0.0.9\n# text", "example.com", "", "0.0.0.0", "224.0.0.1"].map((address) => ({ address })),
+    ...[0, 65_536].flatMap((port) => [{ port }, { wireGuard: { ...wireGuard, port } }]),
+    ...[`${wireGuard.publicKey}\n# text`, "short"].map((publicKey) => ({ wireGuard: { ...wireGuard, publicKey } })),
+  ])
+    assert.match(await register(values), /^INVALID_ARGUMENT/, JSON.stringify(values));
+  assert.equal(await register({}), "ok");
 });
 
 test("it cannot prevent its removal by sending heartbeats", async (context) => {

@@ -182,6 +182,15 @@ const actions = {
     return await nextOf(socket, "message", timeoutMs);
   },
 
+  /** Sends one datagram, if the firewall lets it. Default user: root. */
+  async send({ address, port, from, hex, userId = 0 }: Target & { hex: string; userId?: number }): Promise<void> {
+    await using socket = createSocket("udp4");
+    process.seteuid?.(userId);
+    await once(socket.bind(0, from), "listening");
+    process.seteuid?.(0);
+    await new Promise((sent) => socket.send(Buffer.from(hex, "hex"), port, address, sent));
+  },
+
   /** Sends a datagram to each of `count` ports, beginning with `port`. Each one is a new connection. */
   async scatter({ address, port, count }: Target & { readonly count: number }): Promise<void> {
     await using socket = createSocket("udp4");

@@ -60,6 +60,8 @@ export interface NetworkScene extends AsyncDisposable {
   waitFor<T>(what: string, condition: () => T | Promise<T>): Promise<Exclude<T, false | undefined>>;
   changeMember(id: string, values: Partial<NetworkMember>): Promise<void>;
   setHealthy(node: SceneNode, isHealthy: boolean): Promise<void>;
+  /** The others forget it. It hears nothing of that, and goes on. */
+  removeNode(node: SceneNode): Promise<void>;
   /** A running guest, which serves TCP and UDP at port 80. Its ID is its name. */
   addGuest(name: string, node: SceneNode, values: Partial<NetworkMember> & { address: string }): Promise<SceneGuest>;
   /** Gives the guest a new interface on its node, as a boot does. */
@@ -221,6 +223,11 @@ export async function createNetworkScene(
     async setHealthy({ id }, isHealthy) {
       state.peers.set(id, { ...(state.peers.get(id) ?? assert.fail()), isHealthy });
       await Promise.all(nodes.filter(({ isCutOff }) => !isCutOff).map((node) => node.reconnect()));
+    },
+    async removeNode(node) {
+      node.isCutOff = true;
+      state.peers.delete(node.id);
+      await Promise.all(nodes.filter(({ isCutOff }) => !isCutOff).map((other) => other.reconnect()));
     },
     async addGuest(name, node, values) {
       const guest = { ...(await lab.addNamespace()), id: name, address: values.address, node, routerPath: "" };

@@ -24,6 +24,7 @@ import { differencesFromMessage } from "#wire/disk-copy-codec.ts";
 import { timeFromMessage, traceContextFromMessage } from "#wire/common-codec.ts";
 import { imageRecordToMessage } from "#wire/image-codec.ts";
 import { leaseGrantToMessage } from "#wire/lease-grant-message.ts";
+import { requireValidTunnel } from "#model/network/tunnel-endpoint.ts";
 import { registrationFromMessage } from "#wire/node-codec.ts";
 import { vmStatusRecordFromMessage, vmStatusRecordToMessage } from "#wire/vm-status-codec.ts";
 import { callingNode, callKey, isCalledByServer } from "../call/call.ts";
@@ -77,6 +78,7 @@ export function createControlPlaneHandler({
       if (registration === undefined) throw invalid("registration", "there is no registration", "Send one.");
       checkNode(context, registration.id, "registration.id");
       const { fenced, ...node } = registrationFromMessage(registration);
+      if (node.tunnel !== undefined) requireValidTunnel(node.tunnel, "registration.tunnel");
       // Users and nodes would trust a node that calls itself a server.
       const server = node.server && isCalledByServer(context.values);
       return {

@@ -81,9 +81,9 @@ function createGuard({ nodeId, neighbors, port, host, logger }: TunnelsOptions) 
   async function ensure(): Promise<void> {
     const wanted = neighbors();
     if (installed?.neighbors === wanted) return;
-    requireSelf(wanted, nodeId);
+    const self = requireSelf(wanted, nodeId);
     mayExist = true;
-    await host.nft(planTunnelGuard(wanted, port));
+    await host.nft(planTunnelGuard(wanted, self, { isEncrypted: false }));
     installed = { neighbors: wanted, listing: await list() };
   }
 
@@ -120,6 +120,7 @@ function createWireGuard({ nodeId, neighbors, privateKey, directory, host, searc
     namespace ??= (await findNamespace(place)) ?? (await createNamespace(place));
     // The device keeps its socket in the namespace in which it was created.
     if (!(await hasDevice(namespace))) await host.ip([`link add ${WIREGUARD} netns ${namespace.path} type wireguard`]);
+    await namespace.nft(planTunnelGuard(wanted, self, { isEncrypted: true }));
     await namespace.load("wg", ["syncconf", WIREGUARD], planWireGuard(wanted, self, privateKey));
     await namespace.ip([
       `address replace ${self.innerAddress}/32 dev ${WIREGUARD}`,

@@ -124,7 +124,14 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
   const selectors = selectorsOf(view);
   const chains = {
     ...sourceChains(range, self, limits),
-    ...hookChains(gateway),
+    ...hookChains(gateway, range),
+    // Every node can send into every network, also one that has none of its VMs.
+    from_node: [
+      ...publishedOf(view).map(
+        (one) => `ip daddr @${setOf(one.selector)} ${one.protocol} dport ${one.targetPort} return`,
+      ),
+      "goto refuse",
+    ],
     ...verdictChains(generation),
     rules: [
       `${SOURCE} ${gateway} return`,
@@ -160,9 +167,14 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
 }
 
 /** By the name of the set that has the selected members. */
-export function selectorsOf({ rules }: NetworkView): ReadonlyMap<string, Selector> {
-  const selectors = rules.values().flatMap(({ from, to }) => (from === "outside" ? [to] : [from, to]));
+export function selectorsOf(view: NetworkView): ReadonlyMap<string, Selector> {
+  const ofRules = view.rules.values().flatMap(({ from, to }) => (from === "outside" ? [to] : [from, to]));
+  const selectors = [...ofRules, ...publishedOf(view).map(({ selector }) => selector)];
   return new Map(selectors.map((terms) => [setOf(terms), terms]));
+}
+
+function publishedOf({ services }: NetworkView): readonly NetworkService[] {
+  return [...services.values()].filter((one) => (one.published ?? one.floatingAddress) !== undefined);
 }
 
 type Chains = Readonly<Record<string, readonly string[]>>;
@@ -202,7 +214,7 @@ function sourceChains(range: string, { innerAddress }: Neighbor, limits: Connect
   };
 }
 
-function hookChains(gateway: string): Chains {
+function hookChains(gateway: string, range: string): Chains {
   return {
     guests_to_services: [`${FROM_GUEST} ip daddr @services goto services`],
     node_to_services: ["ip daddr @services goto services"],
@@ -210,6 +222,7 @@ function hookChains(gateway: string): Chains {
     hairpin: [`ip saddr . ip daddr @hairpins snat to ${gateway}`],
     forward: [
       `${FROM_GUEST} goto connection`,
+      `${FROM_TUNNEL} oifgroup ${GUEST_GROUP} ct state new ip saddr != ${range} jump from_node`,
       `${FROM_TUNNEL} oifgroup ${GUEST_GROUP} goto connection`,
       `${FROM_TUNNEL} oifname "${TUNNEL}" accept`,
       // Answers from the outside.

@@ -14,7 +14,9 @@ const INNER_VXLAN_PORT = 4789;
 /** Enough to spread flows over paths and CPUs. With all ports, a guest could fill the host's table of connections. */
 const SOURCE_PORTS = "61000 61256";
 
-function endOf(neighbor: Neighbor, { isEncrypted }: PrivateNetwork): { address: string; port: number } {
+type Carrier = Pick<PrivateNetwork, "isEncrypted">;
+
+function endOf(neighbor: Neighbor, { isEncrypted }: Carrier): { address: string; port: number } {
   return isEncrypted ? { address: neighbor.innerAddress, port: INNER_VXLAN_PORT } : neighbor;
 }
 
@@ -74,22 +76,34 @@ export const routerSettings: Readonly<Record<string, number>> = {
 
 export const guardTableOf = (port: number): string => `ip blixard_tunnel_${port}`;
 
+/** The source MAC address of the frame in a VXLAN packet: after the headers of UDP and VXLAN, and its destination. */
+const FRAME_SOURCE = `@th,${(8 + 8 + 6) * 8},48`;
+
 /**
- * Input for `nft -f` on the host. VXLAN trusts everybody who reaches its port, so only the kernels of nodes may: not
- * other machines, and not this machine's users or containers, which send with its address.
+ * Input for `nft -f` where the VXLAN socket is. VXLAN trusts everybody who reaches its port, so only the kernels of nodes
+ * may: not other machines, and not this machine's users or containers, which send with its address.
+ *
+ * The socket listens at all addresses, but senders guard only the tunnel's, so the others are closed. Networks tell
+ * nodes apart by their MAC addresses, so each node may use only its own.
  */
-export function planTunnelGuard(neighbors: Neighbors, port: number): readonly string[] {
+export function planTunnelGuard(neighbors: Neighbors, self: Neighbor, carrier: Carrier): readonly string[] {
+  const { address, port } = endOf(self, carrier);
   const table = guardTableOf(port);
-  const all = [...neighbors.values()];
+  const ends = [...neighbors.values()].map((node) => ({ ...endOf(node, carrier), macAddress: node.macAddress }));
+  const machines = [...Map.groupBy(ends, (end) => end.address)];
   const listOf = (values: readonly string[]): string => [...new Set(values)].join(", ");
+  const accept = (macAddress: string): string => `${FRAME_SOURCE} 0x${macAddress.replaceAll(":", "")} accept;`;
+  const senders = listOf(machines.map(([from], index) => `${from} : jump machine_${index}`));
   const toTunnel = "ip daddr . udp dport @tunnels";
   return [
     `add table ${table}`,
     `delete table ${table}`,
     `table ${table} {`,
-    `set nodes { type ipv4_addr; elements = { ${listOf(all.map(({ address }) => address))} }; }`,
-    `set tunnels { type ipv4_addr . inet_service; elements = { ${listOf(all.map((to) => `${to.address} . ${to.port}`))} }; }`,
-    `chain input { type filter hook input priority filter; udp dport ${port} ip saddr != @nodes counter drop; }`,
+    `set nodes { type ipv4_addr; elements = { ${listOf(ends.map((end) => end.address))} }; }`,
+    `set tunnels { type ipv4_addr . inet_service; elements = { ${listOf(ends.map((to) => `${to.address} . ${to.port}`))} }; }`,
+    ...machines.map(([, own], index) => `chain machine_${index} { ${own.map((end) => accept(end.macAddress)).join(" ")} }`),
+    "chain input { type filter hook input priority filter;",
+    `udp dport ${port} ip daddr ${address} ip saddr vmap { ${senders} }; udp dport ${port} counter drop; }`,
     `chain forward { type filter hook forward priority filter; ${toTunnel} ip saddr != @nodes counter drop; }`,
     `chain output { type filter hook output priority filter; ${toTunnel} meta skuid != 0 counter drop; }`,
     "}",
