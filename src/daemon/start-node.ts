@@ -213,7 +213,7 @@ async function startParts(
     (vmId) => link.server?.view().intents.get(vmId)?.value.project ?? agent.vms.find((vm) => vm.vmId === vmId)?.project,
   );
   known.follow({ nodeId, view: () => link.server?.view(), confirmedTimeMs: () => agent.lastHeartbeat?.sentTimeMs });
-  const backups = startNodeBackups(environment, { ...nodeRuntime, agent, images, link }, lifecycle);
+  const backups = startNodeBackups(environment, { ...nodeRuntime, agent, images, link, objects }, lifecycle);
   const addresses = await tracing.span(nodeStartListen, { attributes }, () =>
     startApi(
       environment,

@@ -6,14 +6,20 @@ import {
   type BackupTargetSpec,
 } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { Secret } from "#base/secret.ts";
+import type { Right } from "#model/access/principal.ts";
 import { MINIMUM_KEY_BYTES, type TargetAccess } from "#model/backup/archive.ts";
+import { reaches } from "#model/backup/endpoint-reach.ts";
 import { invalid } from "#model/names.ts";
-import { flagField, textField } from "#model/vm/vm-field-kinds.ts";
+import { choiceField, flagField, textField } from "#model/vm/vm-field-kinds.ts";
 import { minuteText, newest } from "./backup-view.ts";
 import { defineKind, type Kind } from "./kind.ts";
 
 const S3_URL = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/([\w./-]*))?$/;
-const CONNECTION = ["s3Endpoint", "region", "accessKeyId", "secretAccessKey"] as const;
+const CONNECTION = ["s3Endpoint", "reach", "region", "accessKeyId", "secretAccessKey"] as const;
+const RIGHTS_OF_REACH: Readonly<Record<string, readonly Right[]>> = {
+  private: ["private-ranges"],
+  nodes: ["private-ranges", "nodes"],
+};
 const BINARY = "base64:";
 const NEW_KEY = "`blixard backup key create backup.key` makes one.";
 const credential = { maximumLength: 256, pattern: /^[!-~]+$/, expectation: "text without spaces" };
@@ -60,6 +66,14 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
       maximumLength: 256,
       expectation: "an address such as https://s3.example.com",
     }),
+    reach: choiceField({
+      title: "Reach",
+      summary:
+        "Where the S3 endpoint may be. A private address needs the right private-ranges; a node, loopback or IPv6 also the right nodes",
+      otherwise: "public",
+      choices: reaches,
+      default: undefined,
+    }),
     region: textField({
       title: "Region",
       summary: "Region of the bucket, if it is not us-east-1. `create` also takes it from AWS_REGION",
@@ -102,9 +116,10 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     return { ...spec, url };
   },
   // Nodes open the folder with their own permissions, and connect from inside their network.
-  powers: ({ url, s3Endpoint }) => [
+  powers: ({ url, s3Endpoint, reach }) => [
     ...(url.startsWith("/") ? [{ right: "backup-targets", field: "spec.url", value: url } as const] : []),
     ...(s3Endpoint === "" ? [] : [{ right: "backup-targets", field: "spec.s3Endpoint", value: s3Endpoint } as const]),
+    ...(RIGHTS_OF_REACH[reach] ?? []).map((right) => ({ right, field: "spec.reach", value: s3Endpoint })),
   ],
   // Each can lead to another place, or make all backups fail.
   weakensBackups: (before, after) => CONNECTION.find((name) => before[name] !== after[name]),
@@ -139,6 +154,7 @@ export function accessOf(spec: BackupTargetSpec, project: string): TargetAccess 
             bucket,
             prefix,
             endpoint: spec.s3Endpoint || undefined,
+            reach: reaches.find((reach) => reach === spec.reach),
             region: spec.region || undefined,
             accessKeyId: spec.accessKeyId,
             secretAccessKey: new Secret(spec.secretAccessKey),

@@ -13,8 +13,8 @@ import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import { addressToNumber } from "#model/address-range.ts";
 import { type ClusterAddresses, floatingPortOf } from "#model/network/egress.ts";
-import type { DerivedKind, ObjectOf } from "./kind.ts";
-import { serviceOf } from "./service.ts";
+import type { DerivedKind, KindView, ObjectOf } from "./kind.ts";
+import { serviceKind, serviceOf } from "./service.ts";
 
 export const memberKind: DerivedKind<NetworkMember> = {
   name: "network-member",
@@ -78,4 +78,9 @@ export function clusterAddressesOf(
     tunnelPorts: [...new Set(nodes.flatMap(({ tunnelPorts }) => tunnelPorts))].filter((port) => port <= 65_535),
     floatingPorts: services.map(serviceOf).flatMap(floatingPortOf),
   };
+}
+
+export function clusterAddressesIn(view: KindView): ClusterAddresses {
+  const nodes = view.nodes().flatMap((node) => nodeAddressesKind.deriveFromNode?.(node) ?? []);
+  return clusterAddressesOf(nodes, [...view.objects(serviceKind)]);
 }

@@ -50,6 +50,16 @@ test("an operator cannot point a target elsewhere, or change its credentials or 
   await ada.run("backup target update s3 --label team=web");
 });
 
+test("an S3 endpoint at a private address or on a node needs more rights", async (context) => {
+  const { owner, logIn } = await startProjects(context);
+  const environment = { AWS_ENDPOINT_URL: "http://s3.test", AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret" };
+  await owner.run("backup target create s3 s3://bucket --no-encryption --reach private", environment);
+  const eve = await logIn("eve", "--role operator --project default --allow backup-targets --allow delete-backups");
+  await eve.run("backup target update s3 --access-key-id other");
+  assert.match(await eve.fail("backup target update s3 --s3-endpoint http://other.test"), /right private-ranges/);
+  assert.match(await eve.fail("backup target update s3 --reach nodes"), /right nodes/);
+});
+
 test("an operator can make a policy stronger, but not weaker", async (context) => {
   const { ada } = await start(context);
   await ada.run(

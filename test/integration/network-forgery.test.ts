@@ -52,7 +52,8 @@ async function framesAfter(work: () => Promise<unknown>): Promise<number> {
     Number(/eth0: *\d+ +(\d+)/.exec(await readFile(`/proc/${db.pid}/net/dev`, "utf8"))?.[1]);
   const first = await count();
   await work();
-  for (const guest of [web, neighbor]) assert.match(await guest.call("udp", { address: db.address, port: 80 }), /^db sees/);
+  for (const guest of [web, neighbor])
+    assert.match(await guest.call("udp", { address: db.address, port: 80 }), /^db sees/);
   return (await count()) - first - 2;
 }
 

@@ -196,7 +196,11 @@ function testBorders(): void {
     ]).get(one.id)?.innerAddress;
     await using proxy = await scene.lab.enter(web.routerPath);
     const published = { hostAddress: "0.0.0.0", hostPort: 8080 };
-    const ways = [["tcp", 80], ["tcp", 90], ["udp", 90]] as const;
+    const ways = [
+      ["tcp", 80],
+      ["tcp", 90],
+      ["udp", 90],
+    ] as const;
     const services = ways.map(([protocol, targetPort], index) =>
       aService(`published-${index}`, { address: `10.9.254.${index + 1}`, protocol, targetPort, published }),
     );

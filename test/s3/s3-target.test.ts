@@ -70,7 +70,11 @@ for (const [name, commandOf] of Object.entries(servers)) {
     let server: ChildHandle;
 
     function targetWith(more: Partial<Extract<TargetLocation, { kind: "s3" }>> = {}): TargetAccess {
-      const access = { ...CREDENTIALS, secretAccessKey: new Secret(CREDENTIALS.secretAccessKey) };
+      const access = {
+        ...CREDENTIALS,
+        secretAccessKey: new Secret(CREDENTIALS.secretAccessKey),
+        reach: "nodes",
+      } as const;
       return {
         location: { kind: "s3", endpoint, bucket: BUCKET, prefix: `team/${randomUUID()}`, ...access, ...more },
         project: "default",
@@ -158,7 +162,10 @@ for (const [name, commandOf] of Object.entries(servers)) {
       for (const lines of clusters) {
         await using node = await TestNode.start({ toml: SIMULATED_NODE });
         if (lines === clusters[0]) await node.importDisk("disk");
-        for (const line of [`backup target create offsite s3://${BUCKET}/shell --key-file ${key}`, ...lines]) {
+        for (const line of [
+          `backup target create offsite s3://${BUCKET}/shell --reach nodes --key-file ${key}`,
+          ...lines,
+        ]) {
           const { exitCode, stderr } = await node.cli(line.split(" "), { environment });
           assert.equal(exitCode, 0, `${line}: ${stderr}`);
         }

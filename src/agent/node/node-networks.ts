@@ -152,6 +152,10 @@ function toPeer({
   return { id, address, port, isHealthy, wireGuard: publicKey === "" ? undefined : { publicKey, port: wireGuardPort } };
 }
 
+export function deliveredAddresses(objects: Pick<NodeObjects, "list">): ClusterAddresses {
+  return clusterAddressesOf([...objects.list(nodeAddressesKind).values()], [...objects.list(serviceKind).values()]);
+}
+
 /** Tells the egress guard the addresses of the cluster, and each change. Ends when the signal is aborted. */
 export async function followClusterAddresses(
   objects: Pick<NodeObjects, "list" | "subscribe">,
@@ -162,8 +166,7 @@ export async function followClusterAddresses(
   for await (const changes of objects.subscribe(signal)) {
     const mayDiffer = changes.some(({ kind }) => kind === nodeAddressesKind.name || kind === serviceKind.name);
     if (known !== undefined && !mayDiffer) continue;
-    const [nodes, services] = [objects.list(nodeAddressesKind).values(), objects.list(serviceKind).values()];
-    const cluster = clusterAddressesOf([...nodes], [...services]);
+    const cluster = deliveredAddresses(objects);
     if (JSON.stringify(cluster) !== known) await guard.follow(cluster);
     known = JSON.stringify(cluster);
   }

@@ -14,6 +14,7 @@ import {
 } from "@aws-sdk/client-s3";
 import { BlixardError } from "#base/errors.ts";
 import type { TargetLocation } from "#model/backup/archive.ts";
+import { guardEndpoint } from "./endpoint-guard.ts";
 import { MAXIMUM_OBJECT_BYTES, type ObjectStore, TARGET_FILE, tooLarge } from "./object-store.ts";
 
 type S3Location = Extract<TargetLocation, { kind: "s3" }>;
@@ -21,7 +22,11 @@ type S3Location = Extract<TargetLocation, { kind: "s3" }>;
 export function createS3Store(location: S3Location): ObjectStore {
   const { bucket: Bucket, prefix, endpoint, region = "us-east-1", accessKeyId, secretAccessKey } = location;
   const name = `s3://${Bucket}/${prefix}`;
-  const agent = { keepAlive: true, proxyEnv: process.env };
+  const agent = {
+    keepAlive: true,
+    proxyEnv: process.env,
+    ...(endpoint === undefined ? {} : guardEndpoint(endpoint, location)),
+  };
   const client = new S3Client({
     region,
     followRegionRedirects: endpoint === undefined,

@@ -1,7 +1,6 @@
 /** Whether egress lets a connection out, by the rules that the node's kernel has. Pure. */
 import type { KindView } from "#kinds/kind.ts";
-import { clusterAddressesOf, nodeAddressesKind } from "#kinds/network-members.ts";
-import { serviceKind } from "#kinds/service.ts";
+import { clusterAddressesIn } from "#kinds/network-members.ts";
 import { addressToNumber } from "#model/address-range.ts";
 import { findEgressObstacle } from "#model/network/egress.ts";
 
@@ -22,8 +21,7 @@ export function planWayOut(
   if (view.node(nodeId)?.isEgressUnguarded === true) return unknown(`${nodeId} does not restrict egress`);
   if (addressToNumber(host) === undefined)
     return unknown(`egress reaches ${host} if its address is public or in an egress range, and is not that of a node`);
-  const nodes = view.nodes().flatMap((node) => nodeAddressesKind.deriveFromNode?.(node) ?? []);
-  const cluster = clusterAddressesOf(nodes, [...view.objects(serviceKind)]);
+  const cluster = clusterAddressesIn(view);
   const obstacle = findEgressObstacle(cluster, ranges, { address: host, protocol, port });
   if (obstacle === undefined) return unknown("egress lets it out, and only the other machine knows whether it answers");
   if (port === 53) return unknown(`the node refuses it, unless ${host} is one of its own name servers`);

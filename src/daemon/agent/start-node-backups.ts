@@ -2,6 +2,10 @@
 import type { Agent } from "#agent/agent.ts";
 import { createNodeBackups } from "#agent/backup/node-backups.ts";
 import type { NodeBackups } from "#agent/backups.ts";
+import { deliveredAddresses } from "#agent/node/node-networks.ts";
+import type { NodeObjects } from "#agent/node/node-objects.ts";
+import { withCluster } from "#backup/with-cluster.ts";
+import { nodeAddressesKind } from "#kinds/network-members.ts";
 import { withinRoots } from "#backup/within-roots.ts";
 import { createArchive } from "#backup/worker-archive.ts";
 import { backupRootsOf } from "../files/backup-roots.ts";
@@ -11,12 +15,22 @@ import type { AgentParts } from "./start-agent.ts";
 
 export function startNodeBackups(
   { config, identity, clock, telemetry }: StartEnvironment,
-  { agent, runtime, images, link }: Pick<AgentParts, "runtime" | "images" | "link"> & { readonly agent: Agent },
+  {
+    agent,
+    runtime,
+    images,
+    link,
+    objects,
+  }: Pick<AgentParts, "runtime" | "images" | "link"> & { readonly agent: Agent; readonly objects: NodeObjects },
   lifecycle: Lifecycle,
 ): NodeBackups {
+  const addresses = () => (objects.list(nodeAddressesKind).size === 0 ? undefined : deliveredAddresses(objects));
   const backups = createNodeBackups({
     ...identity,
-    archive: withinRoots(createArchive({ clock, tasks: telemetry.tasks }), backupRootsOf(config)),
+    archive: withCluster(
+      withinRoots(createArchive({ clock, tasks: telemetry.tasks }), backupRootsOf(config)),
+      addresses,
+    ),
     runtime,
     images,
     resolveImage: (name) => link.controlPlane.resolveImage(name),

@@ -3,6 +3,8 @@ import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import type { NodeBackups } from "#agent/backups.ts";
 import type { ApiServicesOptions } from "#api/api-services.ts";
+import { withCluster } from "#backup/with-cluster.ts";
+import { clusterAddressesIn } from "#kinds/network-members.ts";
 import { withinRoots } from "#backup/within-roots.ts";
 import { createArchive } from "#backup/worker-archive.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -51,7 +53,10 @@ export function startBackups(
     throw new BlixardError("NODE_UNREACHABLE", `node ${id} has no address that other nodes can reach`);
   }
 
-  const archive = withinRoots(createArchive({ clock, tasks: telemetry.tasks }), backupRootsOf(config));
+  const archive = withCluster(
+    withinRoots(createArchive({ clock, tasks: telemetry.tasks }), backupRootsOf(config)),
+    () => clusterAddressesIn(cache.snapshot()),
+  );
   const repository = createBackupRepository(store);
   const environment: BackupEnvironment = { clusterId, nodeId, cache, repository, archive, nodes, clock, telemetry };
   const catalog = createBackupCatalog(environment, stopping.signal);

@@ -49,7 +49,8 @@ export function requirePowers({ principal, view }: Requester, wanted: readonly P
 function addedPowers(wanted: readonly Power[], held: readonly Power[]): readonly Power[] {
   const unused = new Set(held);
   return wanted.filter(({ right, value }) => {
-    if (right === "private-ranges") return !held.some((each) => each.right === right && isWithin(value, each.value));
+    if (right === "private-ranges" && held.some((each) => each.right === right && isWithin(value, each.value)))
+      return false;
     // Each counts once, because a VM can have several ports that the node chooses.
     const same = unused.values().find((each) => each.right === right && each.value === value);
     return same === undefined || !unused.delete(same);

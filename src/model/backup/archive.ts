@@ -1,9 +1,10 @@
 /** What a backup consists of, and where it is kept. `docs/reference/backup-format.md` describes its form on a target. */
 import type { Secret } from "#base/secret.ts";
+import type { EndpointBounds } from "./endpoint-reach.ts";
 
 export type TargetLocation =
   | { readonly kind: "folder"; /** Absolute. */ readonly path: string }
-  | {
+  | (EndpointBounds & {
       readonly kind: "s3";
       readonly bucket: string;
       /** Without a slash at either end. May be empty. */
@@ -14,7 +15,7 @@ export type TargetLocation =
       readonly region?: string | undefined;
       readonly accessKeyId: string;
       readonly secretAccessKey: Secret;
-    };
+    });
 
 export interface TargetAccess {
   readonly location: TargetLocation;

@@ -101,7 +101,9 @@ export function planTunnelGuard(neighbors: Neighbors, self: Neighbor, carrier: C
     `table ${table} {`,
     `set nodes { type ipv4_addr; elements = { ${listOf(ends.map((end) => end.address))} }; }`,
     `set tunnels { type ipv4_addr . inet_service; elements = { ${listOf(ends.map((to) => `${to.address} . ${to.port}`))} }; }`,
-    ...machines.map(([, own], index) => `chain machine_${index} { ${own.map((end) => accept(end.macAddress)).join(" ")} }`),
+    ...machines.map(
+      ([, own], index) => `chain machine_${index} { ${own.map((end) => accept(end.macAddress)).join(" ")} }`,
+    ),
     "chain input { type filter hook input priority filter;",
     `udp dport ${port} ip daddr ${address} ip saddr vmap { ${senders} }; udp dport ${port} counter drop; }`,
     `chain forward { type filter hook forward priority filter; ${toTunnel} ip saddr != @nodes counter drop; }`,
