@@ -8,14 +8,11 @@ import { randomBytes } from "node:crypto";
 import { rm } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { createArchive } from "#backup/worker-archive.ts";
 import { connectNbd } from "#nbd/nbd-client.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import type { LaunchRequest, Runtime } from "#runtime/runtime.ts";
-import { createSystemClock } from "#telemetry/system-clock.ts";
-import { backUpReading, call, folderTarget } from "#test/support/archive-scene.ts";
+import { backUpReading, call, folderTarget, workerArchive } from "#test/support/archive-scene.ts";
 import { createQemuScene, launchRequest, never, nextEvent, runInGuest, testImage } from "#test/support/qemu-scene.ts";
-import { strictTasks } from "#test/support/strict-tasks.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, type Budget, quantile } from "./statistics.ts";
 
@@ -41,9 +38,7 @@ export async function benchBackups(): Promise<BenchmarkRow[]> {
   const machine = await runtime.launch(request, never);
   await nextEvent(machine.events[Symbol.asyncIterator]());
 
-  const archive = createArchive({
-    clock: createSystemClock(),
-    tasks: strictTasks(),
+  const archive = workerArchive({
     entry: join(import.meta.dirname, "../dist/backup-worker.js"),
   });
   const [folder, repository] = [join(scene.root, "target"), join(scene.root, "restic")];

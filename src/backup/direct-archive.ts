@@ -6,6 +6,7 @@ import type { Archive, ArchiveCall } from "./archive.ts";
 import { createCodec } from "./format/codec.ts";
 import { summaryOf } from "./format/manifest.ts";
 import { manifestKey, Repository } from "./format/repository.ts";
+import { type JobHost, ownHost } from "./jobs/job-host.ts";
 import type { Job } from "./jobs/job.ts";
 import { pruneChunks } from "./jobs/prune-chunks.ts";
 import { listBackups, requireManifest, restoreBackup } from "./jobs/restore-backup.ts";
@@ -17,6 +18,8 @@ import { useObjects } from "./stores/target-objects.ts";
 export interface DirectArchiveOptions {
   readonly clock: Clock;
   readonly tasks: Tasks;
+  /** Default: what this process sees. */
+  readonly host?: JobHost;
   /** For tests. */
   readonly openStore?: (location: TargetLocation) => Promise<ObjectStore>;
   /** For tests: how many chunks a prune has in memory. */
@@ -28,6 +31,7 @@ const PROGRESS_INTERVAL_MS = 1_000;
 export function createDirectArchive({
   clock,
   tasks,
+  host = ownHost,
   openStore = openTargetStore,
   chunksInRound,
 }: DirectArchiveOptions): Archive {
@@ -46,7 +50,7 @@ export function createDirectArchive({
       return PROGRESS_INTERVAL_MS;
     });
     reports.start();
-    const result = await work({ repository, clock, tasks, signal, progress });
+    const result = await work({ repository, host, clock, tasks, signal, progress });
     report();
     return result;
   }

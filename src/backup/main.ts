@@ -1,15 +1,17 @@
 /** The worker: does one call of the archive, and ends. SIGTERM cancels it. */
 import { setMaxListeners } from "node:events";
-import { text } from "node:stream/consumers";
+import { createInterface } from "node:readline";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { createStderrTasks } from "#process/stderr-tasks.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import type { ArchiveCall } from "./archive.ts";
 import { createDirectArchive } from "./direct-archive.ts";
+import type { JobHost } from "./jobs/job-host.ts";
 import {
   HEARTBEAT_MS,
   parseRequest,
   PROTOCOL_VERSION,
+  type WorkerGrant,
   type WorkerMessage,
   type WorkerRequest,
 } from "./worker-protocol.ts";
@@ -18,7 +20,38 @@ function send(message: WorkerMessage, onSent?: () => void): void {
   process.stdout.write(`${JSON.stringify(message)}\n`, onSent);
 }
 
-function perform({ version, target, task }: WorkerRequest, call: ArchiveCall): Promise<unknown> {
+const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+
+async function readLine(): Promise<string> {
+  const line = await input.next();
+  if (line.done === true) throw new BlixardError("BACKUP_INTERRUPTED", "the worker has lost its daemon");
+  return line.value;
+}
+
+function hostOf({ holder, descriptors }: WorkerGrant): JobHost {
+  const descriptorOf = (path: string): number => descriptors[path] ?? -1;
+  // The daemon closes the files, and gives new ones their names.
+  const fileAt = async (path: string) => ({
+    fd: descriptorOf(path),
+    async commit() {},
+    async [Symbol.asyncDispose]() {},
+  });
+  return {
+    holder,
+    async isRunning(other) {
+      send({ kind: "isRunning", ...other });
+      return (await readLine()) !== "false";
+    },
+    openFile: fileAt,
+    createFile: fileAt,
+    findSocket: (path) => `/proc/self/fd/${descriptorOf(path)}`,
+  };
+}
+
+function perform(
+  { version, target, task, ...grant }: WorkerRequest & WorkerGrant,
+  call: ArchiveCall,
+): Promise<unknown> {
   if (version !== PROTOCOL_VERSION) {
     throw new BlixardError(
       "VERSION_UNSUPPORTED",
@@ -28,7 +61,7 @@ function perform({ version, target, task }: WorkerRequest, call: ArchiveCall): P
       },
     );
   }
-  const archive = createDirectArchive({ clock: createSystemClock(), tasks: createStderrTasks() });
+  const archive = createDirectArchive({ clock: createSystemClock(), tasks: createStderrTasks(), host: hostOf(grant) });
   switch (task.method) {
     case "get":
       return archive.get(target, task.id, call);
@@ -53,7 +86,7 @@ async function run(): Promise<WorkerMessage> {
     onProgress: (progress) => send({ kind: "progress", progress }),
   };
   try {
-    return { kind: "result", result: await perform(parseRequest(await text(process.stdin)), call) };
+    return { kind: "result", result: await perform(parseRequest(await readLine()), call) };
   } catch (error) {
     const { code, hint } = toBlixardError(error);
     return { kind: "error", code, chain: causeChain(error), hint };

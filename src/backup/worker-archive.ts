@@ -1,52 +1,83 @@
 /**
  * The archive of a node. Each call runs in a process of its own, so that hashing, compression, the library for S3 and a
- * file system that hangs cost the daemon neither time nor memory. The worker ends with the daemon.
+ * file system that hangs cost the daemon neither time nor memory. The worker is in the jail, and ends with the daemon.
  */
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, errorCodes } from "#base/errors.ts";
+import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
+import { matchJson, parseValue } from "#base/json.ts";
 import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
-import { atMost, unlessAborted } from "#base/waiting.ts";
+import { atMost, unlessAborted, withDeadline } from "#base/waiting.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
+import type { ForeignFolder } from "#process/foreign-folder.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
-import { NODE_FLAGS } from "#process/node-flags.ts";
-import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
+import type { ChildHandle } from "#process/spawn.ts";
 import type { Archive, ArchiveCall } from "./archive.ts";
+import { holderOf, ownHost } from "./jobs/job-host.ts";
+import { FIRST_DESCRIPTOR, openParts, openPlace, startWorker, type WorkerPlace, workerUser } from "./worker-jail.ts";
 import {
   formatRequest,
   HEARTBEAT_MS,
   PROTOCOL_VERSION,
+  resultSchemas,
   type WorkerMessage,
+  workerMessageSchema,
   type WorkerTask,
 } from "./worker-protocol.ts";
 
-export interface ArchiveOptions {
+export interface ArchiveOptions extends WorkerPlace {
   readonly clock: Clock;
   readonly tasks: Tasks;
   /** Path of the worker's program. Default: that of this installation. */
   readonly entry?: string;
 }
 
-/** Guests and the daemon have priority. */
-const NICENESS = 10;
 const SILENT_HEARTBEATS = 24;
 /** To remove its lock. */
 const CANCEL_GRACE_MS = 5_000;
 const MAXIMUM_LINE_BYTES = 128 * 2 ** 20;
 /** Their callers limit the long calls: write, restore and prune. One project gets half of the short ones. */
 export const MAXIMUM_SHORT_CALLS = 8;
-const PASSED_ON = /^(?:PATH|NODE_EXTRA_CA_CERTS|NODE_COMPILE_CACHE|SSL_CERT_(?:FILE|DIR)|(?:HTTPS?|NO)_PROXY)$/i;
+const OPEN_TIMEOUT_MS = 10_000;
+/** File systems that hang then keep only two threads of the daemon, and those of one project only one. */
+const openings = createSlots(2);
 
-export function createArchive({ clock, tasks, entry = workerEntry() }: ArchiveOptions): Archive {
+export function createArchive({ clock, tasks, entry = workerEntry(), ...place }: ArchiveOptions): Archive {
   const shortCalls = createSlots(MAXIMUM_SHORT_CALLS);
+
+  /** Undefined: there is nothing to mount. */
+  async function openFolder({ location, project }: TargetAccess, task: WorkerTask, { signal }: ArchiveCall) {
+    const user = workerUser();
+    if (location.kind !== "folder" || user === undefined) return undefined;
+    const open = (): Promise<ForeignFolder> => openPlace(location.path, user, task.method === "prepare");
+    return withDeadline(clock, OPEN_TIMEOUT_MS, signal, (limited) => {
+      const opening = openings.run(limited, open, project);
+      return unlessAborted(opening, limited).catch((error: unknown) => {
+        opening.then((late) => late[Symbol.asyncDispose]()).catch(() => undefined);
+        if (signal.aborted || !limited.aborted) throw error;
+        throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", `${location.path} did not answer in time`, {
+          hint: "Check its file system, and those of the other folder targets.",
+        });
+      });
+    });
+  }
 
   async function long<T>(target: TargetAccess, task: WorkerTask, call: ArchiveCall): Promise<T> {
     call.signal.throwIfAborted();
-    const worker = await startWorker(entry);
+    await using folder = await openFolder(target, task, call);
+    await using parts = await openParts(task);
+    const worker = await startWorker({ ...place, entry }, target.location, parts, folder);
     try {
-      worker.stdin?.end(formatRequest({ version: PROTOCOL_VERSION, target, task }));
-      return (await awaitResult(worker, call, { clock, tasks })) as T;
+      const descriptors = Object.fromEntries(
+        parts.descriptors.keys().map((path, index) => [path, FIRST_DESCRIPTOR + index]),
+      );
+      const grant = { holder: holderOf(worker.identity), descriptors };
+      worker.stdin?.write(`${formatRequest({ version: PROTOCOL_VERSION, target, task, ...grant })}\n`);
+      const answer = await awaitResult(worker, call, { clock, tasks });
+      const result = parseValue(resultSchemas[task.method], answer, invalidAnswer);
+      await parts.commit();
+      return result as T;
     } finally {
       if (call.signal.aborted) {
         worker.kill("SIGTERM");
@@ -76,24 +107,15 @@ function workerEntry(): string {
   return join(import.meta.dirname, import.meta.filename.endsWith(".ts") ? "main.ts" : "../backup-worker.js");
 }
 
-function startWorker(entry: string): Promise<ChildHandle> {
-  const passedOn = Object.fromEntries(Object.entries(process.env).filter(([name]) => PASSED_ON.test(name)));
-  return spawnProcess({
-    command: process.execPath,
-    args: [...NODE_FLAGS, entry],
-    // Threads that wait for the disk must leave some for compression.
-    environment: { ...passedOn, NODE_USE_SYSTEM_CA: "1", UV_THREADPOOL_SIZE: "8" },
-    stdin: "pipe",
-    stdout: "pipe",
-    niceness: NICENESS,
-    parentDeathSignal: "KILL",
-  });
+function invalidAnswer(problem: string): BlixardError {
+  const message = `the answer of the worker of the backup cannot be used: ${problem}`;
+  return new BlixardError("BACKUP_INTERRUPTED", message, { hint: "Try again." });
 }
 
 async function awaitResult(
   worker: ChildHandle,
   { signal, onProgress }: ArchiveCall,
-  { clock, tasks }: ArchiveOptions,
+  { clock, tasks }: Pick<ArchiveOptions, "clock" | "tasks">,
 ): Promise<unknown> {
   const outcome = Promise.withResolvers<unknown>();
   let silentHeartbeats = 0;
@@ -101,12 +123,17 @@ async function awaitResult(
     maximumBytes: MAXIMUM_LINE_BYTES,
     onLine(line) {
       silentHeartbeats = 0;
-      const message = parseMessage(line);
+      // A library may print something else.
+      const message = matchJson(workerMessageSchema, line);
+      if (message?.kind === "isRunning") answerQuestion(ownHost.isRunning(message)).catch(outcome.reject);
       if (message?.kind === "progress") onProgress?.(message.progress);
       if (message?.kind === "result") outcome.resolve(message.result);
       if (message?.kind === "error") outcome.reject(toError(message));
     },
   });
+  async function answerQuestion(isRunning: Promise<boolean>): Promise<void> {
+    if (worker.stdin?.write(`${await isRunning}\n`) === false) throw invalidAnswer("it does not read its input");
+  }
   // All its output has been read then.
   worker.stdout?.on("data", lines.push).once("close", () => {
     worker.exited.then(({ code, signal: endSignal }) => {
@@ -125,20 +152,11 @@ async function awaitResult(
   return await unlessAborted(outcome.promise, signal);
 }
 
-/** A library may print something else. */
-function parseMessage(line: string): WorkerMessage | undefined {
-  try {
-    return JSON.parse(line) as WorkerMessage;
-  } catch {
-    return undefined;
-  }
-}
-
 function toError({
   code,
   chain: [message = "", ...causes],
   hint,
 }: Extract<WorkerMessage, { kind: "error" }>): BlixardError {
   const cause = causes.reduceRight<Error | undefined>((inner, text) => new Error(text, { cause: inner }), undefined);
-  return new BlixardError(code in errorCodes ? code : "INTERNAL", message, { cause, hint });
+  return new BlixardError(Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : "INTERNAL", message, { cause, hint });
 }

@@ -1,12 +1,16 @@
 /**
- * Between the daemon and the worker of one call: a request on stdin, so that no secret is in an argument, and lines of
- * JSON on stdout. After an upgrade, an older daemon may start a newer worker, so raise the version with each change that
- * this would break.
+ * Between the daemon and the worker of one call: lines of JSON in both directions. The first line on stdin is the
+ * request, so that no secret is in an argument. The others answer the worker's questions, in order. After an upgrade, an
+ * older daemon may start a newer worker, so raise the version with each change that this would break.
+ *
+ * The worker reads a stranger's bytes, so the daemon checks all that it says.
  */
-import type { ErrorCode } from "#base/errors.ts";
+import * as z from "zod/mini";
 import { Secret } from "#base/secret.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
-import type { ArchiveProgress, RestoreRequest, WriteRequest } from "./archive.ts";
+import type { RestoreRequest, WriteRequest } from "./archive.ts";
+import { summarySchema } from "./format/manifest.ts";
+import type { LockHolder } from "./jobs/job-host.ts";
 
 export const PROTOCOL_VERSION = 1;
 /** The worker writes a line at least this often. */
@@ -25,26 +29,50 @@ export interface WorkerRequest {
   readonly task: WorkerTask;
 }
 
-export type WorkerMessage =
-  | { readonly kind: "alive" }
-  | { readonly kind: "progress"; readonly progress: ArchiveProgress }
-  | { readonly kind: "result"; readonly result: unknown }
-  | {
-      readonly kind: "error";
-      readonly code: ErrorCode;
-      readonly chain: readonly string[];
-      readonly hint: string | undefined;
-    };
+/** What the worker cannot find out in the jail. */
+export interface WorkerGrant {
+  readonly holder: LockHolder;
+  /** The worker's descriptors, by the paths in its task. */
+  readonly descriptors: Readonly<Record<string, number>>;
+}
 
-export function formatRequest(request: WorkerRequest): string {
+const count = z.int().check(z.gte(0));
+
+export const workerMessageSchema = z.discriminatedUnion("kind", [
+  z.object({ kind: z.literal("alive") }),
+  z.object({
+    kind: z.literal("progress"),
+    progress: z.object({ totalBytes: count, doneBytes: count, transferredBytes: count }),
+  }),
+  z.object({ kind: z.literal("isRunning"), pid: z.number(), startTicks: z.number() }),
+  z.object({ kind: z.literal("result"), result: z.optional(z.unknown()) }),
+  z.object({ kind: z.literal("error"), code: z.string(), chain: z.array(z.string()), hint: z.optional(z.string()) }),
+]);
+
+export type WorkerMessage = z.output<typeof workerMessageSchema>;
+
+export const resultSchemas = {
+  prepare: z.object({ isNew: z.boolean() }),
+  list: z.object({
+    backups: z.array(summarySchema),
+    unreadable: z.array(z.object({ id: z.string(), reason: z.string() })),
+  }),
+  get: z.extend(summarySchema, { settings: z.string() }),
+  delete: z.undefined(),
+  write: summarySchema,
+  restore: z.undefined(),
+  prune: z.object({ removedChunks: count, freedBytes: count, isComplete: z.boolean() }),
+} as const satisfies Record<WorkerTask["method"], z.ZodMiniType>;
+
+export function formatRequest(request: WorkerRequest & Partial<WorkerGrant>): string {
   return JSON.stringify(request, function (this: Record<string, unknown>, key, value: unknown) {
     const original = this[key];
     return original instanceof Secret ? { secret: original.reveal() } : value;
   });
 }
 
-export function parseRequest(text: string): WorkerRequest {
+export function parseRequest(text: string): WorkerRequest & WorkerGrant {
   return JSON.parse(text, (_, value: unknown) =>
     typeof value === "object" && value !== null && "secret" in value ? new Secret(String(value.secret)) : value,
-  ) as WorkerRequest;
+  ) as WorkerRequest & WorkerGrant;
 }

@@ -66,11 +66,10 @@ export async function recoverCluster(options: RecoverClusterOptions): Promise<Re
     if (snapshot !== undefined) await checkIdentity(dataDir, id, snapshot);
     let recovered = { name: "", vmCount: 0 };
     const clock = createSystemClock();
+    const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
     const keptAt = await recoverMember({
-      etcdPath: findTool(config.store.etcdBinary, {
-        path: process.env["PATH"] ?? "",
-        cacheDir: findCacheDir(process.env),
-      }),
+      etcdPath: findTool(config.store.etcdBinary, tools),
+      tools,
       dataDir,
       runDir: ensureRunDirectory(config),
       clock,

@@ -30,6 +30,11 @@ export class ForeignFolder implements AsyncDisposable {
     this.#handle = handle;
   }
 
+  /** For `openFolder` in the rules of the jail. */
+  get descriptor(): number {
+    return this.#handle.fd;
+  }
+
   /** @param root chosen by the node or by the user of a command, so links in it are followed */
   static async open(root: string): Promise<ForeignFolder> {
     return new ForeignFolder(root, await open(root, O_PATH | constants.O_DIRECTORY));

@@ -4,13 +4,19 @@ import { randomUUID } from "node:crypto";
 import { readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { createArchive } from "#backup/worker-archive.ts";
 import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import type { DiskReading } from "#runtime/disk-backups.ts";
 import type { LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
-import { createSystemClock } from "#telemetry/system-clock.ts";
-import { backUpReading, call, filesIn, folderTarget, noise, readPart } from "#test/support/archive-scene.ts";
+import {
+  backUpReading,
+  call,
+  filesIn,
+  folderTarget,
+  noise,
+  readPart,
+  workerArchive,
+} from "#test/support/archive-scene.ts";
 import {
   launchRequest,
   logTextOf,
@@ -21,7 +27,6 @@ import {
   useQemuScenes,
 } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { strictTasks } from "#test/support/strict-tasks.ts";
 
 const MEBIBYTE = 2 ** 20;
 const IMAGE_DISK = noise("image", 8 * MEBIBYTE);
@@ -30,7 +35,7 @@ const COUNT =
   "i=0; while :; do i=$((i+1)); for d in a b; do printf %08d $i | dd of=/dev/vd$d conv=fsync 2>/dev/null; done; echo at=$i.; done";
 
 const scenes = useQemuScenes();
-const archive = createArchive({ clock: createSystemClock(), tasks: strictTasks() });
+const archive = workerArchive();
 
 async function prepare() {
   const { root } = scenes.scene;

@@ -1,27 +1,35 @@
 /** The worker of backups, with kills and a target that goes away. */
 import assert from "node:assert/strict";
-import { writeFile } from "node:fs/promises";
+import { mkdir, readdir, readFile, readlink, stat, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { it, type TestContext } from "node:test";
 import type { ArchiveProgress } from "#backup/archive.ts";
-import { createArchive } from "#backup/worker-archive.ts";
-import { createSystemClock } from "#telemetry/system-clock.ts";
-import { prepareScene } from "#test/support/archive-contract.ts";
+import { succeeds } from "#base/waiting.ts";
+import { fixedUser } from "#process/jail/user-ids.ts";
 import { runFaults } from "#test/support/archive-faults.ts";
-import { aRequest, call, chunksOf, filesIn, folderTarget, temporaryFolder } from "#test/support/archive-scene.ts";
+import {
+  aRequest,
+  call,
+  chunksOf,
+  filesIn,
+  folderTarget,
+  readPart,
+  temporaryFolder,
+  workerArchive,
+} from "#test/support/archive-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { strictTasks } from "#test/support/strict-tasks.ts";
+import { hasRoot } from "#test/support/capability.ts";
 
 const newTarget = async (context: TestContext) => folderTarget(await temporaryFolder(context));
-const clock = createSystemClock();
 
 it("loses no listed backup through faults during backups, prunes and restores", (context) =>
   runFaults(context, newTarget));
 
 it("reports the progress of a worker, and lets it remove its lock when it is cancelled", async (context) => {
   const root = await temporaryFolder(context);
-  const { folder, target, listed } = await prepareScene(context, async () => folderTarget(root));
-  const archive = createArchive({ clock, tasks: strictTasks() });
+  const [folder, target, archive] = [await temporaryFolder(context), folderTarget(root), workerArchive()];
+  await archive.prepare(target, call);
+  const listed = async () => (await archive.list(target, call)).backups.map(({ id }) => id);
   const reports: ArchiveProgress[] = [];
   const onProgress = (progress: ArchiveProgress): void => void reports.push(progress);
   const { addedBytes } = await archive.write(target, await aRequest(folder, "one", chunksOf("a 0")), {
@@ -43,7 +51,53 @@ it("reports the progress of a worker, and lets it remove its lock when it is can
 
 it("reports a worker that ends without an answer", async (context) => {
   const entry = join(await temporaryFolder(context), "worker.js");
-  await writeFile(entry, "process.exit(3);");
-  const listing = createArchive({ clock, tasks: strictTasks(), entry }).list(await newTarget(context), call);
+  await writeFile(entry, "process.exit(3);", { mode: 0o644 });
+  const listing = workerArchive({ entry }).list(await newTarget(context), call);
   await assert.rejects(listing, { code: "BACKUP_INTERRUPTED", message: /exit code 3/ });
+});
+
+it("keeps a worker in the jail with only its target, and knows when its lock is left over", async (context) => {
+  if (!hasRoot(context)) return;
+  const base = await temporaryFolder(context);
+  const [root, archive] = [join(base, "target"), workerArchive()];
+  const target = folderTarget(root);
+  await archive.prepare(target, call);
+  await archive.write(target, await aRequest(base, "one", chunksOf("a")), call);
+  assert.ok((await readPart(archive, target, base, "one")).equals(chunksOf("a")));
+
+  // The backup waits for this prune of another machine.
+  const locks = join(root, "locks");
+  await writeFile(join(locks, `prune-${"0".repeat(16)}-1-1-${"0".repeat(16)}`), "");
+  const writing = succeeds(archive.write(target, await aRequest(base, "two", chunksOf("b")), call));
+  const findLock = async () => (await readdir(locks)).find((name) => name.startsWith("backup-"));
+  await waitFor("the backup's lock", async () => (await findLock()) !== undefined);
+  const pid = Number((await findLock())?.split("-")[2]);
+  const status = await readFile(`/proc/${pid}/status`, "utf8");
+  assert.match(status, new RegExp(`^Uid:\\t${fixedUser("backups").uid}\\t[^]*^CapEff:\\t0+$`, "m"));
+  assert.deepEqual(await readdir(`/proc/${pid}/root${base}`), ["target"]);
+  assert.notEqual(await readlink(`/proc/${pid}/ns/net`), await readlink("/proc/self/ns/net"));
+  assert.equal((await stat(`/proc/${pid}/fd/4`).catch(() => undefined))?.isDirectory() ?? false, false);
+
+  await archive.delete(target, ["one"], call);
+  assert.equal((await archive.prune(target, call)).isComplete, false);
+  process.kill(pid, "SIGKILL");
+  assert.equal(await writing, false);
+  assert.equal((await archive.prune(target, call)).isComplete, true);
+});
+
+it("gives the worker no folder behind a link, and none that has the files of others", async (context) => {
+  if (!hasRoot(context)) return;
+  const [base, archive] = [await temporaryFolder(context), workerArchive()];
+  await mkdir(join(base, "empty"));
+  await symlink("empty", join(base, "link"));
+  await assert.rejects(archive.prepare(folderTarget(join(base, "link")), call), /is a symbolic link/);
+  const hint = new RegExp(`chown -R ${fixedUser("backups").uid} `);
+  await assert.rejects(archive.prepare(folderTarget(base), call), { code: "BACKUP_TARGET_REFUSED", hint });
+  for (const path of [base, join(base, "empty")]) assert.equal((await stat(path)).uid, 0);
+});
+
+it("refuses an answer of a worker that has the wrong form", async (context) => {
+  const entry = join(await temporaryFolder(context), "worker.js");
+  await writeFile(entry, `console.log('{"kind":"result","result":{"backups":1}}');`, { mode: 0o644 });
+  await assert.rejects(workerArchive({ entry }).list(await newTarget(context), call), /"backups" is not a list/);
 });

@@ -1,14 +1,29 @@
 /** The supervisor with real etcd processes that start, die, have damaged files and recover. */
 import assert from "node:assert/strict";
-import { chmod, mkdir, mkdtemp, readdir, readFile, readlink, rm, stat, truncate, writeFile } from "node:fs/promises";
+import {
+  chmod,
+  copyFile,
+  cp,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readFile,
+  readlink,
+  rm,
+  stat,
+  truncate,
+  writeFile,
+} from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { BlixardError, causeChain, type ErrorCode } from "#base/errors.ts";
 import { isAlive, readIdentity } from "#process/identity.ts";
+import { fixedUser } from "#process/jail/user-ids.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import type { MemberExit } from "#store/etcd/member/keep-member.ts";
 import { createEtcdSupervisor, type EtcdSupervisorOptions } from "#store/etcd/member/supervisor.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { findTestEtcd, prepareTestEtcd, startTestEtcd, type TestEtcd } from "#test/support/etcd.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -30,9 +45,26 @@ test("a member opens no TCP port, and only its owner can reach its sockets", asy
   const etcd = await started(t);
   assert.deepEqual(await listeningTcpSockets(etcd.supervisor.pid ?? 0), []);
   for (const name of await readdir(etcd.runDir)) {
-    assert.equal((await stat(join(etcd.runDir, name))).mode & 0o077, 0, name);
+    assert.equal((await stat(join(etcd.runDir, name))).mode & (name === "etcd-tls" ? 0o027 : 0o077), 0, name);
   }
   assert.equal((await stat(join(etcd.dataDir, "etcd"))).mode & 0o077, 0);
+});
+
+test("a member has its own user, sees only its data, and takes over data that root has copied", async (t) => {
+  if (!hasRoot(t)) return;
+  const first = await started(t);
+  await first.store().transact({ compare: [], success: [put] });
+  await first.supervisor.stop();
+  const etcd = await prepared(t);
+  await cp(join(first.dataDir, "etcd"), join(etcd.dataDir, "etcd"), { recursive: true });
+  await mkdir(join(etcd.dataDir, "trust"));
+  await etcd.supervisor.start();
+  assert.notEqual(await etcd.store().get("/a"), undefined);
+  const proc = `/proc/${etcd.supervisor.pid ?? 0}`;
+  const status = await readFile(`${proc}/status`, "utf8");
+  assert.match(status, new RegExp(`^Uid:\\t${fixedUser("etcd").uid}\\t[^]*^CapEff:\\t0+$`, "m"));
+  assert.deepEqual(await readdir(`${proc}/root${etcd.dataDir}`), ["etcd"]);
+  assert.deepEqual(await readdir(`${proc}/root${etcd.dataDir}/etcd`), ["data"]);
 });
 
 test("data and member name survive a restart", async (t) => {
@@ -90,17 +122,24 @@ test("a running member is reachable again after its run directory was deleted an
 test("a member that crashes with valid data is restarted, whatever it logged last", async (t) => {
   const etcdPath = await fakeEtcd(
     t,
-    `if [ "$1" = --version ] || [ -e "$0.crash" ]; then exec ${findTestEtcd()} "$@"; fi`,
-    `${findTestEtcd()} "$@" &`,
-    'until [ -e "$0.crash" ]; do sleep 0.1; done',
+    `if [ "$1" = --version ]; then exec ${findTestEtcd()} "$@"; fi`,
+    'data="${2#--data-dir=}"',
+    'if [ -e "$data/crash" ]; then exec "$data/etcd" "$@"; fi',
+    '"$data/etcd" "$@" &',
+    'until [ -e "$data/crash" ]; do sleep 0.1; done',
     "kill -9 $!",
     "wait",
     'echo "panic: runtime error: index out of range" >&2',
     "exit 2",
   );
-  const etcd = await started(t, { etcdPath });
+  const etcd = await prepared(t, { etcdPath });
+  // The script sees only the member's folders.
+  const copy = join(etcd.dataDir, "etcd/data/etcd");
+  await mkdir(dirname(copy), { recursive: true });
+  await copyFile(findTestEtcd(), copy);
+  await etcd.supervisor.start();
   const { pid } = etcd.supervisor;
-  await writeFile(`${etcdPath}.crash`, "");
+  await writeFile(join(dirname(copy), "crash"), "");
   await waitFor("a new process", () => etcd.supervisor.state.kind === "ready" && etcd.supervisor.pid !== pid);
   await etcd.store().transact({ compare: [], success: [put] });
 });
@@ -134,10 +173,10 @@ test("a member always ends with its daemon, and the next daemon starts normally"
     console.log(supervisor.pid);
     setInterval(nothing, 1000);
   `;
-  const { etcdPath, dataDir, runDir } = etcd.options;
+  const { etcdPath, tools, dataDir, runDir } = etcd.options;
   const daemon = await spawnProcess({
     command: process.execPath,
-    args: ["--input-type=module-typescript", "-e", program, JSON.stringify({ etcdPath, dataDir, runDir })],
+    args: ["--input-type=module-typescript", "-e", program, JSON.stringify({ etcdPath, tools, dataDir, runDir })],
     cwd: join(import.meta.dirname, "../.."),
     stdout: "pipe",
     parentDeathSignal: "KILL",
@@ -315,13 +354,13 @@ async function firstLogFile(data: string): Promise<string> {
   return join(folder, first);
 }
 
-/** Pids whose working directory is this one. */
+/** Pids whose working directory is that of a member in this run directory. */
 async function processesIn(folder: string): Promise<number[]> {
   const found: number[] = [];
   for (const name of await readdir("/proc")) {
     if (!/^\d+$/.test(name)) continue;
     const cwd = await readlink(`/proc/${name}/cwd`).catch(() => "");
-    if (cwd === folder) found.push(Number(name));
+    if (cwd.startsWith(`${folder}/etcd`)) found.push(Number(name));
   }
   return found;
 }

@@ -11,7 +11,6 @@ import { after, before, describe, it } from "node:test";
 import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
 import { openTargetStore } from "#backup/direct-archive.ts";
 import { useObjects } from "#backup/stores/target-objects.ts";
-import { createArchive } from "#backup/worker-archive.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { Secret } from "#base/secret.ts";
 import { succeeds } from "#base/waiting.ts";
@@ -20,11 +19,18 @@ import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { archive, prepareScene, testArchiveContract } from "#test/support/archive-contract.ts";
 import { runFaults } from "#test/support/archive-faults.ts";
-import { call, holdAt, interceptedArchive, KEY_TEXT, keyOf, temporaryFolder } from "#test/support/archive-scene.ts";
+import {
+  call,
+  holdAt,
+  interceptedArchive,
+  KEY_TEXT,
+  keyOf,
+  temporaryFolder,
+  workerArchive,
+} from "#test/support/archive-scene.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { strictTasks } from "#test/support/strict-tasks.ts";
 
 const BUCKET = "backups";
 const CREDENTIALS = { accessKeyId: "test-key", secretAccessKey: "test-secret" };
@@ -125,7 +131,7 @@ for (const [name, commandOf] of Object.entries(servers)) {
       const { write, assertContent } = await prepareScene(context, async () =>
         targetWith({ bucket: "whole", prefix: "" }),
       );
-      await write("one", "a 0 b", createArchive({ clock, tasks: strictTasks() }));
+      await write("one", "a 0 b", workerArchive({ runDir: directory }));
       await assertContent("one", "a 0 b");
     });
 

@@ -8,6 +8,7 @@ import type { Archive, ArchiveCall, WriteRequest } from "#backup/archive.ts";
 import { createDirectArchive, openTargetStore } from "#backup/direct-archive.ts";
 import { CHUNK_BYTES } from "#backup/format/manifest.ts";
 import type { ObjectStore } from "#backup/stores/object-store.ts";
+import { type ArchiveOptions, createArchive } from "#backup/worker-archive.ts";
 import type { Clock } from "#base/clock.ts";
 import { Secret } from "#base/secret.ts";
 import type { BackupDescription, BackupSummary, TargetAccess, TargetLocation } from "#model/backup/archive.ts";
@@ -16,6 +17,12 @@ import { createSystemClock } from "#telemetry/system-clock.ts";
 import { strictTasks } from "./strict-tasks.ts";
 
 export const call: ArchiveCall = { signal: new AbortController().signal };
+
+/** As a node has it. */
+export function workerArchive(options: Partial<ArchiveOptions> = {}): Archive {
+  const place = { tools: { path: process.env["PATH"] ?? "" }, runDir: tmpdir() };
+  return createArchive({ clock: createSystemClock(), tasks: strictTasks(), ...place, ...options });
+}
 
 export function keyOf(text: string): Secret {
   return new Secret(Buffer.from(text).toString("base64"));

@@ -29,12 +29,11 @@ export interface TestEtcd extends AsyncDisposable {
   store(options?: Partial<EtcdKeyValueStoreOptions>): KeyValueStore;
 }
 
+const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
+
 /** The etcd from the set-up. To test other versions, set `BLIXARD_TEST_ETCD`. */
 export function findTestEtcd(): string {
-  return findTool(process.env["BLIXARD_TEST_ETCD"] ?? "etcd", {
-    path: process.env["PATH"] ?? "",
-    cacheDir: findCacheDir(process.env),
-  });
+  return findTool(process.env["BLIXARD_TEST_ETCD"] ?? "etcd", tools);
 }
 
 /** A stopped member with its directories. */
@@ -44,6 +43,7 @@ export async function prepareTestEtcd(overrides: Partial<EtcdSupervisorOptions> 
   const telemetry = createMemoryTelemetry();
   const options: EtcdSupervisorOptions = {
     etcdPath: findTestEtcd(),
+    tools,
     dataDir: root,
     runDir,
     clock: createSystemClock(),

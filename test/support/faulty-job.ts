@@ -31,7 +31,9 @@ function injecting({ kind, request, isAfter }: Fault): Intercept {
 }
 
 if (import.meta.main) {
-  const { target, task, fault } = parseRequest(await text(process.stdin)) as WorkerRequest & { fault: Fault };
+  const { target, task, fault } = parseRequest(await text(process.stdin)) as unknown as WorkerRequest & {
+    fault: Fault;
+  };
   // Without repeated requests, each fault ends the job.
   const archive = interceptedArchive(injecting(fault), { clock: createSystemClock(), isRemote: false });
   process.stdout.write("begun\n");

@@ -47,6 +47,10 @@ const manifestSchema = z.object({
   parts: z.array(partSchema),
 });
 
+export const summarySchema = z.extend(z.omit(manifestSchema, { version: true, mark: true, settings: true }), {
+  parts: z.array(z.object({ name: z.string(), kind: z.enum(["disk", "file"]), sizeBytes: bytes })),
+});
+
 export type Manifest = z.output<typeof manifestSchema>;
 export type ManifestPart = z.output<typeof partSchema>;
 

@@ -34,7 +34,7 @@ export const CHUNKS = "chunks";
 const DAMAGED = "damaged";
 const FORMAT = "blixard-backup";
 /** File systems and file servers make these. Snapshots may have copies of the target itself. */
-const SYSTEM_FOLDER = /^(?:lost\+found|\.snapshots?|\.zfs|[#@].*)$/;
+export const SYSTEM_FOLDER = /^(?:lost\+found|\.snapshots?|\.zfs|[#@].*)$/;
 const MAXIMUM_SEARCHED_FOLDERS = 500;
 const EMPTY_CHUNK = Buffer.alloc(CHUNK_BYTES);
 

@@ -2,9 +2,11 @@
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { Repository } from "../format/repository.ts";
+import type { JobHost } from "./job-host.ts";
 
 export interface Job {
   readonly repository: Repository;
+  readonly host: JobHost;
   readonly clock: Clock;
   readonly tasks: Tasks;
   readonly signal: AbortSignal;

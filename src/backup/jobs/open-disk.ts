@@ -19,10 +19,11 @@ const TIMEOUT_MS = 10 * 60_000;
 
 /** @throws as `connectNbd`; an error if the disk has another size */
 export async function openDisk(
-  source: NbdSource,
+  named: NbdSource,
   { sizeBytes, contexts }: { readonly sizeBytes: number; readonly contexts: readonly string[] },
-  { clock, signal }: Job,
+  { clock, host, signal }: Job,
 ): Promise<OpenDisk> {
+  const source = { ...named, socketPath: host.findSocket(named.socketPath) };
   const limit = <T>(work: Promise<T>): Promise<T> =>
     withDeadline(clock, TIMEOUT_MS, signal, (limited) => unlessAborted(work, limited));
   using opening = new DisposableStack();

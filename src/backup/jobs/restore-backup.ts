@@ -1,11 +1,10 @@
 /** Reads backups. It takes no lock, so it also works with a target that is full or read-only. */
-import { open, rename, rm } from "node:fs/promises";
-import { dirname } from "node:path";
+import { ftruncate, write as writeBytes } from "node:fs";
+import { promisify } from "node:util";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { BackupSummary, PartDestination } from "#model/backup/archive.ts";
 import { ALLOCATION } from "#nbd/nbd-client.ts";
-import { syncDirectory } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import type { BackupList, RestoreRequest } from "../archive.ts";
 import {
@@ -92,22 +91,15 @@ async function restorePart(job: Job, part: ManifestPart, to: PartDestination["to
 }
 
 async function restoreFile(job: Job, part: ManifestPart, path: string): Promise<void> {
-  const partial = `${path}.partial`;
-  try {
-    await using file = await open(partial, "w", 0o600);
-    await file.truncate(part.sizeBytes);
-    await readChunks(job, part, async ({ offset, length }, content, isZeros) => {
-      // A write may be short when the disk is nearly full.
-      for (let done = isZeros ? length : 0; done < length;) {
-        done += (await file.write(content, done, length - done, offset + done)).bytesWritten;
-      }
-    });
-    await file.sync();
-    await rename(partial, path);
-    await syncDirectory(dirname(path));
-  } finally {
-    await rm(partial, { force: true });
-  }
+  await using file = await job.host.createFile(path);
+  await promisify(ftruncate)(file.fd, part.sizeBytes);
+  await readChunks(job, part, async ({ offset, length }, content, isZeros) => {
+    // A write may be short when the disk is nearly full.
+    for (let done = isZeros ? length : 0; done < length;) {
+      done += (await promisify(writeBytes)(file.fd, content, done, length - done, offset + done)).bytesWritten;
+    }
+  });
+  await file.commit();
 }
 
 async function readChunks({ repository, progress, signal }: Job, part: ManifestPart, write: WriteChunk): Promise<void> {

@@ -6,14 +6,12 @@
  * A job renews its lock. It gives up long before others take the lock for abandoned; they judge by the target's clock,
  * and delete the lock, which its holder notices.
  */
-import { hash, randomBytes } from "node:crypto";
-import { readlinkSync } from "node:fs";
-import { type Clock, momentOf } from "#base/clock.ts";
+import { randomBytes } from "node:crypto";
+import { momentOf } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { Tasks } from "#base/tasks.ts";
-import { isAlive, readBootId, readIdentity } from "#process/identity.ts";
 import { BACKUPS, CHUNKS } from "../format/repository.ts";
 import type { TargetObjects } from "../stores/target-objects.ts";
+import type { Job } from "./job.ts";
 
 export interface TargetLock extends AsyncDisposable {
   /** Whether a job of the other kind runs. @throws as `confirm` */
@@ -35,10 +33,10 @@ const LOCK_NAME = /^(backup|prune)-([0-9a-f]{16})-(\d+)-(\d+)-[0-9a-f]{16}$/;
 export async function takeLock(
   objects: TargetObjects,
   kind: "backup" | "prune",
-  { clock, tasks }: { readonly clock: Clock; readonly tasks: Tasks },
+  { clock, host, tasks }: Pick<Job, "clock" | "host" | "tasks">,
 ): Promise<TargetLock> {
-  const machine = readMachine();
-  const holder = `${machine}-${process.pid}-${readIdentity(process.pid)?.startTicks ?? 0}`;
+  const { machine, ...self } = host.holder;
+  const holder = `${machine}-${self.pid}-${self.startTicks}`;
   const name = `${kind}-${holder}-${randomBytes(8).toString("hex")}`;
   const key = `${LOCKS}/${name}`;
   let renewed = momentOf(clock);
@@ -80,8 +78,8 @@ export async function takeLock(
     for (const lock of locks) {
       const [, otherKind, otherMachine, pid, startTicks] = LOCK_NAME.exec(lock.name) ?? [];
       if (otherKind === undefined) continue;
-      const identity = { pid: Number(pid), startTicks: Number(startTicks), bootId: readBootId() };
-      const hasEnded = otherMachine === machine && !isAlive(identity);
+      const identity = { pid: Number(pid), startTicks: Number(startTicks) };
+      const hasEnded = otherMachine === machine && !(await host.isRunning(identity));
       const ageMs = own.modifiedMs - lock.modifiedMs;
       const isAbandoned = ageMs > ABANDONED_MS || (hasEnded && (!objects.isRemote || ageMs > SETTLED_MS));
       if (isAbandoned) await objects.delete(`${LOCKS}/${lock.name}`);
@@ -112,9 +110,4 @@ export async function takeLock(
       if (!isUnsettled) await objects.discard(key);
     },
   };
-}
-
-/** Equal for processes that see each other's PIDs. */
-function readMachine(): string {
-  return hash("sha256", `${readBootId()} ${readlinkSync("/proc/self/ns/pid")} ${process.getuid?.()}`).slice(0, 16);
 }

@@ -4,7 +4,8 @@
  * A chunk that has not changed since an earlier backup is not read, but only if the target still has it. So each backup
  * is complete by itself, whatever became of the earlier one.
  */
-import { open } from "node:fs/promises";
+import { fstat, read } from "node:fs";
+import { promisify } from "node:util";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { BackupSummary, ChangeHint, PartSource } from "#model/backup/archive.ts";
@@ -176,13 +177,14 @@ async function openPart(
         read: async (_, length) => Buffer.alloc(length),
       });
     case "file": {
-      const file = opening.use(await open(from.path, "r"));
-      if ((await file.stat()).size !== sizeBytes) throw new Error(`${from.path} does not have ${sizeBytes} bytes`);
+      const { fd } = opening.use(await job.host.openFile(from.path));
+      if ((await promisify(fstat)(fd)).size !== sizeBytes)
+        throw new Error(`${from.path} does not have ${sizeBytes} bytes`);
       return opened({
         mayHaveData: () => true,
         isUnchanged: () => from.sha256 !== undefined && from.sha256 === before?.sha256,
         async read(offset, length) {
-          const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, offset);
+          const { buffer, bytesRead } = await promisify(read)(fd, Buffer.allocUnsafe(length), 0, length, offset);
           if (bytesRead < length) throw new Error(`${from.path} was truncated`);
           return buffer;
         },

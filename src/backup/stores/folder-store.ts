@@ -25,7 +25,7 @@ import {
 } from "./object-store.ts";
 
 const CONCURRENCY = 8;
-const FOLDER_MODE = 0o700;
+export const FOLDER_MODE = 0o700;
 /** Locks are smaller, so a prune can still free a full target. */
 const SMALL_BYTES = 4096;
 const MAKE_ROOM =
@@ -157,7 +157,8 @@ async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
   }
 }
 
-function toTargetError(cause: unknown, root: string): BlixardError {
+/** @param uid the user that works in the folder */
+export function toTargetError(cause: unknown, root: string, uid = process.getuid?.()): BlixardError {
   if (cause instanceof BlixardError) {
     const { code, message, hint } = cause;
     return code === "FILE_UNUSABLE" ? new BlixardError("BACKUP_TARGET_REFUSED", message, { hint }) : cause;
@@ -167,7 +168,8 @@ function toTargetError(cause: unknown, root: string): BlixardError {
   }
   if (["EACCES", "EPERM", "EROFS"].includes(systemCodeOf(cause) ?? "")) {
     const hint =
-      "Let the node's user write to it. With systemd, also add it to `ReadWritePaths=` of the node's service.";
+      `Backups run as user ${uid}. Use a new folder, or run \`chown -R ${uid} ${root}\`; with NFS, run it on the server. ` +
+      `Mount a CIFS share with \`uid=${uid}\`. With systemd, also add the folder to \`ReadWritePaths=\` of the node's service.`;
     return new BlixardError("BACKUP_TARGET_REFUSED", `the node may not use ${root}`, { cause, hint });
   }
   const hint = "Check that it is a folder, and that its file system works.";

@@ -1,4 +1,5 @@
 /** The part of backups that needs this node's disks. It is the same in every role. */
+import { resolve } from "node:path";
 import type { Agent } from "#agent/agent.ts";
 import { createNodeBackups } from "#agent/backup/node-backups.ts";
 import type { NodeBackups } from "#agent/backups.ts";
@@ -14,7 +15,7 @@ import type { StartEnvironment } from "../node-environment.ts";
 import type { AgentParts } from "./start-agent.ts";
 
 export function startNodeBackups(
-  { config, identity, clock, telemetry }: StartEnvironment,
+  { config, identity, clock, telemetry, tools, runDirectory }: StartEnvironment,
   {
     agent,
     runtime,
@@ -28,7 +29,10 @@ export function startNodeBackups(
   const backups = createNodeBackups({
     ...identity,
     archive: withCluster(
-      withinRoots(createArchive({ clock, tasks: telemetry.tasks }), backupRootsOf(config)),
+      withinRoots(
+        createArchive({ clock, tasks: telemetry.tasks, tools, runDir: resolve(runDirectory) }),
+        backupRootsOf(config),
+      ),
       addresses,
     ),
     runtime,

@@ -96,6 +96,7 @@ function superviseMember(environment: StartEnvironment, ended: AbortController):
   const reportExit = createMemberExitReporter(telemetry, identity.nodeId);
   return createEtcdSupervisor({
     etcdPath: findTool(config.store.etcdBinary, environment.tools),
+    tools: environment.tools,
     dataDir: config.node.dataDir,
     runDir: runDirectory,
     clock,

@@ -1,6 +1,6 @@
 /** A server's part of backups: it accepts requests, reads targets, and runs the jobs while it leads. */
 import { randomUUID } from "node:crypto";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import type { NodeBackups } from "#agent/backups.ts";
 import type { ApiServicesOptions } from "#api/api-services.ts";
 import { withCluster } from "#backup/with-cluster.ts";
@@ -35,7 +35,7 @@ export interface ServerBackups {
 }
 
 export function startBackups(
-  { config, identity, clock, telemetry }: StartEnvironment,
+  { config, identity, clock, telemetry, tools, runDirectory }: StartEnvironment,
   { store, cache }: NodeStore,
   peers: PeerConnections,
   lifecycle: Lifecycle,
@@ -54,7 +54,10 @@ export function startBackups(
   }
 
   const archive = withCluster(
-    withinRoots(createArchive({ clock, tasks: telemetry.tasks }), backupRootsOf(config)),
+    withinRoots(
+      createArchive({ clock, tasks: telemetry.tasks, tools, runDir: resolve(runDirectory) }),
+      backupRootsOf(config),
+    ),
     () => clusterAddressesIn(cache.snapshot()),
   );
   const repository = createBackupRepository(store);

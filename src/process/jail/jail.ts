@@ -30,6 +30,11 @@ export interface JailRules {
   readonly reads?: readonly string[];
   /** Further folders like `folder`. */
   readonly writes?: readonly string[];
+  /**
+   * A folder like those, whose path somebody else could turn into a link. Pass its descriptor in `extra`, where it gets
+   * this number. bubblewrap checks that it has mounted that folder, and closes the descriptor before the program starts.
+   */
+  readonly openFolder?: { readonly descriptor: number; readonly path: string } | undefined;
   /** Programs that it starts. */
   readonly starts?: readonly string[];
   /** Default `none`. Another network is given by the path of its namespace. */
@@ -96,7 +101,7 @@ function planNetwork({ network = "none" }: JailRules, tools: FindToolOptions): r
 }
 
 function planRoot(programs: readonly string[], rules: JailRules, tools: FindToolOptions): readonly string[] {
-  const { folder, reads = [], writes = [], devices = [], resolverDir } = rules;
+  const { folder, reads = [], writes = [], devices = [], resolverDir, openFolder } = rules;
   const names = resolverDir === undefined ? [] : [...NAME_FILES, resolverDir];
   const overridesModes = rules.capabilities?.some((name) => FILE_CAPABILITIES.includes(name)) ?? false;
   const shownDevices = overridesModes ? [] : ["null", "urandom", ...devices];
@@ -104,6 +109,7 @@ function planRoot(programs: readonly string[], rules: JailRules, tools: FindTool
     ...planReadableFiles(programs, [...reads, ...names], tools),
     ...(resolverDir === undefined ? [] : [["--symlink", `${resolverDir}/resolv.conf`, "/etc/resolv.conf"] as const]),
     ...[...(folder === undefined ? [] : [folder]), ...writes].map((path) => ["--bind", path, path] as const),
+    ...(openFolder === undefined ? [] : [["--bind-fd", `${openFolder.descriptor}`, openFolder.path] as const]),
     // A device that the host lacks is left out, so that the program reports it.
     ...shownDevices.map((name) => ["--dev-bind-try", `/dev/${name}`, `/dev/${name}`] as const),
   ];

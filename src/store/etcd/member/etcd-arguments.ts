@@ -11,7 +11,7 @@ import type { EtcdVersion } from "./etcd-version.ts";
 import { type PeerListener, peerListenUrl, peerUrlOf } from "./peer-listener.ts";
 
 export const CLIENT_SOCKET_NAME = "localhost:2379";
-export const PEER_SOCKET_NAME = "localhost:2380";
+const PEER_SOCKET_NAME = "localhost:2380";
 
 export interface EtcdArgumentsOptions {
   readonly version: EtcdVersion;

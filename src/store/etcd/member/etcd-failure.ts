@@ -38,6 +38,12 @@ const CORRUPT: Symptom = {
 
 const symptoms: readonly Symptom[] = [
   {
+    text: /^(?:bwrap|setpriv|unshare): /m,
+    code: "TOOL_FAILED",
+    message: "the jail for the store cannot be made",
+    hint: "Run `blixard node doctor`. A node that runs as root must be allowed to make namespaces and mounts.",
+  },
+  {
     text: /file descriptor limit|too many open files|failed to create new OS thread|pthread_create failed|cannot allocate memory|out of memory/i,
     code: "RESOURCES_EXHAUSTED",
     message: "the store has too little memory, or too few threads or open files",

@@ -2,24 +2,17 @@
  * Starts the etcd process of this node's member as its files say: alone on Unix sockets, or with a TLS listener for
  * other members. The supervisor decides when.
  */
-import { mkdir, rm } from "node:fs/promises";
-import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
+import type { FindToolOptions } from "#process/find-tool.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { type ChildHandle, type ExitStatus, spawnProcess } from "#process/spawn.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { createEtcdConnection } from "../client/connection.ts";
 import { isSlowDisk, measureFdatasync, percentile90 } from "./disk-probe.ts";
 import type { EtcdEndpoint } from "../client/endpoint.ts";
-import {
-  CLIENT_SOCKET_NAME,
-  type EtcdArgumentsOptions,
-  PEER_SOCKET_NAME,
-  planEtcdArguments,
-  planEtcdEnvironment,
-} from "./etcd-arguments.ts";
+import { type EtcdArgumentsOptions, planEtcdArguments, planEtcdEnvironment } from "./etcd-arguments.ts";
 import { diagnoseMemberEnd, removedError } from "./etcd-failure.ts";
 import { createEtcdMaintenance, type EtcdMaintenance } from "../client/etcd-maintenance.ts";
 import { type EtcdVersion, readEtcdVersion } from "./etcd-version.ts";
@@ -38,6 +31,7 @@ import {
   writeMemberFile,
   writeProcessFile,
 } from "./member-files.ts";
+import { createMemberJail } from "./member-jail.ts";
 import { openMemberLog } from "./member-log.ts";
 import { newMemberName } from "./membership.ts";
 import { publishPeerUrl } from "./own-member.ts";
@@ -46,9 +40,10 @@ import { checkPeerFiles, type PeerListener, peerUrlOf, readAuthorities } from ".
 export interface MemberOptions {
   /** Absolute path of the program. */
   readonly etcdPath: string;
+  readonly tools: FindToolOptions;
   /** Data directory of the node. The member uses `etcd/` in it. */
   readonly dataDir: string;
-  /** Must exist, with mode 0700 and a short path. It is the member's working directory and contains its sockets. */
+  /** Must exist, with mode 0700 and a short path. It gets the member's socket. */
   readonly runDir: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -96,6 +91,7 @@ const START_TIMEOUT_MS = 60_000;
 const JOIN_TIMEOUT_MS = 10 * 60_000;
 const STOP_GRACE_MS = 5000;
 const POLL_MS = 25;
+const CERTIFICATE_CHECK_MS = 1_000;
 
 /**
  * Checks that this etcd can use the data, and ends the etcd of a crashed daemon.
@@ -106,7 +102,7 @@ export async function prepareMember(
   endpoint: EtcdEndpoint,
   signal: AbortSignal,
 ): Promise<PreparedMember> {
-  const { clock, logger, runDir, dataDir } = options;
+  const { clock, logger, dataDir } = options;
   const paths = memberPathsIn(dataDir);
   const version = await readEtcdVersion(options.etcdPath, signal);
   let file = await readUsableFile(paths, version, dataDir);
@@ -118,20 +114,47 @@ export async function prepareMember(
   /** Certificate authorities that the running member trusts. */
   let trustedPem: string | undefined;
 
+  const jail = createMemberJail(options, paths.data);
+  const certificateWatch = setInterval(passOnCertificate, CERTIFICATE_CHECK_MS).unref();
+  let isClosed = false;
+  let hasCopyFailed = false;
+
+  function passOnCertificate(): void {
+    try {
+      jail.copyCertificates();
+      hasCopyFailed = false;
+    } catch (error) {
+      if (!hasCopyFailed) logger.warn("the consensus member keeps its earlier certificate", {}, error);
+      hasCopyFailed = true;
+    }
+  }
+
+  function prepareJail(): ReturnType<typeof jail.prepare> {
+    try {
+      return jail.prepare(file.openToPeers ? requirePeers(options) : undefined);
+    } catch (cause) {
+      if (cause instanceof BlixardError) throw cause;
+      throw new BlixardError("STORE_UNAVAILABLE", "cannot prepare the files of the consensus member", {
+        cause,
+        hint: "Check that the node can write to its data directory and its run directory, and has its certificates.",
+      });
+    }
+  }
+
   async function change(values: Partial<MemberFile>): Promise<void> {
     const changed = { ...file, ...values };
     await writeMemberFile(paths, changed);
     file = changed;
   }
 
-  function planArguments(): string[] {
+  function planArguments(peers: PeerListener | undefined): string[] {
     return planEtcdArguments({
       version,
       memberName: file.name,
       dataDir: paths.data,
       quotaBytes: options.quotaBytes ?? DEFAULT_QUOTA_BYTES,
       compactionRetentionMs: options.compactionRetentionMs ?? DEFAULT_RETENTION_MS,
-      peers: file.openToPeers ? requirePeers(options) : undefined,
+      peers,
       joins: file.bootstrapped ? undefined : file.joins,
       forceNewCluster: options.forceNewCluster,
       ...(options.tracing === undefined ? {} : { tracing: options.tracing }),
@@ -140,17 +163,16 @@ export async function prepareMember(
 
   async function spawnMember(): Promise<RunningMember> {
     await checkLogPresent(paths, file);
-    await Promise.all([CLIENT_SOCKET_NAME, PEER_SOCKET_NAME].map((name) => rm(join(runDir, name), { force: true })));
-    await mkdir(runDir, { recursive: true, mode: 0o711 });
     trustedPem = file.openToPeers ? await readAuthorities(requirePeers(options)) : undefined;
+    const { program, peers } = prepareJail();
     const child = await spawnProcess({
-      command: options.etcdPath,
-      args: planArguments(),
-      cwd: runDir,
+      ...program,
+      args: planArguments(peers),
       // Without our ETCD_* variables, because they would override the arguments.
-      environment: { PATH: process.env["PATH"], ...planEtcdEnvironment(version, process.arch) },
+      environment: { ...program.environment, ...planEtcdEnvironment(version, process.arch) },
       umask: 0o077,
       stderr: "pipe",
+      // In the jail it is killed instead, which etcd survives like a power failure.
       parentDeathSignal: "TERM",
       // Ctrl-C must only reach the daemon, which stops its member last.
       detached: true,
@@ -175,6 +197,7 @@ export async function prepareMember(
 
   /** Resolves with its ID if the member serves and the cluster knows its address. Every step can be repeated. */
   async function checkReady(maintenance: EtcdMaintenance, launchSignal: AbortSignal): Promise<string> {
+    jail.publishSocket();
     await maintenance.checkServing(launchSignal);
     if (file.openToPeers) await publish(launchSignal);
     return (await maintenance.status(launchSignal)).memberId;
@@ -254,11 +277,23 @@ export async function prepareMember(
     },
     publishPeerUrl: publish,
     async hasOldAuthorities() {
+      passOnCertificate();
       const currentPem = trustedPem === undefined ? undefined : await readAuthorities(requirePeers(options));
       // If the file was removed, the member must go on, because it would not start again.
       return currentPem !== undefined && currentPem !== trustedPem;
     },
-    close: () => log.close(),
+    close() {
+      // The files may belong to a successor by now.
+      if (isClosed) return;
+      isClosed = true;
+      clearInterval(certificateWatch);
+      log.close();
+      try {
+        jail.clear();
+      } catch (error) {
+        logger.warn("could not remove the sockets and certificates of the consensus member", {}, error);
+      }
+    },
   };
 }
 

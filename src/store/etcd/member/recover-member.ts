@@ -9,7 +9,7 @@
  * `finishRecovery` completes it at the next start of the node.
  */
 import { constants } from "node:fs";
-import { cp, mkdir, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
+import { cp, lstat, mkdir, readdir, realpath, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
@@ -31,7 +31,7 @@ import { createEtcdSupervisor, type EtcdSupervisorOptions } from "./supervisor.t
 
 export interface RecoverMemberOptions extends Pick<
   EtcdSupervisorOptions,
-  "etcdPath" | "dataDir" | "runDir" | "clock" | "random" | "logger"
+  "etcdPath" | "tools" | "dataDir" | "runDir" | "clock" | "random" | "logger"
 > {
   readonly signal: AbortSignal;
   /** Fills the empty store. Undefined: uses this node's own data, ignoring the other members. */
@@ -172,11 +172,21 @@ async function copyContent(from: string, to: string): Promise<void> {
   await mkdir(to, { recursive: true, mode: 0o700 });
   for (const name of await contentOf(from)) {
     const target = join(to, name);
-    await cp(join(from, name), target, { recursive: true, dereference: true, mode: constants.COPYFILE_FICLONE });
+    const source = await realpath(join(from, name));
+    await cp(source, target, { recursive: true, filter: requirePlain, mode: constants.COPYFILE_FICLONE });
     const inner = (await stat(target)).isDirectory() ? await readdir(target, { recursive: true }) : [];
     for (const path of ["", ...inner]) await syncFile(join(target, path));
   }
   await syncFile(to);
+}
+
+/** The member could have made a link to a file that only root may read. */
+async function requirePlain(path: string): Promise<boolean> {
+  const found = await lstat(path);
+  if (found.isFile() || found.isDirectory()) return true;
+  throw new BlixardError("DATA_DIRECTORY_CORRUPT", `${path} is neither a plain file nor a folder`, {
+    hint: "The store makes no such files. Remove it, or replace it by its content.",
+  });
 }
 
 /** `lost+found` belongs to the file system, and only root may read it. */

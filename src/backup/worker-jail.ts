@@ -1,0 +1,152 @@
+/**
+ * What a worker gets for one call. It reaches its target, and the disks and files of that call. The daemon opens those,
+ * and passes their descriptors. The worker has no path to anything else of the node.
+ */
+import { chmod, chown, open, stat } from "node:fs/promises";
+import { resolve } from "node:path";
+import { BlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
+import type { TargetLocation } from "#model/backup/archive.ts";
+import type { FindToolOptions } from "#process/find-tool.ts";
+import { type ForeignFolder, O_PATH } from "#process/foreign-folder.ts";
+import { jailProgram, type JailRules } from "#process/jail/jail.ts";
+import { filesOfEntry } from "#process/jail/program-files.ts";
+import { copyResolver } from "#process/jail/resolver-copy.ts";
+import { fixedUser, type JailUser } from "#process/jail/user-ids.ts";
+import { NODE_FLAGS } from "#process/node-flags.ts";
+import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
+import { toStorageError } from "#process/storage-error.ts";
+import { systemCodeOf } from "#base/system-error.ts";
+import { SYSTEM_FOLDER } from "./format/repository.ts";
+import { type NewPartFile, ownHost } from "./jobs/job-host.ts";
+import { FOLDER_MODE, openTargetFolder, toTargetError } from "./stores/folder-store.ts";
+import { targetGone } from "./stores/object-store.ts";
+import type { WorkerTask } from "./worker-protocol.ts";
+
+export interface WorkerPlace {
+  readonly tools: FindToolOptions;
+  /** The node's run directory. */
+  readonly runDir: string;
+}
+
+export interface WorkerParts extends AsyncDisposable {
+  /** Our descriptors, by the paths in the task. */
+  readonly descriptors: ReadonlyMap<string, number>;
+  /** Gives the restored files their names. */
+  commit(): Promise<void>;
+}
+
+/** The worker has the descriptors of its parts from here on. */
+export const FIRST_DESCRIPTOR = 3;
+/** Guests and the daemon have priority. */
+const NICENESS = 10;
+const PASSED_ON = /^(?:NODE_EXTRA_CA_CERTS|SSL_CERT_(?:FILE|DIR)|(?:HTTPS?|NO)_PROXY)$/i;
+/** Not all of /etc/ssl, which also has private keys. */
+const AUTHORITIES = ["/etc/ssl/certs", "/etc/ssl/cert.pem", "/usr/share/ca-certificates", "/etc/pki/ca-trust"];
+
+/** Undefined: the node is not root. */
+export function workerUser(): JailUser | undefined {
+  return process.getuid?.() === 0 ? fixedUser("backups") : undefined;
+}
+
+/** @throws BlixardError BACKUP_INTERRUPTED, DISK_FULL, DATA_DIRECTORY_UNUSABLE */
+export async function openParts(task: WorkerTask): Promise<WorkerParts> {
+  await using opening = new AsyncDisposableStack();
+  const descriptors = new Map<string, number>();
+  const created: NewPartFile[] = [];
+  const parts = task.method === "write" || task.method === "restore" ? task.request.parts : [];
+  for (const part of parts) {
+    const end = "from" in part ? part.from : part.to;
+    const unusable = (cause: unknown): never => {
+      throw new BlixardError("BACKUP_INTERRUPTED", `cannot open ${part.name}`, { cause, hint: "Try again." });
+    };
+    if (end.kind === "nbd" && !descriptors.has(end.socketPath)) {
+      const socket = opening.use(await open(end.socketPath, O_PATH).catch(unusable));
+      await admitWorker(`/proc/self/fd/${socket.fd}`).catch(unusable);
+      descriptors.set(end.socketPath, socket.fd);
+    } else if (end.kind === "file" && "from" in part) {
+      descriptors.set(end.path, opening.use(await ownHost.openFile(end.path).catch(unusable)).fd);
+    } else if (end.kind === "file") {
+      const file = opening.use(await ownHost.createFile(end.path).catch(throwStorageError));
+      created.push(file);
+      descriptors.set(end.path, file.fd);
+    }
+  }
+  const opened = opening.move();
+  return {
+    descriptors,
+    async commit() {
+      for (const file of created) await file.commit().catch(throwStorageError);
+    },
+    [Symbol.asyncDispose]: () => opened.disposeAsync(),
+  };
+}
+
+function throwStorageError(error: unknown): never {
+  throw toStorageError(error, "a restored file");
+}
+
+/**
+ * The worker connects by itself, because QEMU closes a connection that waits for its turn. All workers have this group,
+ * but only the one with the descriptor can reach the socket.
+ */
+async function admitWorker(socket: string): Promise<void> {
+  const user = workerUser();
+  if (user === undefined) return;
+  if (!(await stat(socket)).isSocket()) throw new Error("it is not a socket");
+  await chown(socket, -1, user.gid);
+  await chmod(socket, 0o660);
+}
+
+/**
+ * Opens the folder of a target without following a link. This waits for as long as its file system hangs.
+ * @param mayCreate a missing folder is created, and an empty one of root is given to the worker's user
+ * @throws BlixardError BACKUP_TARGET_REFUSED, BACKUP_TARGET_UNAVAILABLE, BACKUP_TARGET_FULL
+ */
+export async function openPlace(path: string, user: JailUser, mayCreate: boolean): Promise<ForeignFolder> {
+  const folder = await openTargetFolder(path, mayCreate ? FOLDER_MODE : undefined).catch((error: unknown) => {
+    throw systemCodeOf(error) === "ENOENT" ? targetGone(path) : toTargetError(error, path, user.uid);
+  });
+  // A file server may refuse this, and still let the worker write. Otherwise, the worker says what to do.
+  if (mayCreate) await succeeds(handOver(folder, user));
+  return folder;
+}
+
+/** A folder of another user, or one with content, is not ours to give away. */
+async function handOver(folder: ForeignFolder, { uid, gid }: JailUser): Promise<void> {
+  if ((await folder.at(".", (path) => stat(path))).uid !== 0) return;
+  if ((await folder.list()).every((name) => SYSTEM_FOLDER.test(name)))
+    await folder.at(".", (path) => chown(path, uid, gid));
+}
+
+/** @param folder from `openPlace`, for a folder target of a node that is root. @throws BlixardError TOOL_MISSING, … */
+export function startWorker(
+  { entry, tools, runDir }: WorkerPlace & { readonly entry: string },
+  location: TargetLocation,
+  parts: WorkerParts,
+  folder: ForeignFolder | undefined,
+): Promise<ChildHandle> {
+  const user = workerUser();
+  const passedOn = Object.fromEntries(Object.entries(process.env).filter(([name]) => PASSED_ON.test(name)));
+  const extra = [...parts.descriptors.values()];
+  const rules: JailRules = { user, niceness: NICENESS, reads: filesOfEntry(entry) };
+  const forS3 = (): JailRules => {
+    const { NODE_EXTRA_CA_CERTS, SSL_CERT_FILE, SSL_CERT_DIR = "" } = passedOn;
+    const named = [NODE_EXTRA_CA_CERTS, SSL_CERT_FILE, ...SSL_CERT_DIR.split(":")];
+    const reads = [...filesOfEntry(entry), ...AUTHORITIES, ...named.flatMap((path) => (path ? resolve(path) : []))];
+    return { ...rules, reads, network: "host", resolverDir: user && copyResolver(runDir) };
+  };
+  const openFolder = folder && { descriptor: FIRST_DESCRIPTOR + extra.length, path: folder.name };
+  const program = jailProgram(process.execPath, location.kind === "s3" ? forS3() : { ...rules, openFolder }, tools);
+  for (const name of ["NODE_EXTRA_CA_CERTS", "SSL_CERT_FILE"]) passedOn[name] &&= resolve(passedOn[name]);
+  return spawnProcess({
+    ...program,
+    args: [...NODE_FLAGS, entry],
+    // Threads that wait for the disk must leave some for compression.
+    environment: { ...program.environment, ...passedOn, NODE_USE_SYSTEM_CA: "1", UV_THREADPOOL_SIZE: "8" },
+    stdin: "pipe",
+    stdout: "pipe",
+    extra: [...extra, ...(folder === undefined ? [] : [folder.descriptor])],
+    parentDeathSignal: "KILL",
+  });
+}
