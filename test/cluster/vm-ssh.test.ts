@@ -35,7 +35,7 @@ test("ssh, exec, cp and console reach a VM from another node and from a laptop",
     const onNode = (words: readonly string[], input?: Buffer) =>
       callFrom(cluster, other, ["--data-dir", other.node.dataDirectory, ...words], {}, input);
     const remote = await onNode(["vm", "exec", "web", ...identity, "--", "sh", "-c", "id -un; echo oops >&2; exit 7"]);
-    assert.deepEqual([remote.stdout.toString(), remote.exitCode], ["ada\n", 7]);
+    assert.deepEqual([remote.stdout.toString(), remote.exitCode], ["ada\n", 7], remote.stderr);
     assert.match(remote.stderr, /oops/);
 
     const home = join(first.node.directory, "laptop");
