@@ -110,7 +110,9 @@ async function guestProcessesOf(stateDir: string): Promise<string[]> {
   for (const pid of await readdir("/proc")) {
     if (!/^\d+$/.test(pid)) continue;
     const environment = await readFile(`/proc/${pid}/environ`, "utf8").catch(() => "");
-    if (environment.split("\0").includes(`BLIXARD_GUARDIAN_STATE=${stateDir}`)) found.push(pid);
+    if (!environment.split("\0").includes(`BLIXARD_GUARDIAN_STATE=${stateDir}`)) continue;
+    // The processes of the jail have the same environment.
+    if ((await readFile(`/proc/${pid}/comm`, "utf8").catch(() => "")).startsWith("qemu")) found.push(pid);
   }
   return found;
 }

@@ -14,6 +14,7 @@ const good: HostFacts = {
   isRoot: true,
   runningNode: undefined,
   tools: [{ name: "qemu", neededFor: undefined, found: { path: "/usr/bin/qemu-system-x86_64", version: "7.2.22" } }],
+  jail: "works",
   kvm: { configured: "auto", module: "kvm_amd", verdict: { usable: true, reason: "probe guest ran in 43 ms" } },
   devices: { tun: "usable", vhostNet: "usable" },
   groups: { controllers: ["cpu", "memory"], isWritable: true, ofGuardian: undefined },
@@ -50,6 +51,8 @@ const cases: readonly (readonly [what: string, facts: Partial<HostFacts>, result
     "warning program_missing",
     /umoci/,
   ],
+  ["few user IDs", { jail: "shared_users" }, "warning jail_shares_users", /all user IDs/],
+  ["no right to mount", { jail: { message: "Operation not permitted" } }, "failed jail_unusable", /SYS_ADMIN/],
   ["no module of KVM", withoutKvm("missing"), "warning kvm_module_missing", /modprobe kvm_amd/],
   ["no virtualisation", withoutKvm("missing", { module: undefined }), "warning virtualisation_off", /firmware/],
   ["no KVM, which it requires", withoutKvm("emulated", { configured: "kvm" }), "failed kvm_broken", /nested/],
@@ -120,9 +123,9 @@ test("a user who is not root learns what such a node lacks, and nothing fails", 
   const problems = problemsOf({ isRoot: false, groups, kernelFeatures: [], ...withoutKvm("refused") });
   assert.deepEqual(
     problems.map(({ outcome, finding }) => `${outcome} ${finding}`),
-    ["warning kvm_refused", "warning cgroup_not_writable", "warning not_root"],
+    ["warning no_jail", "warning kvm_refused", "warning cgroup_not_writable", "warning not_root"],
   );
-  assert.match(problems[0]?.fix ?? "", /usermod/);
+  assert.match(problems[1]?.fix ?? "", /usermod/);
 });
 
 test("only enforced profiles of AppArmor that are attached to a program count", () => {

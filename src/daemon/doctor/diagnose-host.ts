@@ -38,6 +38,7 @@ export function diagnoseHost(facts: HostFacts): readonly Check[] {
   const targets: Readonly<Record<string, Verdicts>> = {
     programs: facts.tools.map((tool) => [tool.name, judgeTool(tool)]),
     guests: [
+      ["jail", judgeJail(facts)],
       ["kvm", judgeKvm(facts)],
       ["tun", judgeTun(facts.devices.tun)],
       ["vhost_net", judgeVhost(facts.devices.vhostNet)],
@@ -66,6 +67,30 @@ function judgeTool({ name, neededFor, found }: ToolFact): Verdict {
   if (neededFor === undefined) return failed("program_unusable", found.message, found.hint ?? `Install ${name} again.`);
   const fix = name === "ovmf" ? "Install the Debian package ovmf." : (found.hint ?? `Install ${name}.`);
   return warning("program_missing", `${name} is missing, and is needed for ${neededFor}`, fix);
+}
+
+function judgeJail({ jail, isRoot }: HostFacts): Verdict {
+  if (!isRoot) {
+    return warning(
+      "no_jail",
+      "without root, there is no jail: QEMU, etcd, converters and backups run as this user, and can read its files, the node's keys and the disks of all VMs",
+      AS_ROOT,
+    );
+  }
+  if (jail === "untested") return skipped("a program is missing");
+  if (jail === "works") return ok("each guest gets its own user, an empty root and its own namespaces");
+  if (jail === "shared_users") {
+    return warning(
+      "jail_shares_users",
+      "this user namespace has too few IDs, so all guests share one user, and only their namespaces keep them apart",
+      "Run the node on the host, or in a container that has all user IDs.",
+    );
+  }
+  return failed(
+    "jail_unusable",
+    `a program cannot start in the jail: ${jail.message}`,
+    "Give the node's container the capability SYS_ADMIN, and do not mask parts of its /proc.",
+  );
 }
 
 function judgeKvm({ kvm: { configured, module, verdict }, isRoot }: HostFacts): Verdict {
@@ -254,11 +279,7 @@ function judgeDisk({ disk: { directory, reservedBytes, measured } }: HostFacts):
 
 function judgeRoot({ isRoot }: HostFacts): Verdict {
   if (isRoot) return ok("the node can create interfaces and rules");
-  return warning(
-    "not_root",
-    "without root, there are no bridges or private networks, and all guests share one user",
-    AS_ROOT,
-  );
+  return warning("not_root", "without root, there are no bridges, private networks or guarded egress", AS_ROOT);
 }
 
 /** Ports that are in use are skipped, and a firewall cannot be tested from here. */

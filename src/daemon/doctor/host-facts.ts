@@ -8,6 +8,8 @@ export interface HostFacts {
   /** `own`: it uses the same data directory. `of_root`: the installed node, which this user cannot ask. */
   readonly runningNode: "own" | "of_root" | undefined;
   readonly tools: readonly ToolFact[];
+  /** `shared_users`: it works, but the host has too few user IDs. `untested`: without root, or a program is missing. */
+  readonly jail: "works" | "shared_users" | "untested" | Problem;
   readonly kvm: KvmFacts;
   readonly devices: { readonly tun: DeviceState; readonly vhostNet: DeviceState };
   readonly groups: GroupFacts;

@@ -24,6 +24,7 @@ import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-t
 import { readIdentity } from "#process/identity.ts";
 import { JAIL_TOOLS, type JailedProgram } from "#process/jail/jail.ts";
 import { readDeviceState } from "#process/jail/own-devices.ts";
+import { hasAllIds } from "#process/jail/user-ids.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
 import { judgeProbe, runProbeGuest } from "#runtime/qemu/host/accelerator-probe.ts";
 import { confineProbe } from "#runtime/qemu/host/confinement.ts";
@@ -44,13 +45,11 @@ export interface ProbeHostOptions {
   readonly signal: AbortSignal;
 }
 
-/** QEMU, and the beginning of a guest's command line. */
-
 const COMMAND_TIMEOUT_MS = 10_000;
 /** The node tries again after a timeout. The doctor has only one attempt. */
 const KVM_TIMEOUT_MS = 20_000;
 
-/** @throws BlixardError CONFIG_INVALID if the user of guests does not exist; the signal's reason */
+/** @throws the signal's reason */
 export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
   const { config, isRoot, signal } = options;
   const qemu = findConfinedQemu(options);
@@ -65,6 +64,7 @@ export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
     disk,
     runningNode: await findRunningNode(options),
     tools,
+    jail: await probeJail(options, qemu),
     devices: { tun: readDeviceState("net/tun"), vhostNet: probeVhost(guardian) },
     groups: {
       controllers: await readControllers(CGROUP_ROOT).catch(() => undefined),
@@ -168,6 +168,14 @@ function findConfinedQemu({ config: { runtime }, tools, isRoot }: ProbeHostOptio
 }
 
 // --- The kernel
+
+async function probeJail(options: ProbeHostOptions, qemu: JailedProgram | undefined): Promise<HostFacts["jail"]> {
+  const { isRoot, signal } = options;
+  if (!isRoot || qemu === undefined) return "untested";
+  const { code, stderr } = await runCommand({ ...qemu, args: ["--version"], timeoutMs: COMMAND_TIMEOUT_MS, signal });
+  if (code !== 0) return { message: stderr.trim() || "QEMU did not answer" };
+  return hasAllIds() ? "works" : "shared_users";
+}
 
 async function probeKvm({ config, clock, signal }: ProbeHostOptions, qemu: JailedProgram | undefined) {
   const configured = config.runtime.accelerator;

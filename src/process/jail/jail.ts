@@ -82,7 +82,7 @@ export function jailProgram(command: string, rules: JailRules, tools: FindToolOp
   const grant = grantDevices(rules.devices ?? [], tools);
   const wrapper = [...limited, ...planNetwork(rules, tools), ...grant.wrapper, findTool("bwrap", tools)];
   const args = [
-    ...["--unshare-pid", "--unshare-ipc", "--unshare-uts", "--hostname", "jail", "--new-session"],
+    ...["--unshare-pid", "--unshare-ipc", "--unshare-uts", "--new-session"],
     ...planRoot([setpriv, command, ...(rules.starts ?? [])], rules, tools),
     ...["--cap-drop", "ALL"],
     ...[...ENTRY_CAPABILITIES, ...(rules.capabilities ?? [])].flatMap((name) => ["--cap-add", `cap_${name}`]),

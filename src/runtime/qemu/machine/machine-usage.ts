@@ -1,5 +1,5 @@
 /** Resource usage of a machine: on the host from /proc and its control group, of its disks from QEMU. */
-import { readFile } from "node:fs/promises";
+import { readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { CGROUP_ROOT } from "#guardian/control-groups.ts";
@@ -50,9 +50,15 @@ export async function readThrottledSeconds(pid: number | undefined): Promise<num
 /** Only of the virtual CPUs: other threads come and go, and take their totals along. Source: scheduler/sched-stats. */
 async function readWaitSeconds({ pid, execute }: MeasuredMachine): Promise<number | undefined> {
   const threadIds = new Set((await query(execute, "query-cpus-fast")).map((cpu) => cpu["thread-id"]));
-  const lines = await Promise.all([...threadIds].map((id) => readText(`/proc/${pid}/task/${id}/schedstat`)));
-  const nanos = lines.reduce((sum, line) => sum + Number(line.split(" ")[1]), 0);
-  return Number.isNaN(nanos) ? undefined : nanos / 1e9;
+  let nanos = 0;
+  for (const task of await readdir(`/proc/${pid}/task`).catch(() => [])) {
+    // QEMU knows the IDs of its own PID namespace, which come last in this line.
+    const [, ownId] = /^NSpid:.*\t(\d+)$/m.exec(await readText(`/proc/${pid}/task/${task}/status`)) ?? [];
+    if (!threadIds.delete(Number(ownId))) continue;
+    nanos += Number((await readText(`/proc/${pid}/task/${task}/schedstat`)).split(" ")[1]);
+    if (threadIds.size === 0) return Number.isNaN(nanos) ? undefined : nanos / 1e9;
+  }
+  return undefined;
 }
 
 async function readNetwork({ vmId, pid, note }: MeasuredMachine): Promise<MachineUsage["network"]> {
