@@ -1,0 +1,108 @@
+/** Every process of two busy nodes is as the security page says. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { randomInt } from "node:crypto";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { test } from "node:test";
+import { readProcessStat } from "#process/identity.ts";
+import { newTargetFolder } from "#test/support/backup-root.ts";
+import { writeContainerImage } from "#test/support/container-image.ts";
+import { importDemoImage } from "#test/support/demo-image.ts";
+import { aRawDisk } from "#test/support/image-files.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { findExcess, findRows, readProcess, readRows } from "./support/jail-table.ts";
+import { type TestCluster, withCluster } from "./support/test-cluster.ts";
+
+const LOOK_MS = 10;
+
+/** These run long enough to be seen on any machine. Shorter programs are checked when they are seen. */
+const MUST_BE_SEEN = [
+  "qemu-system-x86_64 VM",
+  "qemu-system-x86_64 network",
+  "qemu-nbd VM",
+  "copy-relay.js relay",
+  "network-program.js network",
+  "backup-worker.js fixed",
+  "etcd fixed",
+  "umoci import",
+  "xz import",
+];
+
+test("every process of a busy node is in the table of the security page, and has no more than it says", (context) => {
+  // Everything that the test starts inherits this limit, which has no effect on ordinary processes.
+  const mark = randomInt(2 ** 30, 2 ** 31);
+  execFileSync("prlimit", [`--pid=${process.pid}`, `--rttime=${mark}:`]);
+  return withCluster(context, { nodes: 2, driver: "qemu" }, async (cluster) => {
+    const { directory } = cluster.machine(1).node;
+    await writeContainerImage(directory);
+    await writeFile(join(directory, "disk.raw"), aRawDisk(64 * 2 ** 20));
+    execFileSync("xz", ["-0", join(directory, "disk.raw")]);
+
+    using watch = watchProcesses(cluster, mark);
+    await keepBusy(cluster);
+    await waitFor("all programs that go on running", () => watch.seen.has("copy-relay.js relay"));
+    assert.deepEqual([...watch.faults], []);
+    assert.deepEqual(
+      MUST_BE_SEEN.filter((program) => !watch.seen.has(program)),
+      [],
+    );
+    context.diagnostic(`seen: ${[...watch.seen].toSorted().join(", ")}`);
+  });
+});
+
+async function keepBusy(cluster: TestCluster): Promise<void> {
+  const { node } = cluster.machine(1);
+  await importDemoImage(node);
+  for (const line of [
+    `image import app oci:${node.directory}/layers:app`,
+    `image import packed ${node.directory}/disk.raw.xz`,
+    "network create shop --egress",
+    "service create web --network shop --select app=web --port 80 --check http:/ --publish 0.0.0.0:8080",
+    "volume create data --size 64MiB --copies 2",
+    "vm create web --image demo --memory 128MiB --network shop --label app=web --volume data:/srv --wait",
+    `backup target create nas ${newTargetFolder()} --no-encryption`,
+    "backup create web --target nas --wait",
+    "template create ready --image demo --memory 96MiB",
+    "vm create clone --template ready --wait",
+  ]) {
+    const { exitCode, stderr } = await node.cli(line.split(" "), { timeoutMs: 300_000 });
+    assert.equal(exitCode, 0, `${line}: ${stderr}`);
+  }
+}
+
+function watchProcesses(cluster: TestCluster, mark: number) {
+  const rows = readRows();
+  const [seen, faults] = [new Set<string>(), new Set<string>()];
+  const daemons = cluster.machines.map(({ node }) => node.daemonPid);
+  const hidden = ["/etc/passwd", ...cluster.machines.map(({ node }) => join(node.dataDirectory, "trust"))];
+  assert.ok(hidden.every((path) => existsSync(path)));
+
+  function look(): void {
+    for (const pid of readdirSync("/proc").map(Number).filter(isOfNode)) {
+      const found = readProcess(pid, daemons[0] ?? 0, hidden);
+      if (found === undefined) continue;
+      const what = found.argv.join(" ").slice(0, 300);
+      const candidates = findRows(found, rows);
+      const row = candidates.find((candidate) => findExcess(found, candidate).length === 0) ?? candidates[0];
+      if (row === undefined) faults.add(`not in the table: ${/^Uid:\s*\d+/m.exec(found.status)?.[0]} ${what}`);
+      else for (const excess of findExcess(found, row)) faults.add(`${excess}: ${what}`);
+      if (row !== undefined) seen.add(`${row.words.join(" ")} ${row.user}`);
+    }
+  }
+
+  /** The other children of the test are its own tools. */
+  function isOfNode(pid: number): boolean {
+    const stat = Number.isNaN(pid) || pid === process.pid ? undefined : readProcessStat(pid);
+    if (stat === undefined || (stat.parentPid === process.pid && !daemons.includes(pid))) return false;
+    try {
+      return readFileSync(`/proc/${pid}/limits`, "latin1").includes(` ${mark} `);
+    } catch {
+      return false;
+    }
+  }
+
+  const timer = setInterval(look, LOOK_MS);
+  return { seen, faults, [Symbol.dispose]: () => clearInterval(timer) };
+}
