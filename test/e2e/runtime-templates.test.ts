@@ -1,7 +1,9 @@
 /** Guests that continue from a saved one: the QEMU runtime alone, with real guests. */
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { readFile, writeFile } from "node:fs/promises";
+import { statSync } from "node:fs";
+import { open, readdir, readFile, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import type { MaterializedImage } from "#model/image/image.ts";
@@ -10,6 +12,7 @@ import { withPreparedGuests } from "#runtime/qemu/prepared-guests.ts";
 import type { QemuRuntime } from "#runtime/qemu/qemu-runtime.ts";
 import type { Machine, Runtime } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import {
   createQemuScene,
   launchRequest,
@@ -93,6 +96,27 @@ describe("a guest that continues from a template", () => {
     // The last three have the same answer.
     assert.equal(seen.size, 3 * (questions.length - 2), [...seen].join(" "));
     for (const machine of [source, ...clones]) await end(machine);
+  });
+
+  test("cannot write the memory that it shares with the others, whatever its QEMU does", async (context) => {
+    if (!hasRoot(context)) return;
+    const clone = await launchReady(launchRequest(template, guestSpec));
+    const proc = `/proc/${clone.pid}`;
+    const { size } = await stat(template.guest?.memoryPath ?? "");
+    const held = (await readdir(`${proc}/fd`)).filter(
+      (fd) => statSync(`${proc}/fd/${fd}`, { throwIfNoEntry: false })?.size === size,
+    );
+    assert.notDeepEqual(held, []);
+    for (const fd of held) {
+      const isWritable = /^flags:\s*\d+[12]$/m.test(await readFile(`${proc}/fdinfo/${fd}`, "utf8"));
+      await using file = await open(`${proc}/fd/${fd}`, isWritable ? "r+" : "r");
+      // It could write to its descriptor, or open the file again.
+      const script = "printf x >&0 || { chmod 666 /proc/self/fd/0; printf x 1<>/proc/self/fd/0; }";
+      const { uid, gid } = await stat(`${proc}/task`);
+      const { status, stderr } = spawnSync("sh", ["-c", script], { uid, gid, stdio: [file.fd, "pipe", "pipe"] });
+      assert.ok(uid !== 0 && status !== 0 && status !== null, String(stderr));
+    }
+    await end(clone);
   });
 
   test("can be suspended like any other", async () => {

@@ -93,7 +93,18 @@ test("a guardian that root starts by hand keeps its guests at the top of the hie
 
 test("the doctor finds no fault with this host beside its node, and tells other users to become root", async () => {
   const report = await host.run("blixard node doctor");
-  for (const step of ["jail", "kvm", "tun", "vhost_net", "cgroups", "apparmor", "port", "vxlan", "wireguard", "conntrack"]) {
+  for (const step of [
+    "jail",
+    "kvm",
+    "tun",
+    "vhost_net",
+    "cgroups",
+    "apparmor",
+    "port",
+    "vxlan",
+    "wireguard",
+    "conntrack",
+  ]) {
     assert.match(report, new RegExp(`^  ok +${step} `, "m"));
   }
   const asUser = await host.run(
