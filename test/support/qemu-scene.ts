@@ -155,7 +155,9 @@ export async function saveTemplate(
   const data = Buffer.concat(await Array.fromAsync(saved.data));
   let start = 0;
   for (const { role, sizeBytes } of saved.files) {
-    await writeFile(join(directory, role), data.subarray(start, start + sizeBytes));
+    // As in the store of images.
+    await rm(join(directory, role), { force: true });
+    await writeFile(join(directory, role), data.subarray(start, start + sizeBytes), { mode: 0o444 });
     start += sizeBytes;
   }
   const paths = { memoryPath: join(directory, "memory"), devicesPath: join(directory, "devices") };
