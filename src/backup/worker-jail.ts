@@ -142,8 +142,15 @@ export function startWorker(
   return spawnProcess({
     ...program,
     args: [...NODE_FLAGS, entry],
-    // Threads that wait for the disk must leave some for compression.
-    environment: { ...program.environment, ...passedOn, NODE_USE_SYSTEM_CA: "1", UV_THREADPOOL_SIZE: "8" },
+    environment: {
+      ...program.environment,
+      ...passedOn,
+      // The library for S3 looks for its settings there, and fails for a user without an account.
+      HOME: "/nonexistent",
+      NODE_USE_SYSTEM_CA: "1",
+      // Threads that wait for the disk must leave some for compression.
+      UV_THREADPOOL_SIZE: "8",
+    },
     stdin: "pipe",
     stdout: "pipe",
     extra: [...extra, ...(folder === undefined ? [] : [folder.descriptor])],
