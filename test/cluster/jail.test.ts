@@ -61,7 +61,7 @@ async function keepBusy(cluster: TestCluster): Promise<void> {
     "network create shop --egress",
     "service create web --network shop --select app=web --port 80 --check http:/ --publish 0.0.0.0:8080",
     "volume create data --size 64MiB --copies 2",
-    "vm create web --image demo --memory 128MiB --network shop --label app=web --volume data:/srv --wait",
+    "vm create web --image demo --memory 128MiB --network shop --label app=web --volume data --wait",
     `backup target create nas ${newTargetFolder()} --no-encryption`,
     "backup create web --target nas --wait",
     "template create ready --image demo --memory 96MiB",
