@@ -58,6 +58,7 @@ test("no option of any command drops a value: it adds up, or is refused when it 
   const key = (letter: string) => `ssh-ed25519 ${letter.repeat(68)}`;
   const examples: Readonly<Record<string, readonly [string, string]>> = {
     state: ["failed", "lost"],
+    egressRange: ["10.0.0.0/8", "192.168.0.0/16"],
     publish: ["80", "81"],
     disk: ["name=a,size=1GiB", "name=b,size=1GiB"],
     sshKey: [key("A"), key("B")],

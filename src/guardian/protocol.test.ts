@@ -8,6 +8,7 @@ const guest: GuestCommand = {
   vmId: "vm-1",
   instanceId: "i-1",
   argv: ["/bin/true", "x"],
+  jail: { wrapper: ["/usr/bin/bwrap"], sandbox: { args: ["--unshare-pid"], filter: "AAAA" } },
   workingDir: "/",
   logDir: "/tmp",
   channels: ["qmp"],

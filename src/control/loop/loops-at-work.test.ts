@@ -7,9 +7,8 @@ import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
-import { assignmentKey, leadershipKey, STORE_PREFIX } from "#store/kv/keys.ts";
+import { leadershipKey, placementKey, STORE_PREFIX, vmKey, vmNameKey } from "#store/kv/keys.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
-import { assignmentCodec } from "#store/records/placement-codec.ts";
 import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import { createSimulatedNode } from "#test/simulation/support/simulated-node.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
@@ -201,9 +200,10 @@ describe("the control loops", () => {
 
   test("withdraw the assignment of a missing VM, and let users decide about its disks", async (t) => {
     const bench = await createBench(t);
-    const vmId = "00000000-0000-4000-8000-000000000000";
-    const value = assignmentCodec.encode(anAssignment({ vmId }));
-    await bench.store.transact({ compare: [], success: [{ kind: "put", key: assignmentKey("node-1", vmId), value }] });
+    const vmId = (await bench.admission.createVm({ name: "web", spec: demo })).intent.id;
+    await bench.clock.advance(1000);
+    const lost = [vmKey(vmId), vmNameKey("web"), placementKey(vmId)];
+    await bench.store.transact({ compare: [], success: lost.map((key) => ({ kind: "delete", key })) });
     await bench.clock.advance(1000);
     assert.deepEqual(await bench.keysOf("assign/"), []);
     assert.deepEqual(

@@ -93,7 +93,7 @@ test("vm cp recognizes the path in the VM", async () => {
   assert.match(await copy("package.json", "web:/var/www"), / -- \.\/package\.json web:\/var\/www$/);
   assert.match(await copy("a:b.json", "web:/tmp/"), /If a:b\.json is a file of this machine, write \.\/a:b\.json\./);
   assert.match(await copy("missing", "web:/var/www"), /there is no file missing/);
-  assert.match(await copy("web:notes", "/tmp/a:b"), / web web:notes \/tmp\/a:b /);
+  assert.match(await copy("/etc/a:b", "web:/tmp/"), /there is no file \/etc\/a:b/);
   assert.match(await copy("a", "b"), /no path is in a VM/);
   assert.match(await copy("web:a", "db:b"), /all paths are in VMs/);
   assert.match(await copy("a"), /there is nothing to copy/);
