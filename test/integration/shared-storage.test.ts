@@ -99,7 +99,7 @@ test("a conversion is ended when its result is larger than the quota leaves", as
   const vmdk = join(folder, "disk.vmdk");
   await promisify(execFile)("qemu-img", ["create", "-f", "vmdk", vmdk, "1M"]);
   // It stands for a disk that unpacks for an hour.
-  await writeFile(join(folder, "qemu-img"), "#!/bin/sh\nhead -c 3000000 /dev/zero >&4\nexec sleep 3600\n", {
+  await writeFile(join(folder, "qemu-img"), "#!/bin/sh\nhead -c 3000000 /dev/urandom >&4\nexec sleep 3600\n", {
     mode: 0o755,
   });
   await chmod(folder, 0o755);

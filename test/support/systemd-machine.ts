@@ -152,8 +152,9 @@ export class SystemdMachine implements AsyncDisposable {
       if (this.#initPid === undefined) return false;
       return (await this.tryRun("systemctl", "is-active", "basic.target")).exitCode === 0;
     });
-    // It ends with the machine.
-    const follow = ["journalctl", "--follow", "--no-tail", since, "--unit=blixard"];
+    // It ends with the machine. nsenter must not wait for it: a shutdown stops all processes for a moment, nsenter then
+    // stops itself for good, and its dead child keeps the machine from ending.
+    const follow = ["setsid", "--fork", "journalctl", "--follow", "--no-tail", since, "--unit=blixard"];
     const journal = spawn("nsenter", this.#entering(follow), { stdio: ["ignore", "pipe", "inherit"] });
     createInterface({ input: journal.stdout }).on("line", (line) => this.watch.readJournal(line));
   }
