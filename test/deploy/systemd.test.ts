@@ -10,7 +10,7 @@ import { runCli } from "#test/support/test-node.ts";
 const repositoryDir = join(import.meta.dirname, "../..");
 const unitsDir = join(repositoryDir, "deploy/systemd");
 const units = { "blixard.service": "node", "blixard-guardian.service": "guardian" } as const;
-/** In tenths. `systemd-analyze security` of systemd 252 reports 5.1 and 3.9; other versions differ a little. */
+/** In tenths. `systemd-analyze security` of systemd 252 reports 5.2 and 4.2; other versions differ a little. */
 const HIGHEST_EXPOSURE = 53;
 
 describe("the systemd units", () => {
@@ -65,6 +65,17 @@ describe("the systemd units", () => {
         [],
       );
     }
+  });
+
+  test("leave bubblewrap the system call openat2, which these settings refuse", async () => {
+    for (const unit of Object.keys(units)) {
+      const values = await readUnit(unit);
+      assert.deepEqual([values.get("RestrictSUIDSGID"), values.get("DynamicUser")], [undefined, undefined], unit);
+    }
+  });
+
+  test("write no core dumps, which would contain keys and the memory of guests", async () => {
+    for (const unit of Object.keys(units)) assert.deepEqual((await readUnit(unit)).get("LimitCORE"), ["0"], unit);
   });
 
   test("run existing commands with the same configuration and directories", async () => {
