@@ -1,9 +1,9 @@
 /**
  * The only file that starts processes.
  *
- * A child process gets a clean environment and only the descriptors that were passed to it. It is identified by its
- * identity, never by its PID alone. Wrappers are a chain of exec calls without a fork, so the PID is that of the
- * program:
+ * A child process gets a clean environment, and of our own descriptors only those that were passed to it. It is
+ * identified by its identity, never by its PID alone. Wrappers are a chain of exec calls without a fork, so the PID is
+ * that of the program:
  *
  *   setpriv --pdeathsig … → nice -n … → program
  *
@@ -17,6 +17,7 @@ import { text } from "node:stream/consumers";
 import { setImmediate as nextTurn, setTimeout as delay } from "node:timers/promises";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { isAlive, type ProcessIdentity, readFirstChild, readIdentity } from "./identity.ts";
+import { listInheritedDescriptors } from "./inherited-descriptors.ts";
 import { endProcess, signalProcess } from "./kill-ladder.ts";
 
 /** `ignore` is /dev/null. A number is one of our descriptors. A stream is handed over and must not have been read. */
@@ -108,6 +109,10 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
     ...(options.jail?.sandbox === undefined ? [] : (["pipe", "pipe"] as const)),
     ...(options.onHandle === undefined ? [] : ["ipc" as const]),
   ];
+  // Node.js cannot close a descriptor for one child, so a closed pipe takes its place.
+  const inherited = options.jail?.sandbox === undefined ? [] : listInheritedDescriptors();
+  const covered = inherited.filter((descriptor) => descriptor >= stdio.length);
+  while (stdio.length <= Math.max(...covered)) stdio.push(covered.includes(stdio.length) ? "pipe" : "ignore");
   const child = withUmask(options.umask, () =>
     spawn(command, args, {
       stdio,
@@ -116,6 +121,7 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
       cwd: options.cwd,
     }),
   );
+  if (child.pid !== undefined) for (const descriptor of covered) ownEnd(child, descriptor)?.destroy();
   if (options.onHandle !== undefined) child.on("message", (_, sent) => options.onHandle?.(sent));
   // Read synchronously: a child that has already ended still exists as a zombie.
   const identity = child.pid === undefined ? undefined : readIdentity(child.pid);

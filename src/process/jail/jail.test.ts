@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFileSync, readlinkSync } from "node:fs";
-import { chmod, mkdir, mkdtempDisposable, readFile, rename, writeFile } from "node:fs/promises";
+import { closeSync, openSync, readFileSync, readlinkSync } from "node:fs";
+import { chmod, copyFile, mkdir, mkdtempDisposable, readFile, rename, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
@@ -13,6 +13,7 @@ import { runCommand } from "../run.ts";
 import { type ChildHandle, spawnProcess } from "../spawn.ts";
 import { runCommandOrThrow } from "../tool-failure.ts";
 import { jailProgram, type JailRules } from "./jail.ts";
+import { filesOfEntry } from "./program-files.ts";
 import { copyResolver } from "./resolver-copy.ts";
 import { fixedUser } from "./user-ids.ts";
 
@@ -85,6 +86,69 @@ describe("a program in the jail", () => {
     if (!hasRoot(context)) return;
     const { stderr } = await runCommand({ ...jailed("unshare"), args: ["--user"], timeoutMs });
     assert.match(stderr, /unshare failed: Operation not permitted/);
+  });
+
+  it("reads a folder and changes one inside it, also if their path has a link, as /var/run is", async (context) => {
+    if (!hasRoot(context)) return;
+    await using parent = await mkdtempDisposable(join(tmpdir(), "blixard-jail-"));
+    await mkdir(join(parent.path, "real/shown/own"), { recursive: true });
+    await symlink("real", join(parent.path, "link"));
+    const [shown, folder] = [join(parent.path, "link/shown"), join(parent.path, "link/shown/own")];
+    for (const path of [shown, folder]) await chmod(path, 0o777);
+    const script = ": >file; (: >../file) 2>/dev/null; echo ../* *";
+    assert.equal(await runScript(script, { folder, reads: [shown] }), "../own file\n");
+  });
+
+  it("gets only the usual kinds of sockets, so that it cannot reach nftables or the keys of tunnels", async (context) => {
+    if (!hasRoot(context)) return;
+    // Numbers of the family, the type and the protocol: see socket(2).
+    const calls = {
+      unix: "socketpair(A, B, 1, 1, 0)",
+      tcp: "socket(A, 2, 1, 6)",
+      udp: "socket(A, 2, 2, 0)",
+      routes: "socket(A, 16, 3, 0)",
+      firewall: "socket(A, 16, 3, 12)",
+      tunnels: "socket(A, 16, 3, 16)",
+      multipath: "socket(A, 2, 1, 262)",
+      // The kernel has another answer for this family, so it was not asked.
+      pair: "socketpair(A, B, 2, 1, 0) || $! != 97",
+    };
+    const script = Object.entries(calls).map(([name, call]) => `print "${name} " if ${call};`);
+    const made = await runCommandOrThrow({ ...jailed("perl"), args: ["-e", script.join("")], timeoutMs });
+    assert.equal(made, "unix tcp udp routes ");
+  });
+
+  it("does not get a descriptor that the node has inherited", async (context) => {
+    if (!hasRoot(context)) return;
+    const options = { ...jailed("readlink"), args: ["/proc/self/fd/200"], timeoutMs };
+    const source = `import { runCommand } from ${JSON.stringify(import.meta.resolve("../run.ts"))};
+      process.stdout.write((await runCommand(${JSON.stringify(options)})).stdout);`;
+    const folder = openSync(tmpdir(), "r");
+    context.after(() => closeSync(folder));
+    const extra = [...Array.from({ length: 197 }, () => "ignore" as const), folder];
+    const args = ["--input-type=module", "--eval", source];
+    assert.match(await runCommandOrThrow({ command: process.execPath, args, extra, timeoutMs }), /^socket:/);
+  });
+
+  it("finds the libraries of the setup's cache, whose root is a link", async (context) => {
+    if (!hasRoot(context)) return;
+    await using cache = await mkdtempDisposable(join(tmpdir(), "blixard-jail-"));
+    for (const name of ["bin", "lib"]) await mkdir(join(cache.path, "generation/usr", name), { recursive: true });
+    await symlink("generation", join(cache.path, "root"));
+    const [program, libraries] = [join(cache.path, "root/usr/bin/sh"), join(cache.path, "root/usr/lib")];
+    await copyFile(findTool("sh", tools), program);
+    const cached = jailProgram(program, { user }, { ...tools, cacheDir: cache.path });
+    assert.equal((await runCommand({ ...cached, args: ["-c", `test -d ${libraries}`], timeoutMs })).code, 0);
+  });
+
+  it("says what to do if it was installed with a umask that keeps its user from reading it", async (context) => {
+    if (!hasRoot(context)) return;
+    await using folder = await mkdtempDisposable(join(tmpdir(), "blixard-jail-"));
+    const entry = join(folder.path, "program.js");
+    await writeFile(entry, "", { mode: 0o600 });
+    assert.throws(() => filesOfEntry(entry), { code: "TOOL_FAILED", hint: /chmod -R go\+rX / });
+    await chmod(entry, 0o644);
+    assert.deepEqual(filesOfEntry(entry), [entry]);
   });
 
   it("follows the host's resolver, also when the host replaces the file", async (context) => {

@@ -27,15 +27,19 @@ const REFUSED_CALLS = {
   userfaultfd: 323,
   pidfd_getfd: 438,
 };
-const CALLS = { socket: 41, clone: 56, io_uring_setup: 425, clone3: 435 };
+const CALLS = { socket: 41, socketpair: 53, clone: 56, io_uring_setup: 425, clone3: 435 };
 const FIRST_X32_CALL = 0x40000000;
 const AUDIT_ARCH_X86_64 = 0xc000003e;
 const NAMESPACE_FLAGS = 0x7e020000;
 /** Packet sockets also need a capability. */
-const SOCKET_FAMILIES = { unix: 1, inet: 2, inet6: 10, netlink: 16, packet: 17 };
+const FAMILIES = { unix: 1, inet: 2, inet6: 10, netlink: 16, packet: 17 };
+/** For any other one, such as SCTP, the kernel would load a module. */
+const IP_PROTOCOLS = { default: 0, icmp: 1, tcp: 6, udp: 17, icmpv6: 58 };
+/** With `net_admin`, others would reach nftables and the keys of the tunnels. */
+const NETLINK_PROTOCOLS = { route: 0 };
 
 /** Offsets in `struct seccomp_data`. */
-const FIELDS = { call: 0, architecture: 4, firstArgument: 16 };
+const FIELDS = { call: 0, architecture: 4, firstArgument: 16, thirdArgument: 32 };
 const TESTS = { equals: 0x15, isAtLeast: 0x35, hasBitOf: 0x45 };
 
 type Instruction = readonly [code: number, skipIfTrue: number, skipIfFalse: number, value: number];
@@ -48,11 +52,22 @@ const when = (test: keyof typeof TESTS, value: number, ...then: readonly Instruc
   [TESTS[test], 0, then.length, value],
   ...then,
 ];
+const allowProtocols = (protocols: Readonly<Record<string, number>>): Instruction[] => [
+  load("thirdArgument"),
+  ...Object.values(protocols).flatMap((protocol) => when("equals", protocol, allow)),
+  refuse("EPROTONOSUPPORT"),
+];
 
 /** Undefined on other processors, whose calls have other numbers. */
 export function planSystemCallFilter({ usesIoUring }: { readonly usesIoUring: boolean }): Buffer | undefined {
   if (process.arch !== "x64") return undefined;
-  const families = Object.values(SOCKET_FAMILIES).flatMap((family) => when("equals", family, allow));
+  const local = when("equals", FAMILIES.unix, allow);
+  const families = [
+    ...local,
+    ...when("equals", FAMILIES.packet, allow),
+    ...[FAMILIES.inet, FAMILIES.inet6].flatMap((family) => when("equals", family, ...allowProtocols(IP_PROTOCOLS))),
+    ...when("equals", FAMILIES.netlink, ...allowProtocols(NETLINK_PROTOCOLS)),
+  ];
   const namespaces = when("hasBitOf", NAMESPACE_FLAGS, refuse("EPERM"));
   const calls = [
     load("call"),
@@ -63,6 +78,7 @@ export function planSystemCallFilter({ usesIoUring }: { readonly usesIoUring: bo
     ...when("equals", CALLS.clone3, refuse("ENOSYS")),
     ...when("equals", CALLS.clone, load("firstArgument"), ...namespaces, allow),
     ...when("equals", CALLS.socket, load("firstArgument"), ...families, refuse("EAFNOSUPPORT")),
+    ...when("equals", CALLS.socketpair, load("firstArgument"), ...local, refuse("EAFNOSUPPORT")),
     allow,
   ];
   const program = [load("architecture"), ...when("equals", AUDIT_ARCH_X86_64, ...calls), refuse("ENOSYS")];
