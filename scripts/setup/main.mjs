@@ -35,6 +35,9 @@ import { SetupError } from "./setup-error.mjs";
  * @property {(say: (text: string) => void) => Promise<void>} run
  */
 
+// Programs in the jail have users of their own, which must be able to read what is installed.
+process.umask(0o022);
+
 const LOCK_BUSY = 75;
 const LOCK_MARK = "BLIXARD_SETUP_LOCKED";
 

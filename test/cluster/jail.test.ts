@@ -64,7 +64,8 @@ async function keepBusy(cluster: TestCluster): Promise<void> {
     "vm create web --image demo --memory 128MiB --network shop --label app=web --volume data --wait",
     `backup target create nas ${newTargetFolder()} --no-encryption`,
     "backup create web --target nas --wait",
-    "template create ready --image demo --memory 96MiB",
+    "vm create member --image demo --memory 96MiB --network shop --wait",
+    "template create ready --vm member",
     "vm create clone --template ready --wait",
   ]) {
     const { exitCode, stderr } = await node.cli(line.split(" "), { timeoutMs: 300_000 });

@@ -37,8 +37,8 @@ export interface JailRules {
   readonly openFolder?: { readonly descriptor: number; readonly path: string } | undefined;
   /** Programs that it starts. */
   readonly starts?: readonly string[];
-  /** Default `none`. Another network is given by the path of its namespace. */
-  readonly network?: "none" | "host" | { readonly namespacePath: string };
+  /** Default `none`. Another network is given by its namespace, or by a command of ip(8) that prepares an empty one. */
+  readonly network?: "none" | "host" | { readonly namespacePath: string } | { readonly ipCommand: string };
   /** It looks up names. The folder has the host's present `resolv.conf`: see `resolver-copy.ts`. */
   readonly resolverDir?: string | undefined;
   readonly devices?: readonly Device[];
@@ -96,8 +96,10 @@ export function jailProgram(command: string, rules: JailRules, tools: FindToolOp
 /** bubblewrap's own option would also start the loopback interface, for which the guardian has no capability. */
 function planNetwork({ network = "none" }: JailRules, tools: FindToolOptions): readonly string[] {
   if (network === "host") return [];
-  if (network === "none") return [findTool("unshare", tools), "--net", "--"];
-  return [findTool("nsenter", tools), `--net=${network.namespacePath}`, "--"];
+  const empty = [findTool("unshare", tools), "--net", "--"];
+  if (network === "none") return empty;
+  if ("namespacePath" in network) return [findTool("nsenter", tools), `--net=${network.namespacePath}`, "--"];
+  return [...empty, "/bin/sh", "-c", '"$0" $1 && shift && exec "$@"', findTool("ip", tools), network.ipCommand];
 }
 
 function planRoot(programs: readonly string[], rules: JailRules, tools: FindToolOptions): readonly string[] {

@@ -209,20 +209,11 @@ async function ensurePrivateTap(name: string, options: EnsureNetworkOptions): Pr
   }
 }
 
-/** For a second QEMU with the devices of a guest that has a tap. Nothing is connected to it. Dispose of it when QEMU has ended. */
-export async function createLooseTap(
-  vmId: string,
-  { tools, ...tap }: Pick<EnsureNetworkOptions, "user" | "queues" | "tools">,
-): Promise<AsyncDisposable & { readonly name: string }> {
-  const name = tapNameOf(`${vmId} copy`);
-  await removeTap(name, tools);
-  const { code, stderr } = await runIp(tools, `${commandForTap(name, tap)}\n`);
-  if (code !== 0) throw new BlixardError("HYPERVISOR_FAILED", `cannot create a network interface: ${stderr.trim()}`);
-  return { name, [Symbol.asyncDispose]: () => removeTap(name, tools) };
-}
-
 /** The kernel refuses QEMU unless both agree on whether there are several queues. */
-function commandForTap(name: string, { user, queues = 1 }: Pick<EnsureNetworkOptions, "user" | "queues">): string {
+export function commandForTap(
+  name: string,
+  { user, queues = 1 }: Pick<EnsureNetworkOptions, "user" | "queues">,
+): string {
   const owner = user === undefined ? "" : ` user ${user.uid}`;
   return `tuntap add dev ${name} mode tap${owner}${queues > 1 ? " multi_queue" : ""}`;
 }

@@ -36,7 +36,7 @@ import { untilQuiet } from "../guest/quiet-guest.ts";
 import { findDifferences, planContinuation } from "../plan/machine-compatibility.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { withStorageErrors } from "../disks/vm-disks.ts";
-import { createLooseTap } from "../network/vm-network.ts";
+import { commandForTap } from "../network/vm-network.ts";
 import { query } from "../monitor/qmp-query.ts";
 
 export interface CaptureOptions {
@@ -224,16 +224,17 @@ async function shareMemory(
   const { baggage, readyCommand, container, seed } = directory;
   const paths = { devices: join(directory.save, "stream"), baggage, readyCommand, container, seed };
   await using files = new AsyncDisposableStack();
-  const loose = { user, tools: host.tools, queues: plan.devices?.networkQueues };
-  const tap = plan.network?.kind === "tap" ? files.use(await createLooseTap(machine.vmId, loose)) : undefined;
-  const copy = { ...planCopy(plan, tap?.name), ...planContinuation(saved, host) };
+  // It needs the devices of the guest. Nothing is connected to its tap, which ends with its namespace.
+  const tapName = plan.network?.kind === "tap" ? plan.network.interfaceName : undefined;
+  const tap = { user, queues: plan.devices?.networkQueues };
+  const copy = { ...planCopy(plan), ...planContinuation(saved, host) };
   const descriptors: number[] = [];
   for (const name of planOpenedFiles(copy)) {
     descriptors.push(files.use(await open(paths[name as keyof typeof paths], "r")).fd);
   }
   const qemu = host.confinement.confine(machine.vmId, host.qemuPath, {
     folder: directory.save,
-    network: tap === undefined ? "none" : "host",
+    network: tapName === undefined ? "none" : { ipCommand: commandForTap(tapName, tap) },
     devices: planHostDevices(copy),
     usesIoUring: copy.diskAccess?.aio === "io_uring",
   });
@@ -284,7 +285,7 @@ async function shareMemory(
  * The same devices, but connected to nothing.
  * @param tapName if the guest has a tap interface: QEMU then refuses its state for any other kind
  */
-function planCopy(plan: QemuPlan, tapName: string | undefined): QemuPlan {
+function planCopy(plan: QemuPlan): QemuPlan {
   const macAddress = plan.network?.macAddress ?? "";
   const loose = { kind: "user", macAddress, forwards: [] } as const;
   return {
@@ -292,7 +293,7 @@ function planCopy(plan: QemuPlan, tapName: string | undefined): QemuPlan {
     memory: { kind: "shared", fileName: MEMORY },
     diskAccess: undefined,
     devices: plan.devices && { ...plan.devices, vhost: false },
-    network: plan.network?.kind === "tap" ? { ...plan.network, interfaceName: tapName ?? "" } : plan.network && loose,
+    network: plan.network?.kind === "tap" ? plan.network : plan.network && loose,
     disks: plan.disks.map((disk) => ({ name: disk.name, fileName: COPY, format: "raw", base: undefined })),
   };
 }
