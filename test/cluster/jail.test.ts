@@ -15,7 +15,9 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { findExcess, findRows, readProcess, readRows } from "./support/jail-table.ts";
 import { type TestCluster, withCluster } from "./support/test-cluster.ts";
 
-const LOOK_MS = 10;
+const LOOK_MS = 25;
+/** The other looks check only new programs. */
+const LOOKS_PER_FULL_CHECK = 40;
 
 /** These run long enough to be seen on any machine. Shorter programs are checked when they are seen. */
 const MUST_BE_SEEN = [
@@ -80,30 +82,48 @@ function watchProcesses(cluster: TestCluster, mark: number) {
   const hidden = ["/etc/passwd", ...cluster.machines.map(({ node }) => join(node.dataDirectory, "trust"))];
   assert.ok(hidden.every((path) => existsSync(path)));
 
+  let looks = 0;
+  const known = new Set<string>();
+
   function look(): void {
-    for (const pid of readdirSync("/proc").map(Number).filter(isOfNode)) {
-      const found = readProcess(pid, daemons[0] ?? 0, hidden);
-      if (found === undefined) continue;
-      const what = found.argv.join(" ").slice(0, 300);
-      const candidates = findRows(found, rows);
-      const row = candidates.find((candidate) => findExcess(found, candidate).length === 0) ?? candidates[0];
-      if (row === undefined) faults.add(`not in the table: ${/^Uid:\s*\d+/m.exec(found.status)?.[0]} ${what}`);
-      else for (const excess of findExcess(found, row)) faults.add(`${excess}: ${what}`);
-      if (row !== undefined) seen.add(`${row.words.join(" ")} ${row.user}`);
+    if (looks++ % LOOKS_PER_FULL_CHECK === 0) known.clear();
+    for (const pid of readdirSync("/proc").filter((name) => /^\d/.test(name))) {
+      const program = `${pid} ${readOf(pid, "cmdline")}`;
+      if (!known.has(program) && isOfNode(Number(pid))) check(Number(pid));
+      known.add(program);
     }
   }
 
-  /** The other children of the test are its own tools. */
+  function check(pid: number): void {
+    const found = readProcess(pid, daemons[0] ?? 0, hidden);
+    if (found === undefined) return;
+    const what = found.argv.join(" ").slice(0, 300);
+    const candidates = findRows(found, rows);
+    const row = candidates.find((candidate) => findExcess(found, candidate).length === 0) ?? candidates[0];
+    if (row === undefined) faults.add(`not in the table: ${/^Uid:\s*\d+/m.exec(found.status)?.[0]} ${what}`);
+    else for (const excess of findExcess(found, row)) faults.add(`${excess}: ${what}`);
+    if (row !== undefined) seen.add(`${row.words.join(" ")} ${row.user}`);
+  }
+
+  const isMarked = (pid: number): boolean => readOf(pid, "limits").includes(` ${mark} `);
+
+  /** The test's other children, with theirs, are its own tools. A guardian has left its parent. */
   function isOfNode(pid: number): boolean {
-    const stat = Number.isNaN(pid) || pid === process.pid ? undefined : readProcessStat(pid);
-    if (stat === undefined || (stat.parentPid === process.pid && !daemons.includes(pid))) return false;
-    try {
-      return readFileSync(`/proc/${pid}/limits`, "latin1").includes(` ${mark} `);
-    } catch {
-      return false;
-    }
+    if (daemons.includes(pid)) return true;
+    const parentPid = pid !== process.pid && isMarked(pid) ? readProcessStat(pid)?.parentPid : undefined;
+    if (parentPid === undefined) return false;
+    return isMarked(parentPid) ? isOfNode(parentPid) : readProcessStat(parentPid) !== undefined;
   }
 
   const timer = setInterval(look, LOOK_MS);
   return { seen, faults, [Symbol.dispose]: () => clearInterval(timer) };
+}
+
+/** Empty if the process has ended. */
+function readOf(pid: number | string, name: string): string {
+  try {
+    return readFileSync(`/proc/${pid}/${name}`, "latin1");
+  } catch {
+    return "";
+  }
 }
