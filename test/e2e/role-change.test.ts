@@ -1,6 +1,6 @@
 /** Real nodes with simulated guests become servers and agents. `test/cluster/role-change.test.ts` has real guests. */
 import assert from "node:assert/strict";
-import { appendFile, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { appendFile, copyFile, mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { findCacheDir } from "#config/paths.ts";
@@ -12,28 +12,35 @@ import { beginImport, clientOf, follow, logInAt } from "#test/support/open-calls
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
-/** Its etcd records each start in `starts`, and waits while the file `hold` exists. */
+/**
+ * Its etcd records each start among its data, and waits while the file `lib/hold` exists. In the jail, a program in `bin`
+ * sees the `lib` next to it.
+ */
 async function prepareNode(number: number, port: number): Promise<TestNode> {
   const node = await TestNode.prepare({ toml: clusterNodeToml(`node-${number}`, `127.0.0.${number}:${port}`) });
   const etcd = findTool("etcd", { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) });
   const { directory } = node;
   const script = `#!/bin/sh
 if [ "$1" != --version ]; then
-  echo >>${directory}/starts
-  while [ -e ${directory}/hold ]; do sleep 0.1; done
+  echo >>${startsFileOf(node)}
+  while [ -e ${directory}/lib/hold ]; do sleep 0.1; done
 fi
-exec ${etcd} "$@"
+exec ${directory}/lib/etcd "$@"
 `;
-  await writeFile(join(directory, "etcd"), script, { mode: 0o755 });
+  for (const name of ["bin", "lib"]) await mkdir(join(directory, name));
+  await copyFile(etcd, join(directory, "lib/etcd"));
+  await writeFile(join(directory, "bin/etcd"), script, { mode: 0o755 });
   await appendFile(
     node.configFile,
-    `[store]\netcd_binary = "${directory}/etcd"\n[observability.logging]\nformat = "json"\n`,
+    `[store]\netcd_binary = "${directory}/bin/etcd"\n[observability.logging]\nformat = "json"\n`,
   );
   return node;
 }
 
-async function memberStarts({ directory }: TestNode): Promise<number> {
-  return (await readFile(join(directory, "starts"), "utf8")).length;
+const startsFileOf = (node: TestNode): string => join(node.dataDirectory, "etcd/data/starts");
+
+async function memberStarts(node: TestNode): Promise<number> {
+  return (await readFile(startsFileOf(node), "utf8")).length;
 }
 
 async function hasServers(node: TestNode, expected: string): Promise<boolean> {
@@ -139,11 +146,11 @@ test("nodes join at once while images are imported, and a server whose etcd star
   });
 
   await third.endDaemon();
-  await writeFile(join(third.directory, "hold"), "");
+  await writeFile(join(third.directory, "lib/hold"), "");
   await third.startDaemon();
   await createOn("node-3", third, "web", "image-0");
   await waitForServers("node-1,node-2", third);
-  await rm(join(third.directory, "hold"));
+  await rm(join(third.directory, "lib/hold"));
   await waitForServers("node-1,node-2,node-3", third);
   assert.deepEqual([await memberStarts(second), await memberStarts(third)], [1, 2], "one for each start of a daemon");
 });
