@@ -7,6 +7,7 @@ import { connect as connectHttp2, constants } from "node:http2";
 import { createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { text } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
@@ -223,6 +224,16 @@ test("a message that is too large, possibly only after decompression, is REQUEST
     assert.equal(detailOf(answer).code, "REQUEST_TOO_LARGE");
   }
   assert.equal(rejected(fixture, "invalid"), 4);
+});
+
+test("a caller that sends all before it reads, and wants its connection closed, gets an early response", async (context) => {
+  const socket = await openSocket((await startApi(context)).addresses.unix);
+  const body = Buffer.alloc(8_000_000);
+  socket.write(
+    `POST /no.such/Method HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n`,
+  );
+  assert.ifError(await new Promise((resolve) => socket.write(body, resolve)));
+  assert.match(await text(socket), /^HTTP\/1.1 4/);
 });
 
 test("an early response ends the request", async (context) => {

@@ -30,6 +30,7 @@ export async function writeResponse(
     // The header is sent with the first bytes, because the handler can change it until then.
     let chunk = await body?.next();
     throwIfGone(target);
+    closeInStages(target);
     sink.writeHead(response.status, toNodeHeaders(response.header));
     for (; body !== undefined && chunk !== undefined && chunk.done !== true; chunk = await body.next()) {
       throwIfGone(target);
@@ -66,6 +67,16 @@ function settled(target: HttpResponse, event: "drain" | "finish", timeoutMs: num
     target.once(event, succeed);
     target.once("close", fail);
   });
+}
+
+/**
+ * After `Connection: close`, Node.js would close as soon as the response is sent. A caller that still sends would then get a
+ * reset instead of that response. So only our direction is closed (RFC 9112, section 9.6), until the limit for idle connections.
+ */
+function closeInStages(target: HttpResponse): void {
+  if (!(target instanceof ServerResponse) || target.shouldKeepAlive || target.req.complete) return;
+  target.setHeader("Connection", "keep-alive");
+  target.once("finish", () => target.req.socket.end());
 }
 
 /** If the response is sent before the request is complete, an HTTP/2 caller must be told to stop sending. */
