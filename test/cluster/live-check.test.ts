@@ -8,11 +8,15 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { readRegistry } from "../../scripts/generate/registry.ts";
+import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
 import { findTool } from "#process/find-tool.ts";
 import { hasRoot } from "#test/support/capability.ts";
+import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
+import { freePort } from "#test/support/free-port.ts";
 import { fullConfiguration, liveFully, fullEnvironment } from "#test/support/full-life.ts";
 import { imageTools } from "#test/support/image-files.ts";
 import { registeredNames } from "#test/support/live-check.ts";
+import { clientOf, logInAt } from "#test/support/open-calls.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { clusterSteps } from "./support/signals/cluster-steps.ts";
 import { diskSteps } from "./support/signals/disk-steps.ts";
@@ -33,6 +37,7 @@ test("real nodes emit every signal of the registry, and no other", { concurrency
   await using watch = new SignalWatch(registry);
   await Promise.all([
     context.test("a lone node lives through everything", () => liveAlone(watch)),
+    context.test("an agent passes a user's call on", () => callThroughAgent(watch)),
     context.test("a cluster does what one node cannot", (own) => liveTogether(own, watch)),
   ]);
 
@@ -60,6 +65,18 @@ async function liveAlone(watch: SignalWatch): Promise<void> {
   });
   const { page } = await liveFully(node, receiver);
   watch.checkPage(page);
+}
+
+/** All nodes of the cluster of three are servers. */
+async function callThroughAgent(watch: SignalWatch): Promise<void> {
+  const environment = { OTEL_EXPORTER_OTLP_ENDPOINT: (await watch.addReceiver()).grpcEndpoint };
+  const port = await freePort();
+  await using server = await TestNode.start({ toml: clusterNodeToml("node-1", `127.0.0.1:${port}`), environment });
+  await using agent = await TestNode.prepare({ toml: clusterNodeToml("node-2", `127.0.0.2:${port}`) });
+  await agent.startDaemon(["--join", await server.invite()]);
+  await logInAt(agent, server);
+  await (await clientOf(agent, NetworkService)).createNetwork({ name: "shop" });
+  await watch.expect(["attribute blixard.audit.forwarded_by"]);
 }
 
 function liveTogether(context: TestContext, watch: SignalWatch): Promise<void> {
