@@ -1,6 +1,6 @@
 /** Backups of a real guest with two copies of its disks, while everything else happens to it. */
 import assert from "node:assert/strict";
-import { mkdir, readdir, rm, writeFile } from "node:fs/promises";
+import { chown, mkdir, readdir, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
@@ -33,6 +33,8 @@ async function prepare(context: TestContext, cluster: TestCluster) {
       const prune = join(locks, `prune-${"0".repeat(16)}-1-1-${"0".repeat(16)}`);
       await rm(locks, { recursive: true, force: true });
       await mkdir(locks);
+      const { uid, gid } = await stat(place);
+      await chown(locks, uid, gid);
       await writeFile(prune, "");
       const { id, backupId } = await scene.caller.node.json<Pick<BackupJob, "id" | "backupId">>([
         "backup",

@@ -3,9 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
-import { beginImport, clientOf, follow } from "#test/support/open-calls.ts";
+import { beginImport, clientOf, follow, logInAt } from "#test/support/open-calls.ts";
+import { runCli } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, withCluster } from "./support/test-cluster.ts";
+import { joinNetwork } from "./support/thief.ts";
 
 /** Keeps one connection to the published port open until the file `done` exists, and then uses it. */
 const HOLD_CONNECTION = `exec 3<>/dev/tcp/$0/8080; while [ -d "$1" -a ! -e "$1/done" ]; do sleep 0.2; done; echo still here >&3; head -n 1 <&3`;
@@ -18,6 +20,9 @@ test("no role change disturbs a guest, a move, a disk copy, a session, a publish
     assert.ok(promoted !== undefined);
     const changing = [demoted, promoted];
     const { node } = demoted;
+    await using _network = await joinNetwork(cluster);
+    // The socket of an agent gives no access to the cluster.
+    const login = await logInAt(promoted.node, node);
     await importDemoImage(node);
     const create = ["--image", "demo", "--memory", "128MiB", "--disk", "name=data,size=16MiB,persistent", "--wait"];
     await Promise.all([
@@ -31,9 +36,8 @@ test("no role change disturbs a guest, a move, a disk copy, a session, a publish
 
     const work =
       "nc -ll -p 7 -e cat & touch /tmp/$0; while [ ! -e /tmp/done ]; do date >/dev/vda; sync; sleep 1; done; kill $! 2>&-; echo finished >/dev/console";
-    const sessions = changing.map((machine) =>
-      machine.node.cli(["vm", "exec", "db", "--", "sh", "-c", work, machine.id]),
-    );
+    const session = ["vm", "exec", "db", "--", "sh", "-c", work];
+    const sessions = [node.cli([...session, demoted.id]), runCli([...session, promoted.id], { environment: login })];
     const exec = (command: string) => node.cli(["vm", "exec", "db", "--", "sh", "-c", command]);
     await exec(`until [ -e /tmp/${demoted.id} -a -e /tmp/${promoted.id} ]; do sleep 1; done`);
     const logs = await Promise.all(
