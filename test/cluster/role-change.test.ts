@@ -42,7 +42,9 @@ test("no role change disturbs a guest, a move, a disk copy, a session, a publish
     await exec(`until [ -e /tmp/${demoted.id} -a -e /tmp/${promoted.id} ]; do sleep 1; done`);
     const logs = await Promise.all(
       changing.map(async (machine) =>
-        follow((await clientOf(machine.node, VmService)).readVmLog({ vm: "db", follow: true })),
+        follow(
+          (await clientOf(machine.node, VmService)).readVmLog({ vm: "db", follow: true }, { signal: context.signal }),
+        ),
       ),
     );
     const connections = changing.map(({ number }) =>
