@@ -81,7 +81,8 @@ async function inspectPrograms(work: Promise<unknown>) {
   await waitFor("the end of the programs", () => {
     for (const pid of findProcesses(`/bin/sh\0${directory}/bin/`)) {
       const [sleeper] = findProcesses("sleep\0", pid);
-      if (sleeper === undefined || seen.has(pid)) continue;
+      // Until it has become `sleep`, the child of a script has the command line of that script.
+      if (sleeper === undefined || sleeper === pid || seen.has(pid)) continue;
       try {
         seen.set(pid, { name: readProc(pid, "comm").trim(), ...inspect(pid) });
       } finally {
