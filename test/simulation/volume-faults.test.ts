@@ -245,6 +245,12 @@ async function run(t: TestContext, seed: number): Promise<void> {
   );
 }
 
-for (let seed = FIRST_SEED; seed < FIRST_SEED + RUNS; seed++) {
+/** It restores a copy by an epoch that its node has never had. */
+const SEED_OF_MISSING_EPOCH = 265108742;
+
+for (const seed of new Set([
+  SEED_OF_MISSING_EPOCH,
+  ...Array.from({ length: RUNS }, (_, index) => FIRST_SEED + index),
+])) {
   test(`through faults, no data of a volume is gone unless a user has given it up (seed ${seed})`, (t) => run(t, seed));
 }

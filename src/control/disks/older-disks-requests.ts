@@ -75,6 +75,7 @@ export function createOlderDisksRequests(options: OlderDisksRequestsOptions): Ol
   return {
     restore: accept("restore older disks of", (found, { trace, caller }) => {
       checkRestore(found, startMs + PLANNED_ABSENCE_MS - clock.monotonicMs());
+      checkEpoch(found);
       checkVolumes(found);
       return planRestore(found.view, found, found.older, { timeMs: clock.now(), trace, caller });
     }),
@@ -132,6 +133,21 @@ function checkRestore({ view, joined, older }: Found, graceLeftMs: number): void
   throw conflict(
     `${problem}: ${node.id} does not answer, and the guest may still run there`,
     `Start ${node.id} again. If its machine is off and stays off: \`blixard node remove ${node.id} --force\`.`,
+  );
+}
+
+/** A copy that ends just after a move is listed with two epochs (`changeDiskCopy`), and its node has only one of them. */
+function checkEpoch({ view, joined: { intent, placement }, older }: Found): void {
+  const { nodeId, timeMs, reason } = older;
+  const reported = view.status(nodeId, intent.id)?.value.setAsideDisks ?? [];
+  const exists = ({ epoch }: OlderDisks): boolean => reported.some((set) => set.epoch === epoch);
+  const twin = olderDisksOf(placement).find(
+    (other) => other.nodeId === nodeId && other.timeMs === timeMs && other.reason === reason && exists(other),
+  );
+  if (twin === undefined || exists(older)) return;
+  throw conflict(
+    `${nodeId} has these disks of VM ${intent.name} as ${twin.epoch}, not as ${older.epoch}`,
+    `Restore the older disks ${twin.epoch} instead.`,
   );
 }
 
