@@ -31,7 +31,7 @@ const INTRODUCTION = `# Command line
 
 **Waiting.** \`--wait\` is the same for all commands. It shows the state and its reason on stderr, and goes on while a node restarts or the servers elect a leader. With a login, it goes on at another server. If no server gives the present state for one minute, the command ends with code 3 and the time of the last answer. \`BLIXARD_SILENCE_LIMIT\` sets another limit, such as \`5m\`. At \`--timeout\`, the command asks once more, for up to 10 s: the code is 4 if the node answers, and 3 if it does not. Errors that cannot pass, such as a revoked login, end the wait at once. After Ctrl-C, the work continues. Snapshots, templates, imports and \`apply\` wait for their answer without \`--wait\`. They have the same limit of silence, and send their request again after a restart.
 
-**Traces.** A command that changes something starts a trace that continues in the node and in the guest. When the command ends, it sends its spans to the node. If \`TRACEPARENT\` and \`TRACESTATE\` are set, the command continues that trace.
+**Traces.** A command that changes something starts a trace that continues in the node and in the guest. When the command ends, it sends its spans to the node, and waits for that at most three seconds. If \`TRACEPARENT\` and \`TRACESTATE\` are set, the command continues that trace.
 `;
 
 export async function renderCliReference(): Promise<string> {

@@ -52,7 +52,7 @@ export async function runCommand(
     const { handInSpans } = await import("./client/hand-in-spans.ts");
     const error = failure instanceof BlixardError ? { error: failure } : {};
     const spans = trace.finish({ exitCode, processId: io.processId, ...error });
-    await handInSpans(node, spans, trace.context.sampled);
+    await handInSpans(node, spans, trace.context.sampled, failure);
   }
   if (failure === undefined && node.address?.kind === "cluster") {
     const { renewLogin } = await import("./client/renew-login.ts");

@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { basename } from "node:path";
 import { create } from "@bufbuild/protobuf";
+import { BlixardError } from "#base/errors.ts";
 import {
   AttributeValueSchema,
   RecordSpansRequestSchema,
@@ -12,25 +13,36 @@ import {
   TelemetryService,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import type { NodeConnection } from "./node-connection.ts";
+import { InterruptedError } from "../failure.ts";
 import { version } from "../version.ts";
 import type { FinishedSpan } from "../trace/command-trace.ts";
 
-const TIMEOUT_MS = 200;
+/** A busy node needs this time. It drops a call whose caller has left, and the trace would have no root. */
+const TIMEOUT_MS = 3000;
+/** For a node that has not answered, and for a user who has pressed Ctrl-C. */
+const SHORT_TIMEOUT_MS = 200;
+const SILENCE_CODES: ReadonlySet<string> = new Set(["NODE_UNREACHABLE", "DEADLINE_EXCEEDED"]);
 const SERVICE_NAME = "blixard-cli";
 
-/** Never fails, and takes at most 200 ms. */
+/**
+ * Never fails, and takes at most three seconds.
+ * @param failure the error with which the command has ended
+ */
 export async function handInSpans(
   node: NodeConnection,
   spans: readonly FinishedSpan[],
   sampled: boolean,
+  failure: unknown,
 ): Promise<void> {
+  const isHurried =
+    failure instanceof InterruptedError || (failure instanceof BlixardError && SILENCE_CODES.has(failure.code));
   try {
     const client = await node.client(TelemetryService);
     const request = create(RecordSpansRequestSchema, {
       spans: spans.map((span) => toWire(span, sampled)),
       resource: toWireAttributes(resourceOfThisProcess()),
     });
-    await client.recordSpans(request, { timeoutMs: TIMEOUT_MS });
+    await client.recordSpans(request, { timeoutMs: isHurried ? SHORT_TIMEOUT_MS : TIMEOUT_MS });
   } catch {
     // Errors here must not affect the command's result.
   }

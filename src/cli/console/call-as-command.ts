@@ -39,7 +39,7 @@ export function callAsCommand(context: CommandContext, withImage: WithImage): Ca
     const trace = new CommandTrace("ui", sources, true);
     const finish = (outcome: { readonly exitCode: number; readonly error?: BlixardError }): void => {
       const spans = trace.finish({ ...outcome, processId: io.processId });
-      const sent = handInSpans(node, spans, trace.context.sampled).finally(() => unsent.delete(sent));
+      const sent = handInSpans(node, spans, trace.context.sampled, outcome.error).finally(() => unsent.delete(sent));
       unsent.add(sent);
     };
     try {

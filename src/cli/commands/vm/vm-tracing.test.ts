@@ -82,6 +82,27 @@ test("a failed call is in the trace with its status, and the command with its ex
   assert.deepEqual(root?.attributes["blixard.cli.exit_code"]?.value, { case: "intValue", value: 3n });
 });
 
+test("a command gives a busy node time to take its spans, but does not wait again for a node that was silent", async () => {
+  const patienceMs: number[] = [];
+  const silent = (): never => {
+    throw new ConnectError("no answer", Code.DeadlineExceeded);
+  };
+  await using node = await FakeNode.start({
+    vms: { pauseVm: () => ({ vm: runningVm }), resumeVm: silent },
+    telemetry: {
+      recordSpans(_, { requestHeader }) {
+        patienceMs.push(Number(requestHeader.get("connect-timeout-ms")));
+        return {};
+      },
+    },
+  });
+  await runOn(node, ["vm", "pause", "web"]);
+  assert.deepEqual(patienceMs, [3000]);
+  await runOn(node, ["vm", "resume", "web"]);
+  // On a busy machine, the second call may not arrive.
+  assert.ok(patienceMs.slice(1).every((timeoutMs) => timeoutMs === 200));
+});
+
 test("a node that refuses spans does not affect the command", async () => {
   const refuse = (): never => {
     throw new ConnectError("no", Code.Unimplemented);
