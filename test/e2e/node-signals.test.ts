@@ -5,6 +5,8 @@ import { readFile } from "node:fs/promises";
 import { createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
+import { readIdentity } from "#process/identity.ts";
+import { signalProcess } from "#process/kill-ladder.ts";
 import { pidsMentioning, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -55,11 +57,14 @@ test("a second signal ends a node at once although its store hangs, and the guar
   const pidOf = (word: string): number => programs.find(({ command }) => command.includes(word))?.pid ?? 0;
   const [etcd, guardian] = [pidOf("--initial-cluster-state"), pidOf("--state-dir")];
   const endpoints = join(await node.runDirectory(), "endpoints.json");
+  const store = readIdentity(etcd);
+  assert.ok(store !== undefined);
   process.kill(etcd, "SIGSTOP");
   process.kill(node.daemonPid, "SIGTERM");
   await waitFor("the node to stop", () => !existsSync(endpoints));
   assert.equal(await node.endDaemon("SIGTERM"), "SIGTERM");
-  process.kill(etcd, "SIGCONT");
+  // In the jail, the store is killed with its daemon, and may be gone. Without root, it must run to handle its signal.
+  signalProcess(store, "SIGCONT");
   const runs = async (pid: number): Promise<boolean> => (await pidsMentioning(node.dataDirectory)).includes(pid);
   await waitFor("the end of the store", async () => !(await runs(etcd)));
   assert.ok(await runs(guardian));
