@@ -56,7 +56,10 @@ export async function runJobs(
     while (running.values().reduce((sum, taken) => sum + taken, slots) > SLOTS) await Promise.race(running.keys());
     if (signal.aborted) break;
     try {
-      const run: Promise<void> = runProcess(batch, await provideFor(first), signal)
+      const found = await provideFor(first);
+      // That can take minutes, and a process would not learn of an abort that came before it.
+      if (signal.aborted) break;
+      const run: Promise<void> = runProcess(batch, found, signal)
         .then((end) => finish(judge(batch, end)))
         .finally(() => running.delete(run));
       running.set(run, slots);
