@@ -2,9 +2,9 @@
  * A QEMU that pretends to have KVM: it refuses the accelerator until `allow` is called, and then emulates instead. It
  * complains about the model Nehalem. `test/kvm/` has the real one.
  */
-import { chmod, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { chmod, mkdir, mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { findTool } from "#process/find-tool.ts";
 import { testTools } from "./qemu-scene.ts";
 
@@ -19,6 +19,9 @@ export async function pretendKvm(): Promise<PretendedKvm> {
   const [programs, libraries] = [join(directory, "bin"), join(directory, "lib")];
   const [qemuPath, device] = [join(programs, "qemu"), join(libraries, "kvm")];
   await Promise.all([mkdir(programs), mkdir(libraries)]);
+  // It also sees the target of `lib64`. The real QEMU may be installed outside /usr.
+  const realPath = findTool("qemu-system-x86_64", testTools);
+  await symlink(dirname(dirname(realPath)), join(directory, "lib64"));
   const script = `#!/bin/sh
 for word; do
   shift
@@ -30,7 +33,7 @@ for word; do
   set -- "$@" "$word"
 done
 case "$*" in *Nehalem*) echo "qemu: warning: host doesn't support requested feature: CPUID.01H:EDX.vme" >&2 ;; esac
-exec ${findTool("qemu-system-x86_64", testTools)} "$@"
+exec ${realPath} "$@"
 `;
   await writeFile(qemuPath, script);
   // Guests have users of their own.
