@@ -3,6 +3,7 @@ import type { BenchmarkRow } from "./report.ts";
 
 export const BENCHMARKS: Readonly<Record<string, () => Promise<BenchmarkRow[]>>> = {
   "start-latency": async () => (await import("./start-latency.ts")).benchStartLatency(),
+  "jail-start": async () => (await import("./jail-start.ts")).benchJailStart(),
   "api-throughput": async () => (await import("./api-throughput.ts")).benchApiThroughput(),
   "collector-outage": async () => (await import("./collector-outage.ts")).benchCollectorOutage(),
   "record-cell": async () => (await import("./record-cell.ts")).benchRecordCell(),
