@@ -124,11 +124,19 @@ const actions = {
     return greeting;
   },
 
-  /** Accepts connections for `close` and `closed`. Their name is the port of their client. */
+  /**
+   * Accepts connections for `close` and `closed`. Their name is the port of their client, so each port is used once.
+   * With SYN cookies, Linux 6.18 can take a repeated last ACK of a closed connection for the end of a new handshake. No
+   * client has that second connection or would ever close it, so it is reset.
+   */
   async accept({ port }: { readonly port: number }): Promise<void> {
-    const server = createServer({ allowHalfOpen: true }, (socket) =>
-      halfOpen(socket.remotePort).resolve(watch(socket)),
-    );
+    const usedPorts = new Set<number | undefined>();
+    const server = createServer({ allowHalfOpen: true }, (socket) => {
+      const name = socket.remotePort;
+      if (usedPorts.has(name)) socket.resetAndDestroy();
+      else halfOpen(name).resolve(watch(socket));
+      usedPorts.add(name);
+    });
     await once(server.listen(port, "0.0.0.0"), "listening");
   },
 
