@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { hash, randomBytes } from "node:crypto";
-import { open, readFile, utimes, writeFile } from "node:fs/promises";
+import { mkdir, open, readFile, rm, utimes, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -12,8 +12,9 @@ import { setTimeout as delay } from "node:timers/promises";
 import { succeeds } from "#base/waiting.ts";
 import { noSnapshots } from "#model/vm/vm-snapshot.ts";
 import { connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
-import { signalProcess } from "#process/kill-ladder.ts";
+import { endProcess, signalProcess } from "#process/kill-ladder.ts";
 import { openCopySession } from "#runtime/qemu/copy/copy-session.ts";
+import { CONTROL_SOCKET } from "#runtime/qemu/copy/relay-protocol.ts";
 import { connectSecurely } from "#runtime/qemu/copy/secure-nbd.ts";
 import type { CopyAtRest } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -132,6 +133,60 @@ test("writes go on without both daemons, wait for a server that hangs, and conti
   await alone;
   await assert.rejects(first.mirror.begin(second.route, { isComplete: true }, never), /cannot be continued/);
 });
+
+/** What happens to the relay around the end of a copy, and whether QEMU's job then has to end by force. */
+const RELAY_TROUBLES: Readonly<Record<string, { cause(host: CopyHost): Promise<unknown>; force: boolean }>> = {
+  works: { cause: async () => {}, force: false },
+  "was killed": { cause: killRelay, force: false },
+  "is killed meanwhile": {
+    async cause(host) {
+      const [relay, { onCommand }] = [(await host.helperProcess()) ?? assert.fail(), host];
+      host.onCommand = (command, args) => {
+        onCommand(command, args);
+        if (command !== "block-job-cancel") return;
+        signalProcess(relay, "SIGKILL");
+        // QEMU then waits for a write that only the next relay can confirm.
+        void succeeds(host.qemu.guest.write(2 * MEBIBYTE, randomBytes(BLOCK_BYTES)));
+      };
+    },
+    force: false,
+  },
+  "cannot start again": {
+    async cause(host) {
+      await killRelay(host);
+      const socket = join(host.files.directory.root, CONTROL_SOCKET);
+      await rm(socket);
+      await mkdir(join(socket, "in the way"), { recursive: true });
+    },
+    force: true,
+  },
+};
+
+async function killRelay(host: CopyHost): Promise<void> {
+  await endProcess((await host.helperProcess()) ?? assert.fail(), { graceMs: 0 });
+}
+
+for (const [trouble, { cause, force }] of Object.entries(RELAY_TROUBLES)) {
+  test(`a copy ends ${force ? "by" : "without"} force if its relay ${trouble}, and the guest writes on`, async () => {
+    await using scene = await createCopyScene(SIZE_BYTES);
+    const [first, second] = scene.hosts;
+    const guest = await first.startGuest();
+    await second.keep(2);
+    await first.mirror.begin(second.route, {}, never);
+    await first.startDaemon();
+    const forces: unknown[] = [];
+    first.onCommand = (command, args) => command === "block-job-cancel" && forces.push(args?.["force"]);
+    await signalHelper(second, "SIGSTOP");
+    await cause(first);
+    const writer = new Writer(createSeededRandom(SEED), 64);
+    if (!force) writer.start(guest);
+    await first.mirror.end();
+    assert.deepEqual(forces, [force]);
+    await writer.stop();
+    await write(guest, MEBIBYTE, randomBytes(BLOCK_BYTES));
+    await writer.check(guest);
+  });
+}
 
 test("a scrub finds data that has changed by itself, and nothing else while the guest writes", async () => {
   await using scene = await createCopyScene(SIZE_BYTES);

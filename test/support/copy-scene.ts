@@ -65,7 +65,7 @@ export class CopyHost {
   readonly files: VmFiles;
   readonly events: MachineEvent[] = [];
   /** Called before each command of the daemon to QEMU, which is left out if the daemon has ended then. */
-  onCommand: (command: string) => void = () => {};
+  onCommand: (command: string, args?: Readonly<Record<string, unknown>>) => void = () => {};
   /** Stands for halting the guest. */
   whileHalted = (work: () => Promise<void>): Promise<void> => work();
   readonly #vmsDir: string;
@@ -183,7 +183,7 @@ export class CopyHost {
       instanceId: String(process.pid),
       hypervisor: process.identity,
       execute: async (command, args) => {
-        if (!lifetime.aborted) this.onCommand(command);
+        if (!lifetime.aborted) this.onCommand(command, args);
         if (lifetime.aborted) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the daemon has ended");
         return execute(command, args);
       },

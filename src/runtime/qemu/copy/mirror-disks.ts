@@ -11,7 +11,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
-import { NOT_NEEDED, pause, succeeds, unlessAborted } from "#base/waiting.ts";
+import { atMost, NOT_NEEDED, pause, succeeds, unlessAborted } from "#base/waiting.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import type { CopyRoute, MachineDiskCopy, MachineEvent } from "../../runtime.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
@@ -166,10 +166,21 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     await relay.release();
     await inTurn(async () => {
       await state.write(undefined);
-      await jobs.endJobs(options);
+      if ((await jobs.listJobs(options)).length > 0) await endReleasedJobs();
       await succeeds(jobs.removeExports(options));
       await relay.end();
     });
+  }
+
+  /** A relay confirms the guest's last writes. If it crashes meanwhile, another one takes its place. */
+  async function endReleasedJobs(): Promise<void> {
+    const release = () => succeeds(relay.ensureReleased());
+    const isReleased = await release();
+    // A daemon that stops leaves the jobs to the next one.
+    lifetime.throwIfAborted();
+    const ending = jobs.endJobs(options, { force: !isReleased });
+    while ((await atMost(clock, POLL_MS, succeeds(ending))) === undefined) await release();
+    await ending;
   }
 
   return {
@@ -267,15 +278,22 @@ function keepRelay(options: DiskMirrorOptions) {
     return startRelay(files, hypervisor, { disks }, clock);
   }
 
+  async function ensure(): Promise<RelayLink> {
+    link = (await find()) ?? (await start());
+    if (lifetime.aborted) link[Symbol.dispose]();
+    return link;
+  }
+
   return {
-    open: (signal: AbortSignal) =>
-      turns.run(lifetime, async () => {
-        signal.throwIfAborted();
-        link = (await find()) ?? (await start());
-        if (lifetime.aborted) link[Symbol.dispose]();
-        return link;
-      }),
+    open: (signal: AbortSignal) => turns.run(lifetime, async () => (signal.throwIfAborted(), ensure())),
     release: () => turns.run(lifetime, async () => (await find())?.release().catch(() => undefined)),
+    /** Like `release`, but starts a relay if there is none. */
+    ensureReleased: () =>
+      turns.run(lifetime, async () => {
+        // The next call may come while the monitor waits for a write.
+        sizes ??= await inspectDisks(options);
+        await (await ensure()).release();
+      }),
     end: () =>
       turns.run(lifetime, async () => {
         link?.[Symbol.dispose]();

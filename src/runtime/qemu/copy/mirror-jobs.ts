@@ -26,6 +26,7 @@ export interface MirroredDisk {
 }
 
 const JOB = /^copy\d+-\d+$/;
+const BEFORE_READY: ReadonlySet<string> = new Set(["created", "running", "paused"]);
 const EXPORT_PREFIX = "copy-";
 const MONITOR_POLL_MS = 200;
 const JOB_POLL_MS = 5;
@@ -105,19 +106,32 @@ export async function awaitJobs(host: MirrorHost, diskCount: number, epoch: numb
   }
 }
 
-/** The guest writes here alone from then on. */
-export async function endJobs(host: MirrorHost): Promise<void> {
+/**
+ * The guest writes here alone from then on. QEMU first finishes the writes that are under way, and its monitor waits until
+ * the relay has confirmed them.
+ * @param options.force needs no relay. It is the last resort, because QEMU 7.2.22 was seen to crash from it
+ */
+export async function endJobs(host: MirrorHost, { force = false } = {}): Promise<void> {
   const { execute, clock } = host;
+  if (!force) await awaitSetup(host);
   for (const { id } of await listJobs(host)) {
     // In this order: otherwise, QEMU's monitor can hang.
-    await succeeds(execute("yank", { instances: [{ type: "block-node", "node-name": id }] }));
-    await succeeds(execute("block-job-cancel", { device: id, force: true }));
+    if (force) await succeeds(execute("yank", { instances: [{ type: "block-node", "node-name": id }] }));
+    await succeeds(execute("block-job-cancel", { device: id, force }));
     const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
     while (!(await succeeds(execute("job-dismiss", { id }))) && (await listJobs(host)).some((job) => job.id === id)) {
       if (clock.monotonicMs() > untilMs) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the copy does not end");
       await pause(clock, JOB_POLL_MS);
     }
     await succeeds(execute("blockdev-del", { "node-name": id }));
+  }
+}
+
+/** QEMU ends a job by force if it is not ready yet. */
+async function awaitSetup(host: MirrorHost): Promise<void> {
+  const untilMs = host.clock.monotonicMs() + MAXIMUM_WAIT_MS;
+  while ((await listJobs(host)).some(({ status }) => BEFORE_READY.has(status)) && host.clock.monotonicMs() < untilMs) {
+    await pause(host.clock, JOB_POLL_MS);
   }
 }
 
