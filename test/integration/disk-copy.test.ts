@@ -138,16 +138,16 @@ test("writes go on without both daemons, wait for a server that hangs, and conti
 const RELAY_TROUBLES: Readonly<Record<string, { cause(host: CopyHost): Promise<unknown>; force: boolean }>> = {
   works: { cause: async () => {}, force: false },
   "was killed": { cause: killRelay, force: false },
-  "is killed meanwhile": {
+  hangs: { cause: (host) => signalHelper(host, "SIGSTOP"), force: false },
+  "is killed meanwhile": { cause: killRelayAtCancel, force: false },
+  "is killed meanwhile, and the daemon restarts": {
     async cause(host) {
-      const [relay, { onCommand }] = [(await host.helperProcess()) ?? assert.fail(), host];
-      host.onCommand = (command, args) => {
-        onCommand(command, args);
-        if (command !== "block-job-cancel") return;
-        signalProcess(relay, "SIGKILL");
-        // QEMU then waits for a write that only the next relay can confirm.
-        void succeeds(host.qemu.guest.write(2 * MEBIBYTE, randomBytes(BLOCK_BYTES)));
-      };
+      await killRelayAtCancel(host);
+      const { onCommand } = host;
+      host.onCommand = (command, args) => (command === "job-dismiss" ? host.stopDaemon() : onCommand(command, args));
+      await assert.rejects(host.mirror.end());
+      host.onCommand = () => {};
+      await host.startDaemon();
     },
     force: false,
   },
@@ -164,6 +164,17 @@ const RELAY_TROUBLES: Readonly<Record<string, { cause(host: CopyHost): Promise<u
 
 async function killRelay(host: CopyHost): Promise<void> {
   await endProcess((await host.helperProcess()) ?? assert.fail(), { graceMs: 0 });
+}
+
+async function killRelayAtCancel(host: CopyHost): Promise<void> {
+  const [relay, { onCommand }] = [(await host.helperProcess()) ?? assert.fail(), host];
+  host.onCommand = (command, args) => {
+    onCommand(command, args);
+    if (command !== "block-job-cancel") return;
+    signalProcess(relay, "SIGKILL");
+    // QEMU then waits for a write that only the next relay can confirm.
+    void succeeds(host.qemu.guest.write(2 * MEBIBYTE, randomBytes(BLOCK_BYTES)));
+  };
 }
 
 for (const [trouble, { cause, force }] of Object.entries(RELAY_TROUBLES)) {

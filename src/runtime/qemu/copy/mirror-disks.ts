@@ -25,7 +25,7 @@ import type { ServedDisk } from "./disk-server.ts";
 import { feedRelay, type RelayFeed } from "./feed-relay.ts";
 import * as jobs from "./mirror-jobs.ts";
 import { fingerprintOf, type MirrorState, openMirrorState } from "./mirror-state.ts";
-import { connectRelay, endRelay, hasRelay, type RelayLink, startRelay } from "./relay-link.ts";
+import { connectRelay, endRelay, hasRelay, readRelaySettings, type RelayLink, startRelay } from "./relay-link.ts";
 
 export interface DiskMirror extends MachineDiskCopy, RunningCopy {
   /** Call this each time before the guest runs. */
@@ -166,21 +166,16 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     await relay.release();
     await inTurn(async () => {
       await state.write(undefined);
-      if ((await jobs.listJobs(options)).length > 0) await endReleasedJobs();
+      const isReleased = await relay.release();
+      // A daemon that stops leaves the jobs to the next one.
+      lifetime.throwIfAborted();
+      const ending = jobs.endJobs(options, { force: !isReleased });
+      // The relay may crash while QEMU waits for the last writes.
+      while ((await atMost(clock, POLL_MS, succeeds(ending))) === undefined) await relay.release();
+      await ending;
       await succeeds(jobs.removeExports(options));
       await relay.end();
     });
-  }
-
-  /** A relay confirms the guest's last writes. If it crashes meanwhile, another one takes its place. */
-  async function endReleasedJobs(): Promise<void> {
-    const release = () => succeeds(relay.ensureReleased());
-    const isReleased = await release();
-    // A daemon that stops leaves the jobs to the next one.
-    lifetime.throwIfAborted();
-    const ending = jobs.endJobs(options, { force: !isReleased });
-    while ((await atMost(clock, POLL_MS, succeeds(ending))) === undefined) await release();
-    await ending;
   }
 
   return {
@@ -262,42 +257,44 @@ function keepRelay(options: DiskMirrorOptions) {
   const { root } = files.directory;
   const turns = createSlots(1);
   let link: RelayLink | undefined;
-  let sizes: readonly SourceDisk[] | undefined;
   lifetime.addEventListener("abort", () => link?.[Symbol.dispose](), { once: true });
 
+  const readSettings = async () => hypervisor && readRelaySettings(root, hypervisor);
+
+  function adopt<Link extends RelayLink | undefined>(next: Link): Link {
+    link = next;
+    if (lifetime.aborted) next?.[Symbol.dispose]();
+    return next;
+  }
+
   async function find(): Promise<RelayLink | undefined> {
-    if (link?.isOpen !== true) link = hypervisor && (await connectRelay(root, hypervisor, clock));
-    return link;
+    return link?.isOpen === true ? link : adopt(hypervisor && (await connectRelay(root, hypervisor, clock)));
   }
 
   async function start(): Promise<RelayLink> {
     if (hypervisor === undefined) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
-    // Not again for a relay that has crashed, because the monitor may then wait for a write.
-    sizes ??= await inspectDisks(options);
-    const disks = sizes.map(({ name, sizeBytes }) => ({ name, sizeBytes }));
-    return startRelay(files, hypervisor, { disks }, clock);
-  }
-
-  async function ensure(): Promise<RelayLink> {
-    link = (await find()) ?? (await start());
-    if (lifetime.aborted) link[Symbol.dispose]();
-    return link;
+    // QEMU is not asked after a relay has crashed, because its monitor may then wait for a write.
+    const settings = (await readSettings()) ?? {
+      disks: (await inspectDisks(options)).map(({ name, sizeBytes }) => ({ name, sizeBytes })),
+    };
+    return adopt(await startRelay(files, hypervisor, settings, clock));
   }
 
   return {
-    open: (signal: AbortSignal) => turns.run(lifetime, async () => (signal.throwIfAborted(), ensure())),
-    release: () => turns.run(lifetime, async () => (await find())?.release().catch(() => undefined)),
-    /** Like `release`, but starts a relay if there is none. */
-    ensureReleased: () =>
+    open: (signal: AbortSignal) =>
+      turns.run(lifetime, async () => (signal.throwIfAborted(), (await find()) ?? start())),
+    /** Replaces a relay that has crashed or hangs. @returns whether a relay now confirms all writes by itself */
+    release: () =>
       turns.run(lifetime, async () => {
-        // The next call may come while the monitor waits for a write.
-        sizes ??= await inspectDisks(options);
-        await (await ensure()).release();
+        const found = await find();
+        if (found !== undefined && (await succeeds(found.release()))) return true;
+        if (lifetime.aborted || (await readSettings()) === undefined) return false;
+        return succeeds(start().then((next) => next.release()));
       }),
     end: () =>
       turns.run(lifetime, async () => {
         link?.[Symbol.dispose]();
-        link = sizes = undefined;
+        link = undefined;
         await endRelay(root);
       }),
   };

@@ -48,6 +48,11 @@ const statusSchema = z.object({
 });
 export type RelayStatus = z.output<typeof statusSchema>;
 const rangesSchema = z.array(z.object({ offset: z.number(), length: z.number() }));
+const recordSchema = z.object({
+  relay: identitySchema,
+  hypervisor: identitySchema,
+  settings: z.object({ disks: z.array(z.object({ name: z.string(), sizeBytes: z.number() })) }),
+});
 
 /** When run from source, it is in this folder; in a bundle, it is beside the entry point. */
 const ENTRY = join(import.meta.dirname, import.meta.filename.endsWith(".ts") ? "relay-main.ts" : "../copy-relay.js");
@@ -62,7 +67,8 @@ export async function startRelay(
   settings: RelaySettings,
   clock: Clock,
 ): Promise<RelayLink> {
-  await endRelay(root);
+  // Its record stays, for the next attempt if this one fails.
+  await killRelay(root);
   await using stat = await open(`/proc/${hypervisor.pid}/stat`).catch(() => undefined);
   if (stat === undefined || !isAlive(hypervisor)) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
   // It carries the guest's writes, so it keeps the node's priority.
@@ -76,7 +82,7 @@ export async function startRelay(
   );
   child.unref();
   try {
-    await replaceVolatileFile(join(root, RECORD), JSON.stringify({ relay: child.identity, hypervisor }));
+    await replaceVolatileFile(join(root, RECORD), JSON.stringify({ relay: child.identity, hypervisor, settings }));
     const isReady = new Promise((resolve) => {
       child.stdout?.once("data", () => resolve(true)).once("close", () => resolve(false));
     });
@@ -96,20 +102,29 @@ export function hasRelay(root: string): Promise<boolean> {
 }
 
 export async function endRelay(root: string): Promise<void> {
-  const record = await readRecord(root);
-  if (record !== undefined) await endProcess(record.relay, { graceMs: 0 });
+  await killRelay(root);
   await rm(join(root, RECORD), { force: true });
 }
 
-/** Undefined: this QEMU has none. That of the VM's previous QEMU may not have ended yet. */
-export async function connectRelay(root: string, qemu: ProcessIdentity, clock: Clock): Promise<RelayLink | undefined> {
+async function killRelay(root: string): Promise<void> {
   const record = await readRecord(root);
-  return record && isSameProcess(record.hypervisor, qemu) ? openLink(root, clock).catch(() => undefined) : undefined;
+  if (record !== undefined) await endProcess(record.relay, { graceMs: 0 });
+}
+
+/** Also of a relay that has crashed. Undefined: this QEMU has none. That of the VM's previous QEMU may not have ended yet. */
+export async function readRelaySettings(root: string, qemu: ProcessIdentity): Promise<RelaySettings | undefined> {
+  const record = await readRecord(root);
+  return record && isSameProcess(record.hypervisor, qemu) ? record.settings : undefined;
+}
+
+/** Undefined: this QEMU has none that runs. */
+export async function connectRelay(root: string, qemu: ProcessIdentity, clock: Clock): Promise<RelayLink | undefined> {
+  return (await readRelaySettings(root, qemu)) && openLink(root, clock).catch(() => undefined);
 }
 
 async function readRecord(root: string) {
   const text = await readFile(join(root, RECORD), "utf8").catch(() => "");
-  return matchJson(z.object({ relay: identitySchema, hypervisor: identitySchema }), text);
+  return matchJson(recordSchema, text);
 }
 
 async function openLink(root: string, clock: Clock): Promise<RelayLink> {
