@@ -26,6 +26,20 @@ describe("runCommand", () => {
     assert.equal((await result).stdout, "late\n");
   });
 
+  it("returns the whole output of a command that ends before its jail has reported its start", async () => {
+    // It stands in for bubblewrap, with which this happens only on a busy host. Its init outlasts the command.
+    const script = `sleep 1 >&- 2>&- 3>&- 4>&- &
+      echo '"child-pid":' $! >&3
+      until [ "$1" = -- ]; do shift; done; shift; exec "$@"`;
+    const jail = { wrapper: ["/bin/sh", "-c", script, "sh"], sandbox: { args: ["--"], filter: undefined } };
+    const sizes = [1, 150_000];
+    const results = await Promise.all(sizes.map((size) => runCommand({ ...shell(`head -c ${size} /dev/zero`), jail })));
+    assert.deepEqual(
+      results.map(({ code, stdout }) => [code, stdout.length]),
+      sizes.map((size) => [0, size]),
+    );
+  });
+
   it("returns output, errors and the exit code", async () => {
     const result = await runCommand({ ...shell("cat; echo oops >&2; exit 3"), input: "in" });
     const { code, stdout, stderr, timedOut } = result;

@@ -14,6 +14,7 @@ import { accessSync, constants } from "node:fs";
 import { constants as system } from "node:os";
 import { Duplex, PassThrough, pipeline, type Readable, type Writable } from "node:stream";
 import { text } from "node:stream/consumers";
+import { finished } from "node:stream/promises";
 import { setImmediate as nextTurn, setTimeout as delay } from "node:timers/promises";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { isAlive, type ProcessIdentity, readFirstChild, readIdentity } from "./identity.ts";
@@ -72,7 +73,7 @@ export interface ChildHandle {
   readonly identity: ProcessIdentity;
   /** Resolves as soon as the process has ended, possibly before its last output was read. */
   readonly ended: Promise<ExitStatus>;
-  /** Like `exited`, but also waits until its output was read, or for half a second. */
+  /** Like `ended`, but also waits until its output was read, or for half a second. */
   readonly exited: Promise<ExitStatus>;
   readonly stdin: Writable | undefined;
   readonly stdout: Readable | undefined;
@@ -152,7 +153,9 @@ async function enterSandbox(child: ChildProcess, outer: ChildHandle, options: Sp
     if (first !== undefined) await endProcess(first, { graceMs: 0 });
     return unwrap(status);
   });
-  const handle = { ...outer, stdout, stderr, ended, exited: outer.exited.then(() => ended) };
+  // The pipes may be closed by now, while their output still waits for the caller in these streams.
+  const outputRead = Promise.allSettled([outer.exited, stdout && finished(stdout), stderr && finished(stderr)]);
+  const handle = { ...outer, stdout, stderr, ended, exited: waitForOutput(ended, outputRead) };
   if (identity === undefined) return handle;
   return { ...handle, pid: identity.pid, identity, kill: (signal) => void signalProcess(identity, signal) };
 }
@@ -252,17 +255,7 @@ function toHandle(
     pid: identity.pid,
     identity,
     ended,
-    exited: ended.then(async (status) => {
-      const waiting = new AbortController();
-      const late = delay(OUTPUT_WAIT_MS, undefined, { signal: waiting.signal }).then(
-        // If this process was busy, the timer ends before the pipes are read. The next turn reads them.
-        () => nextTurn(),
-        () => {},
-      );
-      await Promise.race([closed, late]);
-      waiting.abort();
-      return status;
-    }),
+    exited: waitForOutput(ended, closed),
     stdin: child.stdin ?? undefined,
     stdout: child.stdout ?? undefined,
     stderr: tail ? undefined : (child.stderr ?? undefined),
@@ -271,6 +264,19 @@ function toHandle(
     kill: (signal) => void child.kill(signal),
     unref: () => child.unref(),
   };
+}
+
+async function waitForOutput(ended: Promise<ExitStatus>, outputRead: Promise<unknown>): Promise<ExitStatus> {
+  const status = await ended;
+  const waiting = new AbortController();
+  const late = delay(OUTPUT_WAIT_MS, undefined, { signal: waiting.signal }).then(
+    // If this process was busy, the timer ends before the pipes are read. The next turn reads them.
+    () => nextTurn(),
+    () => {},
+  );
+  await Promise.race([outputRead, late]);
+  waiting.abort();
+  return status;
 }
 
 /** A `pipe` above descriptor 2 is a socket, although its declared type has only one direction. */
