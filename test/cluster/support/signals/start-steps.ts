@@ -8,13 +8,21 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { KEY_TEXT } from "#test/support/archive-scene.ts";
+import { findTool } from "#process/find-tool.ts";
 import { newTargetFolder } from "#test/support/backup-root.ts";
+import { imageTools } from "#test/support/image-files.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import type { SignalScene, SignalStep } from "./signal-scene.ts";
 
 export const WEB_PORT = 8080;
 
-export const startSteps: readonly SignalStep[] = [createVms, scheduleBackups, publishService, watchPeers];
+export const startSteps: readonly SignalStep[] = [
+  createVms,
+  scheduleBackups,
+  publishService,
+  failNetworkUpdate,
+  watchPeers,
+];
 
 async function createVms({ cluster, watch, blixard, vmWhen }: SignalScene): Promise<void> {
   await importDemoImage(cluster.machine(1).node);
@@ -60,6 +68,15 @@ async function publishService({ watch, blixard }: SignalScene): Promise<void> {
     "metric blixard.network.floating_address.held",
     "metric blixard.vm.network.drops",
   ]);
+}
+
+/** Only the warning of a failed task names its subject. */
+async function failNetworkUpdate({ cluster, watch, blixard }: SignalScene): Promise<void> {
+  const nft = findTool("nft", imageTools.tools);
+  await cluster.network.run(2, "mount", "--bind", "/bin/false", nft);
+  await blixard("network allow shop --from outside --to app=db --port 81");
+  await watch.expect(["attribute blixard.task.subject"]);
+  await cluster.network.run(2, "umount", "--lazy", nft);
 }
 
 /** Nodes report these by themselves. */
