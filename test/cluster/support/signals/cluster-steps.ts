@@ -46,4 +46,6 @@ async function loseQuorum({ cluster, watch }: SignalScene): Promise<void> {
     () => Promise.all([node.cli(["node", "cordon", "node-1"]), node.cli(["vm", "get", "nobody"])]),
   );
   await cluster.machine(2).signalMember("SIGCONT");
+  // Only the event of a new leader names one.
+  await watch.expect(["attribute blixard.store.leader_id"]);
 }
