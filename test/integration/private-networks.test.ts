@@ -10,6 +10,7 @@ import { parseLabelTerm } from "#model/vm/label-term.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
 import { ipIn, runIn } from "#test/support/network-lab.ts";
 import {
+  aMember,
   aNetwork,
   aService,
   createNetworkScene,
@@ -19,9 +20,9 @@ import {
   TUNNEL_PORT,
 } from "#test/support/network-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { TAP_ADDRESS } from "#network/guest-interface.ts";
+import { guestMacAddress, TAP_ADDRESS } from "#network/guest-interface.ts";
 import { planNeighbors } from "#network/plan/neighbors.ts";
-import { guestMacAddress } from "#network/guest-interface.ts";
+import { TABLE_NAME } from "#network/plan/plan-filter.ts";
 
 /** For an answer that must not come. */
 const SILENCE = { timeoutMs: 300 };
@@ -79,6 +80,7 @@ describe("a private network", { skip: skipWithoutRoot(), timeout: 600_000 }, () 
     other = await scene.addGuest("other", two, { address: "10.9.0.13" });
   });
   afterEach(async () => {
+    for (const node of scene.nodes) if (node.isCutOff) await node.reconnect();
     if (ruleIds.length > 0) await setRules();
     for (const node of scene.nodes) assert.deepEqual((await node.plane.inspect("shop"))?.problems, []);
   });
@@ -86,6 +88,7 @@ describe("a private network", { skip: skipWithoutRoot(), timeout: 600_000 }, () 
 
   describe("its borders and rules", testBorders);
   describe("connections that begin or end during a move", testLifeOfConnections);
+  describe("a VM that leaves the same node twice", testRepeatedMoves);
   describe("its services, moves and faults", testChanges);
 });
 
@@ -353,6 +356,38 @@ function testLifeOfConnections(): void {
   it("end in order when the server moves", () => moveAtEveryStage(db, three));
   it("end in order when the client moves to the server's node", () => moveAtEveryStage(web, three));
   it("end in order when the server leaves the client's node", () => moveAtEveryStage(db, two));
+}
+
+function testRepeatedMoves(): void {
+  const GRACE_MS = 30_000;
+
+  /** Checks that a router keeps the address in one of its sets until `GRACE_MS` after `sinceMs`, or longer. */
+  async function assertKept(routerPath: string, set: string, address: string, sinceMs: number): Promise<void> {
+    const listing = await runIn(routerPath, ["nft", `list set ip ${TABLE_NAME} ${set}`]);
+    const leastMs = sinceMs + GRACE_MS - performance.now();
+    const expiry = new RegExp(`${address} .*? expires (?:(\\d+)s)?(?:(\\d+)ms)?`);
+    const [, seconds = 0, milliseconds = 0] = expiry.exec(listing) ?? [];
+    assert.ok(Number(seconds) * 1_000 + Number(milliseconds) >= leastMs, `less than ${leastMs} ms in ${listing}`);
+  }
+
+  it("gets its packets through that node for the whole time after the second move", async () => {
+    const guest = await scene.addGuest("twice", two, { address: "10.9.0.15" });
+    for (const to of [three, two]) await scene.move(guest, to);
+    const sinceMs = performance.now();
+    await scene.move(guest, three);
+    await assertKept(guest.routerPath, "relays", guest.address, sinceMs);
+    await scene.change({ members: { twice: undefined } });
+  });
+
+  it("has its old guest shut out for the whole time after the second failover", async () => {
+    const member = aMember("twice", { address: "10.9.0.16", nodeId: three.id });
+    await scene.change({ members: { twice: member } });
+    for (const { id } of [one, three]) await scene.changeMember("twice", { nodeId: id });
+    const sinceMs = performance.now();
+    await scene.changeMember("twice", { nodeId: one.id });
+    await assertKept(web.routerPath, "lost_homes", member.address, sinceMs);
+    await scene.change({ members: { twice: undefined } });
+  });
 }
 
 function testChanges(): void {

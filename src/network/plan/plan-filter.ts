@@ -347,15 +347,21 @@ export function planServiceTargets(service: NetworkService, targets: readonly st
 const RELAY_TIMEOUT = "timeout 30s";
 
 export function planRelay(address: string, from: Neighbor): readonly string[] {
-  return planElements("add", [{ set: "relays", value: `${address} . ${from.macAddress} ${RELAY_TIMEOUT}` }]);
+  return planExpiringElements([{ set: "relays", value: `${address} . ${from.macAddress}` }]);
 }
 
 /** @param homes elements of VMs that have left their nodes without a migration */
 export function planLostHomes(homes: readonly SetElement[]): readonly string[] {
-  return planElements(
-    "add",
-    homes.map(({ value }) => ({ set: "lost_homes", value: `${value} ${RELAY_TIMEOUT}` })),
-  );
+  return planExpiringElements(homes.map(({ value }) => ({ set: "lost_homes", value })));
+}
+
+/**
+ * An element that is added again keeps its earlier expiry (nftables 1.0.6), so it is deleted first. Only an element that
+ * exists can be deleted, so it is also added before that.
+ */
+function planExpiringElements(elements: readonly SetElement[]): readonly string[] {
+  const expiring = elements.map(({ set, value }) => ({ set, value: `${value} ${RELAY_TIMEOUT}` }));
+  return [...planElements("add", expiring), ...planElements("delete", elements), ...planElements("add", expiring)];
 }
 
 function planChains(chains: Chains): readonly string[] {
