@@ -49,6 +49,23 @@ async function launchReady(request: ReturnType<typeof launchRequest>): Promise<M
 
 const end = (machine: Machine) => machine.shutdown({ timeoutMs: 0, force: true });
 
+test("a guest whose disk takes longer to copy than its memory can become a template", async () => {
+  const path = join(scene.root, "full");
+  const piece = Buffer.alloc(2 ** 20, "data");
+  await writeFile(
+    path,
+    Array.from({ length: 1_024 }, () => piece),
+  );
+  const source = await launchReady(
+    launchRequest({ ...image, disk: { path, format: "raw", firmware: "bios" } }, guestSpec),
+  );
+  await using saved = await runtime.save(source.vmId, never);
+  let lastPiece: Uint8Array | undefined;
+  for await (const data of saved.data) lastPiece = data;
+  assert.ok(lastPiece !== undefined && piece.equals(lastPiece), "the end of the disk was copied");
+  await end(source);
+});
+
 describe("a guest that continues from a template", () => {
   test("has its own random numbers, names and addresses, and the disk as the saved guest has written it", async () => {
     const path = join(scene.root, "empty");

@@ -2,7 +2,7 @@
  * Saves a running guest as files that its clones can share:
  *
  *   the guest is quiet
- *   programs frozen, processors stopped ─► its state as a stream, copies of its disks begin ─► it continues
+ *   programs frozen, processors stopped ─► a copy of its disk, its state as a stream ─► it continues
  *   the stream ─► another QEMU, whose memory is a file ─► the state without memory
  *
  * The detour exists because only memory that was a file from the start can be left out of the state, and files would
@@ -150,6 +150,9 @@ async function saveStream(
         // An earlier daemon may have ended while it saved the guest.
         await cancelBlockJob({ execute, clock }, COPY, COPY);
         await startDiskCopy(execute, copyPath, user);
+        // QEMU 7.2.22 fails to save the state while this job runs: findings/qemu-backup-fails-migration.sh.
+        await awaitBlockJob({ execute, clock, signal }, COPY, "concluded");
+        await execute("blockdev-del", { "node-name": COPY });
       }
       await saveState({
         execute,
@@ -162,11 +165,7 @@ async function saveStream(
         signal,
       });
     });
-    if (hasDisk) {
-      await awaitBlockJob({ execute, clock, signal }, COPY, "concluded");
-      await execute("blockdev-del", { "node-name": COPY });
-      await rename(copyPath, join(directory.save, COPY));
-    }
+    if (hasDisk) await rename(copyPath, join(directory.save, COPY));
   } catch (error) {
     if (hasDisk) await cancelBlockJob({ execute, clock }, COPY, COPY);
     throw explainAgent(machine.note.vmName, error);
@@ -190,7 +189,6 @@ function explainAgent(vmName: string, error: unknown): unknown {
   });
 }
 
-/** The copy has the disk's content of this moment, whatever the guest writes later. */
 async function startDiskCopy(
   execute: Execute,
   path: string,
