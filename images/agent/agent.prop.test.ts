@@ -34,8 +34,8 @@ async function sendAndGreet(bytes: Buffer): Promise<void> {
   view.destroy();
 }
 
-function sessionOf(list: readonly frames.Frame[]): Buffer {
-  const id = randomBytes(16).toString("hex");
+function sessionOf(list: readonly frames.Frame[], random = randomBytes(16)): Buffer {
+  const id = frames.sessionIdOf(random);
   const encoded = list.map((frame, index) => frames.encodeFrame(frame, frames.firstTrailerOf(id) + index));
   return Buffer.concat([Buffer.from(frames.helloLine(id)), ...encoded]);
 }
@@ -103,6 +103,12 @@ test("the agent survives any frames, cut at any byte and followed by garbage", a
       await sendAndGreet(Buffer.concat([bytes.subarray(0, bytes.length - missing), garbage]));
     }),
   );
+});
+
+test("the agent answers a hello that follows a frame without its last byte, in any session", async () => {
+  const status = { type: "open", stream: 1, lane: 0, payload: frames.encodeWords(["status"]) } as const;
+  for (let byte = 0; byte < 256; byte++)
+    await sendAndGreet(sessionOf([status], Buffer.alloc(16, byte)).subarray(0, -1));
 });
 
 test("the agent survives a node that opens streams without end, and reads no answer", async () => {

@@ -25,6 +25,7 @@ import {
   MAXIMUM_REQUEST_BYTES,
   MAXIMUM_WORDS,
   POWER_OFF_LINE,
+  sessionIdOf,
 } from "./frames.ts";
 import {
   COST_OF_PIECE_BYTES,
@@ -102,7 +103,7 @@ export class AgentPort {
   greet(why: string): void {
     this.#endSession(why);
     this.#skippedBytes = 0;
-    this.#greeting = randomBytes(16).toString("hex");
+    this.#greeting = sessionIdOf(randomBytes(16));
     this.#connection.write(helloLine(this.#greeting));
   }
 

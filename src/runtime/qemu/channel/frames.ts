@@ -28,6 +28,15 @@ const TRAILER_BYTES = 4;
 /** It never appears in a frame of the node, so the guest finds a line at any byte. The shell agent read lines too. */
 export const LINE_START = '\u001e{"blixard":';
 
+/**
+ * The ID begins with 8, so the trailers of the first billion frames end with a byte that no line has. Otherwise, the
+ * start of a hello could complete a frame that was cut, and the guest would never answer that hello.
+ * @param random 16 bytes
+ */
+export function sessionIdOf(random: Buffer): string {
+  return `8${random.toString("hex").slice(1)}`;
+}
+
 /** @param session 32 hexadecimal digits */
 export function helloLine(session: string): string {
   return `${LINE_START}2,"type":"hello","id":"${session}"}\n`;
