@@ -21,7 +21,8 @@ python3 -m pip install --quiet --target root/app --python-version 3.11 --only-bi
 	opentelemetry-sdk opentelemetry-exporter-otlp-proto-grpc
 # Without KVM, compiling them in the guest would take a minute.
 chroot root /usr/bin/python3 -m compileall -q -x /app/node_modules /app /usr/lib/python3.11
-npm install --silent --ignore-scripts --prefix root/app @opentelemetry/api @opentelemetry/sdk-node
+# npm chooses versions for the Node.js that runs it, so that must be the one of the image.
+PATH=$(dirname "$node"):$PATH npm install --silent --ignore-scripts --prefix root/app @opentelemetry/api @opentelemetry/sdk-node
 find root/app/node_modules \( -name '*.map' -o -name '*.ts' \) -type f -delete
 cp "$programs/shop.go" go
 (cd go && go mod init shop && go mod tidy && CGO_ENABLED=0 go build) >&2
