@@ -22,7 +22,13 @@ test("the journal arrives from the boot on, and continues where it was after a r
   async function log(message: string): Promise<void> {
     const { exitCode, stderr } = await node.cli(["vm", "exec", "web", "--", "logger", "--tag", "shop", message]);
     assert.equal(exitCode, 0, stderr);
-    await receiver.waitFor(() => bodiesOf("shop").includes(message));
+    await receiver.waitFor(() => bodiesOf("shop").includes(message)).catch(describeGuest);
+  }
+  async function describeGuest(cause: unknown): Promise<never> {
+    const questions = "journalctl --identifier shop --identifier systemd-journald; grep -a journalctl /proc/*/cmdline";
+    const { stdout, stderr } = await node.cli(["vm", "exec", "web", "--", "sh", "-c", questions]);
+    const last = receiver.logs.slice(-20).map(({ body }) => String(body));
+    throw new Error(["The guest has:", stdout, stderr, "These logs came last:", ...last].join("\n"), { cause });
   }
 
   await log("two\nlines");
