@@ -17,6 +17,7 @@ import type { CopyRoute, MachineDiskCopy, MachineEvent } from "../../runtime.ts"
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { readSnapshotRecord } from "../disks/snapshot-record.ts";
 import { query } from "../monitor/qmp-query.ts";
+import { awaitCopy } from "./await-copy.ts";
 import { sendRecord, sendSnapshots, type SourceDisk } from "./catch-up.ts";
 import { type ComparedDisk, countDifferences, sendDifferences } from "./compare-disks.ts";
 import { type CopySession, openCopySession } from "./copy-session.ts";
@@ -54,8 +55,6 @@ const POLL_MS = 200;
 const KEEP_POLL_MS = 1_000;
 /** The other host needs a few seconds to restart a server. */
 const MAXIMUM_WAIT_MS = 20_000;
-/** The other host may first have to download the image, and to clone its older disks. */
-const PREPARATION_MS = 2 * 3_600_000;
 /** A guest that boots does not wait for long, because the other host may have failed while it was stopped. */
 const START_WAIT_MS = 5_000;
 const SETTLE_MS = 1_000;
@@ -105,7 +104,7 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
   async function catchUp(route: CopyRoute, isRepair: boolean, signal: AbortSignal): Promise<number> {
     const { epoch } = route;
     await end();
-    const { session, copied } = await awaitCopy(route, options, signal);
+    const { session, copied } = await awaitCopy(route, { vmId: files.vmId, clock, tasks }, signal);
     using _ = session;
     const record = await readSnapshotRecord(files.directory);
     await sendSnapshots({ files, session, disks: await inspectDisks(options), copied, record, isRepair });
@@ -308,21 +307,6 @@ async function inspectDisks({ execute, disks }: DiskMirrorOptions): Promise<read
     if (sizeBytes === undefined) throw new BlixardError("HYPERVISOR_FAILED", `the guest has no disk ${disk.name}`);
     return { ...disk, sizeBytes, tags: snapshots.map(({ name }) => name) };
   });
-}
-
-/** Resolves when the other host has its files, and nobody else writes to them. */
-async function awaitCopy(route: CopyRoute, { clock }: DiskMirrorOptions, signal: AbortSignal) {
-  const untilMs = clock.monotonicMs() + PREPARATION_MS;
-  for (;;) {
-    const session = openCopySession(route, clock, signal);
-    try {
-      return { session, copied: (await session.ask({ kind: "reset" })).disks ?? [] };
-    } catch (error) {
-      session[Symbol.dispose]();
-      if (signal.aborted || clock.monotonicMs() > untilMs) throw error;
-    }
-    await pause(clock, POLL_MS, signal);
-  }
 }
 
 /** A firewall may block the ports. */
