@@ -44,7 +44,10 @@ test("every process of a busy node is in the table of the security page, and has
 
     using watch = watchProcesses(cluster, mark);
     await keepBusy(cluster);
-    await waitFor("all programs that go on running", () => watch.seen.has("copy-relay.js relay"));
+    await waitFor("a complete copy of the volume", async () =>
+      (await cluster.machine(1).vms()).some(({ diskCopy }) => diskCopy?.state === "complete"),
+    );
+    await waitFor("the relay of the copy", () => watch.seen.has("copy-relay.js relay") || watch.faults.size > 0);
     assert.deepEqual([...watch.faults], []);
     assert.deepEqual(
       MUST_BE_SEEN.filter((program) => !watch.seen.has(program)),

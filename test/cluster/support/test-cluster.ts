@@ -5,12 +5,12 @@ import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
-import type { DescService } from "@bufbuild/protobuf";
+import { type DescService, toJsonString } from "@bufbuild/protobuf";
 import { type Client, Code, ConnectError, createClient, type Transport } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-node";
 import { ClusterService, type GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { NodeService, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
-import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { type Vm, VmSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { voterCountFor } from "#control/cluster/plan-voters.ts";
 import { hasRoot } from "#test/support/capability.ts";
 import { GUARDIAN_DIED, MEMBER_ENDED } from "#test/support/daemon-watch.ts";
@@ -38,6 +38,7 @@ export const NODES = Number(process.env["BLIXARD_TEST_NODES"] ?? 3);
 const CALL_TIMEOUT_MS = 60_000;
 const COMPLAINTS = 30;
 const COMPLAINT_LENGTH = 400;
+const DESCRIBED_VMS = 10;
 /** Two segments of etcd's log, which it allocates in advance, and a small database. */
 const MEMBER_DISK = "size=192m";
 const FILL_INTERVAL_MS = 100;
@@ -230,7 +231,7 @@ function signal(pid: number, name: NodeJS.Signals): void {
   }
 }
 
-/** A test with its own cluster. If it fails, it prints the nodes' warnings. Needs root. */
+/** A test with its own cluster. If it fails, it prints the nodes' warnings and the VMs. Needs root. */
 export async function withCluster(
   context: TestContext,
   options: TestClusterOptions,
@@ -248,6 +249,8 @@ export async function withCluster(
       const shortened = complaints.slice(-COMPLAINTS).map((line) => line.slice(0, COMPLAINT_LENGTH));
       context.diagnostic([`${id} complained:`, ...shortened].join("\n"));
     }
+    const vms = await Promise.any(cluster.machines.map((machine) => machine.vms())).catch(() => []);
+    for (const vm of vms.slice(0, DESCRIBED_VMS)) context.diagnostic(toJsonString(VmSchema, vm));
     throw error;
   }
 }
