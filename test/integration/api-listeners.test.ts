@@ -2,10 +2,9 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdir, mkdtemp, readdir, rm, stat, writeFile } from "node:fs/promises";
+import { mkdir, readdir, stat, writeFile } from "node:fs/promises";
 import { connect as connectHttp2, constants } from "node:http2";
 import { createServer, type Socket } from "node:net";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
@@ -23,6 +22,7 @@ import { createGrpcClient } from "#test/support/grpc-client.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aCreateVm, anImage } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { createTestFolder } from "#test/support/test-folder.ts";
 
 const listVms = { method: "blixard.v1.VmService/ListVms" };
 
@@ -106,14 +106,8 @@ async function startBare(
   return await server.start();
 }
 
-async function temporaryDirectory(context: TestContext): Promise<string> {
-  const directory = await mkdtemp(join(tmpdir(), "blixard-listen-"));
-  context.after(() => rm(directory, { recursive: true, force: true }));
-  return directory;
-}
-
 test("a port in use is PORT_TAKEN with a hint, and then nothing listens", async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = await createTestFolder("blixard-listen-");
   const other = createServer().listen(0, "127.0.0.1");
   await once(other, "listening");
   context.after(() => other.close());
@@ -125,7 +119,7 @@ test("a port in use is PORT_TAKEN with a hint, and then nothing listens", async 
 });
 
 test("an address that this machine does not have, or a port it may not open, is CONFIG_INVALID", async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = await createTestFolder("blixard-listen-");
   const tcp = { host: "203.0.113.7", port: 0, tokenFile: join(directory, "token") };
   await assert.rejects(startBare(context, join(directory, "api.sock"), tcp), fails("CONFIG_INVALID"));
 });
@@ -137,7 +131,7 @@ test("the socket of a running node is not replaced", async (context) => {
 });
 
 test("the socket of a killed node is replaced", async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = await createTestFolder("blixard-listen-");
   const socketPath = join(directory, "api.sock");
   const listen = `require("node:net").createServer().listen(${JSON.stringify(socketPath)}, () => console.log("up"))`;
   const child = spawn(process.execPath, ["--eval", listen], { stdio: ["ignore", "pipe", "inherit"] });
@@ -150,7 +144,7 @@ test("the socket of a killed node is replaced", async (context) => {
 });
 
 test("a socket path that cannot work is refused before anything is tried", async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = await createTestFolder("blixard-listen-");
   await assert.rejects(startBare(context, join(directory, "x".repeat(120))), fails("DATA_DIRECTORY_UNUSABLE"));
   await writeFile(join(directory, "file"), "");
   await assert.rejects(startBare(context, join(directory, "file", "api.sock")), fails("DATA_DIRECTORY_UNUSABLE"));

@@ -1,8 +1,7 @@
 /** Adds and removes real etcd members that use mutual TLS. */
 import assert from "node:assert/strict";
-import { mkdtemp, rm, stat, writeFile } from "node:fs/promises";
+import { rm, stat, writeFile } from "node:fs/promises";
 import { get } from "node:https";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { Authority } from "#model/access/authority.ts";
@@ -26,6 +25,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createKeyPair } from "#trust/key-pair.ts";
 import { issueNodeCertificate, createAuthority } from "#trust/certificates.ts";
+import { createTestFolder } from "#test/support/test-folder.ts";
 
 function put(member: TestMember, key: string): Promise<unknown> {
   return member
@@ -93,8 +93,7 @@ test("members restart one after the other for a new peer authority, while the cl
   const clusterId = "2f0f4c3a-7f0a-4d5e-9a53-0b1f6f1c9e11";
   const make = () => createAuthority({ clusterId, signs: "peers", nowMs: Date.now() });
   const [old, next] = [await make(), await make()];
-  const directory = await mkdtemp(join(tmpdir(), "blixard-authorities-"));
-  t.after(() => rm(directory, { recursive: true, force: true }));
+  const directory = await createTestFolder("blixard-authorities-");
   const certify = async (authority: Authority, number: number) => {
     const { publicKey, privateKeyPem } = createKeyPair();
     const addresses = [`127.0.0.${number}`];

@@ -5,7 +5,6 @@ import {
   copyFile,
   cp,
   mkdir,
-  mkdtemp,
   readdir,
   readFile,
   readlink,
@@ -14,7 +13,6 @@ import {
   truncate,
   writeFile,
 } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { BlixardError, causeChain, type ErrorCode } from "#base/errors.ts";
@@ -26,6 +24,7 @@ import { createEtcdSupervisor, type EtcdSupervisorOptions } from "#store/etcd/me
 import { hasRoot } from "#test/support/capability.ts";
 import { findTestEtcd, prepareTestEtcd, startTestEtcd, type TestEtcd } from "#test/support/etcd.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { createTestFolder } from "#test/support/test-folder.ts";
 
 const put = { kind: "put", key: "/a", value: Buffer.from("x") } as const;
 
@@ -338,8 +337,7 @@ async function failureOf(promise: Promise<unknown>): Promise<BlixardError> {
 
 /** A shell script in etcd's place. */
 async function fakeEtcd(t: TestContext, ...lines: readonly string[]): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), "blixard-fake-"));
-  t.after(() => rm(folder, { recursive: true }));
+  const folder = await createTestFolder("blixard-fake-");
   await mkdir(folder, { recursive: true });
   const path = join(folder, "etcd");
   await writeFile(path, ["#!/bin/sh", ...lines, ""].join("\n"));

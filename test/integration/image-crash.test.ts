@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { mkdtemp, readdir, readFile, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readdir, readFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { test } from "node:test";
 import type { ImageManifest } from "#model/image/image.ts";
 import { aRawDisk, openImageStore } from "#test/support/image-files.ts";
 import { createSeededRandom, testSeed } from "#test/support/seeded-random.ts";
+import { createTestFolder } from "#test/support/test-folder.ts";
 
 const KILLS = 12;
 const MAXIMUM_DELAY_MS = 120;
@@ -28,8 +28,7 @@ const importForEver = `
 `;
 
 test("after imports are killed at random moments, all chunks and files are complete", async (context) => {
-  const directory = await mkdtemp(join(tmpdir(), "blixard-image-crash-"));
-  context.after(() => rm(directory, { recursive: true }));
+  const directory = await createTestFolder("blixard-image-crash-");
   const seed = testSeed();
   context.diagnostic(`seed ${seed}`);
   const random = createSeededRandom(seed);

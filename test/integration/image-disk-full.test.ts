@@ -19,6 +19,7 @@ import { hasRoot } from "#test/support/capability.ts";
 import { aRawDisk, openImageStore } from "#test/support/image-files.ts";
 import { archiveOfLayers, tarOf } from "#test/support/layer-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { createTestFolder } from "#test/support/test-folder.ts";
 
 const run = promisify(execFile);
 const MEBIBYTE = 2 ** 20;
@@ -35,8 +36,7 @@ async function makeSmallDisk(context: TestContext, mebibytes: number): Promise<s
 }
 
 async function makeForeignDisk(context: TestContext, format: "vmdk" | "vhdx"): Promise<Buffer> {
-  const directory = await mkdtemp(join(tmpdir(), "blixard-foreign-"));
-  context.after(() => rm(directory, { recursive: true }));
+  const directory = await createTestFolder("blixard-foreign-");
   await writeFile(join(directory, "raw"), aRawDisk(9 * MEBIBYTE));
   await run("qemu-img", ["convert", "-f", "raw", "-O", format, "raw", "foreign"], { cwd: directory });
   return readFile(join(directory, "foreign"));

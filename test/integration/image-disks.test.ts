@@ -16,6 +16,7 @@ import { hasRoot } from "#test/support/capability.ts";
 import { aKernel, aRawDisk, imageTools, openImageStore } from "#test/support/image-files.ts";
 import { aUefiDisk } from "#test/support/uefi-disk.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
+import { createTestFolder } from "#test/support/test-folder.ts";
 
 const run = promisify(execFile);
 const never = new AbortController().signal;
@@ -124,8 +125,7 @@ for (const { format, options = [] } of [
  * @param failures how often, before it works
  */
 async function withStarvedQemuImg(context: TestContext, failures: number): Promise<ImageStore> {
-  const folder = await mkdtemp(join(tmpdir(), "blixard-starved-"));
-  context.after(() => rm(folder, { recursive: true }));
+  const folder = await createTestFolder("blixard-starved-");
   // At least 20 MB are needed to load the program and its libraries, and always more than 100 MB for its threads.
   const memoryBytes = 60_000_000;
   const real = findTool("qemu-img", imageTools.tools);

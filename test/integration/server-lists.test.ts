@@ -1,10 +1,7 @@
 /** A laptop that has logged in follows the servers of its cluster. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtemp, rm } from "node:fs/promises";
 import { type AddressInfo, createServer } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { openContextFiles } from "#cli/client/contexts.ts";
 import { runCli } from "#cli/run-cli.ts";
@@ -12,12 +9,12 @@ import { startApi } from "#test/support/api-server.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { createTestFolder } from "#test/support/test-folder.ts";
 
 test("a laptop learns of later servers, forgets former ones, and its watch goes on when its server stops", async (context) => {
   let servers: readonly string[] = [];
   const first = await startApi(context, { trust: true, serverAddresses: () => servers });
-  const home = await mkdtemp(join(tmpdir(), "blixard-home-"));
-  context.after(() => rm(home, { recursive: true }));
+  const home = await createTestFolder("blixard-home-");
   async function run(environment: Readonly<Record<string, string>>, ...words: string[]): Promise<string> {
     const io = new FakeCliIo({ environment });
     assert.equal(await runCli(words, io), 0, io.errors);

@@ -1,8 +1,7 @@
 /** What one project makes the nodes and the store keep is bounded, and leaves room for everybody else. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { chmod, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { chmod, readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { test, type TestContext } from "node:test";
@@ -30,6 +29,7 @@ import { startImageStore } from "#test/support/image-fixture.ts";
 import { type Person, startProjects } from "#test/support/project-scene.ts";
 import { aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { createTestFolder } from "#test/support/test-folder.ts";
 
 const MEBIBYTE = 2 ** 20;
 
@@ -94,8 +94,7 @@ test("an import that exceeds the quota is refused before its upload, or as soon 
 });
 
 test("a conversion is ended when its result is larger than the quota leaves", async (context) => {
-  const folder = await mkdtemp(join(tmpdir(), "blixard-converter-"));
-  context.after(() => rm(folder, { recursive: true }));
+  const folder = await createTestFolder("blixard-converter-");
   const vmdk = join(folder, "disk.vmdk");
   await promisify(execFile)("qemu-img", ["create", "-f", "vmdk", vmdk, "1M"]);
   // It stands for a disk that unpacks for an hour.

@@ -1,9 +1,7 @@
 /** The consensus member of one server, used by another one through the API's port, with real TLS and a real etcd. */
 import assert from "node:assert/strict";
-import { mkdtemp, rm } from "node:fs/promises";
 import { once } from "node:events";
 import { connect } from "node:http2";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { createPeerConnections } from "#peer/peer-connections.ts";
@@ -17,12 +15,12 @@ import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
 import { startTunnelPort } from "#test/support/tunnel-port.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { createTestFolder } from "#test/support/test-folder.ts";
 
 const CLUSTER_ID = "2f0f4c3a-7f0a-4d5e-9a53-0b1f6f1c9e11";
 
 test("a server may use the member of another server; former servers, other nodes and users may not", async (context) => {
-  const directory = await mkdtemp(join(tmpdir(), "blixard-store-"));
-  context.after(() => rm(directory, { recursive: true, force: true }));
+  const directory = await createTestFolder("blixard-store-");
   const cluster = await createTrustedCluster(CLUSTER_ID);
   const etcd = await startTestEtcd();
   context.after(() => etcd[Symbol.asyncDispose]());

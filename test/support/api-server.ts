@@ -1,7 +1,6 @@
 /** The API on real sockets with a store in memory. */
-import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { randomUUID, X509Certificate } from "node:crypto";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import {
@@ -88,6 +87,7 @@ import { createObjectDelivery, type ObjectDelivery } from "#control/objects/obje
 import { createTrash } from "#control/disks/trash.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
+import { createTestFolder } from "./test-folder.ts";
 
 export interface ApiFixture {
   readonly directory: string;
@@ -266,7 +266,7 @@ export async function startApi(
   context: Pick<TestContext, "after">,
   options: ApiFixtureOptions = {},
 ): Promise<ApiFixture> {
-  const directory = await mkdtemp(join(tmpdir(), "blixard-api-"));
+  const directory = await createTestFolder("blixard-api-");
   const inMemory = createMemoryTelemetry(options.propagators === undefined ? {} : { propagators: options.propagators });
   const telemetry = { ...inMemory, tracing: options.recording?.tracing ?? inMemory.tracing };
   const clock = createSystemClock();
@@ -314,7 +314,6 @@ export async function startApi(
     await images.stop();
     await cache.stop();
     await store.close();
-    await rm(directory, { recursive: true, force: true });
   });
   return {
     ...fixture,

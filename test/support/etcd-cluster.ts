@@ -1,7 +1,4 @@
 /** Real etcd members on 127.0.0.1, 127.0.0.2 and so on, which use mutual TLS. */
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { createEtcdMaintenance, type EtcdMaintenance } from "#store/etcd/client/etcd-maintenance.ts";
 import { createEtcdMembers, type EtcdMembers } from "#store/etcd/client/etcd-members.ts";
@@ -13,6 +10,7 @@ import { prepareTestEtcd, type TestEtcd } from "./etcd.ts";
 import { freePort } from "./free-port.ts";
 import { writePeerCertificate } from "./peer-certificate.ts";
 import { waitFor } from "./wait-for.ts";
+import { createTestFolder } from "./test-folder.ts";
 
 export interface TestMember extends TestEtcd {
   readonly peerUrl: string;
@@ -29,8 +27,7 @@ export interface TestCluster {
 
 /** All members end with the test. */
 export async function createTestCluster(t: TestContext): Promise<TestCluster> {
-  const directory = await mkdtemp(join(tmpdir(), "blixard-peers-"));
-  t.after(() => rm(directory, { recursive: true, force: true }));
+  const directory = await createTestFolder("blixard-peers-");
   const tls = await writePeerCertificate(directory);
 
   async function prepare(number: number, overrides: Partial<EtcdSupervisorOptions> = {}): Promise<TestMember> {

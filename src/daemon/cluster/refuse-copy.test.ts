@@ -1,8 +1,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtemp, rm } from "node:fs/promises";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createServer } from "node:tls";
 import { test } from "node:test";
@@ -13,11 +11,11 @@ import { issueNodeCertificate } from "#trust/certificates.ts";
 import { createKeyPair } from "#trust/key-pair.ts";
 import { identityOptions } from "#trust/tls-options.ts";
 import { trustFilesIn, writeTrustMaterial, type TrustMaterial } from "#trust/trust-material.ts";
+import { createTestFolder } from "#test/support/test-folder.ts";
 import { refuseCopy } from "./refuse-copy.ts";
 
 test("a copy of a server is refused while the server answers at the address that the copy knows", async (t) => {
-  const dataDir = await mkdtemp(join(tmpdir(), "blixard-copy-"));
-  t.after(() => rm(dataDir, { recursive: true }));
+  const dataDir = await createTestFolder("blixard-copy-");
   const { clusterId, authority } = await createTrustedCluster("c");
   const certify = async (nodeId: string): Promise<TrustMaterial> => {
     const { publicKey, privateKeyPem } = createKeyPair();
