@@ -23,6 +23,7 @@ function fetchFrom(nodes: Readonly<Record<string, () => Uint8Array>>, former: re
   const peers: PeerConnections = {
     transport,
     client: <S extends DescService>(service: S, address: string) => createClient(service, transport(address)),
+    transferClient: () => assert.fail("another node can send the same piece"),
     openTunnel: () => assert.fail("pieces come by calls"),
     close: () => undefined,
   };

@@ -52,8 +52,8 @@ export function createClusterMachines({ local, peers, locate }: ClusterMachinesO
     async changeSnapshots(vmId, change) {
       const address = locate(vmId);
       if (address === undefined) return local.changeSnapshots(vmId, change);
-      const { changeSnapshots } = peers.client(MachineService, address);
-      const response = await translateRpcErrors(() => changeSnapshots({ vmId, ...change }, { timeoutMs: 0 }));
+      const { changeSnapshots } = peers.transferClient(MachineService, address);
+      const response = await translateRpcErrors(() => changeSnapshots({ vmId, ...change }));
       return vmSnapshotFromMessage(response.snapshot);
     },
   };
@@ -67,7 +67,7 @@ async function saveRemoteGuest(
 ): Promise<GuestSave> {
   const closed = new AbortController();
   const until = AbortSignal.any([signal, closed.signal]);
-  const responses = peers.client(MachineService, address).saveGuest({ vmId }, { signal: until, timeoutMs: 0 });
+  const responses = peers.transferClient(MachineService, address).saveGuest({ vmId }, { signal: until });
   const messages = responses[Symbol.asyncIterator]();
   const next = async (): Promise<SaveGuestResponse["message"] | undefined> => {
     const result = await translateRpcErrors(() => messages.next());

@@ -23,7 +23,7 @@ const APPEND_TIMEOUT_MS = 10_000;
 /** One for each disk that is copied here, and a few for guests that arrive. */
 const MAXIMUM_CONNECTIONS = 4_096;
 
-export function createPeerNodes(peers: Pick<PeerConnections, "client" | "openTunnel">): PeerNodes {
+export function createPeerNodes(peers: PeerConnections): PeerNodes {
   return {
     async prepareMigration(vmId, { toAddress, epoch }, { machine, bootMs }, signal) {
       const request = {
@@ -32,11 +32,11 @@ export function createPeerNodes(peers: Pick<PeerConnections, "client" | "openTun
         machine: savedMachineToMessage(machine),
         bootMs: Math.round(bootMs),
       };
-      const { receiveGuest } = peers.client(MachineService, toAddress);
+      const { receiveGuest } = peers.transferClient(MachineService, toAddress);
       await translateRpcErrors(() => receiveGuest(request, { signal, timeoutMs: PREPARATION_TIMEOUT_MS }));
     },
     async *readVolume(address, { volumeId, version }, signal) {
-      const { readVolume } = peers.client(MachineService, address);
+      const { readVolume } = peers.transferClient(MachineService, address);
       try {
         for await (const { data } of readVolume({ volumeId, version: BigInt(version) }, { signal })) yield data;
       } catch (error) {

@@ -3,17 +3,23 @@ import { once } from "node:events";
 import { createSecureServer } from "node:http2";
 import { type AddressInfo, createServer as createTcpServer, type Socket } from "node:net";
 import { createServer, type TLSSocket } from "node:tls";
-import { test } from "node:test";
+import { test, type TestContext } from "node:test";
+import type { Machines } from "#agent/machines.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
+import type { VmMigration } from "#model/vm/vm-placement.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { identityOptions } from "#trust/tls-options.ts";
 import { createTrustedConnections } from "#trust/trusted-connections.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
-import { createPeerConnections } from "./peer-connections.ts";
+import { savedMachineFromMessage } from "#wire/template-codec.ts";
+import { createClusterMachines } from "./cluster-machines.ts";
+import { createPeerNodes } from "./guest-tunnel.ts";
+import { createPeerConnections, type PeerConnections } from "./peer-connections.ts";
+import { createRemoteBackups } from "./remote-backups.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -91,7 +97,23 @@ test("a connection whose certificate has expired is replaced by one with the ren
   assert.equal(connections, 2);
 });
 
-test("a user's long call outlasts a busy peer that the node's own calls give up", async (context) => {
+const volumeFile = { volumeId: "volume-1", version: 1 };
+
+function beginLongCalls(peers: PeerConnections, address: string, signal: AbortSignal): Promise<unknown>[] {
+  const nodes = createPeerNodes(peers);
+  const machines = createClusterMachines({ local: {} as Machines, peers, locate: () => address });
+  const migration = { toAddress: address, epoch: 1 } as VmMigration;
+  return [
+    peers.client(NodeService, address, signal).listNodes({}, { timeoutMs: 0 }),
+    nodes.prepareMigration("vm-1", migration, { machine: savedMachineFromMessage(), bootMs: 0 }, signal),
+    Array.fromAsync(nodes.readVolume(address, volumeFile, signal)),
+    machines.saveGuest("vm-1", signal),
+    machines.changeSnapshots("vm-1", { kind: "create", name: "before", operationId: "1" }),
+    Array.fromAsync(createRemoteBackups(peers, address).exportDisks("vm-1", [], signal)),
+  ];
+}
+
+test("a user's long call, a migration and a transfer outlast a busy peer that other calls give up", async (context) => {
   const material = await (await createTrustedCluster("c")).node("node-1");
   const server = createSecureServer(identityOptions(material), (_request, response) => response.writeHead(404).end());
   const waiting: Socket[] = [];
@@ -105,14 +127,16 @@ test("a user's long call outlasts a busy peer that the node's own calls give up"
     busy.close();
   });
   const address = `127.0.0.1:${(busy.address() as AddressInfo).port}`;
-  const long = peers.client(NodeService, address, context.signal).listNodes({}, { timeoutMs: 0 });
-  const answered = assert.rejects(long, /404/);
+  const answered = beginLongCalls(peers, address, context.signal).map((call) =>
+    assert.rejects(call, (error) => fromRpcError(error).code === "UNIMPLEMENTED"),
+  );
   await assert.rejects(peers.client(NodeService, address).listNodes({}), /took too long/);
   for (const socket of waiting) server.emit("connection", socket);
-  await answered;
+  await Promise.all(answered);
 });
 
-test("a stream that a peer refuses before it is read fails that read, and not the daemon", async (context) => {
+/** The peer answers every call with the status 404. */
+async function connectToPeer(context: TestContext) {
   const material = await (await createTrustedCluster("c")).node("node-1");
   const server = createSecureServer(identityOptions(material), (_request, response) => response.writeHead(404).end());
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -122,7 +146,21 @@ test("a stream that a peer refuses before it is read fails that read, and not th
     peers.close();
     server.close();
   });
-  const client = peers.client(VmService, `127.0.0.1:${(server.address() as AddressInfo).port}`);
+  return { server, peers, address: `127.0.0.1:${(server.address() as AddressInfo).port}` };
+}
+
+test("the transfer of a volume has no deadline, because a volume can have any size", async (context) => {
+  const { server, peers, address } = await connectToPeer(context);
+  const deadlines: unknown[] = [];
+  server.on("request", ({ headers }) => deadlines.push(headers["grpc-timeout"]));
+  await assert.rejects(peers.client(NodeService, address).listNodes({}));
+  await assert.rejects(Array.fromAsync(createPeerNodes(peers).readVolume(address, volumeFile, context.signal)));
+  assert.deepEqual(deadlines, ["10000m", undefined]);
+});
+
+test("a stream that a peer refuses before it is read fails that read, and not the daemon", async (context) => {
+  const { peers, address } = await connectToPeer(context);
+  const client = peers.client(VmService, address);
   const early = client.watchVms({});
   await assert.rejects(Array.fromAsync(client.watchVms({})), /404/);
   await assert.rejects(client.listVms({}), /404/);

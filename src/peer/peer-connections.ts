@@ -1,6 +1,7 @@
 /**
  * Connections to the API of other nodes, over HTTP/2 with mutual TLS. There is one per address, opened by the first
- * call, and more for the long calls of users. Pings detect a lost peer within seconds, even while a stream is idle. Callers handle errors.
+ * call, one for transfers, and more for the long calls of users. Pings detect a lost peer within seconds, even while a
+ * stream is idle. Callers handle errors.
  */
 import { X509Certificate } from "node:crypto";
 import type { Http2Session } from "node:http2";
@@ -42,6 +43,11 @@ export interface PeerConnections {
    */
   transport(address: string, until?: AbortSignal): Transport;
   client<S extends DescService>(service: S, address: string, until?: AbortSignal): Client<S>;
+  /**
+   * For calls that save or move the memory or disks of a guest. Their duration depends on the size, so they have no
+   * default deadline. No other node can take them over, so they wait longer for a busy peer.
+   */
+  transferClient<S extends DescService>(service: S, address: string): Client<S>;
   /** Opens a separate connection for another protocol (ALPN). It may still be connecting; it closes if that fails. */
   openTunnel(node: { readonly id: string; readonly address: string }, protocol: string): PeerTunnel;
   close(): void;
@@ -55,20 +61,22 @@ export interface PeerTunnel {
 
 /** A peer that does not answer a handshake or a ping for this long counts as lost. Nodes then repeat their calls elsewhere. */
 const SILENCE_MS = 2_000;
-/** Nobody can repeat a user's command or SSH session, so it must outlast a peer that is only busy. */
+/** Nobody repeats a user's command, SSH session or migration, so it must outlast a peer that is only busy. */
 const LONG_CALL_SILENCE_MS = 15_000;
-const UNARY_TIMEOUT_MS = 10_000;
+/** Connect applies it to streams too. */
+const DEFAULT_DEADLINE = { defaultTimeoutMs: 10_000 };
 const MAXIMUM_MESSAGE_BYTES = 64 * 1024 * 1024;
 const BASE_URL = `https://${COMMON_SERVER_NAME}`;
 const WINDOW_BYTES = 4 * 1024 * 1024;
 
 export function createPeerConnections(options: PeerConnectionsOptions): PeerConnections {
   const peers = new Map<string, { readonly transport: Transport; readonly session: PeerSession }>();
+  const transfers = new Map<string, PeerSession>();
   const pools = new Map<string, CallPool>();
   const openSession = (address: string, silenceMs: number): PeerSession =>
     new PeerSession(requireAddress(address), options, silenceMs);
 
-  function transportOn(sessionManager: CallSession, address: string): Transport {
+  function transportOn(sessionManager: CallSession, address: string, deadline?: typeof DEFAULT_DEADLINE): Transport {
     const transport = createGrpcTransport({
       baseUrl: BASE_URL,
       sessionManager,
@@ -76,14 +84,14 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
       // Nodes are usually near each other, so compression costs more than it saves.
       acceptCompression: [],
       interceptors: [traceCalls(options.telemetry, requireAddress(address))],
-      defaultTimeoutMs: UNARY_TIMEOUT_MS,
+      ...deadline,
     });
     return deferRefusals(transport);
   }
 
   function open(address: string) {
     const session = openSession(address, SILENCE_MS);
-    return { transport: transportOn(session, address), session };
+    return { transport: transportOn(session, address, DEFAULT_DEADLINE), session };
   }
 
   function transportTo(address: string, until: AbortSignal | undefined): Transport {
@@ -91,12 +99,16 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
     const pool = pools.getOrInsertComputed(address, () =>
       createCallPool(() => openSession(address, LONG_CALL_SILENCE_MS)),
     );
-    return transportOn(pool.take(until), address);
+    return transportOn(pool.take(until), address, DEFAULT_DEADLINE);
   }
 
   return {
     transport: transportTo,
     client: (service, address, until) => createClient(service, transportTo(address, until)),
+    transferClient(service, address) {
+      const session = transfers.getOrInsertComputed(address, () => openSession(address, LONG_CALL_SILENCE_MS));
+      return createClient(service, transportOn(session, address));
+    },
     openTunnel({ id, address }, protocol) {
       // Callers are event handlers, where an error about another node's address would end the daemon.
       const target = parseServerAddress(address);
@@ -113,8 +125,10 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
     },
     close() {
       for (const { session } of peers.values()) session.abort();
+      for (const session of transfers.values()) session.abort();
       for (const pool of pools.values()) pool.close();
       peers.clear();
+      transfers.clear();
       pools.clear();
     },
   };

@@ -20,7 +20,7 @@ export function createRemoteBackups(peers: PeerConnections, address: string): No
       await translateRpcErrors(() => client.stopTransfer({ jobId }));
     },
     exportDisks: (vmId, disks, signal) =>
-      translated(client.exportDisks({ vmId, disks: [...disks] }, { signal, timeoutMs: 0 })),
+      translated(peers.transferClient(NodeBackupService, address).exportDisks({ vmId, disks: [...disks] }, { signal })),
   };
 }
 
