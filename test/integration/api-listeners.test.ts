@@ -220,15 +220,21 @@ test("a message that is too large, possibly only after decompression, is REQUEST
   assert.equal(rejected(fixture, "invalid"), 4);
 });
 
-test("a caller that sends all before it reads, and wants its connection closed, gets an early response", async (context) => {
-  const socket = await openSocket((await startApi(context)).addresses.unix);
-  const body = Buffer.alloc(8_000_000);
-  socket.write(
-    `POST /no.such/Method HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n`,
-  );
-  assert.ifError(await new Promise((resolve) => socket.write(body, resolve)));
-  assert.match(await text(socket), /^HTTP\/1.1 4/);
-});
+for (const [method, connection, status] of [
+  ["no.such/Method", "close", /^HTTP\/1.1 4/],
+  ["grpc.reflection.v1.ServerReflection/ServerReflectionInfo", "close", /^HTTP\/1.1 505/],
+  ["grpc.reflection.v1.ServerReflection/ServerReflectionInfo", "keep-alive", /^HTTP\/1.1 505/],
+] as const) {
+  test(`a caller that sends all before it reads gets an early response (${method}, ${connection})`, async (context) => {
+    const socket = await openSocket((await startApi(context)).addresses.unix);
+    const body = Buffer.alloc(8_000_000);
+    socket.write(
+      `POST /${method} HTTP/1.1\r\nHost: a\r\nConnection: ${connection}\r\nContent-Length: ${body.length}\r\n\r\n`,
+    );
+    assert.ifError(await new Promise((resolve) => socket.write(body, resolve)));
+    assert.match(await text(socket), status);
+  });
+}
 
 test("an early response ends the request", async (context) => {
   const fixture = await startApi(context);

@@ -30,8 +30,9 @@ export async function writeResponse(
     // The header is sent with the first bytes, because the handler can change it until then.
     let chunk = await body?.next();
     throwIfGone(target);
-    closeInStages(target);
-    sink.writeHead(response.status, toNodeHeaders(response.header));
+    const headers = toNodeHeaders(response.header);
+    closeInStages(target, headers);
+    sink.writeHead(response.status, headers);
     for (; body !== undefined && chunk !== undefined && chunk.done !== true; chunk = await body.next()) {
       throwIfGone(target);
       onBytes(chunk.value);
@@ -72,10 +73,12 @@ function settled(target: HttpResponse, event: "drain" | "finish", timeoutMs: num
 /**
  * After `Connection: close`, Node.js would close as soon as the response is sent. A caller that still sends would then get a
  * reset instead of that response. So only our direction is closed (RFC 9112, section 9.6), until the limit for idle connections.
+ * That header can come from the caller, or from Connect when it refuses a bidirectional stream.
  */
-function closeInStages(target: HttpResponse): void {
-  if (!(target instanceof ServerResponse) || target.shouldKeepAlive || target.req.complete) return;
-  target.setHeader("Connection", "keep-alive");
+function closeInStages(target: HttpResponse, headers: Record<string, string>): void {
+  if (!(target instanceof ServerResponse) || target.req.complete) return;
+  if (target.shouldKeepAlive && headers["connection"] !== "close") return;
+  headers["connection"] = "keep-alive";
   target.once("finish", () => target.req.socket.end());
 }
 
