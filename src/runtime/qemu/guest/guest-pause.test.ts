@@ -206,6 +206,21 @@ describe("a guest that QEMU halts by itself", () => {
     assert.deepEqual(reported, ["paused"]);
   });
 
+  test("is not paused if QEMU resumes it while a new daemon takes it over", async () => {
+    const { pause, reported } = createGuest();
+    pause.onEvent({ name: "RESUME", data: {} });
+    await pause.adopt("halted");
+    assert.deepEqual([pause.isHalted, reported], [false, []]);
+  });
+
+  test("is not paused if QEMU resumes it just after it has named the reason of the halt", async () => {
+    const { enter, pause, reported } = createGuest();
+    const halted = enter("finish-migrate");
+    pause.onEvent({ name: "RESUME", data: {} });
+    await halted;
+    assert.deepEqual([pause.isHalted, reported], [false, []]);
+  });
+
   test("is woken when it has suspended itself to memory", async () => {
     const { enter, reported, runState } = createGuest();
     await enter("suspended", "SUSPEND");

@@ -81,6 +81,8 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
   let starting: Promise<unknown> = Promise.resolve();
   /** The next halt was requested here. */
   let isPausing = false;
+  /** QEMU resumes a guest by itself when a migration fails. Its last event can be newer than its answer to a query. */
+  let hasResumed = false;
 
   /** The only function that changes the state. */
   function dispatch(event: PauseEvent): void {
@@ -115,7 +117,7 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
     if (isExplained) dispatch({ kind: "halted" });
     const activity = await readActivity(execute).catch(() => "halted" as const);
     if (activity === "broken") options.onBroken();
-    else if (!isExplained && activity !== "running") dispatch({ kind: "halted" });
+    else if (!isExplained && activity !== "running" && !hasResumed) dispatch({ kind: "halted" });
   }
 
   /** Ends when the guest runs again, or when the signal is aborted. */
@@ -175,6 +177,7 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
     onEvent({ name, data }) {
       const fault = name === "BLOCK_IO_ERROR" ? parseDiskFault(data, options.disks) : undefined;
       if (fault !== undefined) dispatch({ kind: "disk_failed", fault });
+      if (name === "STOP" || name === "RESUME") hasResumed = name === "RESUME";
       if (name === "STOP") tasks.run(task, onHalted);
       if (name === "SUSPEND") tasks.run(task, () => execute("system_wakeup"));
       if (name === "RESUME") dispatch({ kind: "continued" });
@@ -249,7 +252,7 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
       if (activity === "waiting_for_disk") {
         dispatch({ kind: "disk_failed", fault: findDiskFault(await query(execute, "query-block"), options.disks) });
       }
-      if (activity !== "running") dispatch({ kind: "halted" });
+      if (activity !== "running" && !hasResumed) dispatch({ kind: "halted" });
     },
     close: () => retries?.stop.abort(),
   };
