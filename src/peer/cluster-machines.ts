@@ -14,9 +14,11 @@ import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec
 import { vmSnapshotFromMessage } from "#wire/vm-snapshot-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
+type Peers = Pick<PeerConnections, "client" | "transferClient">;
+
 export interface ClusterMachinesOptions {
   readonly local: Machines;
-  readonly peers: PeerConnections;
+  readonly peers: Peers;
   /** `host:port` of the API of the VM's node. Undefined: this node. @throws BlixardError VM_NOT_ON_NODE */
   readonly locate: (vmId: string) => string | undefined;
 }
@@ -59,12 +61,7 @@ export function createClusterMachines({ local, peers, locate }: ClusterMachinesO
   };
 }
 
-async function saveRemoteGuest(
-  peers: PeerConnections,
-  address: string,
-  vmId: string,
-  signal: AbortSignal,
-): Promise<GuestSave> {
+async function saveRemoteGuest(peers: Peers, address: string, vmId: string, signal: AbortSignal): Promise<GuestSave> {
   const closed = new AbortController();
   const until = AbortSignal.any([signal, closed.signal]);
   const responses = peers.transferClient(MachineService, address).saveGuest({ vmId }, { signal: until });
@@ -96,7 +93,7 @@ async function saveRemoteGuest(
 }
 
 async function* readRemoteLog(
-  peers: PeerConnections,
+  peers: Peers,
   address: string,
   { vmId, follow, tailBytes, tailLines, after, earlier = [] }: ReadLogOptions & { readonly vmId: string },
   signal: AbortSignal,

@@ -26,10 +26,10 @@ test("the snapshots of a VM are changed and listed on its node", async () => {
     tasks: strictTasks(),
   });
   const transport = createRouterTransport(({ service }) => service(MachineService, handler));
-  const peers: Pick<PeerConnections, "client"> = { client: (service) => createClient(service, transport) };
+  const client: PeerConnections["client"] = (service) => createClient(service, transport);
   const machines = createClusterMachines({
     local: noMachines,
-    peers: peers as PeerConnections,
+    peers: { client, transferClient: client },
     locate: () => "node-2:7100",
   });
   const made = await machines.changeSnapshots("vm-1", { kind: "create", name: "one", operationId: "a" });
