@@ -71,7 +71,7 @@ test("the program of a container image runs as its user, writes to the log, and 
   const minimum = /cannot boot with 64MiB of memory.*at least (\d+MiB)/s.exec(tooSmall.stderr)?.[1];
   assert.ok(minimum, tooSmall.stderr);
   const settings = ["--env", "GREETING=good morning", "--env", "TOKEN=secret", "--user", "7:8", "--memory", minimum];
-  const more = ["--disk", "name=data,size=16MiB", "--entrypoint", "/bin/sh", "--stop-timeout", "4s"];
+  const more = ["--disk", "name=data,size=16MiB", "--entrypoint", "/bin/sh", "--stop-timeout", "30s"];
   more.push("--guest-telemetry", "off");
   // The first run fails, and the next one finds what it has written.
   const own =

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
-import { bootTimeoutOf, stopTimeoutOf } from "./guest-timeouts.ts";
+import { bootTimeoutOf, gracePeriodOf, stopTimeoutOf } from "./guest-timeouts.ts";
 
 const MINUTE_MS = 60_000;
 
@@ -24,4 +24,10 @@ it("a whole system has time to stop its services, unless the user has set the ti
 it("a user who chooses the time that is the default elsewhere gets exactly that time", () => {
   const chosen = anAssignment({ imageDiskBytes: 2 ** 31 }, { bootTimeoutMs: 2 * MINUTE_MS, stopTimeoutMs: 15_000 });
   assert.deepEqual([bootTimeoutOf(chosen, "tcg"), stopTimeoutOf(chosen, "tcg")], [2 * MINUTE_MS, 15_000]);
+});
+
+it("a container has more time to write its data without KVM, but its program keeps half of the stop timeout", () => {
+  assert.equal(gracePeriodOf(MINUTE_MS, "kvm"), 57_000);
+  assert.equal(gracePeriodOf(MINUTE_MS, "tcg"), 45_000);
+  assert.equal(gracePeriodOf(4_000, "tcg"), 2_000);
 });

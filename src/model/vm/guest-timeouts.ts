@@ -10,6 +10,8 @@ const BOOT_MS = 120_000;
 const STOP_MS = 15_000;
 /** systemd gives each service 90 seconds. A guest that is killed earlier may lose data. */
 const SYSTEM_STOP_MS = 120_000;
+/** The last part of a stop timeout is for the guest to write its data to the disks, after it has killed its program. */
+const SYNC_MS = 3_000;
 /** With KVM, cloud images boot within 30 seconds. Without it, they need minutes, as do small guests on a busy machine. */
 const SLOWDOWN_OF_EMULATION = 5;
 
@@ -19,6 +21,11 @@ export function bootTimeoutOf({ spec }: Pick<Guest, "spec">, accelerator: Accele
 
 export function stopTimeoutOf({ spec, imageDiskBytes }: Guest, accelerator: Accelerator | undefined): number {
   return spec.stopTimeoutMs || (imageDiskBytes > 0 ? SYSTEM_STOP_MS * slowdownOf(accelerator) : STOP_MS);
+}
+
+/** Returns the milliseconds that the program of a container gets to end. That is at least half of the stop timeout. */
+export function gracePeriodOf(stopTimeoutMs: number, accelerator: Accelerator | undefined): number {
+  return Math.max(stopTimeoutMs / 2, stopTimeoutMs - SYNC_MS * slowdownOf(accelerator));
 }
 
 function slowdownOf(accelerator: Accelerator | undefined): number {

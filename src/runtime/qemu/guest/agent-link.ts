@@ -11,6 +11,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
+import { gracePeriodOf } from "#model/vm/guest-timeouts.ts";
 import type { GuestChannel, GuestFigures } from "../../guest-channel.ts";
 import type { GuestBoot, MachineConsole } from "../../runtime.ts";
 import type { AgentSession, ChannelFault } from "../channel/agent-port.ts";
@@ -52,8 +53,6 @@ export interface AgentLinkOptions {
 
 // An agent answers quickly. The guest gets the remaining time to shut down.
 const ANSWER_MS = 2_000;
-// The last part of a stop timeout is for the guest to write its data to the disks, after it has killed its program.
-const SYNC_MS = 3_000;
 const FIGURES_TIMEOUT_MS = 2_000;
 // First, the guest writes everything to its disk.
 const FREEZE_TIMEOUT_MS = 120_000;
@@ -136,8 +135,9 @@ export class AgentLink implements GuestChannel {
 
   /** Whether the guest has accepted. */
   async powerOff(timeoutMs: number): Promise<boolean> {
-    if (!this.#options.note.expectsAgent) return false;
-    const graceSeconds = (Math.max(timeoutMs / 2, timeoutMs - SYNC_MS) / 1000).toFixed(1);
+    const { expectsAgent, machine } = this.#options.note;
+    if (!expectsAgent) return false;
+    const graceSeconds = (gracePeriodOf(timeoutMs, machine?.saved.accelerator) / 1000).toFixed(1);
     if (await succeeds(this.#agent.ask(["power-off", graceSeconds], Math.min(ANSWER_MS, timeoutMs)))) return true;
     // An agent that starts later reads it too.
     if (this.#agent.port?.session === undefined) this.#agent.port?.sendPowerOff();
