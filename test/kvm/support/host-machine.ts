@@ -7,6 +7,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { isAlive, readIdentity } from "#process/identity.ts";
 import { hasThreads } from "#process/kill-ladder.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -105,8 +106,10 @@ export async function cutPower(directory: string): Promise<void> {
 
 export async function waitUntilOff(directory: string): Promise<void> {
   const pid = findMachine(directory);
-  if (pid === undefined) return;
-  await waitFor("the host to be off", () => findMachine(directory) === undefined && !hasThreads({ pid }));
+  const identity = pid === undefined ? undefined : readIdentity(pid);
+  if (identity === undefined) return;
+  // `findMachine` is not sufficient: Linux clears the command line of a process before it unlocks its files.
+  await waitFor("the host to be off", () => !isAlive(identity) && !hasThreads(identity));
 }
 
 /** Ends both hosts, and deletes their disks. */
