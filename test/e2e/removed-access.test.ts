@@ -1,5 +1,9 @@
-/** A node that is not a server refuses removed nodes and revoked users, like a server, although it has no store. */
+/**
+ * A node that is not a server refuses removed nodes, revoked users and expired certificates, like a server, although it
+ * has no store.
+ */
 import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type Socket } from "node:net";
 import { join } from "node:path";
@@ -13,10 +17,12 @@ import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { LogLevel, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { ServerReflection } from "#gen/grpc/grpc/reflection/v1/reflection_pb.ts";
+import { hasPrivateKey } from "#model/access/authority.ts";
 import { joinCluster, type JoinedCluster } from "#peer/join-cluster.ts";
 import { createPeerConnections, type PeerConnections } from "#peer/peer-connections.ts";
 import { PORT_TUNNEL_PROTOCOL } from "#peer/port-target.ts";
 import { formatGreeting } from "#peer/tunnel.ts";
+import { readAuthorities } from "#test/cluster/support/thief.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { freePort } from "#test/support/free-port.ts";
@@ -24,6 +30,7 @@ import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { requestCertificate } from "#trust/certificate-keeper.ts";
+import { issueNodeCertificate, issueUserCertificate, type IssueOptions } from "#trust/certificates.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 
@@ -61,6 +68,18 @@ after(() => resources.disposeAsync());
 async function joinAs(nodeId: string): Promise<JoinedCluster> {
   const invitation = await server.invite();
   return joinCluster({ invitation, nodeId, version: "", addresses: [], now });
+}
+
+/** @returns a token for that user */
+async function giveRole(name: string, role: string): Promise<string> {
+  return (await server.json<{ secret: string }>(["access", "create", name, "--role", role])).secret;
+}
+
+async function logInAsAdmin(name: string): Promise<TrustMaterial> {
+  const environment = { HOME: join(server.directory, name) };
+  const io = new FakeCliIo({ environment });
+  assert.equal(await runCli(["login", await giveRole(name, "admin"), "--context", "test"], io), 0, io.errors);
+  return openContextFiles(environment).readTrust("test");
 }
 
 function connectWith(material: TrustMaterial): PeerConnections {
@@ -101,10 +120,10 @@ function connectToGuest(peers: PeerConnections): Promise<Socket | undefined> {
 }
 
 /** Makes a call that needs a role and never ends by itself. */
-async function holdStream(peers: PeerConnections, onOpen: () => void): Promise<void> {
+async function holdStream(peers: PeerConnections, onOpen: () => void, address = agentAddress): Promise<void> {
   const requests = new PassThrough({ objectMode: true });
   requests.write({ messageRequest: { case: "listServices", value: "" } });
-  const { serverReflectionInfo } = peers.client(ServerReflection, agentAddress);
+  const { serverReflectionInfo } = peers.client(ServerReflection, address);
   const responses = serverReflectionInfo(requests, { timeoutMs: 0 })[Symbol.asyncIterator]();
   await responses.next();
   onOpen();
@@ -164,24 +183,60 @@ describe("a node that was removed", () => {
 });
 
 test("a user has the current role on an agent, and no access after a revocation", async () => {
-  const create = async (role: string): Promise<string> => {
-    const { stdout, stderr } = await server.cli(["access", "create", "ada", "--role", role]);
-    return /blx1\.\S+@\S+/.exec(stdout + stderr)?.[0] ?? assert.fail(stderr);
-  };
-  const environment = { HOME: join(server.directory, "home") };
-  const io = new FakeCliIo({ environment });
-  assert.equal(await runCli(["login", await create("admin"), "--context", "test"], io), 0, io.errors);
-  const peers = connectWith(await openContextFiles(environment).readTrust("test"));
+  const peers = connectWith(await logInAsAdmin("ada"));
   const { getLogLevel, setLogLevel } = peers.client(TelemetryService, agentAddress);
   const change = (): Promise<string> => answerTo(() => setLogLevel({ level: LogLevel.INFO }));
   assert.equal(await change(), "ok");
 
-  await create("viewer");
+  await giveRole("ada", "viewer");
   await waitFor("the new role", async () => (await change()) === "PERMISSION_DENIED");
   assert.equal(await answerTo(() => getLogLevel({})), "ok");
 
   await server.json(["access", "revoke", "ada"]);
   await waitFor("the revocation", async () => (await outcomeOf(getLogLevel({}))) === "CERTIFICATE_INVALID");
+});
+
+test("open calls and tunnels end when their certificate expires, on a server and on an agent", async () => {
+  const user = await logInAsAdmin("bob");
+  const node = await joinAs("node-8");
+  const admin = connectWith(user);
+  const { nodes } = await readAuthorities({ client: (service) => admin.client(service, serverAddress) });
+  const authority = nodes.find(hasPrivateKey) ?? assert.fail();
+  // The agent checks the keys now, so that this takes nothing from the short lifetime.
+  assert.equal(await answerTo(() => admin.client(TelemetryService, agentAddress).getLogLevel({})), "ok");
+  await waitFor("a connection to the guest", () => connectToGuest(connectWith(node)));
+
+  // The cluster issues no short certificates, so the test signs them for keys that are on record.
+  const nowMs = now();
+  const lifetimeMs = 30_000;
+  async function shorten(material: TrustMaterial, issue: (options: IssueOptions) => Promise<string>) {
+    const { publicKey } = new X509Certificate(material.certificatePem);
+    const certificatePem = await issue({ authority, clusterId, publicKey, nowMs, lifetimeMs });
+    return connectWith({ ...material, certificatePem });
+  }
+  const asUser = await shorten(user, (options) => issueUserCertificate({ ...options, name: "bob" }));
+  const asNode = await shorten(node, (options) =>
+    issueNodeCertificate({ ...options, nodeId: "node-8", addresses: [] }),
+  );
+  const ends: { readonly outcome: string; readonly timeMs: number }[] = [];
+  let openCalls = 0;
+  for (const address of [serverAddress, agentAddress]) {
+    const call = answerTo(() => holdStream(asUser, () => openCalls++, address));
+    void call.then((outcome) => ends.push({ outcome, timeMs: now() }));
+  }
+  const tunnel = await waitFor("a connection to the guest", () => connectToGuest(asNode));
+  tunnel.once("close", () => ends.push({ outcome: "closed", timeMs: now() }));
+
+  await waitFor("the end of both calls and of the tunnel", () => ends.length === 3);
+  assert.equal(openCalls, 2);
+  assert.deepEqual(ends.map(({ outcome }) => outcome).toSorted(), [
+    "CERTIFICATE_INVALID",
+    "CERTIFICATE_INVALID",
+    "closed",
+  ]);
+  // Certificates have whole seconds.
+  for (const { timeMs } of ends) assert.ok(timeMs > nowMs + lifetimeMs - 1_000, "nothing ends before its time");
+  assert.equal(await connectToGuest(asNode), undefined);
 });
 
 test("another agent reaches the published ports of a VM, and nothing else of it", async () => {

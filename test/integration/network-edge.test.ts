@@ -48,6 +48,20 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
     assert.equal(await web.call("lookUpOverTcp", { name: "db", server: GATEWAY }), "10.9.0.3");
   });
 
+  test("shows no name to another network on the same node, even if that has the same addresses", async () => {
+    await scene.change({ networks: { blog: aNetwork({ id: "blog", project: "blog", tunnelId: 2 }) } });
+    const editor = await scene.addGuest("editor", scene.node(1), { networkId: "blog", address: web.address });
+    await scene.waitFor("its own name", async () => (await lookUp("editor", editor)) === editor.address);
+    for (const name of ["db", "db.shop.internal", "api.shop.internal", db.address])
+      assert.equal(await lookUp(name, editor), "ENOTFOUND", name);
+    assert.equal(await lookUp(web.address, editor), "editor.blog.internal");
+    assert.equal(await lookUp("editor.blog.internal"), "ENOTFOUND");
+
+    await scene.node(1).plane.guests.remove(editor.id);
+    await scene.change({ members: { editor: undefined }, networks: { blog: undefined } });
+    await scene.waitFor("the end of its name server", () => programsOf(scene.node(1), "responder").length === 1);
+  });
+
   test("follows VMs that come and go", async () => {
     await scene.change({ members: { late: aMember("late", { address: "10.9.0.9" }) } });
     await resolves("late", "10.9.0.9");

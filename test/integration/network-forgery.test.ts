@@ -20,6 +20,7 @@ import {
 import { waitFor } from "#test/support/wait-for.ts";
 
 const GATEWAY = "10.9.0.1";
+const GATEWAY_MAC = "fe:ff:ff:ff:ff:ff";
 const NOBODY = 65_534;
 const selectorOf = (term: string) => [parseLabelTerm(term) ?? assert.fail()];
 
@@ -32,14 +33,41 @@ function inTunnel({ id }: SceneNode) {
   return planNeighbors([{ id, address: "", port: 0, wireGuard: undefined, isHealthy: true }]).get(id) ?? assert.fail();
 }
 
-/** An empty datagram for `db`, as a node sends it through the tunnel (RFC 7348). */
-function packetOf(sender: SceneNode, source: string, port = 81): string {
+/** The Internet checksum (RFC 1071). */
+function checksumOf(bytes: Buffer): number {
+  const words = Array.from({ length: bytes.length / 2 }, (_, index) => bytes.readUInt16BE(2 * index));
+  return 0xffff - (words.reduce((sum, word) => sum + word) % 0xffff);
+}
+
+/** An empty datagram for `db`, from its EtherType on. */
+function datagramOf(source: string, port = 81): string {
   const addresses = [source, db.address].flatMap((address) => address.split(".").map(Number));
   const ip = Buffer.from([0x45, 0, 0, 28, 0, 0, 0, 0, 64, 17, 0, 0, ...addresses]);
-  const sum = Array.from({ length: 10 }, (_, index) => ip.readUInt16BE(2 * index)).reduce((all, word) => all + word);
-  ip.writeUInt16BE(0xffff - (sum % 0xffff), 10);
+  ip.writeUInt16BE(checksumOf(ip), 10);
+  return `0800${ip.toString("hex")}1000${port.toString(16).padStart(4, "0")}00080000`;
+}
+
+/** That datagram, as a node sends it through the tunnel (RFC 7348). */
+function packetOf(sender: SceneNode, source: string, port = 81): string {
   const macs = [two, sender].map((node) => inTunnel(node).macAddress.replaceAll(":", "")).join("");
-  return `0800000000000100${macs}0800${ip.toString("hex")}1000${port.toString(16).padStart(4, "0")}00080000`;
+  return `0800000000000100${macs}${datagramOf(source, port)}`;
+}
+
+/** Tells all machines that fe80::66 is their router for half an hour (RFC 4861, 4.2). From its EtherType on. */
+function routerAdvertisement(): string {
+  const addresses = "fe800000000000000000000000000066ff020000000000000000000000000001";
+  const message = Buffer.from("86000000400007080000000000000000", "hex");
+  const pseudoHeader = Buffer.from(`${addresses}000000100000003a`, "hex");
+  message.writeUInt16BE(checksumOf(Buffer.concat([pseudoHeader, message])), 2);
+  return `86dd6000000000103aff${addresses}${message.toString("hex")}`;
+}
+
+/** Node.js has no raw sockets. @param payload what follows the MAC addresses */
+function sendFrame(sender: LabNamespace, targetMac: string, payload: string): Promise<string> {
+  const script = `import socket, sys
+with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as raw:
+    raw.sendto(bytes.fromhex(sys.argv[1]), ("eth0", 0))`;
+  return runIn(sender.path, ["python3", "-c", script, `${targetMac.replaceAll(":", "")}020000000066${payload}`]);
 }
 
 function send(machine: LabNamespace, hex: string, more: { address?: string; from?: string; userId?: number } = {}) {
@@ -67,7 +95,7 @@ describe("a guest of a private network", { skip: skipWithoutRoot(), timeout: 600
     neighbor = await scene.addGuest("neighbor", two, { address: "10.9.0.13" });
     // So it gets no answers to ARP requests of its own, which would count as frames.
     const known = [web.address, neighbor.address, GATEWAY];
-    await ipIn(db.path, ...known.map((to) => `neighbor replace ${to} lladdr fe:ff:ff:ff:ff:ff dev eth0 nud permanent`));
+    await ipIn(db.path, ...known.map((to) => `neighbor replace ${to} lladdr ${GATEWAY_MAC} dev eth0 nud permanent`));
   });
   after(() => scene[Symbol.asyncDispose]());
 
@@ -85,6 +113,35 @@ describe("a guest of a private network", { skip: skipWithoutRoot(), timeout: 600
       });
       assert.equal(frames, 0, node.id);
     }
+  });
+
+  it("gets nothing in the name of another guest, also behind VLAN tags", async () => {
+    // Linux removes tags with the ID 0, so such frames reach the router like those without a tag.
+    const priorityTag = "81000000";
+    for (const [thief, victim] of [
+      [web, neighbor],
+      [neighbor, web],
+    ] as const) {
+      const framesFrom = (source: string, tags: string) =>
+        framesAfter(() => sendFrame(thief, GATEWAY_MAC, tags + datagramOf(source)));
+      assert.equal(await framesFrom(thief.address, priorityTag), 1);
+      for (const tags of ["", priorityTag, "81000005", `88a80000${priorityTag}`])
+        assert.equal(await framesFrom(victim.address, tags), 0, `${thief.id} with the tags "${tags}"`);
+    }
+  });
+
+  it("gets no router advertisement from another guest, and its node believes none", async () => {
+    const advertise = (sender: LabNamespace) => sendFrame(sender, "33:33:00:00:00:01", routerAdvertisement());
+    const believes = async (path: string) => (await runIn(path, ["ip", "-6", "route", "show"])).includes("fe80::66");
+    // An ordinary machine on the same link believes it.
+    const sender = await scene.lab.addNamespace();
+    const listener = await scene.lab.addNamespace();
+    await ipIn(sender.path, `link add eth0 up type veth peer name eth0 netns ${listener.path}`);
+    await ipIn(listener.path, "link set eth0 up");
+    await waitFor("a route of that machine", () => advertise(sender).then(() => believes(listener.path)));
+
+    assert.equal(await framesAfter(() => advertise(neighbor)), 0);
+    assert.equal(await believes(neighbor.routerPath), false);
   });
 
   it("gets what the kernel of a VM's node sends for that VM", async () => {

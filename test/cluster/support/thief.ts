@@ -32,7 +32,7 @@ export async function joinNetwork({ network }: TestCluster): Promise<AsyncDispos
 }
 
 /** What somebody finds who can read the store now. */
-export async function readAuthorities(machine: ClusterMachine): Promise<ClusterAuthorities> {
+export async function readAuthorities(machine: Pick<ClusterMachine, "client">): Promise<ClusterAuthorities> {
   async function* file(): AsyncGenerator<Uint8Array> {
     for await (const { data } of machine.client(ClusterService).saveSnapshot({})) yield data;
   }
