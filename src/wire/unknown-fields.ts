@@ -4,6 +4,9 @@
  * A message of a newer version may contain unknown fields. They are kept with the decoded value under a symbol
  * (enumerable, so that a spread copies it; JSON ignores it) and written back when the value is encoded. So reading and
  * rewriting a record loses nothing.
+ *
+ * They return only to the type of message from which they came. In another type, their numbers may be those of known
+ * fields, so the sender of one message could write to any record into which its value is spread.
  */
 import type { Message } from "@bufbuild/protobuf";
 
@@ -16,6 +19,7 @@ type UnknownFields = NonNullable<Message["$unknown"]>;
 
 interface WireRest {
   readonly schemaVersion: number;
+  /** By `placeOf`. */
   readonly unknown: Readonly<Record<string, UnknownFields>>;
 }
 
@@ -35,7 +39,7 @@ export function keepUnknown<T extends object>(
   const before = (value as Carrier)[wireRest];
   const rest: WireRest = {
     schemaVersion: Math.max(schemaVersion, before?.schemaVersion ?? 0),
-    unknown: { ...before?.unknown, [slot]: unknown },
+    unknown: { ...before?.unknown, [placeOf(message, slot)]: unknown },
   };
   return { ...value, [wireRest]: rest };
 }
@@ -43,7 +47,7 @@ export function keepUnknown<T extends object>(
 /** Returns `message` with the unknown fields and the schema version from `value`. */
 export function restoreUnknown<M extends Message>(value: object, message: M, slot = "self"): M {
   const rest = (value as Carrier)[wireRest];
-  const unknown = rest?.unknown[slot];
+  const unknown = rest?.unknown[placeOf(message, slot)];
   if (unknown !== undefined && unknown.length > 0) message.$unknown = [...unknown];
   if (hasSchemaVersion(message) && slot === "self") {
     message.schemaVersion = Math.max(SCHEMA_VERSION, rest?.schemaVersion ?? 0);
@@ -57,6 +61,10 @@ export function carryUnknown<T extends object>(previous: object | undefined, nex
   const rest = carrier?.[wireRest];
   if (rest === undefined || (next as Carrier)[wireRest] !== undefined) return next;
   return { ...next, [wireRest]: rest };
+}
+
+function placeOf({ $typeName }: Message, slot: string): string {
+  return `${$typeName} ${slot}`;
 }
 
 function hasSchemaVersion(message: Message): message is Message & { schemaVersion: number } {
