@@ -9,7 +9,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { LogChunk, Machines, ReadLogOptions } from "#agent/machines.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
-import { savedMachineFromMessage } from "#wire/template-codec.ts";
+import { parseSavedMachine } from "#wire/template-codec.ts";
 import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
 import { vmSnapshotFromMessage } from "#wire/vm-snapshot-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
@@ -76,7 +76,7 @@ async function saveRemoteGuest(peers: Peers, address: string, vmId: string, sign
   const { machine, bootMs, files, hasSentTelemetry } = first.value;
   return {
     hasSentTelemetry,
-    guest: { machine: savedMachineFromMessage(machine), bootMs },
+    guest: { machine: parseSavedMachine(machine), bootMs },
     files: files.flatMap(({ role, sizeBytes }) => {
       const word = imageFileRoleCodec.fromWire(role);
       return word === undefined ? [] : [{ role: word, sizeBytes: Number(sizeBytes) }];

@@ -10,12 +10,12 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
 import type { VmMigration } from "#model/vm/vm-placement.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { aSavedMachine } from "#test/support/store-fixtures.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { identityOptions } from "#trust/tls-options.ts";
 import { createTrustedConnections } from "#trust/trusted-connections.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
-import { savedMachineFromMessage } from "#wire/template-codec.ts";
 import { createClusterMachines } from "./cluster-machines.ts";
 import { createPeerNodes } from "./guest-tunnel.ts";
 import { createPeerConnections, type PeerConnections } from "./peer-connections.ts";
@@ -105,7 +105,7 @@ function beginLongCalls(peers: PeerConnections, address: string, signal: AbortSi
   const migration = { toAddress: address, epoch: 1 } as VmMigration;
   return [
     peers.client(NodeService, address, signal).listNodes({}, { timeoutMs: 0 }),
-    nodes.prepareMigration("vm-1", migration, { machine: savedMachineFromMessage(), bootMs: 0 }, signal),
+    nodes.prepareMigration("vm-1", migration, { machine: aSavedMachine(), bootMs: 0 }, signal),
     Array.fromAsync(nodes.readVolume(address, volumeFile, signal)),
     machines.saveGuest("vm-1", signal),
     machines.changeSnapshots("vm-1", { kind: "create", name: "before", operationId: "1" }),

@@ -11,6 +11,7 @@ import {
 } from "#gen/api/blixard/v1/template_pb.ts";
 import { type SavedGuestRecord, SavedGuestRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { GuestDevices, ImageManifest, SavedGuest, SavedMachine } from "#model/image/image.ts";
+import { invalid } from "#model/names.ts";
 import { timeToMessage } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { vmSpecFromMessage, vmSpecToMessage, vmSpecToReply } from "./vm-spec-codec.ts";
@@ -22,7 +23,24 @@ export function savedMachineToMessage({ hasBaggage, devices, ...machine }: Saved
   return restoreUnknown(machine, message);
 }
 
-export function savedMachineFromMessage(message = create(SavedMachineSchema)): SavedMachine {
+const VERSION = /^[\w.]*$/;
+const CPU = /^[\w.-]*(?:,[+-][\w.-]+)*$/;
+
+/**
+ * For a message of another node. The version and the processor become parts of QEMU's arguments, where a comma begins
+ * another option.
+ * @throws BlixardError INVALID_ARGUMENT
+ */
+export function parseSavedMachine(message: SavedMachineMessage | undefined): SavedMachine {
+  const machine = savedMachineFromMessage(message);
+  const hint = "Check whether that node runs an unchanged Blixard.";
+  if (!VERSION.test(machine.hypervisorVersion))
+    throw invalid("machine.hypervisorVersion", "the guest's node has sent an invalid version", hint);
+  if (!CPU.test(machine.cpu)) throw invalid("machine.cpu", "the guest's node has sent an invalid processor", hint);
+  return machine;
+}
+
+function savedMachineFromMessage(message = create(SavedMachineSchema)): SavedMachine {
   const { hypervisorVersion, accelerator, machineType, cpu, cpuVendor, cpuFeatures, tscKhz, baggage } = message;
   const machine: SavedMachine = {
     hypervisorVersion,
