@@ -455,6 +455,14 @@ test("an export of several projects keeps the secrets of VMs with the same name 
   assert.equal((await scene.diff(await scene.succeed("export", "--all-projects"))).exitCode, 0);
 });
 
+test("an export does not give numbered VMs the secrets of a VM with their name", async (t) => {
+  const scene = await createApplyScene(t);
+  for (const name of ["db", "db-1", "db-2"])
+    await scene.succeed("vm", "create", name, "--image", "app", "--env", name === "db" ? "KEY=own" : "KEY=other");
+  const references = (await scene.succeed("export")).match(/SECRET_\w+/g) ?? [];
+  assert.equal(new Set(references).size, 3);
+});
+
 test("the name of a variable does not become a reference in an export", async (t) => {
   const scene = await createApplyScene(t);
   await scene.succeed("vm", "create", "db", "--image", "app", "--env", "${env:A}=1");

@@ -12,11 +12,16 @@ import { apiServices } from "#api/api-services.ts";
 import { rulesOf } from "#api/call/method-rules.ts";
 import { BlixardError, causeChain } from "#base/errors.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { placementKey } from "#store/kv/keys.ts";
+import { VolumeFileSchema } from "#gen/api/blixard/v1/volume_pb.ts";
+import { nameOf } from "#kinds/kind.ts";
+import { volumeKind, withData } from "#kinds/volume.ts";
+import { objectKey, placementKey } from "#store/kv/keys.ts";
+import { objectCodec } from "#store/records/object-codec.ts";
 import { placementCodec } from "#store/records/placement-codec.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { noMachines } from "#test/support/api-server.ts";
+import { assignVm } from "#test/support/assign-vm.ts";
 import { startProjects } from "#test/support/project-scene.ts";
 import { buildSpan } from "#test/support/spans.ts";
 import { anImage, aRegistration, aReportOrder, aSavedMachine, aSpec, aStatus } from "#test/support/store-fixtures.ts";
@@ -64,6 +69,14 @@ async function startShop(context: TestContext) {
   const spec = { ...aSpec({ image: "web" }), ...commands };
   await scene.addImage("shop", "saved", { guest: { machine: aSavedMachine(), bootMs: 1, spec, fromImage: false } });
   await run("network create web");
+  await run("volume create web --size 1MiB");
+  const volume = api.cache.snapshot().object(volumeKind, "shop", "web") ?? assert.fail();
+  const file = create(VolumeFileSchema, { nodeId: "node-1", version: 1n, state: "complete", address: `${IPV4}:7001` });
+  const stored = withData(volume, { version: 1n, files: [file] });
+  await api.store.transact({
+    compare: [],
+    success: [putRecord(objectKey(nameOf(volumeKind, volume)), objectCodec(volumeKind), stored)],
+  });
   await run("service create web --network web --select app=web --port 80 --publish 0.0.0.0:8080");
   const options = `--cmdline ${commands.commandLine} --ready-command ${commands.readyCommand} --renew-command ${commands.renewCommand}`;
   await run(`vm create web --image web --network web --label app=web ${options}`);
@@ -71,6 +84,7 @@ async function startShop(context: TestContext) {
   const placement = { vmId, nodeId: "node-1", refusals: [], timeMs: 1, attempts: 1, epoch: 1, history: [], exits: [] };
   const success = [putRecord(placementKey(vmId), placementCodec, { ...placement, move: undefined })];
   await api.store.transact({ compare: [], success });
+  await assignVm(api.store, vmId);
   const statuses = createStatusRepository(api.store);
   await statuses.report(aStatus({ vmId, message: TROUBLE, warnings: [TROUBLE] }), aReportOrder());
   const description = { project: "shop", vmName: "left", spec, imageDigest: anImage().digest };
@@ -183,7 +197,7 @@ test("users of a project see the names of nodes, but not their addresses", async
   const viewer = await scene.logIn("bob", "--role viewer");
   assertIncludes(
     await sweep(viewer.transport(), ADDRESS, "reads"),
-    "GetVm ListVms WatchVms ExplainVm ReadVmLog ListOrphans GetTrace ExplainConnection InspectNetwork",
+    "GetVm ListVms WatchVms ExplainVm ReadVmLog ListOrphans GetTrace ExplainConnection InspectNetwork GetVolume",
   );
   const eve = await scene.logIn("eve", "--role admin --project shop --allow host-ports");
   assert.match(await eve.run("vm get web"), /cannot reach node-1:7001/);

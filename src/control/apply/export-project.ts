@@ -109,7 +109,8 @@ function inSeries(vms: readonly VmIntent[]): readonly Series[] {
     const { network } = wantedSettings(first).spec;
     // A file cannot give one MAC address to several VMs at once.
     const mayRepeat = network.kind !== "bridge" || network.macAddress === undefined;
-    let count = first.name.endsWith("-1") && mayRepeat ? 1 : 0;
+    // With the name of another VM, the series would get that VM's secrets.
+    let count = first.name.endsWith("-1") && mayRepeat && !byName.has(name) ? 1 : 0;
     for (; count > 0 && count < MAXIMUM_COUNT; count++) {
       const next = byName.get(`${name}-${count + 1}`);
       if (next === undefined || !areEqual(first, next)) break;
