@@ -32,7 +32,7 @@ export interface GuestReceiver {
 /** What another node may fetch from this one or send to it, besides what only servers may. */
 export interface PeerRights {
   needsChunk(nodeId: string, sha256: string): boolean;
-  keepsVolume(nodeId: string, volumeId: string): boolean;
+  needsVolume(nodeId: string, file: VolumeVersion): boolean;
   sendsGuest(nodeId: string, vmId: string): boolean;
 }
 

@@ -20,6 +20,7 @@ import type { KindView } from "./kind.ts";
 import { objectNotFound } from "./object-errors.ts";
 import {
   dataOf,
+  findFile,
   isCurrent,
   olderDisksWith,
   statusOfVolume,
@@ -221,9 +222,8 @@ export function followVmReport(
 /** A node has the file of this version, or does not. The same value: nothing changes. */
 export function followFileReport(volume: VolumeObject, nodeId: string, change: VolumeChange): VolumeObject {
   const data = dataOf(volume);
-  const version = BigInt(change.version);
-  const known = data.files.find((file) => file.nodeId === nodeId && file.version === version);
-  const file = known ?? create(VolumeFileSchema, { nodeId, version });
+  const known = findFile(volume, nodeId, change.version);
+  const file = known ?? create(VolumeFileSchema, { nodeId, version: BigInt(change.version) });
   const state = nextFileState(file, isCurrent(data, file), change.kind === "stored");
   if (state === file.state) return volume;
   const others = data.files.filter((each) => each !== known);

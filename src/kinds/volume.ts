@@ -140,6 +140,11 @@ export function isCurrent({ version, vmId }: VolumeAssigned, file: VolumeFile): 
   return vmId === "" && file.version === version;
 }
 
+/** The record of a node's file, in whatever state. */
+export function findFile(volume: Volume, nodeId: string, version: number): VolumeFile | undefined {
+  return dataOf(volume).files.find((file) => file.nodeId === nodeId && file.version === BigInt(version));
+}
+
 export function completeFilesOf(data: VolumeAssigned): readonly VolumeFile[] {
   return data.files.filter((file) => file.state === "complete" && isCurrent(data, file));
 }

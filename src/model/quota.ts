@@ -98,9 +98,11 @@ export function usageOfVm(vm: Pick<VmIntent, "spec" | "imageDiskBytes" | "pendin
 export function keptBytesOfVm(vm: Vm): number {
   const { intent, placement, status } = vm;
   const hasMemory = status.hasSavedMemory || isSuspended(vm);
+  // Any node can claim disks of which the cluster has no record.
+  const recorded = olderDisksOf(placement).filter(({ isUnknown }) => !isUnknown);
   return (
     status.snapshots.length * bytesOfSnapshot(intent) +
-    olderDisksOf(placement).length * resourcesOf(intent).diskBytes +
+    recorded.length * resourcesOf(intent).diskBytes +
     (hasMemory ? intent.spec.memoryBytes : 0)
   );
 }

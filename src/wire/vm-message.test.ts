@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { toBinary } from "@bufbuild/protobuf";
+import { VmSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { aSpec, aStatus } from "#test/support/store-fixtures.ts";
@@ -53,4 +55,13 @@ test("a VM names the traces of its operations, and shows nobody what baggage the
 test("a lost VM does not seem to be lost for as long as it has run", () => {
   assert.notEqual(vmToMessage(vm).status?.stateTime, undefined);
   assert.equal(vmToMessage({ ...vm, status: { ...vm.status, state: "lost" } }).status?.stateTime, undefined);
+});
+
+test("a VM can be sent whatever number of restarts its node reports", () => {
+  const placed = { vmId: "vm-1", nodeId: "node-1", epoch: 1, timeMs: 0, attempts: 1, move: undefined };
+  const placement = { ...placed, refusals: [], history: [], exits: [], counts: { restarts: 1, reboots: 1 } };
+  const most = 2 ** 32 - 1;
+  const message = vmToMessage({ ...vm, placement, status: aStatus({ restarts: most, reboots: most }) });
+  assert.equal(message.status?.restarts, most);
+  assert.doesNotThrow(() => toBinary(VmSchema, message));
 });

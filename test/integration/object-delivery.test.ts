@@ -11,6 +11,7 @@ import { changesOf, followObjects } from "#agent/node/node-objects.ts";
 import { type Call, callKey } from "#api/call/call.ts";
 import { createControlPlaneHandler } from "#api/handlers/control-plane-handler.ts";
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
+import { planOrphanRemoval } from "#control/scheduler/plan-assignment.ts";
 import type { DerivedKind, Kind } from "#kinds/kind.ts";
 import { noLinks, useOfProject } from "#kinds/links.ts";
 import { projectKind } from "#kinds/project.ts";
@@ -126,6 +127,16 @@ test("a node has the groups of its VMs, also while one moves, and loses them wit
   await Promise.all([first.has("shop", "web", "db"), second.has("blog", "wiki", "shop", "web", "db")]);
   await cluster.remove(assignmentKey("node-1", "web"));
   await first.has();
+});
+
+test("a node that must only remove its orphan of a VM does not get the VM's groups", async (context) => {
+  const cluster = await startCluster(context);
+  const second = cluster.startNode("node-2");
+  await cluster.addVm("web", "shop", "node-1");
+  const removal = planOrphanRemoval(intentOf("web", 1), undefined, 1);
+  await cluster.put(assignmentKey("node-2", "web"), assignmentCodec.encode(removal));
+  await cluster.addVm("wiki", "blog", "node-2");
+  await second.has("blog", "wiki");
 });
 
 test("every node has a group that is needed everywhere, and then also the facts about nodes", async (context) => {

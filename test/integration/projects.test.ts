@@ -8,6 +8,7 @@ import { placementKey } from "#store/kv/keys.ts";
 import { placementCodec } from "#store/records/placement-codec.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
+import { assignVm } from "#test/support/assign-vm.ts";
 import { type ProjectScene, startProjects } from "#test/support/project-scene.ts";
 import { aDiskFile, anImage, aRegistration, aReportOrder, aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -241,6 +242,7 @@ describe("rights", () => {
         compare: [],
         success: [putRecord(placementKey(vmId), placementCodec, { ...placement, move: undefined })],
       });
+      await assignVm(api.store, vmId);
       await createStatusRepository(api.store).report(aStatus({ vmId }), aReportOrder());
     }
     const eve = await scene.logIn("eve", "--role operator --project shop");

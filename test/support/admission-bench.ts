@@ -2,6 +2,7 @@
 import type { VmStatus } from "#model/vm/vm.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
+import { assignVm } from "./assign-vm.ts";
 import { createMemoryKeyValueStore } from "./memory-store/memory-key-value-store.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
@@ -70,6 +71,7 @@ export async function createBench(t: { after(fn: () => Promise<void>): void }) {
     /** What a node would report. */
     async report(vmId: string, state: VmStatus["state"], reason = "guest_ready", snapshots: readonly string[] = []) {
       await place(vmId);
+      await assignVm(store, vmId);
       const observedGeneration = cache.snapshot().vm(vmId)?.intent.generation ?? 0;
       const status = aStatus({ vmId, state, reason, observedGeneration, snapshots });
       const revision = await statuses.report(status, aReportOrder());

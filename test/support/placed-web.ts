@@ -2,14 +2,14 @@
 import assert from "node:assert/strict";
 import type { DescService } from "@bufbuild/protobuf";
 import type { Client } from "@connectrpc/connect";
-import { planAssignment } from "#control/scheduler/plan-assignment.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { OlderDisks } from "#model/vm/vm-placement.ts";
 import type { VmState, VmStatus } from "#model/vm/vm.ts";
-import { assignmentKey, placementKey } from "#store/kv/keys.ts";
-import { assignmentCodec, placementCodec } from "#store/records/placement-codec.ts";
+import { placementKey } from "#store/kv/keys.ts";
+import { placementCodec } from "#store/records/placement-codec.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
+import { assignVm } from "./assign-vm.ts";
 import type { ApiFixture } from "./api-server.ts";
 import { aRegistration, aReportOrder, aStatus } from "./store-fixtures.ts";
 
@@ -37,6 +37,7 @@ async function placeWeb(
   const placed = { vmId, nodeId: "node-1", refusals: [], timeMs: 0, attempts: 1, history: [], exits: [] };
   const value = placementCodec.encode({ ...placed, epoch: 1, move: undefined, olderDisks: older });
   await api.store.transact({ compare: [], success: [{ kind: "put", key: placementKey(vmId), value }] });
+  await assignVm(api.store, vmId);
   const status = aStatus({ vmId, ...reported });
   const revision = await createStatusRepository(api.store).report(status, aReportOrder());
   await api.cache.waitForRevision(revision ?? 0n);
@@ -61,8 +62,5 @@ export async function movableWeb(caller: Caller): Promise<void> {
     await createNodeRepository(store).register({ registration, instanceId: id, leaseTtlMs: 600_000 });
   }
   const { intent } = cache.snapshot().findVm("web") ?? assert.fail("the VM exists");
-  const value = assignmentCodec.encode(planAssignment(intent, undefined, 1));
-  const put = { kind: "put", key: assignmentKey("node-1", intent.id), value } as const;
-  const { revision } = await store.transact({ compare: [], success: [put] });
-  await cache.waitForRevision(revision);
+  await cache.waitForRevision(await assignVm(store, intent.id));
 }

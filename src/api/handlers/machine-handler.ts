@@ -2,7 +2,7 @@
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
-import { savedMachineFromMessage, savedMachineToMessage } from "#wire/template-codec.ts";
+import { parseSavedMachine, savedMachineToMessage } from "#wire/template-codec.ts";
 import { projectsFromMessage, spanToMessage, traceSummaryToMessage } from "#wire/span-message.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -90,7 +90,7 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
       if (!peerRights.sendsGuest(sender, vmId)) {
         throw new BlixardError("VM_NOT_ON_NODE", `node ${options.nodeId} does not expect VM ${vmId} from ${sender}`);
       }
-      await machines.receiveGuest(vmId, Number(epoch), { machine: savedMachineFromMessage(machine), bootMs });
+      await machines.receiveGuest(vmId, Number(epoch), { machine: parseSavedMachine(machine), bootMs });
       return {};
     },
     diagnose: (_request, { signal }) => options.diagnose(signal),
@@ -103,10 +103,11 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
     },
     async *readVolume({ volumeId, version }, { values }) {
       const caller = callingNode(values);
-      if (!peerRights.keepsVolume(caller, volumeId)) {
+      const file = { volumeId, version: Number(version) };
+      if (!peerRights.needsVolume(caller, file)) {
         throw new BlixardError("PERMISSION_DENIED", `node ${caller} is not to keep this volume`);
       }
-      for await (const data of machines.readVolume({ volumeId, version: Number(version) })) yield { data };
+      for await (const data of machines.readVolume(file)) yield { data };
     },
     listKeptImages: async () => ({ digests: (await images.keptManifests()).map(({ digest }) => digest) }),
     readTrace: ({ traceId, guests }) => readTrace(options, traceId, projectsFromMessage(guests)),

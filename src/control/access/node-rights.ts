@@ -1,6 +1,7 @@
 /** What a node may do, by the cluster's own records. No lookup grows with the size of the cluster. */
 import { FORMER_SERVER_MS } from "#model/cluster/consensus.ts";
 import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 /**
@@ -19,8 +20,13 @@ export function imagesOfNode(view: Pick<StoreView, "assignmentsOf">, nodeId: str
     view
       .assignmentsOf(nodeId)
       .values()
-      .map(({ value }) => imageOfVm(value)),
+      .flatMap(({ value }) => imagesOfAssignment(value)),
   );
+}
+
+/** A node that gives a VM up needs no image for that. */
+export function imagesOfAssignment(assignment: VmAssignment): readonly string[] {
+  return assignment.desiredState === "deleted" ? [] : [imageOfVm(assignment)];
 }
 
 const chunksOfImages = new WeakMap<ImageManifest, ReadonlySet<string>>();

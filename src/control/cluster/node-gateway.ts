@@ -14,7 +14,7 @@ import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import type { Node } from "#model/cluster/node.ts";
-import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
+import type { ImageManifest } from "#model/image/image.ts";
 import { imageNotFound } from "#model/not-found.ts";
 import { checkRelease } from "#model/cluster/release.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
@@ -28,7 +28,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { wantedTrust } from "#trust/authority-replacement.ts";
 import { awaitsTrustReport } from "../access/replacement-progress.ts";
-import { imagesOfNode, isServer } from "../access/node-rights.ts";
+import { imagesOfAssignment, imagesOfNode, isServer } from "../access/node-rights.ts";
 import { planLogDestination } from "./plan-log-destination.ts";
 import type { PortRoutes } from "./port-routes.ts";
 import type { ObjectDelivery } from "../objects/object-delivery.ts";
@@ -152,7 +152,9 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
   /** The cache may not have the assignment yet that the node has got from the store. */
   async function needsImage(name: string): Promise<boolean> {
     if (imagesOfNode(cache.snapshot(), nodeId).has(name)) return true;
-    return (await assignments.list(nodeId)).assignments.some((assignment) => imageOfVm(assignment) === name);
+    return (await assignments.list(nodeId)).assignments.some((assignment) =>
+      imagesOfAssignment(assignment).includes(name),
+    );
   }
 
   return {

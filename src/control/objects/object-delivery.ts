@@ -15,10 +15,12 @@ import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
 import { allKinds, derivedKinds } from "#kinds/all-kinds.ts";
 import { type DeliveredObject, isSameValue, keyOf, type ObjectUpdate } from "#kinds/delivered-object.ts";
 import { type DerivedKind, type Kind, nameOf, pathOf } from "#kinds/kind.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
 import { catchUp } from "#store/cache/read-back.ts";
 import type { StoreChange } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import type { Versioned } from "#store/records/record-codec.ts";
 
 export interface ObjectDelivery {
   /** Yields a snapshot, then every change. Ends when the signal is aborted. @throws BlixardError STORE_* */
@@ -126,7 +128,8 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
       );
     }
     const [before, groups] = [needs.get(vmId), groupsOfVm(vmId)];
-    const nodeIds = groups.length === 0 ? [] : view.nodeIdsHolding(vmId).filter((id) => view.assignment(id, vmId));
+    const nodeIds =
+      groups.length === 0 ? [] : view.nodeIdsHolding(vmId).filter((id) => needsObjects(view.assignment(id, vmId)));
     const text = [...nodeIds, ...groups].join(" ");
     if (text === "") needs.delete(vmId);
     else needs.set(vmId, { nodeIds, text });
@@ -140,8 +143,9 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
   const groupsEverywhere = (): ReadonlySet<string> => new Set(itemsEverywhere.values().map(({ group }) => group));
 
   function neededGroups(nodeId: string): ReadonlySet<string> {
-    const vmIds = cache.snapshot().assignmentsOf(nodeId).keys();
-    const groups = new Set([...groupsEverywhere(), ...vmIds.filter((id) => needs.has(id)).flatMap(groupsOfVm)]);
+    const assignments = cache.snapshot().assignmentsOf(nodeId);
+    const vmIds = assignments.keys().filter((id) => needs.has(id) && needsObjects(assignments.get(id)));
+    const groups = new Set([...groupsEverywhere(), ...vmIds.flatMap(groupsOfVm)]);
     if (groups.values().some(isUsable)) groups.add(NODES);
     return groups.add(NODES_EVERYWHERE);
   }
@@ -250,6 +254,12 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
   }
 
   return { watch, follow };
+}
+
+/** A guest that leaves keeps its network until it has ended. The removal of an orphan names none (`planOrphanRemoval`). */
+function needsObjects(assignment: Versioned<VmAssignment> | undefined): boolean {
+  if (assignment === undefined) return false;
+  return assignment.value.desiredState !== "deleted" || assignment.value.spec.network.kind === "private";
 }
 
 function setAddressed(all: Map<string, AddressedObject>, watchers: Iterable<Watcher>, object: AddressedObject): void {

@@ -2,6 +2,10 @@
 import type { TraceContext } from "#base/trace-context.ts";
 import type { VmAssignment, VmIntent, VmOperation } from "#model/vm/vm.ts";
 import { creationOf } from "#model/vm/vm-history.ts";
+import { parseVmSpec } from "#model/vm/vm-spec.ts";
+
+/** Stands in for settings that the cluster does not have, or must not send. */
+export const unknownSpec = parseVmSpec({ image: "unknown" });
 
 export function planAssignment(intent: VmIntent, cause: TraceContext | undefined, epoch: number): VmAssignment {
   const operation = newestOperation(intent);
@@ -28,6 +32,17 @@ export function planAssignment(intent: VmIntent, cause: TraceContext | undefined
     ...(intent.formerVolumes && { formerVolumes: intent.formerVolumes }),
     epoch,
   };
+}
+
+/**
+ * Tells a node to give up a VM that it has reported as an orphan. A node can report any ID, so this has none of the VM's
+ * settings but its disks, by which the node knows what to set aside.
+ */
+export function planOrphanRemoval(intent: VmIntent, cause: TraceContext | undefined, epoch: number): VmAssignment {
+  const { rootDisk, disks } = intent.spec;
+  const spec = { ...unknownSpec, rootDisk, disks };
+  const assignment = planAssignment({ ...intent, spec, imageDigest: "" }, cause, epoch);
+  return { ...assignment, desiredState: "deleted", force: true };
 }
 
 /** The operation that decided the desired state. Every intent has at least the creation. */

@@ -25,7 +25,7 @@ import type { Versioned } from "#store/records/record-codec.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { commonCpuOf } from "../scheduler/common-cpu.ts";
-import { newestOperation, planAssignment } from "../scheduler/plan-assignment.ts";
+import { newestOperation, planAssignment, planOrphanRemoval } from "../scheduler/plan-assignment.ts";
 import {
   joinOutcomes,
   outcomeOf,
@@ -185,9 +185,11 @@ function recallForgotten(view: StoreView, vmIds: ReadonlySet<string> | undefined
       const placement = view.placements.get(vmId)?.value;
       if (vm === undefined || nodeId === undefined) return [];
       if (hasLastingData(vm.value.spec) && !expectsDisks(placement, nodeId)) return [];
-      const epoch = placement?.epoch ?? 0;
-      const assignment = planAssignment(vm.value, newestOperation(vm.value).trace, epoch);
-      return [{ nodeId, vm, previous: undefined, assignment: { ...assignment, desiredState: "deleted", force: true } }];
+      // The older disks of a deleted VM go to the trash, which needs the settings to restore them.
+      const isForTrash = vm.value.desiredState === "deleted" && expectsDisks(placement, nodeId);
+      const plan = isForTrash ? planAssignment : planOrphanRemoval;
+      const assignment = plan(vm.value, newestOperation(vm.value).trace, placement?.epoch ?? 0);
+      return [{ nodeId, vm, previous: undefined, assignment: { ...assignment, force: true } }];
     })
     .toArray();
 }

@@ -8,7 +8,6 @@ import { BlixardError } from "#base/errors.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { parseVmName, parseVmReference } from "#model/names.ts";
 import type { KeptVm, VmDescription, VmIntent, VmOperation, VmState, VmStatus } from "#model/vm/vm.ts";
-import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import type { OrphanAdopted, OrphanRepository } from "#store/repositories/orphan-repository.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { projectOfOrphan } from "#store/cache/project-directory.ts";
@@ -16,7 +15,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
 import { hasRole, type Principal, type ProjectSelection, selectProjects } from "#model/access/principal.ts";
 import { DEFAULT_PROJECT, projectOrDefault, SHARED } from "#model/project.ts";
-import { planAssignment } from "../scheduler/plan-assignment.ts";
+import { planOrphanRemoval, unknownSpec } from "../scheduler/plan-assignment.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import type { Request } from "../request.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
@@ -94,10 +93,9 @@ export function createOrphans(options: OrphansOptions): Orphans {
   }
 
   function planDeletion(operation: AdmittedOperation, { vmId, nodeId, orphan }: Orphan) {
-    const { vmName: name = vmId, spec = parseVmSpec({ image: "unknown" }) } = orphan.description ?? {};
+    const { vmName: name = vmId, spec = unknownSpec } = orphan.description ?? {};
     const intent = intentOf(vmId, operation, "delete", { name, spec });
-    const deletion = planAssignment({ ...intent, desiredState: "deleted", force: true }, intent.origin, 0);
-    return { nodeId, deletion };
+    return { nodeId, deletion: planOrphanRemoval(intent, intent.origin, 0) };
   }
 
   function attributesOf(request: OrphanRequest, operation: "adopt" | "delete") {

@@ -3,7 +3,7 @@ import type { Agent } from "#agent/agent.ts";
 import type { NodeObjects } from "#agent/node/node-objects.ts";
 import type { PeerRights } from "#api/ports.ts";
 import { needsChunk } from "#control/access/node-rights.ts";
-import { dataOf, volumeKind } from "#kinds/volume.ts";
+import { findFile, volumeKind } from "#kinds/volume.ts";
 import type { ClusterLink } from "./cluster-link.ts";
 
 export function createPeerRights(
@@ -13,9 +13,9 @@ export function createPeerRights(
 ): PeerRights {
   return {
     needsChunk: (nodeId, sha256) => link.server !== undefined && needsChunk(link.server.view(), nodeId, sha256),
-    keepsVolume(nodeId, volumeId) {
+    needsVolume(nodeId, { volumeId, version }) {
       const volume = objects.list(volumeKind).get(volumeId);
-      return volume !== undefined && dataOf(volume).files.some((file) => file.nodeId === nodeId);
+      return volume !== undefined && findFile(volume, nodeId, version)?.state === "wanted";
     },
     sendsGuest: (nodeId, vmId) =>
       agent.vms.find((vm) => vm.vmId === vmId)?.assignment?.migration?.fromNodeId === nodeId,

@@ -27,6 +27,8 @@ export const ORPHAN_EPOCH = 0;
 /** For each VM. Beyond that, the middle ones go, but never for a restore: the first have proved good, and the last have the newest data. */
 export const MAXIMUM_OLDER_DISKS = 4;
 const MAXIMUM_EARLIER_EPOCHS = 32;
+/** For each node. Nothing can confirm such a report, so it must not make the placement too large to store. */
+const MAXIMUM_UNKNOWN_DISKS = 16;
 
 type DiskRecord = Pick<VmPlacement, "olderDisks" | "earlierEpochs" | "guestReports">;
 
@@ -127,7 +129,11 @@ export function planOlderDisks(facts: DiskFacts, timeMs: number): readonly Older
   const isNeeded = ({ differs = false }: OlderDisks): boolean => differs || !hasProvedGood(facts);
   const kept = olderDisks.filter((older) => isNeeded(older) && !older.isUnknown && !isGone(older));
   const unknown = facts.reports
-    .flatMap((report) => unknownDisks(facts, report).map((set) => ({ ...set, nodeId: report.nodeId })))
+    .flatMap((report) =>
+      unknownDisks(facts, report)
+        .slice(-MAXIMUM_UNKNOWN_DISKS)
+        .map(({ epoch, hasRun }) => ({ nodeId: report.nodeId, epoch, hasRun })),
+    )
     .filter((found) => !kept.some((older) => isSame(older, found)))
     .map(({ hasRun, ...found }) => {
       const known = olderDisks.find((older) => older.isUnknown && isSame(older, found));

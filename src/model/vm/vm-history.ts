@@ -50,10 +50,13 @@ export function addExits(known: readonly VmExit[], newer: readonly VmExit[]): re
   );
 }
 
+/** Records and answers have 32 bits for each count, and a larger sum could not be encoded. */
+const MAXIMUM_COUNT = 2 ** 32 - 1;
+
 /** Each node counts from 0. Undefined: there is nothing to count. */
 export function addCounts(known: VmCounts | undefined, more: VmCounts | undefined): VmCounts | undefined {
-  const restarts = (known?.restarts ?? 0) + (more?.restarts ?? 0);
-  const reboots = (known?.reboots ?? 0) + (more?.reboots ?? 0);
+  const restarts = Math.min((known?.restarts ?? 0) + (more?.restarts ?? 0), MAXIMUM_COUNT);
+  const reboots = Math.min((known?.reboots ?? 0) + (more?.reboots ?? 0), MAXIMUM_COUNT);
   return restarts + reboots === 0 ? undefined : { restarts, reboots };
 }
 

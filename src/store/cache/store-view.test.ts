@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { assignVm } from "#test/support/assign-vm.ts";
 import { createCacheScene, intentOf } from "#test/support/cache-scene.ts";
 import { type VmState, vmStates } from "#model/vm/vm.ts";
 import { aCreateVm, anImage, aRegistration, aReportOrder, aSpec, aStatus } from "#test/support/store-fixtures.ts";
@@ -95,7 +96,8 @@ test("only reports of the VM's current node and placement are used", async () =>
   const { vm } = await createVmRepository(store).create(aCreateVm());
   const vmId = vm.value.id;
   const servers = [createStatusRepository(store), createStatusRepository(store)] as const;
-  const place = (nodeId: string, epoch: number) => {
+  const place = async (nodeId: string, epoch: number) => {
+    await assignVm(store, vmId, nodeId, epoch);
     const rest = { refusals: [], timeMs: 5, attempts: 1, move: undefined, history: [], exits: [] };
     return put(placementKey(vmId), placementCodec.encode({ vmId, nodeId, epoch, ...rest }));
   };

@@ -7,6 +7,7 @@ import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmIntent } from "#model/vm/vm.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";
+import { assignVm } from "#test/support/assign-vm.ts";
 import { aCreateVm, aDeletion, anImage, aRegistration, aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
 import { createUnreliableStore, type UnreliableStore } from "#test/support/unreliable-store.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -191,6 +192,7 @@ describe("reports about VMs", () => {
   test("a status is the last report of the node, also after lost responses", async () => {
     const [vm] = await createVms(1);
     const vmId = vm?.value.id ?? "";
+    await assignVm(memory, vmId);
     const statuses = createStatusRepository(store);
     for (const [index, fates] of [[], ["answer_lost"], ["request_lost", "answer_lost"], ["request_lost"]].entries()) {
       store.doom(...(fates as ("answer_lost" | "request_lost")[]));
@@ -208,6 +210,7 @@ describe("reports about VMs", () => {
   test("an exit that is reported again, also through another server, is in the history once", async () => {
     const [vm] = await createVms(1);
     const vmId = vm?.value.id ?? "";
+    await assignVm(memory, vmId);
     const exitAt = (timeMs: number): VmExit => ({
       cause: "crash",
       exitCode: 1,
@@ -230,6 +233,7 @@ describe("reports about VMs", () => {
   test("a report that comes late through another server never replaces a newer one", async () => {
     const [vm] = await createVms(1);
     const vmId = vm?.value.id ?? "";
+    await assignVm(memory, vmId);
     const [first, second] = [createStatusRepository(store), createStatusRepository(store)];
     const order = (sequence: number, instanceId = "daemon-1") => ({ instanceId, sequence });
     const restarts = async (): Promise<number | undefined> => (await second.list("node-1")).toArray()[0]?.restarts;

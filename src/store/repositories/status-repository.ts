@@ -4,8 +4,8 @@
  * the report.
  *
  * A report compares the revision of the previous one (as the caller knows it, or read after the first conflict), so that
- * a delayed write cannot overwrite a newer one. A report for a VM that the store no longer knows is dropped, so that
- * nothing is left after a deletion. Reports of orphans are accepted while they have no assignment.
+ * a delayed write cannot overwrite a newer one. A report needs the node's assignment, so no node reports for the VMs of
+ * others, and nothing is left after a deletion. Reports of orphans are accepted while they have no assignment.
  */
 import type { VmStatus } from "#model/vm/vm.ts";
 import { isOutdated } from "#model/vm/vm-epoch.ts";
@@ -14,7 +14,7 @@ import { earlierExits } from "#model/vm/vm-history.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { assignmentKey, livenessKey, statusKey, statusPrefix, vmKey } from "../kv/keys.ts";
-import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
+import type { CallOptions, Compare, KeyValueStore } from "../kv/key-value-store.ts";
 import { leaseHolderCodec } from "../records/node-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { vmStatusCodec } from "../records/vm-status-codec.ts";
@@ -23,7 +23,7 @@ import { absent, deleteKey, putRecord, unchanged } from "../writes/transaction-p
 export interface StatusRepository {
   /**
    * `status.nodeId` is the reporting node. Resolves with the revision of the stored report, which is a newer one if
-   * this one is late. Undefined: it was dropped because the VM no longer exists.
+   * this one is late. Undefined: it was dropped because the node does not have the VM.
    * @throws BlixardError STORE_*
    */
   report(
@@ -75,28 +75,22 @@ export function createStatusRepository(
           order,
           ...(earlier.length === 0 ? {} : { earlierExits: earlier }),
         });
-        // A removal belongs to the assignment that requested it. The VM itself may no longer exist, after it had moved to
-        // another node.
-        const owner =
-          status.removed || status.orphan !== undefined
-            ? assignmentKey(status.nodeId, status.vmId)
-            : vmKey(status.vmId);
         const isOrphan = status.orphan !== undefined;
-        const isOrphanGone = isOrphan && status.removed;
+        const owners = ownerKeysOf(status);
         const result = await store.transact(
           {
-            compare: [isOrphan ? absent(owner) : { kind: "exists", key: owner }, unchanged(key, last)],
-            success: [isOrphanGone ? deleteKey(key) : putRecord(key, vmStatusCodec, next)],
-            failure: [
-              { kind: "get", key: owner },
-              { kind: "get", key },
+            compare: [
+              ...owners.map((owner): Compare => (isOrphan ? absent(owner) : { kind: "exists", key: owner })),
+              unchanged(key, last),
             ],
+            success: [isOrphan && status.removed ? deleteKey(key) : putRecord(key, vmStatusCodec, next)],
+            failure: [key, ...owners].map((each) => ({ kind: "get", key: each })),
           },
           options,
         );
         if (result.succeeded) return { value: result.revision };
-        const [ownerEntry, statusEntry] = result.gets;
-        if ((ownerEntry === undefined) !== isOrphan) return { value: undefined };
+        const [statusEntry, ...ownerEntries] = result.gets;
+        if (ownerEntries.some((entry) => (entry === undefined) !== isOrphan)) return { value: undefined };
         last = statusEntry === undefined ? undefined : vmStatusCodec.decode(statusEntry);
         return undefined;
       });
@@ -106,4 +100,11 @@ export function createStatusRepository(
       return entries.values().map((entry) => vmStatusCodec.decode(entry).value);
     },
   };
+}
+
+/** The keys that must exist for this report. For that of an orphan, they must be absent. */
+function ownerKeysOf({ nodeId, vmId, removed, orphan }: VmStatus & { readonly nodeId: string }): readonly string[] {
+  const assignment = assignmentKey(nodeId, vmId);
+  // A removal belongs to the assignment that requested it. The VM may have moved to another node, and ended there.
+  return removed || orphan !== undefined ? [assignment] : [assignment, vmKey(vmId)];
 }

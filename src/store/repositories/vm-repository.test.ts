@@ -3,6 +3,7 @@ import { beforeEach, describe, test } from "node:test";
 import fc from "fast-check";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
+import { assignVm } from "#test/support/assign-vm.ts";
 import {
   aCreateVm,
   aDeletion,
@@ -281,8 +282,10 @@ describe("an operation on a VM", () => {
   test("removing a VM deletes all its keys, and late reports do not restore them", async () => {
     const { vm } = await vms.create(aCreateVm());
     const statuses = createStatusRepository(memory);
-    await statuses.report(aStatus({ vmId: vm.value.id }), aReportOrder());
-    await statuses.report(aStatus({ vmId: vm.value.id, nodeId: "node-2" }), aReportOrder());
+    for (const nodeId of ["node-1", "node-2"]) {
+      await assignVm(memory, vm.value.id, nodeId);
+      assert.notEqual(await statuses.report(aStatus({ vmId: vm.value.id, nodeId }), aReportOrder()), undefined);
+    }
     const term = await takeOffice(memory);
     assert.notEqual(await vms.remove(term, vm, ["node-1", "node-2"]), undefined);
     assert.deepEqual(await keys(), ["leadership/control"]);

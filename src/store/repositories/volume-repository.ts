@@ -1,17 +1,17 @@
 /** Where the data of volumes is. The leader and nodes change it, together with the disks in the specs of VMs. */
 import { type ObjectName, nameOf } from "#kinds/kind.ts";
 import { linksOfVm } from "#kinds/vm-links.ts";
-import { volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { findFile, volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import { followFileReport, followVmReport } from "#kinds/volume-changes.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
-import type { VolumeChange } from "#model/vm/vm-volumes.ts";
+import { type VolumeChange, volumeDisksOf, type VolumeVersion } from "#model/vm/vm-volumes.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import type { KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
-import { objectKey, placementKey, vmKey } from "../kv/keys.ts";
+import { assignmentKey, objectKey, placementKey, usePrefix, vmKey } from "../kv/keys.ts";
 import type { LeaderTerm } from "../kv/leader-term.ts";
-import { objectCodec } from "../records/object-codec.ts";
-import { placementCodec } from "../records/placement-codec.ts";
+import { holderCodec, objectCodec } from "../records/object-codec.ts";
+import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { vmIntentCodec } from "../records/vm-codec.ts";
 import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../writes/control-batch.ts";
@@ -40,10 +40,30 @@ export interface VolumeRepository {
 }
 
 export function createVolumeRepository(store: KeyValueStore): VolumeRepository {
+  /** Whether the node was told to make this file from a VM's disk. A cache may be behind, and a refusal would lose it. */
+  async function releases(name: ObjectName, nodeId: string, { volumeId, version }: VolumeVersion): Promise<boolean> {
+    const [use] = (await store.range(usePrefix(name), { limit: 1 })).entries;
+    if (use === undefined) return false;
+    const assignment = await readRecord(
+      store,
+      assignmentKey(nodeId, holderCodec.decode(use).value.id),
+      assignmentCodec,
+    );
+    const disks = assignment === undefined ? [] : volumeDisksOf(assignment.value.spec);
+    return disks.some(
+      ({ volume }) => volume.id === volumeId && volume.state === "released" && volume.timeMs === version,
+    );
+  }
+
   async function plan(name: ObjectName, nodeId: string, change: VolumeChange): Promise<VolumeWrite | undefined> {
     const before = await readRecord(store, objectKey(name), objectCodec(volumeKind));
     if (before?.value.metadata.id !== change.volumeId) return undefined;
-    if (!("vmId" in change)) return { before, after: followFileReport(before.value, nodeId, change) };
+    if (!("vmId" in change)) {
+      const isNew = change.kind === "stored" && findFile(before.value, nodeId, change.version) === undefined;
+      // The leader records every other file before a node makes it.
+      if (isNew && !(await releases(name, nodeId, change))) return undefined;
+      return { before, after: followFileReport(before.value, nodeId, change) };
+    }
     const vm = await readRecord(store, vmKey(change.vmId), vmIntentCodec);
     const placement = await readRecord(store, placementKey(change.vmId), placementCodec);
     if (vm === undefined || placement === undefined) return undefined;
