@@ -49,6 +49,7 @@ export async function admit<D extends SpanDescriptor, Written extends { readonly
   const { cache, clock, telemetry } = options;
   const operation = {
     ...beginOperation(options, request.operationId, admission.action, admission.content),
+    ...(request.stepId !== undefined && { operationId: request.stepId }),
     project: projectOrDefault(request.project),
     caller: request.caller ?? "",
     trace: telemetry.tracing.active(),

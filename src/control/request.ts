@@ -52,6 +52,8 @@ export function beginProjectOperation(
 export interface Request {
   /** Default: a new one. */
   readonly operationId?: string | undefined;
+  /** In place of `operationId`, for a step of one of the cluster's own jobs. No caller can choose the same ID. */
+  readonly stepId?: string | undefined;
   /** Who requested it, as in the audit log. */
   readonly caller?: string | undefined;
   /** As in `RequestOptions`. */

@@ -4,6 +4,7 @@ import { mkdir, readdir, readFile, readlink, stat, symlink, writeFile } from "no
 import { join } from "node:path";
 import { it, type TestContext } from "node:test";
 import type { ArchiveProgress } from "#backup/archive.ts";
+import { MAXIMUM_SHORT_CALLS } from "#backup/worker-archive.ts";
 import { succeeds } from "#base/waiting.ts";
 import { fixedUser } from "#process/jail/user-ids.ts";
 import { runFaults } from "#test/support/archive-faults.ts";
@@ -54,6 +55,22 @@ it("reports a worker that ends without an answer", async (context) => {
   await writeFile(entry, "process.exit(3);", { mode: 0o644 });
   const listing = workerArchive({ entry }).list(await newTarget(context), call);
   await assert.rejects(listing, { code: "BACKUP_INTERRUPTED", message: /exit code 3/ });
+});
+
+it("leaves workers to other projects while those of one project hang", async (context) => {
+  const entry = join(await temporaryFolder(context), "worker.js");
+  const hangForShop = `process.stdin.once("data", (line) => line.includes("shop") ? setInterval(() => {}, 1000) : process.exit(3));`;
+  await writeFile(entry, hangForShop, { mode: 0o644 });
+  const archive = workerArchive({ entry });
+  const [target, end] = [await newTarget(context), new AbortController()];
+  let endedCount = 0;
+  const hanging = Array.from({ length: MAXIMUM_SHORT_CALLS }, () =>
+    succeeds(archive.list({ ...target, project: "shop" }, { signal: end.signal })).then(() => endedCount++),
+  );
+  await assert.rejects(archive.list({ ...target, project: "blog" }, call), /exit code 3/);
+  assert.equal(endedCount, 0);
+  end.abort();
+  await Promise.all(hanging);
 });
 
 it("keeps a worker in the jail with only its target, and knows when its lock is left over", async (context) => {

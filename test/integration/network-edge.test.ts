@@ -48,20 +48,6 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
     assert.equal(await web.call("lookUpOverTcp", { name: "db", server: GATEWAY }), "10.9.0.3");
   });
 
-  test("shows no name to another network on the same node, even if that has the same addresses", async () => {
-    await scene.change({ networks: { blog: aNetwork({ id: "blog", project: "blog", tunnelId: 2 }) } });
-    const editor = await scene.addGuest("editor", scene.node(1), { networkId: "blog", address: web.address });
-    await scene.waitFor("its own name", async () => (await lookUp("editor", editor)) === editor.address);
-    for (const name of ["db", "db.shop.internal", "api.shop.internal", db.address])
-      assert.equal(await lookUp(name, editor), "ENOTFOUND", name);
-    assert.equal(await lookUp(web.address, editor), "editor.blog.internal");
-    assert.equal(await lookUp("editor.blog.internal"), "ENOTFOUND");
-
-    await scene.node(1).plane.guests.remove(editor.id);
-    await scene.change({ members: { editor: undefined }, networks: { blog: undefined } });
-    await scene.waitFor("the end of its name server", () => programsOf(scene.node(1), "responder").length === 1);
-  });
-
   test("follows VMs that come and go", async () => {
     await scene.change({ members: { late: aMember("late", { address: "10.9.0.9" }) } });
     await resolves("late", "10.9.0.9");
@@ -254,3 +240,20 @@ test(
     await scene.waitFor("only public addresses", async () => !(await reaches(lan)) && reaches(outside.address));
   },
 );
+
+test("two networks on one node do not see each other's names", { skip: skipWithoutRoot() }, async () => {
+  await using scene = await createEdgeScene(1);
+  const node = scene.node(1);
+  await scene.change({ networks: { shop: aNetwork(), blog: aNetwork({ id: "blog", project: "blog", tunnelId: 2 }) } });
+  await scene.change({ members: { db: aMember("db", { address: "10.9.0.3" }) } });
+  const web = await scene.addGuest("web", node, { address: "10.9.0.2" });
+  const editor = await scene.addGuest("editor", node, { networkId: "blog", address: web.address });
+  const lookUp = (guest: SceneGuest, name: string) => guest.call("lookUp", { name, server: GATEWAY });
+  await scene.waitFor("a name of the shop", async () => (await lookUp(web, "db")) === "10.9.0.3");
+  await scene.waitFor("a name of the blog", async () => (await lookUp(editor, "editor")) === editor.address);
+
+  for (const name of ["db", "db.shop.internal", "10.9.0.3"])
+    assert.equal(await lookUp(editor, name), "ENOTFOUND", name);
+  assert.equal(await lookUp(editor, web.address), "editor.blog.internal");
+  assert.equal(await lookUp(web, "editor.blog.internal"), "ENOTFOUND");
+});

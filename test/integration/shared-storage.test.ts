@@ -8,7 +8,7 @@ import { test, type TestContext } from "node:test";
 import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
 import { create } from "@bufbuild/protobuf";
-import { BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
+import { BackupSchema, BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -24,14 +24,17 @@ import { placementCodec } from "#store/records/placement-codec.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { type ApiFixtureOptions, noMachines } from "#test/support/api-server.ts";
+import { assignVm } from "#test/support/assign-vm.ts";
 import { aRawDisk, imageTools } from "#test/support/image-files.ts";
 import { startImageStore } from "#test/support/image-fixture.ts";
+import { noArchive, theBackup } from "#test/support/no-backups.ts";
 import { type Person, startProjects } from "#test/support/project-scene.ts";
 import { aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { createTestFolder } from "#test/support/test-folder.ts";
 
 const MEBIBYTE = 2 ** 20;
+const CREDENTIALS = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret" };
 
 /** Eve works in the shop, and Bob in the default project. */
 async function start(context: TestContext, quotas: string, options: ApiFixtureOptions = {}) {
@@ -56,6 +59,7 @@ async function start(context: TestContext, quotas: string, options: ApiFixtureOp
     const placed = { vmId, nodeId: "node-1", refusals: [], timeMs: 0, attempts: 1, history: [], exits: [] };
     const placement = { ...placed, epoch: 9, move: undefined, olderDisks };
     await store.transact({ compare: [], success: [putRecord(placementKey(vmId), placementCodec, placement)] });
+    await assignVm(store, vmId, "node-1", 9);
     const revision = await createStatusRepository(store).report(aStatus({ vmId, epoch: 9, ...status }), aReportOrder());
     await cache.waitForRevision(revision ?? 0n);
   }
@@ -210,8 +214,7 @@ test("older disks and saved memory count, and a project above that quota can sti
 
 test("backups count with the size of their disks, and so do those that are not written yet", async (context) => {
   const { api, eve, owner, report } = await start(context, "--max-backups 2GiB");
-  const credentials = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret" };
-  await owner.run("backup target create nas s3://bucket --no-encryption --project shop", credentials);
+  await owner.run("backup target create nas s3://bucket --no-encryption --project shop", CREDENTIALS);
   await eve.run("vm create db --image demo --disk name=data,size=1GiB,persistent --on-node-loss hold");
   await report({});
   const targetId = api.cache.snapshot().object(backupTargetKind, "shop", "nas")?.metadata.id ?? assert.fail();
@@ -224,4 +227,42 @@ test("backups count with the size of their disks, and so do those that are not w
   assert.match(await eve.run("project get shop"), /^Backups:? +1 GiB of 2 GiB$/m);
   await eve.run("backup create db");
   assert.match(await eve.fail("backup create db"), /the quota of project shop for backups[^]*--max-backups/);
+});
+
+test("the backups in a bucket are listed only as far as the quota for records allows", async (context) => {
+  const backups = Array.from({ length: 10_000 }, (_, index) => ({
+    ...theBackup,
+    id: `20260101-030000-${(99_999_999 - index).toString().padStart(8, "0")}`,
+  }));
+  const archive = { ...noArchive, list: async () => ({ backups, unreadable: [] }) };
+  const { api, eve, owner } = await start(context, "--max-records 1MiB", { archive });
+  const names = Array.from({ length: 8 }, (_, index) => `nas-${index}`);
+  for (const name of names)
+    await owner.run(`backup target create ${name} s3://${name} --no-encryption --project shop`, CREDENTIALS);
+  const { listBackups } = eve.client(BackupService);
+  const listings = () => [...api.cache.snapshot().backups.listings.values()];
+  await listBackups({ refresh: true });
+  await waitFor("all lists", () => listings().length === names.length);
+  assert.ok(api.cache.snapshot().holdingOf("shop", "recordBytes") <= MEBIBYTE);
+  assert.match(
+    await eve.run("backup target get nas-0"),
+    /may not be listed, because the project has reached its --max-records/,
+  );
+
+  await owner.run("project update shop --max-records 0");
+  const [{ id, target } = assert.fail()] = (await listBackups({})).backups;
+  assert.match(await eve.fail(`backup restore ${id} --target ${target}`), /for records in the store/);
+  await eve.run("backup prune --target nas-0");
+});
+
+test("a restore by name does not take an older backup because the newest one is not listed", async (context) => {
+  const own = { ...theBackup, clusterId: "cluster-1", project: "shop" };
+  const backups = [own];
+  const archive = { ...noArchive, list: async () => ({ backups, unreadable: [] }) };
+  const { eve, owner } = await start(context, "", { archive });
+  await owner.run("backup target create nas s3://bucket --no-encryption --project shop", CREDENTIALS);
+  await eve.client(BackupService).listBackups({ refresh: true });
+  await owner.run("project update shop --max-records 0");
+  backups.unshift({ ...own, id: "20260102-030000-1a2b3c4d", timeMs: Date.UTC(2026, 0, 2, 3) });
+  assert.match(await eve.fail("backup restore saved"), /the newest backup of saved may be one that is not listed/);
 });

@@ -1,108 +1,23 @@
 /** Simulates backups, policies and restores on three nodes, while daemons die, leaders change and VMs move. */
 import assert from "node:assert/strict";
-import { test, type TestContext } from "node:test";
+import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { type BackupJob, BackupJobState, BackupReferenceSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { backupAge, backupFailed, backupOverdue } from "#gen/telemetry/metrics.ts";
 import { backupEntries, summarizeBackups } from "#control/backup/explain-backups.ts";
 import { backupPolicyKind } from "#kinds/backup-policy.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
-import { hasEnded } from "#kinds/backup-view.ts";
-import type { Kind } from "#kinds/kind.ts";
 import { volumeKind } from "#kinds/volume.ts";
-import type { VmSpecInput } from "#model/vm/vm-spec.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
 import { backupsText } from "#view/backup-texts.ts";
-import { ask, createSimulatedCluster } from "./support/cluster.ts";
-import { createSimulatedTarget, type SimulatedTarget, TRANSFER_SECONDS } from "./support/simulated-backups.ts";
-import type { SimulatedNode } from "./support/simulated-node.ts";
-
-const MINUTE_MS = 60_000;
-const sizeBytes = 2 ** 20;
-const withData = { disks: [{ name: "data", sizeBytes, kind: "persistent" }] };
-
-async function start(context: TestContext, { seed = 1, target = createSimulatedTarget(), lostAnswers = 0 } = {}) {
-  const cluster = await createSimulatedCluster({ seed, nodes: 3, hasVolumes: true, backupTarget: target, lostAnswers });
-  context.after(() => cluster.end());
-  for (const member of cluster.members) member.start();
-  await cluster.pass(5000);
-  let requests = 0;
-  const view = () => cluster.serving()?.cache.snapshot() ?? assert.fail("no node runs");
-  const vm = (name: string) => view().findVm(name) ?? assert.fail(`there is no VM ${name}`);
-  const memberOf = (nodeId = "") => cluster.members.find(({ id }) => id === nodeId) ?? assert.fail(nodeId);
-
-  async function until(what: string, holds: () => unknown, limitMs = 5 * MINUTE_MS): Promise<void> {
-    for (let passedMs = 0; !holds(); passedMs += 200) {
-      const jobs = () => [
-        ...view()
-          .backups.activeJobs.values()
-          .map(({ kind, message }) => `${kind}: ${message}`),
-      ];
-      if (passedMs > limitMs) assert.fail(`${what} did not happen (seed ${seed}). Jobs: ${jobs().join("; ")}`);
-      await cluster.pass(200);
-    }
-  }
-
-  /** With an operation ID of its own. */
-  async function request<T>(work: (node: SimulatedNode, common: Common) => Promise<T>): Promise<T> {
-    const common = { project: "default", operationId: `request-${requests++}`, signal: context.signal };
-    let isDone = false;
-    const answer = ask(cluster, (node) => work(node, common)).finally(() => (isDone = true));
-    answer.catch(() => undefined);
-    await until("an answer", () => isDone);
-    return answer;
-  }
-
-  const add = (kind: Kind, name: string, spec: object) =>
-    request(({ objects }, common) =>
-      objects.create(kind, { ...common, name, spec: create(kind.specSchema, { ...spec }) }),
-    );
-  await add(backupTargetKind, "nas", { url: "/mnt/backups", noEncryption: true });
-  const job = ({ id }: BackupJob) => view().backups.jobs.get(id) ?? assert.fail("the job is gone");
-  const reference = (name: string) => create(BackupReferenceSchema, { name });
-  return {
-    ...{ cluster, target, view, vm, memberOf, until, request, add, job },
-    leader: () => memberOf(view().leader(CONTROL_ROLE)?.nodeId),
-    names: () => [...view().vmsByName("default")].map(({ intent }) => intent.name),
-    async createVm(name: string, more: VmSpecInput = withData) {
-      await request(({ admission }, common) =>
-        admission.createVm({ ...common, name, spec: { image: "demo", ...more } }),
-      );
-      await until(`the start of ${name}`, () => vm(name).status.state === "running");
-    },
-    addPolicy: (spec: object) => add(backupPolicyKind, "often", { target: "nas", schedule: "* * * * *", ...spec }),
-    backUp: (name: string) => request((node, common) => requestsOf(node).create({ ...common, vm: name, target: "" })),
-    restore: (backup: string, name: string) =>
-      request((node, common) =>
-        requestsOf(node).restore({ ...common, backup: reference(backup), name, stopped: false, anywhere: false }),
-      ),
-    testBackup: (backup: string) =>
-      request((node, common) => requestsOf(node).verify({ ...common, backup: reference(backup), boot: true })),
-    halfDone: (begun: BackupJob) => until("half of the job", () => job(begun).doneBytes >= TRANSFER_SECONDS / 2 - 1),
-    /** Resolves with the code of its failure, or "succeeded". */
-    async result(begun: BackupJob): Promise<string> {
-      await until(`the end of the ${begun.kind}`, () => hasEnded(job(begun)));
-      return job(begun).failure?.detail?.code ?? "succeeded";
-    },
-  };
-}
-
-interface Common {
-  readonly project: string;
-  readonly operationId: string;
-  readonly signal: AbortSignal;
-}
-
-function requestsOf({ backups }: SimulatedNode) {
-  return backups?.requests ?? assert.fail("the node has no backups");
-}
+import { MINUTE_MS, requestsOf, sizeBytes, startBackups, withData } from "./support/backup-scene.ts";
+import { type SimulatedTarget, TRANSFER_SECONDS } from "./support/simulated-backups.ts";
 
 function backupsOf({ backups }: SimulatedTarget, vmName: string) {
   return [...backups.values()].filter((backup) => backup.vmName === vmName);
 }
 
 test("a new leader finds a backup still running, and a restarted node begins it again", async (context) => {
-  const scene = await start(context);
+  const scene = await startBackups(context);
   const { cluster, target } = scene;
   for (const name of ["a", "b"]) await scene.createVm(name);
   const leader = scene.leader();
@@ -125,7 +40,7 @@ test("a new leader finds a backup still running, and a restarted node begins it 
 });
 
 test("a backup follows its VM to another node, and a node runs two at a time", async (context) => {
-  const scene = await start(context);
+  const scene = await startBackups(context);
   await scene.createVm("db", { ...withData, labels: { app: "db" } });
   const moving = await scene.backUp("db");
   await scene.halfDone(moving);
@@ -146,7 +61,7 @@ test("a backup follows its VM to another node, and a node runs two at a time", a
 });
 
 test("a backup that waits for its turn on its node has the volume that is attached meanwhile", async (context) => {
-  const scene = await start(context);
+  const scene = await startBackups(context);
   await scene.add(volumeKind, "pgdata", { sizeBytes: BigInt(sizeBytes) });
   await scene.createVm("db");
   const turn = Promise.withResolvers<void>();
@@ -163,7 +78,7 @@ test("a backup that waits for its turn on its node has the volume that is attach
 });
 
 test("a stopped VM that has lost its node is backed up from its copy, unless that is damaged", async (context) => {
-  const scene = await start(context);
+  const scene = await startBackups(context);
   await scene.createVm("db", { ...withData, diskCopies: 2 });
   await scene.until("its copy", () => scene.vm("db").placement?.diskCopy?.state === "complete");
   await scene.request(({ admission }) => admission.changeVm("stop", { vm: "db" }));
@@ -180,7 +95,7 @@ test("a stopped VM that has lost its node is backed up from its copy, unless tha
 });
 
 test("a restore creates new volumes, and its VM cannot start or change before its data is complete", async (context) => {
-  const scene = await start(context);
+  const scene = await startBackups(context);
   await scene.add(volumeKind, "pgdata", { sizeBytes: BigInt(sizeBytes), copies: 2, protect: true });
   const network = { kind: "user", ports: [{ hostPort: 5432, guestPort: 5432 }] } as const;
   await scene.createVm("db", { volumes: ["pgdata"], network, labels: { tier: "db" }, protect: true, environment: [] });
@@ -231,7 +146,7 @@ test("a restore creates new volumes, and its VM cannot start or change before it
 });
 
 test("a restore without room fails with the scheduler's reasons", async (context) => {
-  const scene = await start(context);
+  const scene = await startBackups(context);
   await scene.createVm("db", { ...withData, labels: { app: "db" } });
   assert.equal(await scene.result(await scene.backUp("db")), "succeeded");
   for (const { id: node } of scene.cluster.members)
@@ -243,7 +158,7 @@ test("a restore without room fails with the scheduler's reasons", async (context
 });
 
 test("a test boots a sealed copy that no policy selects, and a guest that does not boot fails it", async (context) => {
-  const scene = await start(context);
+  const scene = await startBackups(context);
   const network = { kind: "user", egress: true, ports: [{ hostPort: 80, guestPort: 80 }] } as const;
   await scene.createVm("db", { ...withData, network, cpu: "host,+svm", labels: { tier: "db" }, bootTimeoutMs: 5000 });
   await scene.addPolicy({ verify: "boot", schedule: "*/5 * * * *" });
@@ -275,70 +190,8 @@ test("a test boots a sealed copy that no policy selects, and a guest that does n
   assert.deepEqual(scene.names(), ["db"]);
 });
 
-test("an operator cannot make a backup expire: not by a failed test, new backups, or a second policy", async (context) => {
-  const scene = await start(context);
-  const { backups } = scene.target;
-  await scene.createVm("db", { ...withData, bootTimeoutMs: 5000 });
-  await scene.addPolicy({ schedule: "*/10 * * * *", keepLast: 3 });
-  await scene.until("two backups", () => backups.size === 2, 25 * MINUTE_MS);
-  await scene.until("the end of all jobs", () => scene.view().backups.activeJobs.size === 0);
-  const kept = [...backups.keys()];
-
-  const job = await scene.testBackup(kept[0] ?? "");
-  await scene.halfDone(job);
-  const copy = scene.vm(job.restore?.name ?? "");
-  const { host } = scene.memberOf(copy.status.nodeId);
-  host.silentVmIds.add(copy.intent.id);
-  await scene.until("its start", () => host.runningVmIds.has(copy.intent.id));
-  await scene.cluster.pass(500);
-  host.endGuest(copy.intent.id, "panic");
-  assert.equal(await scene.result(job), "VM_FAILED");
-
-  for (let count = 0; count < 4; count++) await scene.result(await scene.backUp("db"));
-  await scene.add(backupPolicyKind, "second", { target: "nas", schedule: "* * * * *", keepLast: 1 });
-  await scene.cluster.pass(3 * MINUTE_MS);
-  await scene.request(({ admission }, common) => admission.changeVm("delete", { ...common, vm: "db", force: true }));
-  const prune = await scene.request((node, common) => requestsOf(node).prune({ ...common, name: "nas" }));
-  assert.equal(await scene.result(prune), "succeeded");
-  assert.deepEqual(
-    kept.filter((id) => !backups.has(id)),
-    [],
-  );
-});
-
-test("an operator cannot cancel the job of a policy", async (context) => {
-  const scene = await start(context);
-  await scene.createVm("db");
-  await scene.addPolicy({});
-  await scene.until("its job", () => scene.view().backups.activeJobs.size > 0);
-  const [name = ""] = scene.view().backups.activeJobs.keys();
-  const principal = { kind: "user", name: "ada", role: "operator" } as const;
-  const cancel = scene.request((node, common) => requestsOf(node).cancel({ ...common, name, principal }));
-  await assert.rejects(cancel, { code: "PERMISSION_DENIED" });
-});
-
-test("a restore fails if the settings on a target without encryption grant more than it has shown", async (context) => {
-  const scene = await start(context);
-  await scene.createVm("db", { ...withData, network: { kind: "user" } });
-  const made = await scene.backUp("db");
-  await scene.result(made);
-  const stored = scene.target.backups.get(made.backupId) ?? assert.fail();
-  const { spec, ...rest } = JSON.parse(stored.settings) as { spec: object };
-  const changed = JSON.stringify({ ...rest, spec: { ...spec, network: { user: { egress: true } } } });
-  // The request reads the settings first, and its job reads them again.
-  const settings = () => (scene.view().backups.activeJobs.size === 0 ? stored.settings : changed);
-  scene.target.backups.set(
-    made.backupId,
-    Object.defineProperty({ ...stored }, "settings", { get: settings, enumerable: true }),
-  );
-  const job = await scene.restore("db", "db-2");
-  assert.equal(await scene.result(job), "VM_STATE_CONFLICT");
-  assert.match(scene.job(job).message, /would now also give the VM egress/);
-  assert.deepEqual(scene.names(), ["db"]);
-});
-
 test("missed runs become one, nothing expires while the target is full, and the metrics say so", async (context) => {
-  const scene = await start(context);
+  const scene = await startBackups(context);
   const { cluster, target } = scene;
   await scene.createVm("db");
   const manual = await scene.backUp("db");
@@ -374,7 +227,7 @@ test("missed runs become one, nothing expires while the target is full, and the 
 });
 
 test("a new policy leaves the backups of a deleted one with its name alone", async (context) => {
-  const scene = await start(context);
+  const scene = await startBackups(context);
   const { backups } = scene.target;
   await scene.createVm("db");
   await scene.addPolicy({});
@@ -388,7 +241,7 @@ test("a new policy leaves the backups of a deleted one with its name alone", asy
 });
 
 test("a second cluster restores from the target, and its policy deletes no backup of the first", async (context) => {
-  const first = await start(context);
+  const first = await startBackups(context);
   await first.createVm("db");
   await first.addPolicy({});
   await first.until("two backups", () => first.target.backups.size === 2);
@@ -397,7 +250,7 @@ test("a second cluster restores from the target, and its policy deletes no backu
   for (const [id, backup] of target.backups) target.backups.set(id, { ...backup, clusterId: "first" });
   const foreign = [...target.backups.keys()];
 
-  const second = await start(context, { target });
+  const second = await startBackups(context, { target });
   await second.cluster.pass(3 * MINUTE_MS);
   assert.equal(await second.result(await second.restore("db", "")), "succeeded");
   await second.addPolicy({ keepLast: 1 });
@@ -407,12 +260,12 @@ test("a second cluster restores from the target, and its policy deletes no backu
 });
 
 test("a restore on a new cluster waits until a large target has been read", async (context) => {
-  const first = await start(context);
+  const first = await startBackups(context);
   await first.createVm("db");
   await first.result(await first.backUp("db"));
   await first.cluster.end();
   first.target.listingMs = 2 * MINUTE_MS;
-  const { cluster, result } = await start(context, { target: first.target });
+  const { cluster, result } = await startBackups(context, { target: first.target });
   const backup = create(BackupReferenceSchema, { name: "db" });
   const request = { project: "default", backup, name: "", stopped: false, anywhere: false, signal: context.signal };
   const restore = requestsOf(cluster.serving() ?? assert.fail()).restore(request);
@@ -423,7 +276,7 @@ test("a restore on a new cluster waits until a large target has been read", asyn
 const faultSeed = Number(process.env["BLIXARD_SIMULATION_SEED"] ?? 2);
 
 test(`100 faults lose no listed backup, start nothing half restored, and leave nothing behind (seed ${faultSeed})`, async (context) => {
-  const scene = await start(context, { seed: faultSeed, lostAnswers: 0.03 });
+  const scene = await startBackups(context, { seed: faultSeed, lostAnswers: 0.03 });
   const { cluster, target } = scene;
   const { random, members } = cluster;
   await scene.add(volumeKind, "pgdata", { sizeBytes: BigInt(sizeBytes) });

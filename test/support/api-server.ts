@@ -168,7 +168,7 @@ export const noPlane = {
   probePort: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
 };
 
-export const noPeerRights = { needsChunk: () => false, keepsVolume: () => false, sendsGuest: () => false };
+export const noPeerRights = { needsChunk: () => false, needsVolume: () => false, sendsGuest: () => false };
 
 export const noDoctor: TelemetryDoctor = {
   async *diagnose() {
@@ -339,8 +339,8 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
   const writing = { cache, clock, telemetry, newOperationId: (): string => randomUUID() };
   const { writeVm, withinQuota } = parts;
   const machines = options.machines ?? noMachines;
-  const migrations = createMigrationRepository(store);
-  const { checks, ...backups } = backupServices(store, writing, options);
+  const migrations = createMigrationRepository(store, withinQuota);
+  const { checks, ...backups } = backupServices(store, { ...writing, withinQuota }, options);
   return createApiServices({
     ...writing,
     access,
@@ -355,8 +355,8 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     nodeId: "node-1",
     admission: createVmAdmission({ ...writing, vms, images: manifests }),
     nodeAdmission: createNodeAdmission({ ...writing, nodes }),
-    requestScrub: createScrubRequests({ ...writing, repository: createDiskCopyRepository(store) }),
-    olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store) }),
+    requestScrub: createScrubRequests({ ...writing, repository: createDiskCopyRepository(store, withinQuota) }),
+    olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store, withinQuota) }),
     migrations: createMigrations({ ...writing, repository: migrations, maximumVmsPerNode: 1000 }),
     objects: createObjectAdmission({
       ...writing,

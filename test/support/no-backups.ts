@@ -10,6 +10,7 @@ import { createBackupRequests } from "#control/backup/backup-requests.ts";
 import { BackupSettingsSchema } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { createBackupRepository } from "#store/repositories/backup-repository.ts";
+import type { QuotaGate } from "#store/writes/quota-gate.ts";
 
 function notHere(): never {
   throw new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node");
@@ -30,7 +31,7 @@ export const theBackup: StoredBackup = {
   settings: toJsonString(BackupSettingsSchema, create(BackupSettingsSchema, { spec: { image: "demo" }, image: {} })),
 };
 
-const noArchive: Archive = {
+export const noArchive: Archive = {
   prepare: async () => ({ isNew: false }),
   list: async () => ({ backups: [theBackup], unreadable: [] }),
   get: async () => theBackup,
@@ -49,11 +50,11 @@ export interface BackupFixtureOptions {
 
 export function backupServices(
   store: KeyValueStore,
-  parts: Pick<BackupEnvironment, "cache" | "clock" | "telemetry">,
+  parts: Pick<BackupEnvironment, "cache" | "clock" | "telemetry"> & { readonly withinQuota: QuotaGate },
   { archive = noArchive, nodeBackups = noBackups }: BackupFixtureOptions,
 ) {
   const nodes = (): NodeBackups => nodeBackups;
-  const repository = createBackupRepository(store);
+  const repository = createBackupRepository(store, parts.withinQuota);
   const environment = { ...parts, clusterId: "cluster-1", nodeId: "node-1", repository, archive, nodes };
   const catalog = createBackupCatalog(environment, new AbortController().signal);
   const backups = createBackupRequests({ ...environment, catalog, newOperationId: randomUUID });

@@ -161,14 +161,16 @@ async function restore(environment: TransferEnvironment, { job, access, assignme
 
 /**
  * Only the settings have passed the quotas. A stopped VM may still have had the file of a disk that it had given up.
- * @throws BlixardError BACKUP_DAMAGED
+ * @throws BlixardError BACKUP_DOES_NOT_FIT
  */
 function belongsTo({ spec, imageDiskBytes }: VmAssignment, { name, kind, sizeBytes }: BackupPart): boolean {
   if (kind !== "disk") return true;
   const allowedBytes = name === "root" ? imageDiskBytes : spec.disks.find((disk) => disk.name === name)?.sizeBytes;
   if (allowedBytes === undefined || sizeBytes <= Math.ceil(allowedBytes / SECTOR_BYTES) * SECTOR_BYTES)
     return allowedBytes !== undefined;
-  throw new BlixardError("BACKUP_DAMAGED", `disk ${name} in the backup is larger than its settings say`);
+  throw new BlixardError("BACKUP_DOES_NOT_FIT", `disk ${name} in the backup is larger than that of the new VM`, {
+    hint: "Try again. If it fails again, somebody has changed the backup: restore an earlier one.",
+  });
 }
 
 /** @param wanted empty: all */

@@ -1,5 +1,6 @@
 /** Checks targets, and keeps the store's copy of their lists up to date. Any server does this. */
 import { create, isMessage } from "@bufbuild/protobuf";
+import type { Backup } from "#gen/api/blixard/v1/backup_pb.ts";
 import {
   type BackupTarget,
   type BackupTargetSpec,
@@ -8,12 +9,15 @@ import {
 } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { createSlots, type Slots } from "#base/slots.ts";
 import { unlessAborted, withDeadline } from "#base/waiting.ts";
 import { accessOf } from "#kinds/backup-target.ts";
 import { backupOf, timeOf } from "#kinds/backup-view.ts";
 import type { ObjectOf } from "#kinds/kind.ts";
 import { BACKUP_ID, type BackupSummary } from "#model/backup/archive.ts";
+import { roomOf } from "#store/cache/check-quota.ts";
 import { readBack } from "#store/cache/read-back.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import type { Listing } from "#store/repositories/backup-repository.ts";
 import { isServer } from "../access/node-rights.ts";
 import type { ObjectCheck } from "../objects/object-admission.ts";
@@ -32,8 +36,10 @@ export interface BackupCatalog {
 const CHECK_TIMEOUT_MS = 25_000;
 const MAXIMUM_CHECKS = 256;
 const LISTING_TIMEOUT_MS = 1_800_000;
-/** The owner of a bucket must not be able to fill the store. */
+/** In each target. */
 const MAXIMUM_BACKUPS = 50_000;
+/** The record of a backup with its key, if every name is as long as it can be. */
+const MAXIMUM_RECORD_BYTES = 640;
 const MAXIMUM_UNREADABLE = 10;
 const MAXIMUM_TEXT_LENGTH = 512;
 
@@ -41,6 +47,8 @@ const MAXIMUM_TEXT_LENGTH = 512;
 export function createBackupCatalog(environment: BackupEnvironment, stopped: AbortSignal): BackupCatalog {
   const { archive, cache, clock, clusterId, repository } = environment;
   const refreshes = new Map<string, Promise<void>>();
+  /** By project. Its lists are stored one at a time, because each may take the room that its quota leaves. */
+  const writers = new Map<string, Slots>();
 
   async function read({ metadata, spec }: Target): Promise<Listing> {
     const place = { project: metadata.project, target: metadata.name, targetId: metadata.id, clusterId };
@@ -52,15 +60,12 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
         isPlausible(each) ? "valid" : "invalid",
       );
       const unreadable = [
-        ...(valid.length > MAXIMUM_BACKUPS
-          ? [`${valid[MAXIMUM_BACKUPS]?.id} and older ones are too many to list`]
-          : []),
         // Only the newest ones are kept, because a restore must know of them.
         ...list.unreadable.toReversed().map(({ id, reason }) => `${id} cannot be read: ${reason}`),
         ...strange.map(({ id }) => `${id} has an invalid description`),
       ];
       return {
-        backups: valid.slice(0, MAXIMUM_BACKUPS).map((summary) => backupOf(summary, place)),
+        backups: valid.map((summary) => backupOf(summary, place)),
         status: create(BackupTargetStatusSchema, {
           readTime: timeOf(clock.now()),
           unreadable: unreadable.slice(0, MAXIMUM_UNREADABLE).map((text) => text.slice(0, MAXIMUM_TEXT_LENGTH)),
@@ -102,8 +107,15 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
 
   async function refresh(target: Target): Promise<void> {
     try {
-      const revision = await repository.storeListing(target.metadata.id, () => read(target), { signal: stopped });
-      await readBack(cache, clock, revision, stopped);
+      const { project, id: targetId } = target.metadata;
+      const store = await repository.beginListing({ project, targetId }, { signal: stopped });
+      const listing = await read(target);
+      await writers
+        .getOrInsertComputed(project, () => createSlots(1))
+        .run(stopped, async () => {
+          const revision = await store(planListing(cache.snapshot(), target, listing));
+          await readBack(cache, clock, revision, stopped);
+        });
     } finally {
       refreshes.delete(target.metadata.id);
     }
@@ -130,6 +142,29 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
 }
 
 const SHARE_THE_FOLDER = "Each node writes the backups of its VMs. Mount the same folder on every node, or use S3.";
+
+/**
+ * The owner of a bucket must not be able to fill the store, so further backups are listed only while the quota has room.
+ * A target with too many loses the oldest from its list, but none of this project: an operator could displace them.
+ * @param listing with the newest backup first
+ */
+function planListing(view: StoreView, target: Target, listing: Listing): Listing {
+  const { project, id: targetId } = target.metadata;
+  const { backups: found = [], status } = listing;
+  const isStored = ({ id }: Backup): boolean => view.backups.inTargets.get(targetId)?.has(id) === true;
+  const freeRecords = Math.floor(roomOf(view, project, "recordBytes") / MAXIMUM_RECORD_BYTES);
+  const aboveQuota = new Set(found.filter((backup) => !isStored(backup)).slice(freeRecords));
+  const withinQuota = found.filter((backup) => !aboveQuota.has(backup));
+  const tooMany = new Set(withinQuota.slice(MAXIMUM_BACKUPS).filter((backup) => backup.foreign || !isStored(backup)));
+  const omitted = found.find((backup) => aboveQuota.has(backup) || tooMany.has(backup));
+  if (omitted === undefined) return listing;
+  const reason = aboveQuota.size > 0 ? "the project has reached its --max-records" : "the target has too many";
+  const omission = `${omitted.id} and older ones may not be listed, because ${reason}`;
+  return {
+    backups: withinQuota.filter((backup) => !tooMany.has(backup)),
+    status: { ...status, unreadable: [omission, ...status.unreadable] },
+  };
+}
 
 /** Everyone who can write to the target chooses these values. */
 function isPlausible(summary: BackupSummary): boolean {

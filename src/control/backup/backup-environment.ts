@@ -41,7 +41,7 @@ export interface RestoredImages {
   /** Imports the image of a backup. @throws BlixardError as `Archive.restore` and an import */
   restore(image: ImageRestore, call: ArchiveCall): Promise<void>;
   /** @throws BlixardError IMAGE_NOT_FOUND, IMAGE_IN_USE */
-  delete(image: ProjectObject & { readonly operationId: string }, signal: AbortSignal): Promise<unknown>;
+  delete(image: ProjectObject, signal: AbortSignal): Promise<unknown>;
 }
 
 export interface ImageRestore extends ProjectObject {
@@ -54,6 +54,19 @@ export interface ImageRestore extends ProjectObject {
 /** @param cause the same one gives the same ID, so that no job is created twice */
 export function jobIdOf(project: string, cause: string): string {
   return vmIdOf(`backup job ${cause}`, project);
+}
+
+/**
+ * The operation ID of what a job creates in this step. Callers cannot use a "+" (`parseOperationId`). Otherwise, they
+ * could take the step first, and the job would work with their VM or volume.
+ */
+export function stepIdOf(jobId: string, step: string): string {
+  return `${jobId}+${step}`;
+}
+
+/** Undefined if the operation is not a step of a job. */
+export function jobIdOfStep(operationId: string): string | undefined {
+  return /^(.+)\+/.exec(operationId)?.[1];
 }
 
 /** A backup gets an ID such as `20261226-030000-1a2b3c4d`, which no VM can have as its name. */

@@ -20,7 +20,6 @@ import { resourcesOf } from "#model/cluster/vm-resources.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { operationIdReused } from "#store/writes/operations.ts";
 import { admit } from "../admission.ts";
 import { changeOf } from "../objects/object-admission.ts";
 import type { OperationSource, Request } from "../request.ts";
@@ -68,8 +67,6 @@ type JobFields = Omit<Parameters<typeof newJob>[0], "kind">;
 const LIST_PATIENCE_MS = 15_000;
 /** Of users, in each project. Policies have at most one for each VM. */
 const MAXIMUM_ACTIVE_JOBS = 200;
-/** About the size of the record of a job. */
-const JOB_BYTES = 512;
 
 export function createBackupRequests(options: BackupRequestsOptions): BackupRequests {
   const { archive, cache, catalog, clock, repository } = options;
@@ -89,17 +86,17 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
       span: backupAdmit,
       attributes: () => ({ "blixard.backup.job.kind": kind }),
       write(operation) {
-        const id = jobIdOf(project, operation.operationId);
-        const planJob = async (current: BackupJob | undefined): Promise<BackupJob> => {
-          if (current !== undefined) throw operationIdReused(operation.operationId, `begin job ${id}`);
+        // Not from the caller's operation ID, with which the caller could choose the ID of a policy's next backup.
+        const id = jobIdOf(project, options.newOperationId());
+        const planJob = async (): Promise<BackupJob> => {
           requireRoom(view(), project);
-          // Deleting frees room, and a restore is refused by the quotas of what it creates.
-          if (kind === "backup" || kind === "verify" || kind === "test")
-            checkHolding(view(), { project, title: `a job to ${kind}` }, "recordBytes", JOB_BYTES);
           const planned = newJob({ ...(await plan(id)), id, project, kind, created: changeOf(operation) });
           return (await complete?.(planned)) ?? planned;
         };
-        return repository.request({ what: `begin a job to ${kind}`, operation, jobId: id }, planJob, { signal });
+        // A project at its quota must be able to free room.
+        const addsRecords = kind !== "delete" && kind !== "prune";
+        const begin = { what: `begin a job to ${kind}`, operation, jobId: id, addsRecords };
+        return repository.request(begin, planJob, { signal });
       },
     });
     return job;
@@ -137,7 +134,9 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
       const hint = `To use the newest one that can be read, give its ID: ${found.id}.`;
       throw new BlixardError(toBlixardError(cause).code, message, { cause, hint });
     });
-    return found;
+    throw new BlixardError("BACKUP_NOT_FOUND", `the newest backup of ${found.vm} may be one that is not listed`, {
+      hint: `\`blixard backup target get ${rival.target}\` says why. To use the newest listed one, give its ID: ${found.id}.`,
+    });
   }
 
   function read({ project, target }: Pick<Backup, "project" | "target">, id: string, signal: AbortSignal) {

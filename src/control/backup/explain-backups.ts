@@ -6,6 +6,7 @@ import { type BackupView, hasEnded, lastResult, msOf, newest } from "#kinds/back
 import type { VmIntent } from "#model/vm/vm.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
 import { actorOf, type TimelineEntry } from "../explain/timeline.ts";
+import { jobIdOfStep } from "./backup-environment.ts";
 
 /** Undefined: there is nothing to say. */
 export function summarizeBackups(view: BackupView, intent: VmIntent): VmBackups | undefined {
@@ -28,7 +29,7 @@ export function summarizeBackups(view: BackupView, intent: VmIntent): VmBackups 
 
 /** The jobs that the store still has: for the VM's own backups, and the one that has restored it. */
 export function backupEntries(view: BackupView, intent: VmIntent): readonly TimelineEntry[] {
-  const origin = view.jobs.get(intent.createOperationId.replace(/-vm$/, ""));
+  const origin = view.jobs.get(jobIdOfStep(intent.createOperationId) ?? "");
   const jobs = [...view.jobsOfVm(intent), ...(origin?.project === intent.project ? [origin] : [])];
   return jobs.map((job) => ({
     timeMs: msOf(job.endTime ?? job.created?.time),

@@ -199,11 +199,6 @@ async function transferOnce(run: JobRun, plan: TransferPlan, vm: Vm, onReport: (
   }
 }
 
-/** The operation ID of what the job creates in this step. */
-export function operationOf({ job }: JobRun, step: string): string {
-  return `${job.id}-${step}`;
-}
-
 /** For `catch`: ignores errors whose code begins like this, because a user was faster. */
 export function unless(prefix: string): (error: unknown) => void {
   return (error) => {

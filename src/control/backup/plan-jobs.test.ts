@@ -31,16 +31,21 @@ test("a target that is never idle gets a pause for its prune, which never holds 
 });
 
 test("a project whose jobs never end leaves half of the slots to the others", () => {
-  for (const [kind, limit] of [
-    ["backup", jobLimits.backupsOnNode],
-    ["restore", jobLimits.restores],
-    ["test", jobLimits.tests],
-    ["verify", jobLimits.upkeep],
+  const onOneNode = () => undefined;
+  const onOwnNode = (vmId: string) => ({ placement: { nodeId: vmId } });
+  for (const [kind, limit, vm] of [
+    ["backup", jobLimits.backupsOnNode, onOneNode],
+    ["backup", jobLimits.backups, onOwnNode],
+    ["restore", jobLimits.restores, onOneNode],
+    ["test", jobLimits.tests, onOneNode],
+    ["verify", jobLimits.upkeep, onOneNode],
+    ["prune", jobLimits.upkeep, onOneNode],
+    ["delete", jobLimits.upkeep, onOneNode],
   ] as const) {
-    const jobsOf = (project: string, count: number) =>
-      Array.from({ length: count }, (_, index) => ({ ...aJob(`${project}-${index}`, kind), project }));
-    const backups = { activeJobs: new Map([...jobsOf("shop", 200), ...jobsOf("blog", 1)].map((job) => [job.id, job])) };
-    const running = planRunningJobs({ backups, vm: () => undefined } as unknown as KindView, new Set(), 0);
+    const jobOf = (project: string, id: string) => ({ ...aJob(id, kind, { targetId: id }), project });
+    const jobs = [...Array.from({ length: 200 }, (_, index) => jobOf("shop", `shop-${index}`)), jobOf("blog", "blog")];
+    const backups = { activeJobs: new Map(jobs.map((job) => [job.id, job])) };
+    const running = planRunningJobs({ backups, vm } as unknown as KindView, new Set(), 0);
     assert.deepEqual([running.length, running.at(-1)?.project], [limit / 2 + 1, "blog"], kind);
   }
 });

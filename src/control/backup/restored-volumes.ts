@@ -3,7 +3,8 @@ import { create } from "@bufbuild/protobuf";
 import { VolumeSpecSchema } from "#gen/api/blixard/v1/volume_pb.ts";
 import { TRASH } from "#kinds/kind.ts";
 import { dataOf, volumeKind } from "#kinds/volume.ts";
-import { type JobRun, operationOf, unless } from "./job-run.ts";
+import { stepIdOf } from "./backup-environment.ts";
+import { type JobRun, unless } from "./job-run.ts";
 import type { RestoreJob, Settings } from "./plan-restore.ts";
 
 export async function createVolumes(run: JobRun, job: RestoreJob, { volumes }: Settings): Promise<void> {
@@ -13,7 +14,7 @@ export async function createVolumes(run: JobRun, job: RestoreJob, { volumes }: S
     const request = {
       project: job.project,
       caller: job.created?.caller,
-      operationId: operationOf(run, `volume-${index}`),
+      stepId: stepIdOf(run.job.id, `volume-${index}`),
     };
     const volume = { name: job.restore.volumes[name] ?? name, labels: isTest ? {} : labels, spec };
     await run.objects.create(volumeKind, { ...request, ...volume }, run.signal);
@@ -27,7 +28,7 @@ export async function removeVolumes(run: JobRun): Promise<void> {
   const ownIn = (project: string) =>
     [...cache.snapshot().objects(volumeKind, { project })].filter(
       (volume) =>
-        volume.metadata.created?.operationId.startsWith(operationOf(run, "volume-")) === true &&
+        volume.metadata.created?.operationId.startsWith(stepIdOf(run.job.id, "volume-")) === true &&
         (dataOf(volume).deletion?.project ?? project) === job.project,
     );
   for (const { metadata, spec } of ownIn(job.project)) {

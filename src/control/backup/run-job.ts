@@ -11,6 +11,7 @@ import {
   BackupFailureSchema,
   type BackupJob,
   BackupJobState,
+  BackupSchema,
 } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BackupCheckSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { backupEnded } from "#gen/telemetry/events.ts";
@@ -121,13 +122,18 @@ async function endAsFailed(run: JobRun): Promise<void> {
 }
 
 async function backUp(run: JobRun): Promise<void> {
-  const backup = await transfer(run, {
+  const described = await transfer(run, {
     vmId: run.job.vmId,
     vmName: run.job.vm,
     isReady: isReadyForBackup,
     fields: ({ intent }, view) => ({ settings: settingsOf(view, intent), imageDigest: intent.imageDigest }),
   });
-  if (backup === undefined) throw new BlixardError("INTERNAL", "the node has not described the backup");
+  if (described === undefined) throw new BlixardError("INTERNAL", "the node has not described the backup");
+  // The node knows only the content. It must not name another VM or project, or say that the backup was tested.
+  const { time, sizeBytes, storedBytes, guest } = described;
+  const { backupId: id, project, target, targetId, vm, vmId, policy } = run.job;
+  const ofJob = { id, project, target, targetId, vm, vmId, policy };
+  const backup = create(BackupSchema, { ...ofJob, time, sizeBytes, storedBytes, guest });
   const added = `${approximateSize(Number(backup.storedBytes))} added to ${backup.target}`;
   await succeed(run, `backup ${backup.id} of ${backup.vm} is complete: ${added}`, {
     backup: () => backup,

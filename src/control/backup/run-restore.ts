@@ -19,10 +19,10 @@ import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
 import { planIntentChange } from "#model/vm/vm-intent.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
+import { stepIdOf } from "./backup-environment.ts";
 import {
   changeJob,
   type JobRun,
-  operationOf,
   unless,
   report,
   requireVm,
@@ -132,13 +132,13 @@ async function createVm(run: JobRun): Promise<void> {
   requireShownGrants(cache.snapshot(), job, settings);
   const { name, exists } = planImage(cache.snapshot(), job, settings);
   if (!exists) {
-    const image = { project, name, operationId: operationOf(run, "image"), access, backup, image: settings.image };
+    const image = { project, name, operationId: stepIdOf(run.job.id, "image"), access, backup, image: settings.image };
     await withProgress(run, `restores the image ${name}`, (call) => run.images.restore(image, call));
   }
   await createVolumes(run, job, settings);
   const request = { project, caller: job.created?.caller, principal: principalOf(job) };
   const vm = { name: job.restore.name, spec: planSpec(job, settings, name), stopped: true, restoreJobId: job.id };
-  await run.vms.createVm({ ...request, ...vm, operationId: operationOf(run, "vm") }, signal);
+  await run.vms.createVm({ ...request, ...vm, stepId: stepIdOf(run.job.id, "vm") }, signal);
   await report(run, { message: "waits for a node", totalBytes: 0n, doneBytes: 0n });
 }
 
@@ -166,9 +166,9 @@ export async function removeRestored(run: JobRun): Promise<void> {
   const image = cache
     .snapshot()
     .images.values()
-    .find(({ value }) => value.project === job.project && value.operationId === operationOf(run, "image"))?.value;
+    .find(({ value }) => value.project === job.project && value.operationId === stepIdOf(run.job.id, "image"))?.value;
   if (image === undefined || job.kind !== "test") return;
-  await run.images.delete({ ...image, operationId: operationOf(run, "delete-image") }, signal).catch(unless("IMAGE_"));
+  await run.images.delete(image, signal).catch(unless("IMAGE_"));
 }
 
 export async function deleteRestoredVm({ vms }: Pick<JobRun, "vms">, intent: VmIntent, signal: AbortSignal) {
@@ -186,7 +186,7 @@ export async function deleteRestoredVm({ vms }: Pick<JobRun, "vms">, intent: VmI
 function started(run: JobRun, vm: VmIntent): VmIntent {
   const [trace, timeMs, caller] = [run.telemetry.tracing.active(), run.clock.now(), run.job.created?.caller ?? ""];
   return planIntentChange(vm, {
-    operationId: operationOf(run, "start"),
+    operationId: stepIdOf(run.job.id, "start"),
     kind: "start",
     force: false,
     trace,
@@ -201,5 +201,5 @@ function jobOf({ job }: JobRun): RestoreJob {
 }
 
 function vmIdOfJob(run: JobRun): string {
-  return vmIdOf(operationOf(run, "vm"), run.job.project);
+  return vmIdOf(stepIdOf(run.job.id, "vm"), run.job.project);
 }

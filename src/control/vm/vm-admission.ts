@@ -27,7 +27,9 @@ import {
 } from "#store/repositories/vm-repository.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
-import { type AdmissionOptions, admit } from "../admission.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { operationIdReused } from "#store/writes/operations.ts";
+import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import { requireSamePolicies } from "./keep-policies.ts";
 import type { Request } from "../request.ts";
 import { type ChangeKind, checkOperation, refuseWhileRestored, stateConflict } from "./operation-legality.ts";
@@ -115,7 +117,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
             span,
             await vms.create(
               { ...operation, name, spec, desiredState, appliedFrom, secretReferences, restoreJobId },
-              { signal, knownImage: image },
+              { signal, knownImage: image, admit: () => refuseIdWithBackups(cache.snapshot(), operation) },
             ),
           );
         } catch (error) {
@@ -251,4 +253,14 @@ function contentOfCreate({ name, spec, stopped, template }: CreateVmInput): obje
   // Only this request distinguishes an absent value from "no".
   const guestAgent = spec.guestAgent === undefined ? undefined : String(spec.guestAgent);
   return { name, stopped, template, spec: { ...spec, guestAgent } };
+}
+
+/**
+ * A VM's ID follows from its operation ID, which the store forgets after a week. The backups of a new VM with the ID of
+ * a deleted one would make those of the deleted one expire.
+ */
+function refuseIdWithBackups(view: StoreView, { operationId, project }: AdmittedOperation): void {
+  const backups = view.backups.ofVm({ project, id: vmIdOf(operationId, project) });
+  const kept = backups.find(({ policy, foreign }) => policy !== "" && !foreign);
+  if (kept !== undefined) throw operationIdReused(operationId, `create VM ${kept.vm}, which still has backups`);
 }

@@ -19,6 +19,7 @@ export interface RestoredImagesOptions extends Omit<ImageHandlerOptions, "listCa
 
 export function createRestoredImages(options: RestoredImagesOptions): RestoredImages {
   const { archive, images, manifests, cache, clock } = options;
+  const deleteImage = createImageDeletion(options);
   return {
     async restore({ project, name, operationId, access, backup, image }, call) {
       const firmware = image.firmware === "uefi" ? ("uefi" as const) : ("bios" as const);
@@ -52,6 +53,6 @@ export function createRestoredImages(options: RestoredImagesOptions): RestoredIm
       const { revision } = await registerImage(imported, clock, () => manifests.create(imported.manifest));
       await readBack(cache, clock, revision, call.signal);
     },
-    delete: createImageDeletion(options),
+    delete: ({ project, name }, signal) => deleteImage({ project, name, operationId: "" }, signal),
   };
 }

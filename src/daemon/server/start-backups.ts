@@ -17,6 +17,7 @@ import type { ObjectCheck } from "#control/objects/object-admission.ts";
 import { createRemoteBackups } from "#peer/remote-backups.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createBackupRepository } from "#store/repositories/backup-repository.ts";
+import type { QuotaGate } from "#store/writes/quota-gate.ts";
 import { backupRootsOf } from "../files/backup-roots.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
@@ -36,7 +37,7 @@ export interface ServerBackups {
 
 export function startBackups(
   { config, identity, clock, telemetry, tools, runDirectory }: StartEnvironment,
-  { store, cache }: NodeStore,
+  { store, cache, withinQuota }: NodeStore & { readonly withinQuota: QuotaGate },
   peers: PeerConnections,
   lifecycle: Lifecycle,
 ): ServerBackups {
@@ -60,7 +61,7 @@ export function startBackups(
     ),
     () => clusterAddressesIn(cache.snapshot()),
   );
-  const repository = createBackupRepository(store);
+  const repository = createBackupRepository(store, withinQuota);
   const environment: BackupEnvironment = { clusterId, nodeId, cache, repository, archive, nodes, clock, telemetry };
   const catalog = createBackupCatalog(environment, stopping.signal);
   const newOperationId = randomUUID;

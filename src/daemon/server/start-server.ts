@@ -38,7 +38,7 @@ import { createDiskCopyRepository } from "#store/repositories/disk-copy-reposito
 import { createMigrationRepository } from "#store/repositories/migration-repository.ts";
 import { CONTROL_ROLE, createLeadership } from "#store/writes/leadership.ts";
 import { createVmWriter } from "#store/writes/vm-writer.ts";
-import { createQuotaGate } from "#store/writes/quota-gate.ts";
+import { createQuotaGate, type QuotaGate } from "#store/writes/quota-gate.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createApplyLocks } from "#store/repositories/apply-locks.ts";
 import { createOrphanRepository } from "#store/repositories/orphan-repository.ts";
@@ -110,7 +110,8 @@ export async function startServer(
   // Users' requests and nodes' reports can arrive by the thousand.
   const requestStore = joinTransactions(store, telemetry.tracing);
   const controlPlaneFor = createControlPlanes(nodeStore, requestStore, { portRoutes, objects }, clock);
-  const backups = startBackups(environment, nodeStore, link.peers, duties);
+  const withinQuota = createQuotaGate({ store: requestStore, cache, clock, tracing: telemetry.tracing });
+  const backups = startBackups(environment, { ...nodeStore, withinQuota }, link.peers, duties);
   const controlLoops = startControl(
     environment,
     nodeStore,
@@ -140,7 +141,8 @@ export async function startServer(
   ];
   for (const follower of followers) startFollower(environment, duties, follower);
 
-  const parts = { nodeStore, requestStore, trust, link, images, view, controlPlaneFor, controlLoops, backups };
+  const stores = { nodeStore, requestStore, withinQuota };
+  const parts = { ...stores, trust, link, images, view, controlPlaneFor, controlLoops, backups };
   return {
     controlPlane: controlPlaneFor(nodeId, instanceId),
     view,
@@ -186,6 +188,7 @@ function createControlPlanes(
 interface ServerParts {
   readonly nodeStore: NodeStore;
   readonly requestStore: KeyValueStore;
+  readonly withinQuota: QuotaGate;
   readonly trust: ServerTrust;
   readonly link: ClusterLink;
   readonly images: ImageStore;
@@ -197,15 +200,15 @@ interface ServerParts {
 
 function createServices(
   { config, identity, telemetry, clock, version }: StartEnvironment,
-  { nodeStore, requestStore, trust, link, images, view, controlPlaneFor, controlLoops, backups }: ServerParts,
+  { nodeStore, requestStore, withinQuota, ...parts }: ServerParts,
   node: LocalNode,
 ): ReturnType<typeof createApiServices> {
+  const { trust, link, images, view, controlPlaneFor, controlLoops, backups } = parts;
   const { store, cache } = nodeStore;
   const { peers, mesh } = link;
   const { nodeId, clusterId } = identity;
   const { agent, ownAddress } = node;
   const writing = { cache, clock, telemetry, newOperationId: randomUUID };
-  const withinQuota = createQuotaGate({ store: requestStore, cache, clock, tracing: telemetry.tracing });
   const writeVm = createVmWriter({ store, cache, clock, withinQuota });
   const addressOf = (id: string): string | undefined => view().node(id)?.apiAddress;
   const clusterName = (): string => view().cluster?.name ?? config.cluster.name;
@@ -221,11 +224,11 @@ function createServices(
     nodeAdmission: createNodeAdmission({ ...writing, nodes: createNodeRepository(store) }),
     migrations: createMigrations({
       ...writing,
-      repository: createMigrationRepository(store),
+      repository: createMigrationRepository(store, withinQuota),
       maximumVmsPerNode: config.node.maxVms,
     }),
-    requestScrub: createScrubRequests({ ...writing, repository: createDiskCopyRepository(store) }),
-    olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store) }),
+    requestScrub: createScrubRequests({ ...writing, repository: createDiskCopyRepository(store, withinQuota) }),
+    olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store, withinQuota) }),
     objects: createObjectAdmission({
       ...writing,
       repository: createObjectRepository(store, cache, clock, withinQuota),

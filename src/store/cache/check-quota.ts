@@ -62,6 +62,13 @@ export function checkHolding(
   if (held + more > limit) throw holdingExceeded(request, holding, { held, more, limit });
 }
 
+/** What the project's quota leaves. Infinite without a quota. */
+export function roomOf(view: StoreView, project: string, holding: keyof Holdings): number {
+  const spec = specOf(view, project);
+  const limit = (spec && holdingQuotasOf(spec)[holding]) ?? Number.POSITIVE_INFINITY;
+  return Math.max(0, limit - view.holdingOf(project, holding));
+}
+
 /** Checks what a transaction adds to the store. @throws BlixardError QUOTA_EXCEEDED */
 export function checkRecords(view: StoreView, growth: Growth, { success }: Transaction): void {
   const added = success.flatMap((each) => (each.kind === "put" ? view.growthOfRecord(each.key, each.value) : []));

@@ -3,16 +3,18 @@ import { equals } from "@bufbuild/protobuf";
 import { type Backup, type BackupJob, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupTargetStatus } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { hasEnded } from "#kinds/backup-view.ts";
+import { noUsage } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { batchLimits } from "../kv/key-value-limits.ts";
-import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
+import type { CallOptions, KeyValue, KeyValueStore } from "../kv/key-value-store.ts";
 import { backupJobKey, backupKey, backupListingKey, backupPrefix, vmKey } from "../kv/keys.ts";
 import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
 import { backupCodec, backupJobCodec, backupListingCodec } from "../records/backup-codec.ts";
 import { vmIntentCodec } from "../records/vm-codec.ts";
 import { applyControlWrites, type BatchOutcome } from "../writes/control-batch.ts";
 import { type Operation, settleOnce } from "../writes/operations.ts";
+import { withoutQuotas } from "../writes/quota-gate.ts";
 import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 /** What the leader changes in one transaction. */
@@ -26,20 +28,32 @@ export interface JobChange {
   readonly next?: readonly BackupJob[] | undefined;
 }
 
+export interface JobRequest {
+  /** For messages: "cancel job 1a2b3c4d". */
+  readonly what: string;
+  readonly operation: Operation & { readonly project: string };
+  readonly jobId: string;
+  /** As in `Growth`. */
+  readonly addsRecords?: boolean;
+}
+
 export interface Listing {
   /** Undefined: the target could not be read. */
   readonly backups: readonly Backup[] | undefined;
   readonly status: BackupTargetStatus;
 }
 
+type ListedTarget = Pick<Backup, "project" | "targetId">;
+
 /** Every method throws BlixardError STORE_*, and those with a term NOT_LEADER. */
 export interface BackupRepository {
   /**
    * Creates or changes a job, once for each operation ID.
    * @param plan may throw to refuse
+   * @throws BlixardError also QUOTA_EXCEEDED
    */
   request(
-    request: { readonly what: string; readonly operation: Operation; readonly jobId: string },
+    request: JobRequest,
     plan: (current: BackupJob | undefined) => Promise<BackupJob>,
     options?: CallOptions,
   ): Promise<{ readonly job: BackupJob; readonly revision: bigint }>;
@@ -49,11 +63,14 @@ export interface BackupRepository {
   change(term: LeaderTerm, jobId: string, change: JobChange): Promise<{ job: BackupJob | undefined; revision: bigint }>;
   forgetJobs(term: LeaderTerm, jobIds: readonly string[]): Promise<BatchOutcome>;
   forgetTargets(term: LeaderTerm, targetIds: readonly string[]): Promise<BatchOutcome>;
-  /** Makes the copy of a target's list equal to what `read` finds, but keeps what has changed while it read. */
-  storeListing(targetId: string, read: () => Promise<Listing>, options?: CallOptions): Promise<bigint>;
+  /**
+   * Call it before the target is read. The result makes the copy of the target's list equal to a listing, but keeps what
+   * has changed since this call. It resolves with the revision.
+   */
+  beginListing(target: ListedTarget, options?: CallOptions): Promise<(listing: Listing) => Promise<bigint>>;
 }
 
-export function createBackupRepository(store: KeyValueStore): BackupRepository {
+export function createBackupRepository(store: KeyValueStore, withinQuota = withoutQuotas(store)): BackupRepository {
   async function tryChange(term: LeaderTerm, jobId: string, change: JobChange) {
     const options = { signal: term.signal };
     const key = backupJobKey(jobId);
@@ -81,9 +98,14 @@ export function createBackupRepository(store: KeyValueStore): BackupRepository {
     return revision === undefined ? undefined : { value: { job, revision } };
   }
 
-  async function storeListing(targetId: string, read: () => Promise<Listing>, options?: CallOptions): Promise<bigint> {
-    const { entries } = await store.range(backupPrefix(targetId), options);
-    const { backups, status } = await read();
+  /** @param entries the store's copy before the target was read */
+  async function storeListing(
+    { project, targetId }: ListedTarget,
+    entries: readonly KeyValue[],
+    { backups, status }: Listing,
+    options?: CallOptions,
+  ): Promise<bigint> {
+    const growth = { project, title: "the list of backups", usage: noUsage };
     const known = new Map(entries.map((entry) => [entry.key, backupCodec.decode(entry)]));
     const found = new Map(backups?.map((backup) => [backupKey(targetId, backup.id), backup]));
     const writes = [...new Set(backups === undefined ? [] : [...known.keys(), ...found.keys()])].flatMap((key) => {
@@ -95,7 +117,7 @@ export function createBackupRepository(store: KeyValueStore): BackupRepository {
     });
     const write = async (batch: typeof writes): Promise<boolean> => {
       const transaction = { compare: batch.map(({ compare }) => compare), success: batch.map(({ change }) => change) };
-      return (await store.transact(transaction, options)).succeeded;
+      return (await withinQuota(growth, transaction, options)).succeeded;
     };
     for (const batch of Map.groupBy(writes, (_, index) => Math.floor(index / batchLimits.operations)).values()) {
       if (!(await write(batch))) for (const one of batch) await write([one]);
@@ -105,7 +127,7 @@ export function createBackupRepository(store: KeyValueStore): BackupRepository {
   }
 
   return {
-    request: ({ what, operation, jobId }, plan, options) =>
+    request: ({ what, operation, jobId, addsRecords = false }, plan, options) =>
       settleOnce(
         store,
         {
@@ -117,7 +139,12 @@ export function createBackupRepository(store: KeyValueStore): BackupRepository {
             const current = await readRecord(store, key, backupJobCodec, options);
             const job = await plan(current?.value);
             const success = [putRecord(key, backupJobCodec, job), once.record(job)];
-            const result = await store.transact({ compare: [once.compare, unchanged(key, current)], success }, options);
+            const growth = { project: operation.project, title: `a job to ${job.kind}`, usage: noUsage, addsRecords };
+            const result = await withinQuota(
+              growth,
+              { compare: [once.compare, unchanged(key, current)], success },
+              options,
+            );
             return result.succeeded ? { value: { job, revision: result.revision } } : undefined;
           },
           repeat: (job, revision) => ({ job, revision }),
@@ -151,6 +178,9 @@ export function createBackupRepository(store: KeyValueStore): BackupRepository {
           operations: [deleteKey(backupListingKey(id)), { kind: "deletePrefix", prefix: backupPrefix(id) }],
         })),
       ),
-    storeListing,
+    async beginListing(target, options) {
+      const { entries } = await store.range(backupPrefix(target.targetId), options);
+      return (listing) => storeListing(target, entries, listing, options);
+    },
   };
 }

@@ -20,6 +20,7 @@ import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { toTwoNodeWrite, type TwoNodes } from "../writes/two-node-write.ts";
 import { putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+import { withoutQuotas } from "../writes/quota-gate.ts";
 import { applyVmRequest, type VmRequest, type VmRequestDone } from "../writes/vm-request.ts";
 
 export interface PlannedDiskCopy extends TwoNodes {
@@ -61,7 +62,7 @@ export interface DiskCopyRepository {
   change(request: DiskCopyRequest, options?: CallOptions): Promise<boolean>;
 }
 
-export function createDiskCopyRepository(store: KeyValueStore): DiskCopyRepository {
+export function createDiskCopyRepository(store: KeyValueStore, withinQuota = withoutQuotas(store)): DiskCopyRepository {
   return {
     begin: (term, planned) =>
       applyControlWrites(
@@ -91,7 +92,7 @@ export function createDiskCopyRepository(store: KeyValueStore): DiskCopyReposito
         const compare = [unchanged(own, placement), unchanged(assigned, sender)];
         return { answer, write: { id: next.vmId, compare, operations } };
       };
-      return applyVmRequest(store, "scrub", operation, decide, options);
+      return applyVmRequest({ store, withinQuota }, "scrub", operation, decide, options);
     },
     async endAll(reason, timeMs) {
       const { entries } = await store.range(kindPrefix("placements"));

@@ -10,6 +10,7 @@ import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../wri
 import { assignmentKey, placementKey } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
 import type { LeaderTerm } from "../kv/leader-term.ts";
+import { withoutQuotas } from "../writes/quota-gate.ts";
 import { applyVmRequest, type VmRequest, type VmRequestDone } from "../writes/vm-request.ts";
 import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
@@ -76,21 +77,24 @@ export interface MigrationRepository {
   end(ended: EndedMigration, options?: CallOptions): Promise<Pick<VmPlacement, "nodeId" | "epoch"> | undefined>;
 }
 
-export function createMigrationRepository(store: KeyValueStore): MigrationRepository {
+export function createMigrationRepository(
+  store: KeyValueStore,
+  withinQuota = withoutQuotas(store),
+): MigrationRepository {
   return {
     begin(operation, plan, options) {
       const decide = (): { readonly write: ControlWrite; readonly answer: Vm } => {
         const { answer, ...planned } = plan();
         return { answer, write: toControlWrite(planned) };
       };
-      return applyVmRequest(store, "migrate", operation, decide, options);
+      return applyVmRequest({ store, withinQuota }, "migrate", operation, decide, options);
     },
     cancel(operation, plan, options) {
       const decide = (): { readonly write: ControlWrite; readonly answer: Vm } => {
         const { answer, end, next, ...records } = plan();
         return { answer, write: toEndWrite(records, end, next) };
       };
-      return applyVmRequest(store, "cancel the migration of", operation, decide, options);
+      return applyVmRequest({ store, withinQuota }, "cancel the migration of", operation, decide, options);
     },
     apply: (term, planned) => applyControlWrites(store, term, planned.values().map(toControlWrite)),
     end: ({ vmId, epoch, end, timeMs, status, senderId }, options) =>

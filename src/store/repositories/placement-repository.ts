@@ -9,6 +9,7 @@ import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { absent, putRecord, unchanged } from "../writes/transaction-parts.ts";
+import { withoutQuotas } from "../writes/quota-gate.ts";
 import { applyVmRequest, type VmRequest, type VmRequestDone } from "../writes/vm-request.ts";
 
 export interface PlacementWrite {
@@ -35,7 +36,10 @@ export interface PlacementRepository {
   ): Promise<VmRequestDone>;
 }
 
-export function createPlacementRepository(store: KeyValueStore): PlacementRepository {
+export function createPlacementRepository(
+  store: KeyValueStore,
+  withinQuota = withoutQuotas(store),
+): PlacementRepository {
   return {
     apply: (term, writes) => applyControlWrites(store, term, writes.values().map(toControlWrite)),
     request(verb, operation, plan, options) {
@@ -43,7 +47,7 @@ export function createPlacementRepository(store: KeyValueStore): PlacementReposi
         const { answer, ...planned } = plan();
         return { answer, write: toControlWrite(planned) };
       };
-      return applyVmRequest(store, verb, operation, decide, options);
+      return applyVmRequest({ store, withinQuota }, verb, operation, decide, options);
     },
   };
 }

@@ -44,6 +44,8 @@ export interface VmWritten {
 export interface CreateVmOptions extends CallOptions {
   /** The image, if the caller knows it without reading the store. */
   readonly knownImage?: Versioned<ImageManifest> | undefined;
+  /** May throw to refuse the VM. A repeated request still gets the first response. */
+  readonly admit?: () => void;
 }
 
 export interface ChangeIntentOptions extends CallOptions {
@@ -261,6 +263,7 @@ export function createVmRepository(store: KeyValueStore, writeVm = plainVmWriter
           operation: request,
           codec: vmAnswerCodec,
           async attempt(once) {
+            options?.admit?.();
             const known = image ?? (await readImage(request, options));
             image = undefined;
             return tryCreate(request, once, known, options);

@@ -1,13 +1,20 @@
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
+import { create as createMessage } from "@bufbuild/protobuf";
+import { BackupJobSchema } from "#gen/api/blixard/v1/backup_pb.ts";
+import { joinVm } from "#model/cluster/join-vm.ts";
 import { noUsage } from "#model/quota.ts";
+import { intentOf } from "#test/support/cache-scene.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { startProjects } from "#test/support/project-scene.ts";
 import { aCreateVm } from "#test/support/store-fixtures.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { createBackupRepository } from "../repositories/backup-repository.ts";
 import { createVmRepository } from "../repositories/vm-repository.ts";
 import { createQuotaGate, writeLimits } from "./quota-gate.ts";
+import { applyVmRequest } from "./vm-request.ts";
 import { createVmWriter } from "./vm-writer.ts";
 
 /** @param beforeTransaction called before each one of this server reaches the store */
@@ -73,4 +80,25 @@ test("large writes of a project wait for its rate, and neither small ones nor ot
   assert.equal(clock.pending, 1);
   await clock.advance(1_000);
   await waiting;
+});
+
+test("requests about placements and backup jobs wait for that rate too", async (context) => {
+  const { api } = await startProjects(context);
+  const clock = createManualClock();
+  const store = { ...api.store, transact: async () => ({ succeeded: true, revision: 1n, gets: [] }) };
+  const withinQuota = createQuotaGate({ store, cache: api.cache, clock, tracing: api.telemetry.tracing });
+  const operation = { project: "default", operationId: "large", requestDigest: "", timeMs: 0, vm: "web" };
+  const put = { kind: "put", key: "k", value: new Uint8Array(writeLimits.burstBytes + 2 ** 20) } as const;
+  const answer = joinVm(intentOf("web", 1), undefined, undefined);
+  const job = createMessage(BackupJobSchema, { message: "x".repeat(2 * writeLimits.freeBytes) });
+  const requests = [
+    applyVmRequest({ store, withinQuota }, "scrub", operation, () => ({
+      answer,
+      write: { id: "web", compare: [], operations: [put] },
+    })),
+    createBackupRepository(store, withinQuota).request({ what: "cancel", operation, jobId: "job" }, async () => job),
+  ];
+  await waitFor("both to wait", () => clock.pending === 2);
+  await clock.advance(10_000);
+  await Promise.all(requests);
 });

@@ -1,9 +1,11 @@
 /** A user's request that changes where a VM or its disks are, in one transaction, once for each operation ID. */
+import { noUsage } from "#model/quota.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
 import { vmAnswerCodec } from "../records/operation-codec.ts";
 import type { ControlWrite } from "./control-batch.ts";
 import { type Operation, operationIdReused, settleOnce } from "./operations.ts";
+import type { QuotaGate } from "./quota-gate.ts";
 
 export interface VmRequest extends Operation {
   /** Name or ID. */
@@ -21,7 +23,7 @@ export interface VmRequestDone {
  * @throws BlixardError OPERATION_ID_REUSED, STORE_*
  */
 export function applyVmRequest(
-  store: KeyValueStore,
+  { store, withinQuota }: { readonly store: KeyValueStore; readonly withinQuota: QuotaGate },
   verb: string,
   operation: VmRequest,
   plan: () => { readonly write: ControlWrite; readonly answer: Vm },
@@ -35,7 +37,9 @@ export function applyVmRequest(
       codec: vmAnswerCodec,
       async attempt(once) {
         const { answer, write } = plan();
-        const result = await store.transact(
+        // It takes nothing from the quotas, but the store keeps the rewritten assignment as history.
+        const result = await withinQuota(
+          { project: answer.intent.project, title: `VM ${answer.intent.name}`, usage: noUsage },
           { compare: [once.compare, ...write.compare], success: [...write.operations, once.record(answer)] },
           options,
         );

@@ -83,7 +83,7 @@ export function createBackupParts(parts: Parts, { target, find }: BackupPeers) {
     images: {
       restore: async ({ project, name, operationId }) =>
         void (await manifests.create(anImage({ project, name, operationId }))),
-      delete: (image) => manifests.delete({ ...image, timeMs: clock.now() }),
+      delete: (image) => manifests.delete({ ...image, operationId: parts.newOperationId(), timeMs: clock.now() }),
     },
   };
   const catalog = createBackupCatalog(environment, new AbortController().signal);

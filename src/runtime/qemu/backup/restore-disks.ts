@@ -90,7 +90,9 @@ function checkParts({ parts, image }: DiskRestoreRequest): void {
     });
   }
   if (parts.some(({ name }) => name === OVERLAY_NAME) !== (image.disk !== undefined)) {
-    throw new BlixardError("BACKUP_DAMAGED", "either the backup or its image has no root disk");
+    throw new BlixardError("BACKUP_DOES_NOT_FIT", "either the backup or the image of the new VM has no root disk", {
+      hint: "Try again. If it fails again, somebody has changed the backup: restore an earlier one.",
+    });
   }
 }
 
