@@ -8,7 +8,6 @@ import { nameOf } from "#kinds/kind.ts";
 import { volumeKind, withData } from "#kinds/volume.ts";
 import { objectKey } from "#store/kv/keys.ts";
 import { objectCodec } from "#store/records/object-codec.ts";
-import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { createApplyScene, vmTable } from "#test/support/apply-scene.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
@@ -29,9 +28,14 @@ async function createScene(context: TestContext) {
     },
     /** A node has a file of it. */
     async fill(name: string): Promise<void> {
-      const volumeId = api.cache.snapshot().object(volumeKind, "default", name)?.metadata.id ?? "";
-      const volume = { kind: "volume", project: "default", name };
-      await createVolumeRepository(api.store).change(volume, "node-1", { kind: "stored", volumeId, version: 0 });
+      const volume = api.cache.snapshot().object(volumeKind, "default", name) ?? assert.fail();
+      const files = [create(VolumeFileSchema, { nodeId: "node-1", state: "complete" })];
+      const put = putRecord(
+        objectKey(nameOf(volumeKind, volume)),
+        objectCodec(volumeKind),
+        withData(volume, { files }),
+      );
+      await api.cache.waitForRevision((await api.store.transact({ compare: [], success: [put] })).revision);
     },
   };
 }
