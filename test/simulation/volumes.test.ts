@@ -322,3 +322,20 @@ test("the last node with a volume is not removed without force, also if the othe
   await remove(first);
   await assert.rejects(remove(last), /has the only copy of volume data/);
 });
+
+test("a detached volume gets its second copy again after one of its nodes was removed", async (t) => {
+  for (const index of [0, 1]) {
+    const cluster = await startWithVolume(t, 2);
+    await createUser(cluster, "db");
+    await change(cluster, "delete", "db");
+    const { nodeIds } = volumeOf(cluster);
+    const lost = memberOf(cluster, nodeIds[index]);
+    const spare = cluster.members.find(({ id }) => !nodeIds.includes(id)) ?? assert.fail("no node is left");
+    await request(cluster, ({ admission }) => admission.setNodeCordoned({ node: spare.id, cordoned: true }), 1000);
+    lost.crash();
+    await cluster.pass(FAILOVER_MS);
+    await request(cluster, ({ admission }) => admission.removeNode({ node: lost.id, force: true }));
+    await request(cluster, ({ admission }) => admission.setNodeCordoned({ node: spare.id, cordoned: false }));
+    assert.partialDeepStrictEqual(volumeOf(cluster), { hasAllCopies: true, message: "" });
+  }
+});

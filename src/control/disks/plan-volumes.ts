@@ -125,13 +125,17 @@ function chooseNodes(
   const chosen = [...new Set([...(own?.alive === true ? [own.id] : []), ...holders])].slice(0, copies);
   if (chosen.length === copies) return chosen;
   const [space, sizeBytes] = [free(), Number(volume.spec.sizeBytes)];
-  const { driver } = view.node(nodesWith("complete")[0] ?? "") ?? {};
+  // The other nodes with a file may have been removed.
+  const source = nodesWith("complete")
+    .map((id) => view.node(id))
+    .find((node) => node?.alive === true);
   const roomOf = ({ id }: Node): number => space.get(id) ?? 0;
   // It has reserved the space already.
   const isKeeper = ({ id }: Node): boolean => id === completeDiskCopy(user?.vm.placement)?.toNodeId;
   const others = view
     .nodes()
-    .filter((node) => isGoodNode(node) && !node.cordoned && node.apiAddress !== undefined && node.driver === driver)
+    .filter((node) => isGoodNode(node) && !node.cordoned && node.apiAddress !== undefined)
+    .filter((node) => node.driver === source?.driver)
     .filter((node) => !chosen.includes(node.id) && (isKeeper(node) || roomOf(node) >= sizeBytes))
     .toSorted((left, right) => Number(isKeeper(right)) - Number(isKeeper(left)) || roomOf(right) - roomOf(left))
     .slice(0, copies - chosen.length);
