@@ -49,6 +49,11 @@ describe("a node that starts", () => {
     assert.deepEqual(warnings, []);
   });
 
+  it("gives the test more time on a host that is busy while it boots", async () => {
+    const probe = async (timeoutMs: number) => (timeoutMs > 10_000 ? works : failure("no_answer"));
+    assert.equal((await createHost([], { probe, isHostBooting: true }).start()).accelerator, "kvm");
+  });
+
   it("does not wait forever, and warns if its host could have KVM", async () => {
     const { start, warnings } = createHost([failure("refused")], { isHostBooting: true });
     const { accelerator, lacksKvm } = await start();

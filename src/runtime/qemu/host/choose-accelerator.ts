@@ -29,7 +29,7 @@ export interface AcceleratorOptions {
 }
 
 const FIRST_TIMEOUT_MS = 5_000;
-/** Nothing waits for later tests. */
+/** For tests in the background, and after a timeout: a busy host would miss the short limit again and again. */
 const LATER_TIMEOUT_MS = 30_000;
 /** VMs start with the node, and would be emulated until their next boot. So the node rather starts this much later. */
 const PATIENCE_MS = 20_000;
@@ -50,7 +50,7 @@ export async function chooseAccelerator(options: AcceleratorOptions): Promise<Ac
   let verdict = await probe(FIRST_TIMEOUT_MS);
   while (mayPass(verdict) && clock.monotonicMs() < endMs) {
     await pause(clock, RETRY.initialMs);
-    verdict = await probe(FIRST_TIMEOUT_MS);
+    verdict = await probe(verdict.problem === "no_answer" ? LATER_TIMEOUT_MS : FIRST_TIMEOUT_MS);
   }
   if (configured === "kvm" && !verdict.usable) {
     const message = `runtime.accelerator is "kvm", which is not usable here: ${verdict.reason}`;
