@@ -255,6 +255,27 @@ test("the backups in a bucket are listed only as far as the quota for records al
   await eve.run("backup prune --target nas-0");
 });
 
+test("a target with more than 50,000 backups lists the newest, and keeps those of the project", async (context) => {
+  const own = { ...theBackup, clusterId: "cluster-1", project: "shop" };
+  let backups = [own];
+  const archive = { ...noArchive, list: async () => ({ backups, unreadable: [] }) };
+  const { api, eve, owner } = await start(context, "--max-records 1GiB", { archive });
+  await owner.run("backup target create nas s3://bucket --no-encryption --project shop", CREDENTIALS);
+  await eve.client(BackupService).listBackups({ refresh: true });
+
+  const idAt = (index: number): string => `20260102-030000-${99_999_999 - index}`;
+  backups = [...Array.from({ length: 50_002 }, (_, index) => ({ ...theBackup, id: idAt(index) })), own];
+  await eve.client(BackupService).listBackups({ refresh: true });
+  const stored = () => api.cache.snapshot().backups;
+  await waitFor("the new list", () => [...stored().listings.values()].some(({ unreadable }) => unreadable.length > 0));
+  const [listed = assert.fail()] = stored().inTargets.values();
+  assert.deepEqual([listed.size, listed.has(idAt(49_999)), listed.has(own.id)], [50_001, true, true]);
+  assert.match(
+    await eve.run("backup target get nas"),
+    new RegExp(`${idAt(50_000)} and older ones may not be listed, because the target has too many`),
+  );
+});
+
 test("a restore by name does not take an older backup because the newest one is not listed", async (context) => {
   const own = { ...theBackup, clusterId: "cluster-1", project: "shop" };
   const backups = [own];
