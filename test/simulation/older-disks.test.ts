@@ -202,28 +202,6 @@ describe("the last good disks", () => {
     await assertWhole(cluster, second);
   });
 
-  test("on a removed node go to the trash with the VM's settings, and come back from there", async (t) => {
-    const { cluster, vmId, first, second } = await startScene(t, 3);
-    const { spec } = vmOf(cluster, "db").intent;
-    const before = writesOn(first, vmId);
-    // The third node only serves requests. With a new copy there, the older disks would be deleted.
-    const third = cluster.members.find((member) => member !== first && member !== second) ?? assert.fail();
-    await request(cluster, ({ admission }) => admission.setNodeCordoned({ node: third.id, cordoned: true }), 1000);
-    first.crash();
-    await cluster.pass(100_000);
-    await request(cluster, ({ admission }) => admission.removeNode({ node: first.id, force: true }));
-    second.crash();
-    await request(cluster, ({ admission }) => admission.changeVm("delete", { vm: "db" }));
-    first.start();
-    await cluster.pass(40_000);
-    await request(cluster, ({ admission }) => admission.removeNode({ node: second.id, force: true }));
-    await request(cluster, ({ trash }) => trash.restore({ item: "db" }));
-    assert.deepEqual(writesOn(first, vmId), before);
-    await change(cluster, "start", "db");
-    const { intent, status } = vmOf(cluster, "db");
-    assert.deepEqual([status.state, status.nodeId, intent.spec], ["running", first.id, spec]);
-  });
-
   test("include the copy that a drain ends, and the drained node keeps them", async (t) => {
     const { cluster, vmId, first, second } = await startScene(t);
     await request(cluster, ({ admission }) => admission.drainNode({ node: first.id }), 40_000);
@@ -309,6 +287,28 @@ describe("restored older disks", () => {
     await change(cluster, "start", "db");
     await change(cluster, "stop", "db");
     for (let round = 0; round < 3; round++) await restore(olderOf(cluster).at(-1));
+  });
+
+  test("can come from the trash with the VM's settings, after their removed node has returned", async (t) => {
+    const { cluster, vmId, first, second } = await startScene(t, 3);
+    const { spec } = vmOf(cluster, "db").intent;
+    const before = writesOn(first, vmId);
+    // The third node only serves requests. With a new copy there, the older disks would be deleted.
+    const third = cluster.members.find((member) => member !== first && member !== second) ?? assert.fail();
+    await request(cluster, ({ admission }) => admission.setNodeCordoned({ node: third.id, cordoned: true }), 1000);
+    first.crash();
+    await cluster.pass(100_000);
+    await request(cluster, ({ admission }) => admission.removeNode({ node: first.id, force: true }));
+    second.crash();
+    await request(cluster, ({ admission }) => admission.changeVm("delete", { vm: "db" }));
+    first.start();
+    await cluster.pass(40_000);
+    await request(cluster, ({ admission }) => admission.removeNode({ node: second.id, force: true }));
+    await request(cluster, ({ trash }) => trash.restore({ item: "db" }));
+    assert.deepEqual(writesOn(first, vmId), before);
+    await change(cluster, "start", "db");
+    const { intent, status } = vmOf(cluster, "db");
+    assert.deepEqual([status.state, status.nodeId, intent.spec], ["running", first.id, spec]);
   });
 });
 
