@@ -1,7 +1,4 @@
-/**
- * Measures commands and files through the guest's agent, in turns with the same through SSH. BLIXARD_BENCH_SSH may name
- * the `bin/blixard` of another checkout, such as that of a release without the agent, whose own node then does the SSH.
- */
+/** Measures commands and files through the guest's agent, in turns with the same through SSH. */
 import { randomBytes } from "node:crypto";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -18,7 +15,6 @@ const COMMAND_ROUNDS = 10;
 const COPY_ROUNDS = Number(process.env["BLIXARD_BENCH_COPIES"] ?? 3);
 const COPY_BYTES = 64 * 2 ** 20;
 const AT_ONCE = 64;
-const OWN_LAUNCHER = join(import.meta.dirname, "../bin/blixard");
 
 interface Cost {
   readonly ms: number;
@@ -29,12 +25,9 @@ interface Cost {
 type Pair = readonly [agent: Cost, ssh: Cost];
 
 export async function benchGuestCommands(): Promise<BenchmarkRow[]> {
-  const other = process.env["BLIXARD_BENCH_SSH"];
   await using nodes = new AsyncDisposableStack();
-  const own = await startGuest(nodes, OWN_LAUNCHER);
-  const ssh = other === undefined ? own : await startGuest(nodes, other);
-  const bySsh = other === undefined ? ["--ssh"] : [];
-  await using blixard = await connect({ dataDir: own.node.dataDirectory });
+  const guest = await startGuest(nodes);
+  await using blixard = await connect({ dataDir: guest.node.dataDirectory });
   const vm = await blixard.getVm("bench");
 
   async function run(command: readonly string[]): Promise<void> {
@@ -45,25 +38,25 @@ export async function benchGuestCommands(): Promise<BenchmarkRow[]> {
   const commands: Pair[] = [];
   // The first round warms up.
   for (let round = 0; round <= COMMAND_ROUNDS; round++) {
-    const byAgent = await own.measure(() => run(["true"]));
-    const pair = [byAgent, await ssh.measure(() => ssh.cli("vm", "exec", "bench", ...bySsh, "--", "true"))] as const;
+    const byAgent = await guest.measure(() => run(["true"]));
+    const pair = [byAgent, await guest.measure(() => guest.cli("vm", "exec", "bench", "--ssh", "--", "true"))] as const;
     if (round > 0) commands.push(pair);
   }
-  const together = await own.measure(() => Promise.all(Array.from({ length: AT_ONCE }, () => run(["true"]))));
+  const together = await guest.measure(() => Promise.all(Array.from({ length: AT_ONCE }, () => run(["true"]))));
 
-  const [file, back] = [join(own.node.directory, "file"), join(own.node.directory, "back")];
+  const [file, back] = [join(guest.node.directory, "file"), join(guest.node.directory, "back")];
   const content = randomBytes(COPY_BYTES);
   await writeFile(file, content);
   const [inward, outward]: [Pair[], Pair[]] = [[], []];
   for (let round = 0; round < COPY_ROUNDS; round++) {
-    const copy = async (guest: typeof own, options: readonly string[]) => {
+    const copy = async (options: readonly string[]) => {
       const sent = await guest.measure(() => guest.cli("vm", "cp", ...options, file, "bench:/tmp/file"));
       const received = await guest.measure(() => guest.cli("vm", "cp", ...options, "bench:/tmp/file", back));
       if (!content.equals(await readFile(back))) throw new Error("the file has changed on its way");
       await guest.cli("vm", "exec", "bench", "--", "rm", "/tmp/file");
       return { sent, received };
     };
-    const [byAgent, byOther] = [await copy(own, []), await copy(ssh, bySsh)];
+    const [byAgent, byOther] = [await copy([]), await copy(["--ssh"])];
     inward.push([byAgent.sent, byOther.sent]);
     outward.push([byAgent.received, byOther.received]);
   }
@@ -78,13 +71,12 @@ export async function benchGuestCommands(): Promise<BenchmarkRow[]> {
   ];
 }
 
-/** A node of this launcher's checkout, with a VM of its demo image. */
-async function startGuest(nodes: AsyncDisposableStack, launcher: string) {
+/** A node with a VM of the demo image. */
+async function startGuest(nodes: AsyncDisposableStack) {
   const node = nodes.use(await TestNode.prepare());
-  node.launcher = launcher;
   await node.startDaemon();
   const cli = async (...words: string[]): Promise<string> =>
-    (await promisify(execFile)(launcher, ["--data-dir", node.dataDirectory, ...words])).stdout;
+    (await promisify(execFile)(node.launcher, ["--data-dir", node.dataDirectory, ...words])).stdout;
   await cli("image", "import", "demo");
   const created = await cli("vm", "create", "bench", "--image", "demo", "--memory", "512MiB", "--wait", "-o", "json");
   const pids = await pidsMentioning((JSON.parse(created) as { vm: { id: string } }).vm.id);

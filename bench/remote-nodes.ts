@@ -69,7 +69,12 @@ export async function startRemoteNodes(store: KeyValueStore, address: string, co
     );
     const connection = connectAs(material, clusterId, address);
     const client = createClient(ControlPlaneService, connection.transport);
-    const controlPlane = createRemoteControlPlane({ client, instanceId: `run-of-${nodeId}`, tracing });
+    const controlPlane = createRemoteControlPlane({
+      client,
+      instanceId: `run-of-${nodeId}`,
+      clock: createSystemClock(),
+      tracing,
+    });
     const { leaseId } = await retry(() => controlPlane.register(registrationOf(nodeId), true, ABSENCE_MS));
     const ended = new AbortController();
     const { signal } = ended;

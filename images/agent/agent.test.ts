@@ -9,9 +9,9 @@ import { buffer, text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
 import { helloLine, POWER_OFF_LINE } from "#runtime/qemu/channel/frames.ts";
 import type { AgentLink } from "#runtime/qemu/guest/agent-link.ts";
-import { parseInstanceNote } from "#runtime/qemu/plan/instance-note.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { contentOf, firstLineOf, outputOf, piecesOf, resultOf, startScript } from "#test/support/guest-commands.ts";
+import { anInstanceNote } from "#test/support/instance-note.ts";
 import { greetAgent, linkTo, type NativeAgent, startNativeAgent } from "#test/support/native-agent.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -256,7 +256,7 @@ test("the figures are those of the machine", async () => {
 test("a guest is ready when its hook says so, and powers off for the guardian in the middle of a frame", async () => {
   const hooks = `[ $1 != await-ready ] || { until [ -e go ]; do sleep 0.01; done; echo init=1 >ready; }\n${HOOKS}`;
   await using booting = await startNativeAgent({ hooks });
-  const note = parseInstanceNote({ mayReport: true });
+  const note = anInstanceNote({ mayReport: true });
   const { link, reports } = linkTo(booting.stream, { note, readiness: { isReady: false } });
   await waitFor("ssh", () => reports.includes("ssh"));
   await outputOf(link, "true");

@@ -8,7 +8,7 @@
 
 #define PORT_NAME "org.blixard.agent"
 #define PORTS "/sys/class/virtio-ports"
-#define LINE_START "\036{\"blixard\":2,\"type\":\""
+#define LINE_START "\036{\"blixard\":1,\"type\":\""
 #define HELLO LINE_START "hello\",\"id\":\""
 #define POWER_OFF LINE_START "poweroff\",\"id\":\"node\"}\n"
 #define BYE LINE_START "bye\"}\n"

@@ -75,7 +75,7 @@ describe("a restarted agent", () => {
     await bench.clock.advance(1000);
     const orphan = bench.controlPlane.lastReport("vm-1");
     assert.deepEqual([orphan?.state, orphan?.orphan?.description?.vmName], ["running", "web"]);
-    bench.runtime.endGuest("vm-1", "crash");
+    bench.guest("vm-1").end("crash");
     await bench.clock.advance(60_000);
     assert.equal(bench.controlPlane.lastReport("vm-1")?.state, "stopped", "nobody says that it is to run");
     await bench.assign(anAssignment());
@@ -202,7 +202,7 @@ describe("a restarted agent", () => {
     const outage = new BlixardError("STORE_UNAVAILABLE", "no store");
     for (const call of ["heartbeat", "reportStatus", "resolveImage"] as const) bench.controlPlane.fail(call, outage);
     const reportsBefore = bench.controlPlane.reports.length;
-    bench.runtime.endGuest("vm-1", "crash");
+    bench.guest("vm-1").end("crash");
     await bench.clock.advance(30_000);
     assert.equal(bench.launches.length, 2, "a restart needs no control plane");
     assert.equal(bench.controlPlane.reports.length, reportsBefore);

@@ -35,7 +35,7 @@ import { createLaunchGate } from "./node/launch-gate.ts";
 import type { NodeServices } from "./node/node-networks.ts";
 import { createSlots } from "#base/slots.ts";
 import { createStatusReporter } from "./node/status-reporter.ts";
-import { readHostTotals } from "./usage/host-totals.ts";
+import type { HostTotals } from "./usage/usage-rates.ts";
 import { createUsageRecorder, type UsageHistories, type UsageRecorder } from "./usage/usage-recorder.ts";
 import { createGuests } from "./vm/guest-command.ts";
 import { keepsCopy } from "./state/plan-vm-step.ts";
@@ -57,6 +57,7 @@ export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint"> {
   readonly clock: Clock;
   /** Uptime of the host, including time in suspension. */
   readonly readUptimeMs: () => number;
+  readonly readHostTotals: () => HostTotals;
   /** Between 0 (inclusive) and 1. */
   readonly random: () => number;
   /** A new ID for each run of a guest. */
@@ -65,7 +66,7 @@ export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint"> {
   /** Called after each confirmed heartbeat with the servers of the cluster and this node's role. */
   readonly onGrant?: (grant: LeaseGrant) => void;
   /** Called before a guest starts, with the ports that it will listen on, because this node may still forward them. */
-  readonly freePorts?: VmEnvironment["freePorts"];
+  readonly freePorts?: VmEnvironment["freePorts"] | undefined;
   readonly earlierUsage?: UsageHistories | undefined;
   readonly peerNodes: PeerNodes;
   /** Default: a week. */
@@ -177,7 +178,7 @@ export function createAgent(options: AgentOptions): Agent {
   options.services?.onChecks((vmId, checks) => vms.get(vmId)?.setChecks(checks));
   const usage = createUsageRecorder({
     vms: () => vms.list(),
-    readHost: readHostTotals,
+    readHost: options.readHostTotals,
     earlier: options.earlierUsage,
     clock,
   });

@@ -11,7 +11,7 @@ describe("an agent", () => {
     test(`does not count a reboot as a crash, with restarts ${restartPolicy}`, async (t) => {
       const bench = createAgentBench(t);
       await bench.start(anAssignment({}, { restartPolicy }));
-      bench.runtime.endGuest("vm-1", "reboot");
+      bench.guest("vm-1").end("reboot");
       await bench.clock.advance(1000);
       const after = bench.controlPlane.lastReport("vm-1");
       assert.deepEqual([after?.state, after?.lastExit?.cause], ["running", "reboot"]);
@@ -30,11 +30,11 @@ describe("an agent", () => {
     const bench = createAgentBench(t);
     await bench.start(anAssignment());
     for (let reboot = 1; reboot <= 4; reboot++) {
-      bench.runtime.endGuest("vm-1", "reboot");
+      bench.guest("vm-1").end("reboot");
       await bench.clock.advance(5000);
       assert.equal(bench.controlPlane.lastReport("vm-1")?.state, "running", `reboot ${reboot}`);
     }
-    bench.runtime.endGuest("vm-1", "reboot");
+    bench.guest("vm-1").end("reboot");
     await bench.clock.advance(15_000);
     const after = bench.controlPlane.lastReport("vm-1");
     assert.deepEqual([after?.state, after?.reason, after?.errorCode], ["failed", "reboot_loop", "GUEST_REBOOT_LOOP"]);
@@ -51,7 +51,7 @@ describe("an agent", () => {
       1,
     );
     await bench.clock.advance(60_000);
-    bench.runtime.endGuest("vm-1", "reboot");
+    bench.guest("vm-1").end("reboot");
     await bench.clock.advance(1000);
     assert.equal(bench.controlPlane.lastReport("vm-1")?.state, "running", "a single reboot stays a reboot");
   });
@@ -60,7 +60,7 @@ describe("an agent", () => {
     const bench = createAgentBench(t);
     const names = { "blixard.project.name": "default", "blixard.vm.id": "vm-1", "blixard.vm.name": "web" };
     await bench.start(anAssignment());
-    bench.runtime.failDisk("vm-1", { reason: "disk_full", disk: "data", message: "No space left on device" });
+    bench.guest("vm-1").failDisk({ reason: "disk_full", disk: "data", message: "No space left on device" });
     await bench.clock.advance(60_000);
     const halted = bench.controlPlane.lastReport("vm-1");
     assert.deepEqual([halted?.state, halted?.reason], ["paused", "disk_full"]);
@@ -68,7 +68,7 @@ describe("an agent", () => {
     assert.equal(bench.telemetry.value(vmDiskFaults, { ...names, "blixard.vm.disk_fault": "disk_full" }), 1);
     assert.ok(bench.telemetry.logs.some(({ eventName }) => eventName === "blixard.vm.disk_fault"));
 
-    bench.runtime.repairDisk("vm-1");
+    bench.guest("vm-1").repairDisk();
     await bench.clock.advance(0);
     assert.equal(bench.controlPlane.lastReport("vm-1")?.state, "running");
     assert.deepEqual(bench.telemetry.series(vmDiskFaults), []);
@@ -84,11 +84,11 @@ describe("an agent", () => {
         throw new Error("the log cannot be written");
       });
       if (unreported === "disk fault") {
-        bench.runtime.failDisk("vm-1", { reason: "disk_full", disk: "data", message: "No space left on device" });
+        bench.guest("vm-1").failDisk({ reason: "disk_full", disk: "data", message: "No space left on device" });
         await bench.clock.advance(0);
         logging.mock.restore();
       }
-      bench.runtime.endGuest("vm-1", "panic");
+      bench.guest("vm-1").end("panic");
       await bench.clock.advance(0);
       logging.mock.restore();
       await bench.clock.advance(60_000);
@@ -125,7 +125,7 @@ describe("an agent", () => {
   test("can pause, resume and delete a guest that is paused by a full disk", async (t) => {
     const bench = createAgentBench(t);
     await bench.start(anAssignment());
-    bench.runtime.failDisk("vm-1", { reason: "disk_full", disk: "data", message: "No space left on device" });
+    bench.guest("vm-1").failDisk({ reason: "disk_full", disk: "data", message: "No space left on device" });
     await bench.assign(anAssignment({ generation: 2, operationKind: "pause", desiredState: "paused" }));
     assert.equal(bench.controlPlane.lastReport("vm-1")?.reason, "pause_requested");
     await bench.assign(anAssignment({ generation: 3, operationKind: "resume" }));
@@ -137,7 +137,7 @@ describe("an agent", () => {
   test("reports why a disk cannot boot, and does not retry", async (t) => {
     const bench = createAgentBench(t);
     await bench.start(anAssignment());
-    bench.runtime.endGuest("vm-1", "no_bootable_device");
+    bench.guest("vm-1").end("no_bootable_device");
     await bench.clock.advance(600_000);
     const after = bench.controlPlane.lastReport("vm-1");
     assert.deepEqual(
@@ -150,7 +150,7 @@ describe("an agent", () => {
   test("restarts a guest in time even if the clock is set back by hours meanwhile", async (t) => {
     const bench = createAgentBench(t);
     await bench.start(anAssignment());
-    bench.runtime.endGuest("vm-1", "panic");
+    bench.guest("vm-1").end("panic");
     await bench.clock.advance(0);
     bench.clock.setTime(bench.clock.now() - 2 * 3_600_000);
     await bench.clock.advance(3000);
@@ -160,7 +160,7 @@ describe("an agent", () => {
   test("measures the downtime of a VM correctly even if the clock changes", async (t) => {
     const bench = createAgentBench(t);
     await bench.start(anAssignment());
-    bench.runtime.endGuest("vm-1", "panic");
+    bench.guest("vm-1").end("panic");
     await bench.clock.advance(0);
     bench.clock.setTime(bench.clock.now() + 2 * 3_600_000);
     await bench.clock.advance(3000);

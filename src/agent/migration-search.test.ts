@@ -244,7 +244,7 @@ function* followers(world: World): Generator<World> {
       const observed = migrationCalledOff(
         machineResumed(a.observed, NOW),
         { ...a.assignment, migration: world.placement.migration },
-        "it failed",
+        { failure: "it failed", phase: "ready" },
         0,
       );
       yield { ...rest, a: { ...a, step: "none", guest: a.guest === "none" ? "none" : "runs", observed } };

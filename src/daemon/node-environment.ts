@@ -21,6 +21,8 @@ export interface NodeEnvironment {
   readonly clock: Clock;
   /** Between 0 (inclusive) and 1. */
   readonly random: () => number;
+  /** Returns a new UUID. */
+  readonly newId: () => string;
 }
 
 /** For the parts that start after telemetry. */

@@ -1,30 +1,22 @@
 /** The node's API. Its listeners, connections and tunnels are the same in every role; only its services change. */
 import { join } from "node:path";
-import type { NodeObjects } from "#agent/node/node-objects.ts";
 import { type ApiAddresses, createApiServer } from "#api/api-server.ts";
-import { createAgentServices } from "#api/api-services.ts";
-import type { ServedService } from "#api/routes.ts";
 import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
 import type { Config } from "#config/config.ts";
 import { isServer } from "#control/access/node-rights.ts";
-import type { ImageStore } from "#image/image-store.ts";
 import { createGuestTarget } from "#peer/guest-tunnel.ts";
 import { createStoreTarget } from "#peer/store-tunnel.ts";
-import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import { CLIENT_SOCKET_NAME } from "#store/etcd/member/etcd-arguments.ts";
 import { planApiAddress } from "./addresses/advertised-address.ts";
 import { acceptForwardedPorts } from "./agent/start-port-forwarding.ts";
-import type { ClusterLink, LocalNode } from "./cluster/cluster-link.ts";
-import { createPeerRights } from "./cluster/peer-rights.ts";
+import type { ClusterLink } from "./cluster/cluster-link.ts";
 import { createNodeDoctor } from "./doctor/diagnose-node.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { StartEnvironment } from "./node-environment.ts";
-import { createCardinalityReader } from "./telemetry/telemetry-inspection.ts";
+import { createNodeServices, readClusterNews, type ServiceParts } from "./node-services.ts";
 
-export interface ApiParts extends Pick<LocalNode, "agent" | "backups" | "doctor" | "networks"> {
+export interface ApiParts extends Omit<ServiceParts, "diagnose" | "ownAddress"> {
   readonly link: ClusterLink;
-  readonly images: ImageStore;
-  readonly objects: NodeObjects;
 }
 
 const API_STOP_MARGIN_MS = 3_000;
@@ -35,34 +27,13 @@ export async function startApi(
   parts: ApiParts,
   lifecycle: Lifecycle,
 ): Promise<ApiAddresses> {
-  const { config, telemetry, clock, runDirectory, identity } = environment;
-  const { link, agent, backups, images, doctor, networks } = parts;
+  const { config, telemetry, clock, runDirectory } = environment;
+  const { link } = parts;
   let ownAddress = await planApiAddress(config, undefined);
   const stopping = new AbortController();
   lifecycle.started({ name: "doctor", stop: () => stopping.abort(), stopTimeoutMs: 1_000 });
-  const diagnose = createNodeDoctor(config, doctor, stopping.signal);
-  const peerRights = createPeerRights(link, agent, parts.objects);
-  const services = (): readonly ServedService[] =>
-    link.server?.services({ agent, backups, doctor, diagnose, networks, peerRights, ownAddress: () => ownAddress }) ??
-    createAgentServices({
-      peers: link.peers,
-      servers: link.servers,
-      nodeId: identity.nodeId,
-      localMachines: agent,
-      guests: agent,
-      usage: agent.usage,
-      localPlane: networks,
-      localBackups: backups,
-      peerRights,
-      images,
-      doctor,
-      diagnose,
-      clock,
-      tasks: telemetry.tasks,
-      traces: telemetry.traces,
-      logLevel: telemetry,
-      cardinality: createCardinalityReader(telemetry, () => agent.vms.length),
-    });
+  const diagnose = createNodeDoctor(config, parts.doctor, stopping.signal);
+  const node = { ...parts, diagnose, ownAddress: () => ownAddress };
   const api = createApiServer({
     socketPath: join(runDirectory, "api.sock"),
     tcp: {
@@ -73,16 +44,13 @@ export async function startApi(
       tls: { material: link.certificate, watch: link.watchConnection, identify: link.callers.identify },
       tunnels: acceptTunnels(environment, parts, lifecycle),
     },
-    services: services(),
+    services: createNodeServices(environment, node),
     telemetry,
     clock,
-    outdatedSinceMs: () => link.server?.outdatedSinceMs(),
-    serverAddresses: () => [...(link.server === undefined ? [] : [ownAddress]), ...link.otherServers()],
-    refusedKeys: () => link.server?.view().authorities.removedServers.flatMap((each) => each.keyFingerprints) ?? [],
-    projects: () => link.server && projectDirectoryOf(link.server.view()),
+    ...readClusterNews(node),
     limits: { maximumMessageBytes: config.api.maxRequestSizeBytes, maximumCalls: config.api.maxConcurrentCalls },
   });
-  link.onServerChanged(() => api.replaceServices(services()));
+  link.onServerChanged(() => api.replaceServices(createNodeServices(environment, node)));
   link.callers.onChanged(() => api.recheckCallers());
   const addresses = await api.start();
   const timeoutMs = config.api.drainTimeoutMs;

@@ -27,14 +27,18 @@ import { readMachineAddresses } from "./addresses/advertised-address.ts";
 import { ensureDataDirectory, ensureNodeIdentity, lockDataDirectory } from "./files/data-directory.ts";
 import { learnServer } from "./files/cluster-place.ts";
 import { type EndpointsFile, writeEndpointsFile } from "./files/endpoints-file.ts";
+import { createNodeArchive } from "./files/node-archive.ts";
 import { ensureRunDirectory } from "./guardian-program.ts";
 import { createKnownNodesBoard, type KnownNodesBoard } from "./telemetry/known-nodes.ts";
 import { joinAgain, joinByInvitation } from "./cluster/join-by-invitation.ts";
 import { Lifecycle, type StopFailure } from "./lifecycle.ts";
-import type { NodeEnvironment } from "./node-environment.ts";
+import type { NodeEnvironment, StartEnvironment } from "./node-environment.ts";
 import { planPeerListener } from "./addresses/peer-listener.ts";
 import { bindWhereClusterReaches } from "./addresses/reachable-bind.ts";
-import { startAgent } from "./agent/start-agent.ts";
+import { inspectHost } from "./agent/inspect-host.ts";
+import { keepUsage } from "./agent/keep-usage.ts";
+import { type AgentParts, startAgent, type StartedAgent } from "./agent/start-agent.ts";
+import { preparePortForwarding } from "./agent/start-port-forwarding.ts";
 import { createReadinessBoard, startObservability, type Observability } from "./telemetry/start-observability.ts";
 import { startImages } from "./agent/start-images.ts";
 import { type ClusterLink, linkToCluster } from "./cluster/cluster-link.ts";
@@ -42,7 +46,6 @@ import { learnClusterId } from "./server/start-store.ts";
 import { keepRole } from "./role/keep-role.ts";
 import { reportCrashes } from "./report-crashes.ts";
 import { startApi, tokenFileOf } from "./start-api.ts";
-import { startNodeBackups } from "./agent/start-node-backups.ts";
 import { startRuntime } from "./agent/start-runtime.ts";
 
 export interface StartNodeOptions {
@@ -154,6 +157,7 @@ async function prepareHost(
     tools: { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) },
     clock,
     random,
+    newId: randomUUID,
   };
 }
 
@@ -203,23 +207,11 @@ async function startParts(
     link.follow(grant);
     role.follow(grant);
   };
-  const { agent, objects } = await startAgent(
-    environment,
-    { ...nodeRuntime, link, images, onGrant },
-    lifecycle,
-    signal,
-  );
-  environment.telemetry.followProjects(
-    (vmId) => link.server?.view().intents.get(vmId)?.value.project ?? agent.vms.find((vm) => vm.vmId === vmId)?.project,
-  );
-  known.follow({ nodeId, view: () => link.server?.view(), confirmedTimeMs: () => agent.lastHeartbeat?.sentTimeMs });
-  const backups = startNodeBackups(environment, { ...nodeRuntime, agent, images, link, objects }, lifecycle);
+  const started = await startGuests(environment, { ...nodeRuntime, link, images, onGrant }, lifecycle, signal);
+  const confirmedTimeMs = (): number | undefined => started.agent.lastHeartbeat?.sentTimeMs;
+  known.follow({ nodeId, view: () => link.server?.view(), confirmedTimeMs });
   const addresses = await tracing.span(nodeStartListen, { attributes }, () =>
-    startApi(
-      environment,
-      { link, agent, objects, backups, images, networks: nodeRuntime.networks, doctor: observability.doctor },
-      lifecycle,
-    ),
+    startApi(environment, { ...started, link, images, doctor: observability.doctor }, lifecycle),
   );
   signal.throwIfAborted();
   const endpoints = { unix: addresses.unix, tcp: addresses.tcp, metrics: metricsUrl };
@@ -236,6 +228,32 @@ async function startParts(
     facts: { ...describeRuntime(nodeRuntime), ...describeStore(base.config, link) },
     endpointsFile,
   };
+}
+
+/** Starts the agent on this machine, with the parts beside it that need files and ports. */
+async function startGuests(
+  environment: StartEnvironment,
+  parts: Omit<AgentParts, "host" | "archive">,
+  lifecycle: Lifecycle,
+  signal: AbortSignal,
+): Promise<StartedAgent> {
+  let vms = (): StartedAgent["agent"]["vms"] => [];
+  const ports = await preparePortForwarding(environment, parts.link, () => vms());
+  const host = await inspectHost(environment);
+  const archive = createNodeArchive(environment);
+  const started = await startAgent(
+    environment,
+    { ...parts, host, archive, freePorts: ports?.makeWay },
+    lifecycle,
+    signal,
+  );
+  vms = () => started.agent.vms;
+  keepUsage(environment, started.agent.usage.histories, lifecycle);
+  if (ports !== undefined) {
+    lifecycle.started({ name: "forwarded ports", stop: () => ports.stop(), stopTimeoutMs: 2_000 });
+    ports.start();
+  }
+  return started;
 }
 
 type StartedRuntime = Awaited<ReturnType<typeof startRuntime>>;

@@ -17,7 +17,7 @@ interface FolderRecord {
   readonly identity: string;
 }
 
-/** Whether the files in this folder were written in another one. False if there is no record, as in older versions. */
+/** Whether the files in this folder were written in another one. False if there is no record. */
 export async function isForeignFolder(stateDir: string): Promise<boolean> {
   return (await readForeignRecord(stateDir)) !== undefined;
 }

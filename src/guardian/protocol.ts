@@ -131,10 +131,9 @@ export interface HelloReply {
   readonly identity: ProcessIdentity;
   /** Guests run in it. See `readNetworkNamespace`. */
   readonly networkNamespace: string;
-  /** Undefined in older versions, like the next one. */
-  readonly groups?: GroupSupport;
+  readonly groups: GroupSupport;
   /** The guardian's sandbox lets guests use /dev/vhost-net. */
-  readonly opensVhostNet?: boolean;
+  readonly opensVhostNet: boolean;
 }
 
 export interface SerialOpened {

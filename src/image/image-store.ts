@@ -185,7 +185,7 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
   };
 }
 
-function toMaterialized(manifest: ImageManifest, pathOf: (file: ImageFile) => string): MaterializedImage {
+export function toMaterialized(manifest: ImageManifest, pathOf: (file: ImageFile) => string): MaterializedImage {
   const byRole = new Map(manifest.files.map((file) => [file.role, file]));
   const pathOfRole = (role: "kernel" | "initrd"): string | undefined => {
     const file = byRole.get(role);

@@ -7,7 +7,7 @@ import { access, mkdir, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { ImageManifest, ImageReference } from "#model/image/image.ts";
 import { succeeds } from "#base/waiting.ts";
-import { projectOrDefault, qualifiedName } from "#model/project.ts";
+import { qualifiedName } from "#model/project.ts";
 import { type DurableFiles, syncDirectory } from "#process/durable-file.ts";
 import { digestOfImage } from "./manifest.ts";
 
@@ -68,9 +68,7 @@ export function createKeptManifests(directory: string, files: DurableFiles): Kep
 function parse(text: string): ImageManifest | undefined {
   try {
     const manifest = JSON.parse(text) as ImageManifest;
-    return digestOfImage(manifest) === manifest.digest
-      ? { ...manifest, project: projectOrDefault(manifest.project) }
-      : undefined;
+    return digestOfImage(manifest) === manifest.digest ? manifest : undefined;
   } catch {
     return undefined;
   }

@@ -19,9 +19,11 @@ export function digestOfImage(image: Pick<ImageManifest, "files" | "commandLine"
   const machine = image.guest?.machine;
   const covered = {
     files: image.files.map((file) => [
-      ...[file.role, file.diskFormat ?? "", file.sizeBytes, file.sha256],
-      // Missing in older digests.
-      ...(file.firmware === "uefi" ? [file.firmware] : []),
+      file.role,
+      file.diskFormat,
+      file.firmware === "uefi",
+      file.sizeBytes,
+      file.sha256,
     ]),
     commandLine: image.commandLine,
     guestAgent: image.guestAgent,

@@ -28,7 +28,7 @@ export function parseProjectName(value: unknown, field = "project"): string {
   );
 }
 
-/** Records from before there were projects name none. */
+/** A request may name none. */
 export function projectOrDefault(project: string | undefined): string {
   return project === undefined || project === "" ? DEFAULT_PROJECT : project;
 }

@@ -8,8 +8,7 @@ import { checkKeys } from "./check-keys.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
 const kinds: Record<string, Partial<ServiceImpl<typeof MembershipService>>> = {
-  working: { checkKeys: () => ({ roles: [CallerRole.UNSPECIFIED, CallerRole.ADMIN], accessRevision: 7n }) },
-  older: {},
+  working: { checkKeys: () => ({ grants: [{}, { role: CallerRole.ADMIN }], accessRevision: 7n }) },
   down: { checkKeys: () => Promise.reject(new ConnectError("refused", Code.Unavailable)) },
   silent: { checkKeys: () => new Promise(() => undefined) },
 };
@@ -29,7 +28,7 @@ function askServers(current: string, ...others: string[]) {
 }
 
 test("another server checks the keys if the current one cannot", async () => {
-  for (const current of ["down", "silent", "older"]) {
+  for (const current of ["down", "silent"]) {
     assert.deepEqual(await askServers(current, "working"), {
       roles: [undefined, { role: "admin" }],
       accessRevision: 7n,
@@ -38,5 +37,5 @@ test("another server checks the keys if the current one cannot", async () => {
 });
 
 test("no key is accepted if no server answers", async () => {
-  assert.equal(await askServers("down", "older"), undefined);
+  assert.equal(await askServers("down"), undefined);
 });

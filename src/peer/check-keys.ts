@@ -39,8 +39,8 @@ export async function checkKeys(
     // A node that stops must not open new connections.
     signal.throwIfAborted();
     const client = peers.client(MembershipService, server);
-    const { roles, grants, accessRevision } = await client.checkKeys(request, { signal, timeoutMs: TIMEOUT_MS });
-    return { roles: roles.map((role, index) => accessOf(role, grants[index])), accessRevision };
+    const { grants, accessRevision } = await client.checkKeys(request, { signal, timeoutMs: TIMEOUT_MS });
+    return { roles: grants.map(accessOf), accessRevision };
   }
 
   const { current, all } = servers;
@@ -49,10 +49,9 @@ export async function checkKeys(
   return Promise.any([preferred, ...all.filter((server) => server !== current).map(ask)]).catch(() => undefined);
 }
 
-/** @param grants absent in answers of the previous release */
-function accessOf(role: CallerRole, grants: Grants | undefined): KeyAccess | undefined {
-  if (role === CallerRole.NODE) return "node";
-  if (role === CallerRole.SERVER) return "server";
-  const user = grantsFromMessage(grants ?? { role, projects: {}, rights: [] });
+function accessOf(grants: Grants): KeyAccess | undefined {
+  if (grants.role === CallerRole.NODE) return "node";
+  if (grants.role === CallerRole.SERVER) return "server";
+  const user = grantsFromMessage(grants);
   return user.role === undefined && user.projects === undefined ? undefined : user;
 }

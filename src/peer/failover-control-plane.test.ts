@@ -17,8 +17,6 @@ function aCluster(troubled: readonly string[], refusing: readonly string[] = [])
       asked.push(server);
       const answering = createFakeControlPlane();
       const trouble = new BlixardError("NODE_UNREACHABLE", `${server} does not answer`);
-      const unknown = new BlixardError("UNIMPLEMENTED", "unknown call");
-      answering.watchPortRoutes = () => ({ [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(unknown) }) });
       if (troubled.includes(server)) {
         answering.fail("resolveImage", trouble);
         answering.heartbeat = () => new Promise(() => undefined);
@@ -35,14 +33,6 @@ test("an image is found through any server that responds", async () => {
   const { asked, controlPlane } = aCluster(["a:1", "b:1"]);
   assert.equal((await controlPlane.resolveImage("demo")).name, "demo");
   assert.deepEqual(asked, ["a:1", "b:1", "c:1"]);
-});
-
-test("a server of the previous release, which does not support routes of ports, remains in use", async () => {
-  const { servers, controlPlane } = aCluster([]);
-  const { signal } = new AbortController();
-  const watch = controlPlane.watchPortRoutes(signal)[Symbol.asyncIterator]();
-  await assert.rejects(watch.next(), { code: "UNIMPLEMENTED" });
-  assert.equal(servers.current, "a:1");
 });
 
 test("each server is called once if none responds", async () => {

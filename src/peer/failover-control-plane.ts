@@ -109,7 +109,7 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     resolveImage: (name) => read((controlPlane) => controlPlane.resolveImage(name)),
     listImageDeletions: () => read((controlPlane) => controlPlane.listImageDeletions()),
     listImages: () => read((controlPlane) => controlPlane.listImages()),
-    // A server of the previous version does not know these calls but works otherwise, so do not switch.
+    // These follow the current server. Their callers retry, and the calls above notice a server that has failed.
     findLogDestination: (vmId) => controlPlaneOf(servers.current).findLogDestination(vmId),
     watchObjects: (signal) =>
       controlPlaneOf(servers.current).watchObjects(AbortSignal.any([signal, servers.whileCurrent])),

@@ -5,7 +5,7 @@ import type { PeerConnections } from "./peer-connections.ts";
 
 const TIMEOUT_MS = 2_000;
 
-/** None when the leader does not answer, or is of a version without this call. */
+/** None when the leader does not answer. */
 export async function readLeaderLoops(
   peers: PeerConnections,
   address: string | undefined,

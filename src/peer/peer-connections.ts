@@ -59,12 +59,15 @@ export interface PeerTunnel {
   readonly raw: Socket;
 }
 
-/** A peer that does not answer a handshake or a ping for this long counts as lost. Nodes then repeat their calls elsewhere. */
-const SILENCE_MS = 2_000;
-/** Nobody repeats a user's command, SSH session or migration, so it must outlast a peer that is only busy. */
-const LONG_CALL_SILENCE_MS = 15_000;
-/** Connect applies it to streams too. */
-const DEFAULT_DEADLINE = { defaultTimeoutMs: 10_000 };
+export const peerTiming = {
+  /** A peer that does not answer a handshake or a ping for this long counts as lost. Nodes then repeat their calls elsewhere. */
+  silenceMs: 2_000,
+  /** Nobody repeats a user's command, SSH session or migration, so it must outlast a peer that is only busy. */
+  longCallSilenceMs: 15_000,
+  /** Connect applies it to streams too. */
+  defaultTimeoutMs: 10_000,
+} as const;
+const DEFAULT_DEADLINE = { defaultTimeoutMs: peerTiming.defaultTimeoutMs };
 const MAXIMUM_MESSAGE_BYTES = 64 * 1024 * 1024;
 const BASE_URL = `https://${COMMON_SERVER_NAME}`;
 const WINDOW_BYTES = 4 * 1024 * 1024;
@@ -90,14 +93,14 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
   }
 
   function open(address: string) {
-    const session = openSession(address, SILENCE_MS);
+    const session = openSession(address, peerTiming.silenceMs);
     return { transport: transportOn(session, address, DEFAULT_DEADLINE), session };
   }
 
   function transportTo(address: string, until: AbortSignal | undefined): Transport {
     if (until === undefined) return peers.getOrInsertComputed(address, open).transport;
     const pool = pools.getOrInsertComputed(address, () =>
-      createCallPool(() => openSession(address, LONG_CALL_SILENCE_MS)),
+      createCallPool(() => openSession(address, peerTiming.longCallSilenceMs)),
     );
     return transportOn(pool.take(until), address, DEFAULT_DEADLINE);
   }
@@ -106,7 +109,7 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
     transport: transportTo,
     client: (service, address, until) => createClient(service, transportTo(address, until)),
     transferClient(service, address) {
-      const session = transfers.getOrInsertComputed(address, () => openSession(address, LONG_CALL_SILENCE_MS));
+      const session = transfers.getOrInsertComputed(address, () => openSession(address, peerTiming.longCallSilenceMs));
       return createClient(service, transportOn(session, address));
     },
     openTunnel({ id, address }, protocol) {
@@ -119,7 +122,7 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
       const encrypted = connect({ ...tlsOptions, socket: raw, ALPNProtocols: [protocol] });
       // Its user may begin to listen later, and a TLS socket can report several errors.
       encrypted.on("error", () => undefined);
-      limitHandshake(encrypted, SILENCE_MS);
+      limitHandshake(encrypted, peerTiming.silenceMs);
       encrypted.once("secureConnect", () => options.watch?.(encrypted, raw, material.authoritiesPem));
       return { encrypted, raw };
     },

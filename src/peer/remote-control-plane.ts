@@ -3,11 +3,11 @@ import { type Client, Code, ConnectError } from "@connectrpc/connect";
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
 import type { ControlPlaneService, WatchAssignmentsResponse } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
+import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import { unlessAborted } from "#base/waiting.ts";
-import { projectOrDefault } from "#model/project.ts";
 import type { Tracing } from "#telemetry/port.ts";
 import { assignmentFromMessage } from "#wire/assignment-codec.ts";
 import { scrubToMessage } from "#wire/disk-copy-codec.ts";
@@ -24,14 +24,16 @@ export interface RemoteControlPlaneOptions {
   readonly client: Client<typeof ControlPlaneService>;
   /** New for every start of the daemon. */
   readonly instanceId: string;
+  readonly clock: Clock;
   readonly tracing: Pick<Tracing, "active">;
 }
 
 const REPORT_TIMEOUT_MS = 10_000;
 
-export function createRemoteControlPlane({ client, instanceId, tracing }: RemoteControlPlaneOptions): ControlPlane {
-  const renewLease = streamRequests(client.renewLease, heartbeatTiming.timeoutMs);
-  const reportStatus = streamRequests(client.reportStatus, REPORT_TIMEOUT_MS);
+export function createRemoteControlPlane(options: RemoteControlPlaneOptions): ControlPlane {
+  const { client, instanceId, clock, tracing } = options;
+  const renewLease = streamRequests(client.renewLease, clock, heartbeatTiming.timeoutMs);
+  const reportStatus = streamRequests(client.reportStatus, clock, REPORT_TIMEOUT_MS);
 
   return {
     register: (registration, fenced, absenceMs = 0) =>
@@ -93,7 +95,7 @@ export function createRemoteControlPlane({ client, instanceId, tracing }: Remote
     listImageDeletions: () =>
       translateRpcErrors(async () =>
         (await client.listImageDeletions({})).images.map(({ project, name, digest }) => ({
-          project: projectOrDefault(project),
+          project,
           name,
           digest,
         })),

@@ -3,11 +3,13 @@ import { test } from "node:test";
 import { createClient, createRouterTransport } from "@connectrpc/connect";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
+import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
 import { createRemoteControlPlane } from "./remote-control-plane.ts";
 
 interface TestServer {
+  readonly clock: ManualClock;
   readonly controlPlane: ControlPlane;
   /** Number of calls so far. */
   readonly calls: number;
@@ -29,9 +31,11 @@ function startServer(answer: (leaseId: string) => Promise<bigint | undefined>): 
     });
   });
   const client = createClient(ControlPlaneService, transport);
+  const clock = createManualClock();
   const { tracing } = createMemoryTelemetry();
   return {
-    controlPlane: createRemoteControlPlane({ client, instanceId: "run", tracing }),
+    controlPlane: createRemoteControlPlane({ client, instanceId: "run", clock, tracing }),
+    clock,
     get calls() {
       return calls;
     },
@@ -55,8 +59,7 @@ test("after a heartbeat has failed, the next one uses another call", async () =>
   assert.equal(server.calls, 2);
 });
 
-test("an answer that comes too late does not confirm the next heartbeat", async (context) => {
-  context.mock.timers.enable({ apis: ["setTimeout"] });
+test("an answer that comes too late does not confirm the next heartbeat", async () => {
   const late = Promise.withResolvers<bigint>();
   const arrived = Promise.withResolvers<void>();
   const answers = [late.promise, Promise.resolve(20_000n)];
@@ -66,7 +69,7 @@ test("an answer that comes too late does not confirm the next heartbeat", async 
   });
   const first = assert.rejects(server.controlPlane.heartbeat("a"), { code: "DEADLINE_EXCEEDED" });
   await arrived.promise;
-  context.mock.timers.tick(heartbeatTiming.timeoutMs);
+  await server.clock.advance(heartbeatTiming.timeoutMs);
   await first;
   late.resolve(10_000n);
   assert.equal((await server.controlPlane.heartbeat("a")).ttlMs, 20_000);

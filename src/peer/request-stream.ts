@@ -3,6 +3,8 @@
  * would use a large part of the server's CPU time.
  */
 import { type CallOptions, Code, ConnectError } from "@connectrpc/connect";
+import type { Clock } from "#base/clock.ts";
+import { atMost } from "#base/waiting.ts";
 
 /** Begins a call. The server answers its requests in order. */
 type BeginCall<I, O> = (requests: AsyncIterable<I>, options: CallOptions) => AsyncIterable<O>;
@@ -16,15 +18,19 @@ interface OpenCall<I, O> {
  * Returns a function that sends a request and resolves with its answer. The first request begins the call, and so does
  * the next one after the call has ended. @throws ConnectError
  */
-export function streamRequests<I, O>(begin: BeginCall<I, O>, timeoutMs: number): (request: I) => Promise<O> {
+export function streamRequests<I, O extends object>(
+  begin: BeginCall<I, O>,
+  clock: Clock,
+  timeoutMs: number,
+): (request: I) => Promise<O> {
   let call: OpenCall<I, O> | undefined;
   return (request) => {
-    if (call?.isOpen !== true) call = openCall(begin, timeoutMs);
+    if (call?.isOpen !== true) call = openCall(begin, clock, timeoutMs);
     return call.send(request);
   };
 }
 
-function openCall<I, O>(begin: BeginCall<I, O>, timeoutMs: number): OpenCall<I, O> {
+function openCall<I, O extends object>(begin: BeginCall<I, O>, clock: Clock, timeoutMs: number): OpenCall<I, O> {
   const ended = new AbortController();
   const unsent: I[] = [];
   const unanswered: PromiseWithResolvers<O>[] = [];
@@ -58,14 +64,9 @@ function openCall<I, O>(begin: BeginCall<I, O>, timeoutMs: number): OpenCall<I, 
       unanswered.push(answer);
       unsent.push(request);
       added.resolve();
-      const timer = setTimeout(() => {
+      if ((await atMost(clock, timeoutMs, answer.promise)) === undefined)
         ended.abort(new ConnectError("the server has not answered in time", Code.DeadlineExceeded));
-      }, timeoutMs);
-      try {
-        return await answer.promise;
-      } finally {
-        clearTimeout(timer);
-      }
+      return answer.promise;
     },
   };
 }

@@ -7,7 +7,7 @@
  *
  * All calls may throw the reason of their signal, and these errors:
  *
- *   GUEST_AGENT_MISSING        the guest has no agent, or one of an older version
+ *   GUEST_AGENT_MISSING        the guest has no agent, or its agent does not know the request
  *   GUEST_CHANNEL_UNAVAILABLE  the agent does not answer now
  *   GUEST_STREAM_INTERRUPTED   it is unknown how much was done
  *   GUEST_FILE_NOT_FOUND       a path does not exist

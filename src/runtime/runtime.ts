@@ -61,8 +61,6 @@ export interface LaunchRequest {
   readonly hasDisks: boolean;
   /** As in `VmSettings`. An older root disk is replaced, if it does not fit the spec. */
   readonly rootResetTimeMs?: number | undefined;
-  /** The guest only boots to be saved as a template. */
-  readonly isForTemplate?: boolean | undefined;
   /** The machine waits for this guest, which another host sends. It runs only after `arrive`. With `hasDisks`, it uses the copy here. */
   readonly arriving?: GuestState | undefined;
   /** This copy still counts as complete. The guest's writes wait until `MachineDiskCopy.begin` or `end`. */
@@ -264,8 +262,7 @@ interface SendOptions {
 }
 
 export interface MachineMigration {
-  /** Undefined: it cannot continue on another host, because another version started it. */
-  readonly state: GuestState | undefined;
+  readonly state: GuestState;
   /**
    * Sends the guest to a machine on another host that waits for it. Then it is complete there, and is halted here
    * until `resume`. If this fails, it runs on. Resolves with the time since when it is halted.

@@ -78,20 +78,16 @@ test("a key costs one request, and each change of access costs one for all keys"
   assert.equal(changes.mock.callCount(), 1);
 });
 
-test("a server that lags behind, or has the previous release, does not let a removed node in again", async (context) => {
+test("a server that lags behind does not let a removed node in again", async (context) => {
   const { server, connect, heartbeat } = await aNode(context, {});
   const node = await connect("node-1");
-  for (const accessRevision of [4n, 0n]) {
-    Object.assign(server, { roles: { "node-1": "node" }, accessRevision });
-    await heartbeat(6n);
-    await heartbeat(0n);
-    assert.throws(node.principal, refused);
-  }
+  Object.assign(server, { roles: { "node-1": "node" }, accessRevision: 4n });
+  await heartbeat(6n);
+  assert.throws(node.principal, refused);
 });
 
-test("answers change with the heartbeats of an upgraded server, and of a restored one", async (context) => {
+test("answers change with the heartbeats of a server, also after its store was restored", async (context) => {
   const { server, connect, heartbeat } = await aNode(context, { "node-1": "node" });
-  server.accessRevision = 0n;
   const node = await connect("node-1");
   Object.assign(server, { roles: {}, accessRevision: 9n });
   await heartbeat();

@@ -182,8 +182,7 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
       };
     },
     follow(accessRevision) {
-      // Servers of the previous release send none.
-      if (accessRevision !== 0n) confirmed = accessRevision;
+      confirmed = accessRevision;
     },
     announceChange,
     onChanged: (listener) => void listeners.push(listener),

@@ -2,7 +2,6 @@
 import { create } from "@bufbuild/protobuf";
 import { type AssignmentRecord, AssignmentRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import { projectOrDefault } from "#model/project.ts";
 import { timeFromMessage, timeToMessage, traceContextFromMessage, traceContextToMessage } from "./common-codec.ts";
 import { diskCopyFromRecord, diskCopyToRecord } from "./disk-copy-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
@@ -29,7 +28,7 @@ export function assignmentFromMessage(
     operationId: message.operationId,
     operationKind: vmOperationKindFrom(message.operationKind),
     operationTimeMs: timeFromMessage(message.operationTime),
-    project: projectOrDefault(message.project),
+    project: message.project,
     imageDigest: message.imageDigest,
     ...(message.isImageShared ? { isImageShared: true } : {}),
     epoch: Number(message.epoch),

@@ -8,7 +8,6 @@ import {
   ImageRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { ImageFile, ImageManifest } from "#model/image/image.ts";
-import { projectOrDefault } from "#model/project.ts";
 import { timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { diskFirmwareCodec, diskFormatCodec, imageFileRoleCodec } from "./enum-codec.ts";
 import { savedGuestFromRecord, savedGuestToRecord } from "./template-codec.ts";
@@ -16,7 +15,7 @@ import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 
 export function imageRecordFromMessage(message: ImageRecord): ImageManifest {
   return {
-    project: projectOrDefault(message.project),
+    project: message.project,
     name: message.name,
     digest: message.digest,
     files: message.files.map(fileFromMessage),

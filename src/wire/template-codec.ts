@@ -19,7 +19,7 @@ import { vmSpecFromMessage, vmSpecToMessage, vmSpecToReply } from "./vm-spec-cod
 export function savedMachineToMessage({ hasBaggage, devices, ...machine }: SavedMachine): SavedMachineMessage {
   const processor = { cpuVendor: machine.cpuVendor ?? "", cpuFeatures: [...(machine.cpuFeatures ?? [])] };
   const message = create(SavedMachineSchema, { ...machine, ...processor, baggage: hasBaggage });
-  if (devices !== undefined) message.devices = restoreUnknown(devices, create(GuestDevicesSchema, devices));
+  message.devices = restoreUnknown(devices, create(GuestDevicesSchema, devices));
   return restoreUnknown(machine, message);
 }
 
@@ -51,17 +51,14 @@ function savedMachineFromMessage(message = create(SavedMachineSchema)): SavedMac
     ...(cpuFeatures.length === 0 ? {} : { cpuFeatures }),
     tscKhz,
     hasBaggage: baggage,
-    ...(message.devices && { devices: devicesFromMessage(message.devices) }),
+    devices: devicesFromMessage(message.devices),
   };
   return keepUnknown(machine, message);
 }
 
-function devicesFromMessage(message: GuestDevicesMessage): GuestDevices {
-  const { balloon, generationId, watchdog, networkQueues, vhost, sharedPort, scsi } = message;
-  return keepUnknown(
-    { balloon, generationId, watchdog, networkQueues, vhost, ...(sharedPort && { sharedPort }), ...(scsi && { scsi }) },
-    message,
-  );
+function devicesFromMessage(message: GuestDevicesMessage = create(GuestDevicesSchema)): GuestDevices {
+  const { balloon, generationId, watchdog, networkQueues, vhost } = message;
+  return keepUnknown({ balloon, generationId, watchdog, networkQueues, vhost }, message);
 }
 
 export function savedGuestToRecord(guest: SavedGuest): SavedGuestRecord {

@@ -21,7 +21,6 @@ import {
 import type { PlacementRefusal } from "#model/vm/vm-placement.ts";
 import { type VmExit, vmExitCauses, MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import type { Accelerator, GuestMachine, KeptVm, RuntimeDriver, VmCheck, VmStatus } from "#model/vm/vm.ts";
-import { projectOrDefault } from "#model/project.ts";
 import { optionalTimeFromMessage, optionalTimeToMessage, timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { readinessCodec, vmStateCodec } from "./enum-codec.ts";
 import { refusalToMessage } from "./refusal-codec.ts";
@@ -38,7 +37,7 @@ export interface ReportOrder {
 }
 
 export interface ReportedVmStatus extends VmStatus {
-  /** Absent in records of older versions. */
+  /** Absent where a status is part of an answer, not a report. */
   readonly order?: ReportOrder;
 }
 
@@ -85,9 +84,7 @@ function keptVmFromMessage(message: KeptVmRecord): KeptVm {
   const { vmName, imageDigest, spec } = message;
   const kept: KeptVm = {
     description:
-      spec === undefined
-        ? undefined
-        : { project: projectOrDefault(message.project), vmName, imageDigest, spec: vmSpecFromMessage(spec) },
+      spec === undefined ? undefined : { project: message.project, vmName, imageDigest, spec: vmSpecFromMessage(spec) },
     diskBytes: Number(message.diskBytes),
   };
   return keepUnknown(kept, message);

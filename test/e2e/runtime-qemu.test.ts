@@ -12,9 +12,10 @@ import { connectGuardian } from "#guardian/guardian-client.ts";
 import { findTool } from "#process/find-tool.ts";
 import { isAlive, readIdentity } from "#process/identity.ts";
 import { planQemuArguments } from "#runtime/qemu/plan/qemu-arguments.ts";
-import { planChannels, type QemuPlan } from "#runtime/qemu/plan/qemu-plan.ts";
+import { planChannels } from "#runtime/qemu/plan/qemu-plan.ts";
 import type { Machine } from "#runtime/runtime.ts";
 import { hasRoot } from "#test/support/capability.ts";
+import { aQemuPlan } from "#test/support/instance-note.ts";
 import {
   exitOf,
   launchRequest,
@@ -159,13 +160,7 @@ describe("the QEMU runtime", () => {
     const state = await bench.scene.guardianState();
     assert.ok(state);
     // Sends only the first request of a launch to the guardian.
-    const plan: QemuPlan = {
-      ...{ vmId, vmName, hostname: vmName, accelerator: "tcg", machineType: "q35", vcpus: 1 },
-      memoryBytes: 128 * 1024 * 1024,
-      kernel: { hasInitrd: true },
-      firmware: "bios",
-      ...{ disks: [], network: undefined, traceparent: undefined, hasBaggage: false, hasSeed: false, hasSsh: false },
-    };
+    const plan = aQemuPlan({ vmId, vmName, hostname: vmName, memoryBytes: 2 ** 27, kernel: { hasInitrd: true } });
     const guardian = await connectGuardian({ state, onExited: () => {} });
     await guardian.spawn({
       ...{

@@ -338,7 +338,12 @@ describe("a node", () => {
     const peers = createPeerConnections({ ...joined, trust: () => joined, now: own.now, telemetry });
     const client = peers.client(ControlPlaneService, api.addresses.tcp);
     return {
-      controlPlane: createRemoteControlPlane({ client, instanceId: "second", tracing: telemetry.tracing }),
+      controlPlane: createRemoteControlPlane({
+        client,
+        instanceId: "second",
+        clock: createSystemClock(),
+        tracing: telemetry.tracing,
+      }),
       [Symbol.dispose]: () => peers.close(),
     };
   }

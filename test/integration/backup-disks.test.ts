@@ -17,7 +17,7 @@ import { readKeptVm } from "#runtime/qemu/disks/vm-description.ts";
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";
 import { parseQemuVersion } from "#runtime/qemu/host/qemu-version.ts";
 import { vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
-import { FIRST_VERSION_WITH_DISK_THREAD } from "#runtime/qemu/monitor/nbd-server.ts";
+import { FIRST_VERSION_WITH_DISK_THREAD } from "#runtime/qemu/launch/plan-launch.ts";
 import { query } from "#runtime/qemu/monitor/qmp-query.ts";
 import { createQemuBackups } from "#runtime/qemu/qemu-backups.ts";
 import { awaitBlockJob } from "#runtime/qemu/transfer/block-jobs.ts";
@@ -54,12 +54,11 @@ const DEVICES = {
 
 interface SceneOptions {
   readonly device?: keyof typeof DEVICES;
-  readonly args?: readonly string[];
   /** Of the node's file system. */
   readonly sizeMebibytes?: number;
 }
 
-async function aScene(context: TestContext, { device = "block", args = [], sizeMebibytes }: SceneOptions = {}) {
+async function aScene(context: TestContext, { device = "block", sizeMebibytes }: SceneOptions = {}) {
   const vmsDir = await mkdtemp(join(tmpdir(), "blixard-disks-"));
   if (sizeMebibytes !== undefined)
     await run("mount", ["-t", "tmpfs", "-o", `size=${sizeMebibytes}m`, "blixard-test", vmsDir]);
@@ -73,7 +72,7 @@ async function aScene(context: TestContext, { device = "block", args = [], sizeM
   const disk = ["-blockdev", "driver=qcow2,node-name=disk0,discard=unmap,file.driver=file,file.filename=data"];
   const { execute } = await startBareQemu(context, {
     directory,
-    args: [...threadArgs, ...disk, ...DEVICES[device].args, ...args],
+    args: [...threadArgs, ...disk, ...DEVICES[device].args],
   });
   const root = await temporaryFolder(context);
   const { target, folder } = await prepareScene(context, async () => folderTarget(root));
@@ -331,12 +330,4 @@ it("does not take a disk for lost that a restored VM has only in its settings", 
   await restore.commit();
   const { description } = (await readKeptVm(vmDirectoryOf(vmsDir, vm.vmId))) ?? {};
   assert.deepEqual(description?.spec.disks, disks.slice(0, 1));
-});
-
-it("leaves a guest alone that an older QEMU runs with an I/O thread", async (context) => {
-  const { backUp, assertReleased } = await aScene(context, { args: ["-object", "iothread,id=unused"] });
-  await (!hasThread
-    ? assert.rejects(backUp("one"), { code: "VM_STATE_CONFLICT", hint: /^Restart the VM/ })
-    : backUp("one"));
-  await assertReleased();
 });

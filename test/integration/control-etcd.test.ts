@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Vm } from "#model/vm/vm.ts";
-import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
+import { createTimedHost } from "#test/support/simulated-hosts.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
@@ -18,7 +18,7 @@ function createNode(etcd: TestEtcd, nodeId: string): SimulatedNode {
     nodeId,
     instanceId: `${nodeId}-1`,
     store: etcd.store(),
-    runtime: createSimulatedRuntime({ clock, launchDelayMs: 5, bootDelayMs: 20 }),
+    runtime: createTimedHost(clock, { launch: 5, boot: 20 }).createRuntime(clock),
     clock,
     random: Math.random,
     telemetry: createMemoryTelemetry(),

@@ -87,7 +87,6 @@ async function connectGuest() {
     clock,
     isBusy: () => false,
     onSession: (session) => void acceptConnections(session, accept, clock),
-    onOldAgent() {},
     onFault() {},
   });
   port.greet("the test begins");

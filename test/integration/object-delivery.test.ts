@@ -16,6 +16,7 @@ import type { DerivedKind, Kind } from "#kinds/kind.ts";
 import { noLinks, useOfProject } from "#kinds/links.ts";
 import { projectKind } from "#kinds/project.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
 import { assignmentKey, vmKey } from "#store/kv/keys.ts";
 import { assignmentCodec } from "#store/records/placement-codec.ts";
 import { vmIntentCodec } from "#store/records/vm-codec.ts";
@@ -72,7 +73,12 @@ async function startCluster(context: TestContext) {
       ControlPlaneService,
       createRouterTransport((router) => router.service(ControlPlaneService, { watchObjects })),
     );
-    const remote = createRemoteControlPlane({ client, instanceId: "a", tracing: telemetry.tracing });
+    const remote = createRemoteControlPlane({
+      client,
+      instanceId: "a",
+      clock: createSystemClock(),
+      tracing: telemetry.tracing,
+    });
     let connection = new AbortController();
     const controlPlane = {
       watchObjects: (signal: AbortSignal) => remote.watchObjects(AbortSignal.any([signal, connection.signal])),

@@ -21,8 +21,7 @@ import { file_blixard_v1_orphan, OrphanService } from "#gen/api/blixard/v1/orpha
 import { file_blixard_v1_telemetry, LogLevel, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { file_blixard_v1_template, TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { file_blixard_v1_vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { SavedMachine } from "#model/image/image.ts";
-import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
+import { createRuntimeWithDisks } from "#test/support/simulated-hosts.ts";
 import type { KeyValue } from "#store/kv/key-value-store.ts";
 import { assignmentKey, STORE_PREFIX } from "#store/kv/keys.ts";
 import { OPERATION_RETENTION_MS } from "#store/writes/operations.ts";
@@ -32,7 +31,7 @@ import { createSystemClock } from "#telemetry/system-clock.ts";
 import { noMachines, startApi } from "#test/support/api-server.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { theBackup } from "#test/support/no-backups.ts";
-import { anImage, aRegistration, aReportOrder, aSpec, aStatus } from "#test/support/store-fixtures.ts";
+import { anImage, aRegistration, aReportOrder, aSavedMachine, aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import { type Caller, copiedWeb, movableWeb, runningWeb, webWithOlderDisks } from "#test/support/placed-web.ts";
 
 const services = [
@@ -367,7 +366,7 @@ async function snapshotOfWeb(caller: Caller): Promise<void> {
 }
 
 async function start(context: TestContext): Promise<Caller> {
-  const api = await startApi(context, { trust: true, machines: savableMachines() });
+  const api = await startApi(context, { trust: true, machines: await savableMachines() });
   const createConnection = () => connect(api.addresses.unix);
   const sessionManager = new Http2SessionManager("http://localhost", {}, { createConnection });
   const transport = createGrpcTransport({ baseUrl: "http://localhost", sessionManager });
@@ -382,19 +381,15 @@ async function start(context: TestContext): Promise<Caller> {
 }
 
 /** Each guest that is saved differs from the one before. */
-function savableMachines(): Machines {
+async function savableMachines(): Promise<Machines> {
   let saved = 0;
-  const machine: SavedMachine = {
-    hypervisorVersion: "7.2",
-    accelerator: "tcg",
-    machineType: "microvm",
-    cpu: "some",
-    tscKhz: 0,
-    hasBaggage: false,
-  };
-  const { listSnapshots, changeSnapshots } = createSimulatedRuntime({ clock: createSystemClock() });
+  const machine = aSavedMachine();
+  const runtime = await createRuntimeWithDisks(createSystemClock(), "vm");
   return {
-    ...{ ...noMachines, listSnapshots, changeSnapshots },
+    ...noMachines,
+    // Only one VM gets snapshots in these tests.
+    listSnapshots: () => runtime.listSnapshots("vm"),
+    changeSnapshots: (_vmId, change) => runtime.changeSnapshots("vm", change),
     async saveGuest() {
       const data = [Buffer.alloc(4096, ++saved), Buffer.from("devices")];
       const files = [

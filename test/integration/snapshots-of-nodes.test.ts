@@ -6,14 +6,14 @@ import { createMachineHandler } from "#api/handlers/machine-handler.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { createClusterMachines } from "#peer/cluster-machines.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
-import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
+import { createRuntimeWithDisks } from "#test/support/simulated-hosts.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { noMachines, noPeerRights, traceReaderOf } from "#test/support/api-server.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 
 test("the snapshots of a VM are changed and listed on its node", async () => {
   const clock = createSystemClock();
-  const there = createSimulatedRuntime({ clock });
+  const there = await createRuntimeWithDisks(clock, "vm-1");
   const handler = createMachineHandler({
     diagnose: () => assert.fail("no doctor is needed"),
     machines: { ...noMachines, listSnapshots: there.listSnapshots, changeSnapshots: there.changeSnapshots },

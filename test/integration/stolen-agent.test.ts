@@ -12,6 +12,7 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { TunnelEndpoint } from "#model/network/network.ts";
 import { joinCluster } from "#peer/join-cluster.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
 import { connect } from "#sdk/main.ts";
 import { assignmentKey } from "#store/kv/keys.ts";
 import { assignmentCodec } from "#store/records/placement-codec.ts";
@@ -60,7 +61,12 @@ async function stealAgent(context: TestContext) {
   const client = <S extends DescService>(service: S, ...interceptors: Interceptor[]) =>
     createClient(service, transport(interceptors));
   const tracing = scene.api.telemetry.tracing;
-  const controlPlane = createRemoteControlPlane({ client: client(ControlPlaneService), instanceId: "first", tracing });
+  const controlPlane = createRemoteControlPlane({
+    client: client(ControlPlaneService),
+    instanceId: "first",
+    clock: createSystemClock(),
+    tracing,
+  });
   return { ...scene, joined, transport, client, controlPlane };
 }
 

@@ -217,7 +217,7 @@ describe("a VM with a complete copy", () => {
     host.rotDisks(intent.id);
     await request(cluster, ({ requestScrub }) => requestScrub({ vm: "db", repair: false }));
     await request(cluster, ({ migrations }) => migrations.migrate({ vm: "db", node: "" }), 60_000);
-    const rotted = host.disksOf(intent.id).map(({ hasRotted = false }) => hasRotted);
+    const rotted = host.disksOf(intent.id).map(({ hasRotted }) => hasRotted);
     assert.deepEqual([vmOf(cluster, "db").status.nodeId, rotted], [id, [false, true]]);
     assert.deepEqual(cluster.violations, []);
   });
@@ -264,7 +264,7 @@ describe("a VM with a complete copy", () => {
     assert.deepEqual([repaired.isRepair, repaired.scrub, differing()], [true, undefined, []]);
     await cluster.pass(60_000);
     assert.deepEqual(
-      host.disksOf(intent.id).map(({ hasRotted = false }) => hasRotted),
+      host.disksOf(intent.id).map(({ hasRotted }) => hasRotted),
       [false, true],
     );
     const deleted = ask(cluster, ({ olderDisks }) => olderDisks.delete({ vm: "db", node, epoch }));

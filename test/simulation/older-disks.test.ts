@@ -100,7 +100,7 @@ describe("the last good disks", () => {
     await cluster.pass(60_000);
     const { status } = vmOf(cluster, "db");
     assert.deepEqual([status.state, status.reason], ["lost", "copy_incomplete"]);
-    assert.match(olderOf(cluster)[0]?.reason ?? "", /reports that a disk is missing/);
+    assert.match(olderOf(cluster)[0]?.reason ?? "", /reports that \S+\/data was overwritten/);
     first.start();
     await assertWhole(cluster, first);
   });

@@ -1,19 +1,24 @@
 /** An agent with simulated machines and a manual clock. */
+import assert from "node:assert/strict";
 import type { MaterializedImage } from "#model/image/image.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { LaunchRequest, Machine, RecoveredMachine, Runtime } from "#runtime/runtime.ts";
-import { createSimulatedRuntime, type SimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
+import type { SimulatedGuest } from "#runtime/simulated/simulated-host.ts";
 import { createFakeControlPlane, type FakeControlPlane, noPeerNodes } from "#test/support/agent-fixtures.ts";
 import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { createTimedHost } from "#test/support/simulated-hosts.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { type Agent, type AgentOptions, createAgent } from "#agent/agent.ts";
+import { readHostTotals } from "#agent/usage/host-totals.ts";
 
 export interface AgentBench {
   readonly clock: ManualClock;
   readonly telemetry: MemoryTelemetry;
   readonly controlPlane: FakeControlPlane;
-  readonly runtime: SimulatedRuntime;
+  readonly runtime: Runtime;
+  /** Fails if the VM has no guest. */
+  guest(vmId: string): SimulatedGuest;
   readonly launches: LaunchRequest[];
   readonly removed: string[];
   readonly agent: Agent;
@@ -42,7 +47,8 @@ export function createAgentBench(
   const clock = createManualClock();
   const telemetry = createMemoryTelemetry({ now: () => clock.now() });
   const controlPlane = createFakeControlPlane();
-  const simulated = createSimulatedRuntime({ clock, launchDelayMs: 20, bootDelayMs, stopDelayMs });
+  const host = createTimedHost(clock, { launch: 20, boot: bootDelayMs, shutdown: stopDelayMs });
+  const simulated = host.createRuntime(clock);
   const launches: LaunchRequest[] = [];
   const removed: string[] = [];
   const runtime: Runtime = {
@@ -92,6 +98,7 @@ export function createAgentBench(
     openGuestEndpoint: options.openGuestEndpoint,
     clock,
     readUptimeMs: () => clock.monotonicMs(),
+    readHostTotals,
     random: () => 0.5,
     newInstanceId: () => `run-${instances++}`,
     telemetry,
@@ -106,6 +113,7 @@ export function createAgentBench(
     telemetry,
     controlPlane,
     runtime: simulated,
+    guest: (vmId) => host.guests.get(vmId) ?? assert.fail(`VM ${vmId} has no guest`),
     launches,
     removed,
     agent,

@@ -11,7 +11,7 @@ import { createMachineEvents } from "#runtime/machine-events.ts";
 import type { Machine, MachineUsage } from "#runtime/runtime.ts";
 import { createSimulatedChannel } from "#runtime/simulated/simulated-channel.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { anImage } from "./store-fixtures.ts";
+import { anImage, aSavedMachine } from "./store-fixtures.ts";
 
 export interface FakeControlPlane extends ControlPlane {
   readonly reports: readonly VmStatus[];
@@ -48,7 +48,6 @@ export function createFakeControlPlane(image: ImageManifest = anImage()): FakeCo
       mustFence,
       servers: [],
       serverPart: undefined,
-      written: false,
       registerAgain,
       accessRevision: 0n,
     };
@@ -187,7 +186,7 @@ export function aMachine(script: MachineScript): Machine {
     publishedPorts: [],
     events: stream.events,
     migration: {
-      state: undefined,
+      state: { machine: aSavedMachine(), bootMs: 0 },
       send: () => Promise.reject(new Error("not asked for here")),
       openArrival: () => Promise.reject(new Error("not asked for here")),
       arrive: async () => {},

@@ -15,6 +15,7 @@ import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
@@ -27,6 +28,7 @@ import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
 
 export interface FakeServices {
   readonly vms?: Partial<ServiceImpl<typeof VmService>>;
+  readonly guests?: Partial<ServiceImpl<typeof GuestService>>;
   readonly images?: Partial<ServiceImpl<typeof ImageService>>;
   readonly nodes?: Partial<ServiceImpl<typeof NodeService>>;
   readonly orphans?: Partial<ServiceImpl<typeof OrphanService>>;
@@ -113,6 +115,7 @@ export class FakeNode implements AsyncDisposable {
     const options = { interceptors: [record] };
     router.service(ExplainService, services.explain ?? {}, options);
     router.service(VmService, services.vms ?? {}, options);
+    router.service(GuestService, services.guests ?? {}, options);
     const listImages = (): { images: { name: string }[] } => ({ images: [{ name: "demo" }] });
     router.service(ImageService, { listImages, ...services.images }, options);
     router.service(TemplateService, services.templates ?? {}, options);

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Duplex } from "node:stream";
 import { AgentLink, type AgentLinkOptions } from "#runtime/qemu/guest/agent-link.ts";
-import { parseInstanceNote } from "#runtime/qemu/plan/instance-note.ts";
+import { anInstanceNote } from "./instance-note.ts";
 import { AgentPort, type AgentSession } from "#runtime/qemu/channel/agent-port.ts";
 import { agentProgram } from "#runtime/qemu/seed/agent-program.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -66,7 +66,7 @@ export async function startNativeAgent(options: NativeAgentOptions = {}): Promis
 /** Begins a session with any agent. */
 export async function greetAgent(stream: Duplex): Promise<{ readonly session: AgentSession }> {
   const { promise, resolve: onSession } = Promise.withResolvers<AgentSession>();
-  const ignored = { isBusy: () => false, onOldAgent() {}, onFault() {} };
+  const ignored = { isBusy: () => false, onFault() {} };
   new AgentPort({ stream, clock: createSystemClock(), onSession, ...ignored }).greet("");
   return { session: await promise };
 }
@@ -82,7 +82,7 @@ export function linkTo(stream: Duplex, options: Partial<AgentLinkOptions> = {}):
   const reports: string[] = [];
   const link = new AgentLink({
     vmId: "vm",
-    note: parseInstanceNote({ expectsAgent: true }),
+    note: anInstanceNote({ expectsAgent: true }),
     ageSeconds: () => 1e9,
     clock: createSystemClock(),
     tasks: strictTasks(),

@@ -52,7 +52,7 @@ export class ScriptedAgent {
   }
 
   #take(piece: Buffer): void {
-    const id = /^.\{"blixard":2,"type":"hello","id":"(\w+)"/.exec(piece.toString())?.[1];
+    const id = /^.\{"blixard":1,"type":"hello","id":"(\w+)"/.exec(piece.toString())?.[1];
     if (id !== undefined && this.answersHello) {
       this.sessions++;
       this.requests.clear();

@@ -137,5 +137,6 @@ export function aStatus(overrides: Partial<VmStatus> = {}): VmStatus & { readonl
 
 export function aSavedMachine(overrides: Partial<SavedMachine> = {}): SavedMachine {
   const machine = { hypervisorVersion: "7.2", accelerator: "tcg", machineType: "microvm", cpu: "qemu64" } as const;
-  return { ...machine, tscKhz: 0, hasBaggage: false, ...overrides };
+  const devices = { balloon: false, generationId: "", watchdog: false, networkQueues: 1, vhost: false };
+  return { ...machine, tscKhz: 0, hasBaggage: false, devices, ...overrides };
 }

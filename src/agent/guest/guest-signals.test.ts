@@ -39,9 +39,9 @@ test("a pause, a full disk and a suspension halt the guest, each with its cause"
   await bench.assign(request(2, "pause", "paused"));
   await bench.clock.advance(4000);
   await bench.assign(request(3, "resume", "running"));
-  bench.runtime.failDisk("vm-1", { reason: "disk_full", disk: "root", message: "No space left" });
+  bench.guest("vm-1").failDisk({ reason: "disk_full", disk: "root", message: "No space left" });
   await bench.clock.advance(3000);
-  bench.runtime.repairDisk("vm-1");
+  bench.guest("vm-1").repairDisk();
   await bench.assign(request(4, "suspend", "stopped"));
   await bench.clock.advance(9000);
   await bench.assign(request(5, "resume", "running"));

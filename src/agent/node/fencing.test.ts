@@ -93,7 +93,7 @@ describe("an agent of a cluster with other nodes", () => {
     bench.controlPlane.fail("heartbeat", new BlixardError("LEASE_LOST", "gone"));
     await bench.clock.advance(6_000);
     assert.ok(bench.controlPlane.registrations > 2);
-    bench.runtime.endGuest("vm-1", "fenced");
+    bench.guest("vm-1").end("fenced");
     await bench.clock.advance(60_000);
     assert.equal(bench.launches.length, 1, "the node has registered, but nobody said that the VM is still its own");
     bench.controlPlane.fail("heartbeat", undefined);

@@ -6,7 +6,7 @@
  */
 import { nodeHeartbeatMissed } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { toBlixardError } from "#base/errors.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
@@ -57,8 +57,6 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   const stopped = new AbortController();
   let last: Heartbeat | undefined;
   let leaseId: string | undefined;
-  /** The registration says that this node writes heartbeats. */
-  let isWritten = false;
   /** The lease was lost, and the steps after a registration are not complete yet. */
   let isAway = false;
   /**
@@ -83,19 +81,11 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     return grant;
   }
 
-  async function renew(held: string): Promise<LeaseGrant> {
-    const grant = await controlPlane.heartbeat(held);
-    if (grant.written || !isWritten) return grant;
-    // A server of an older version only renews the lease, so the other servers would consider this node lost.
-    throw new BlixardError("LEASE_LOST", "the heartbeat was not written: this node has to register again");
-  }
-
   async function register(fenced: boolean, absenceMs?: number): Promise<LeaseGrant> {
     // After a planned stop, the machine may reboot or get another data directory.
     const sent = absenceMs === undefined ? registration() : { ...registration(), location: undefined };
     const grant = await confirm(() => controlPlane.register(sent, fenced, absenceMs));
     knownAs = changingPartOf(sent);
-    isWritten = grant.written;
     isKnownAsFenced = fenced;
     return grant;
   }
@@ -108,7 +98,9 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
 
   async function beat(): Promise<void> {
     const held = leaseId;
-    await agree(held === undefined ? await register(isKnownAsFenced) : await confirm(() => renew(held)));
+    await agree(
+      held === undefined ? await register(isKnownAsFenced) : await confirm(() => controlPlane.heartbeat(held)),
+    );
     if (!isAway) return;
     isAway = false;
     options.onReturned();

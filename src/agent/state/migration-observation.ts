@@ -16,18 +16,19 @@ export function guestSent(observed: VmObservation, assignment: VmAssignment, now
   return enterState(observed, "paused", GUEST_SENT, message, nowMs);
 }
 
-/** The VM stays, and its guest runs here. */
+/** The VM stays here. @param phase `paused`: its guest may still be halted */
 export function migrationCalledOff(
   before: VmObservation,
   { migration }: VmAssignment,
-  failure: string,
+  { failure, phase }: { readonly failure: string; readonly phase: "ready" | "paused" },
   nowMs: number,
 ): VmObservation {
   const observed = { ...before, failedMigration: migration?.epoch ?? 0 };
   if (observed.state !== "migrating" && observed.reason !== GUEST_SENT) return observed;
-  const running = enterState(observed, "running", MIGRATION_FAILED, `it could not move: ${failure}`, nowMs);
+  const state = phase === "ready" ? "running" : "paused";
+  const next = enterState(observed, state, MIGRATION_FAILED, `it could not move: ${failure}`, nowMs);
   const { machine } = observed;
-  return machine === undefined ? running : { ...running, machine: { ...machine, phase: "ready" } };
+  return machine === undefined ? next : { ...next, machine: { ...machine, phase } };
 }
 
 export function guestOffered(observed: VmObservation): VmObservation {

@@ -143,6 +143,9 @@ function planAssignment(assignment: VmAssignment, observed: VmObservation, nowMs
   const receives = isReceiver(assignment) && (!keepsCopy(assignment) || isOffered || observed.machine !== undefined);
   if (receives) return planReceiver(observed);
   if (keepsCopy(assignment)) return planKeeper(observed, nowMs);
+  // Also if the guest is halted or has ended: only the control plane knows whether it has left already.
+  const isMoving = isSender(assignment) && assignment.migration?.epoch !== observed.failedMigration;
+  if (isMoving && observed.machine?.phase !== "arriving") return { kind: "migrate" };
   if (observed.machine !== undefined) return planMachine(assignment, observed, observed.machine, nowMs);
   if (assignment.desiredState === "stopped") {
     return observed.state === "stopped" && observed.rest?.kind !== "waiting" && isSettled(assignment, observed)
@@ -188,8 +191,6 @@ function planMachine(
   nowMs: number,
 ): VmStep {
   if (machine.phase === "arriving") return { kind: "continue" };
-  // Also if the guest is halted: only the control plane knows whether it has left already.
-  if (isSender(assignment) && assignment.migration?.epoch !== observed.failedMigration) return { kind: "migrate" };
   if (assignment.desiredState === "stopped") {
     return assignment.operationKind === "suspend"
       ? { kind: "suspend" }

@@ -39,7 +39,7 @@ export async function markDisksAsRun(disks: DiskSets, { vmId, epoch, spec }: VmA
  * Makes the VM's directory one that another node may overwrite: with a copy, or with the disks of a guest that moves.
  * @throws BlixardError VM_STATE_CONFLICT if a restored store has forgotten that the VM has started from this copy
  */
-export async function claimEmptyDisks(disks: DiskSets, assignment: VmAssignment, hasDisks: boolean): Promise<void> {
+export async function claimEmptyDisks(disks: DiskSets, assignment: VmAssignment): Promise<void> {
   const { vmId, vmName, epoch, restoredEpoch, spec } = assignment;
   if (!hasLastingData(spec)) return;
   const mark = await disks.readMark(vmId);
@@ -48,8 +48,7 @@ export async function claimEmptyDisks(disks: DiskSets, assignment: VmAssignment,
       throw new BlixardError("VM_STATE_CONFLICT", `VM ${vmName} has run on these disks, so they are kept`);
     return;
   }
-  // Disks without a mark are from an earlier release.
-  if (mark !== undefined || !hasDisks) await setDisksAside(disks, assignment);
+  await setDisksAside(disks, assignment);
   // The node has set them aside after a crash, because it had not reported them yet. Or the guest has left them for its copy.
   const isOwn = (set: SetAsideDisks): boolean => (set.epoch === epoch && !set.hasRun) || set.epoch === restoredEpoch;
   const own = (await disks.list(vmId)).findLast(isOwn);

@@ -32,7 +32,7 @@ async function prepareCopy(context: StepContext, order: StepOrder, signal: Abort
   const { assignment, trace } = order;
   const { vmId, project, vmName, spec, epoch, rootResetTimeMs, restoredEpoch } = assignment;
   const { hasDisks } = vm.life.observed;
-  await claimEmptyDisks(runtime.diskSets, assignment, hasDisks);
+  await claimEmptyDisks(runtime.diskSets, assignment);
   await readSetAsideDisks(context);
   const files = await image.materialize(assignment, trace, signal);
   try {

@@ -30,31 +30,48 @@ import { volumesKeyOf } from "#model/vm/vm-volumes.ts";
 import { withMachineVolumes } from "../state/volume-observation.ts";
 
 /** Sends the guest to another node. It continues here if that fails. */
-export async function migrate({ vm, environment }: StepContext, order: StepOrder, signal: AbortSignal): Promise<void> {
+export async function migrate(context: StepContext, order: StepOrder, signal: AbortSignal): Promise<void> {
+  const { vm, environment } = context;
   const { assignment } = order;
   const { clock } = environment;
-  const target = machineOf(vm);
-  const mayMove = vm.life.observed.machine?.phase === "ready";
-  vm.observe(mayMove ? migrationBegan(vm.life.observed, assignment, clock.now()) : vm.life.observed);
-  const send = (): Promise<MigrationEnd> => sendGuest(environment, order, target, mayMove, signal);
-  const sent = await (assignment.migration?.swap ? send() : vm.copier.without("a migration began", send));
-  const exit = vm.machine === target ? undefined : vm.life.observed.lastExit;
-  // Whatever failed first was only a consequence.
-  const end =
-    sent.kind === "called_off" && exit !== undefined
-      ? { ...sent, failure: `${exitMeanings[exit.cause].message} during the transfer` }
-      : sent;
+  const target = vm.machine;
+  const end = await transferGuest(context, order, signal);
   if (end.kind === "arrived") vm.observe(guestSent(vm.life.observed, assignment, clock.now()));
   if (!(await endMigration(environment, assignment, end, vm.stopped))) {
     // The other node has the VM. This one is about to be told to give it up.
     await unlessAborted(new Promise(() => undefined), signal).catch(() => undefined);
     return;
   }
-  if (vm.machine !== target) return;
-  if (assignment.migration?.sendsSnapshots === true) await unlessStopped(vm, target.diskCopy.end());
-  await unlessStopped(vm, target.resume());
   const failure = end.kind === "called_off" ? end.failure : "it was called off";
-  vm.observe(migrationCalledOff(vm.life.observed, assignment, failure, clock.now()));
+  let phase: "ready" | "paused" = "paused";
+  try {
+    if (target === undefined || vm.machine !== target) return;
+    if (assignment.migration?.sendsSnapshots === true) await unlessStopped(vm, target.diskCopy.end());
+    await unlessStopped(vm, target.resume());
+    phase = "ready";
+  } finally {
+    // This step is not repeated, because the migration is over. A guest that counts as paused is resumed by the next one.
+    vm.observe(migrationCalledOff(vm.life.observed, assignment, { failure, phase }, clock.now()));
+  }
+}
+
+async function transferGuest(
+  { vm, environment }: StepContext,
+  order: StepOrder,
+  signal: AbortSignal,
+): Promise<MigrationEnd> {
+  const { assignment } = order;
+  const target = vm.machine;
+  if (target === undefined) return { kind: "called_off", failure: "its guest has ended" };
+  const mayMove = vm.life.observed.machine?.phase === "ready";
+  vm.observe(mayMove ? migrationBegan(vm.life.observed, assignment, environment.clock.now()) : vm.life.observed);
+  const send = (): Promise<MigrationEnd> => sendGuest(environment, order, target, mayMove, signal);
+  const sent = await (assignment.migration?.swap ? send() : vm.copier.without("a migration began", send));
+  const exit = vm.machine === target ? undefined : vm.life.observed.lastExit;
+  // Whatever failed first was only a consequence.
+  return sent.kind === "called_off" && exit !== undefined
+    ? { ...sent, failure: `${exitMeanings[exit.cause].message} during the transfer` }
+    : sent;
 }
 
 /** Creates the machine for a guest that another node sends. */
@@ -65,7 +82,7 @@ export async function receive(context: StepContext, order: StepOrder, signal: Ab
   const { migration } = order.assignment;
   try {
     if (offer.epoch !== migration?.epoch) throw new BlixardError("VM_STATE_CONFLICT", "the migration was called off");
-    await claimEmptyDisks(environment.runtime.diskSets, order.assignment, false);
+    await claimEmptyDisks(environment.runtime.diskSets, order.assignment);
     const arriving = await receiveMachine(environment, order, image, offer.state, signal);
     const bootTimeoutMs = bootTimeoutOf(order.assignment, environment.capabilities.accelerator);
     const timeMs = environment.clock.now();
@@ -140,12 +157,7 @@ async function sendGuest(
   try {
     const haltTimeMs = await telemetry.tracing.span(vmMigrate, { attributes, parent, links: trace.links }, async () => {
       const { state } = machine.migration;
-      if (!mayMove || state === undefined) {
-        throw new BlixardError(
-          "VM_STATE_CONFLICT",
-          `the guest ${mayMove ? "was started by another version" : "does not run"}`,
-        );
-      }
+      if (!mayMove) throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
       const send = async (until: AbortSignal): Promise<number> => {
         await prepareReceiver(environment, vmId, migration, state, until);
         return machine.migration.send(peerNodes.connect(vmId, migration), until, {

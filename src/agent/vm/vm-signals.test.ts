@@ -58,7 +58,7 @@ describe("the signals of a VM", () => {
   test("have a separate trace for a restart, with a link to the creation", async (t) => {
     const bench = createAgentBench(t);
     await bench.start(anAssignment());
-    bench.runtime.endGuest("vm-1", "panic");
+    bench.guest("vm-1").end("panic");
     await bench.clock.advance(500);
     const waiting = bench.controlPlane.lastReport("vm-1");
     assert.equal(waiting?.state, "failed");
@@ -90,7 +90,7 @@ describe("the signals of a VM", () => {
   test("contain each event in the trace of its cause", async (t) => {
     const bench = createAgentBench(t);
     await bench.start(anAssignment());
-    bench.runtime.endGuest("vm-1", "panic");
+    bench.guest("vm-1").end("panic");
     await bench.clock.advance(3000);
     const stop = { traceId: "c".repeat(32), spanId: "d".repeat(16), sampled: true };
     await bench.assign(anAssignment({ desiredState: "stopped", generation: 2, operationKind: "stop", cause: stop }));
@@ -183,7 +183,7 @@ describe("the signals of a VM", () => {
     const seen = () => [vmFailed, vmRecoveries].map((metric) => bench.telemetry.value(metric, names));
     await bench.start(anAssignment());
     assert.deepEqual(seen(), [0, 0], "a rate sees the first time only after a zero");
-    bench.runtime.endGuest("vm-1", "panic");
+    bench.guest("vm-1").end("panic");
     await bench.clock.advance(0);
     assert.deepEqual(seen(), [1, 0]);
     await bench.clock.advance(3000);

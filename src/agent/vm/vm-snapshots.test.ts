@@ -1,9 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
+import { unlessAborted } from "#base/waiting.ts";
 import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
+import type { Machine } from "#runtime/runtime.ts";
 import { createAgentBench } from "#test/support/agent-bench.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
+import { aLaunchRequest } from "#test/support/simulated-hosts.ts";
 
 const data = { name: "data", sizeBytes: 1 << 20, kind: "persistent" } as const;
 const change = (kind: SnapshotChange["kind"], operationId: string): SnapshotChange => ({
@@ -30,7 +33,12 @@ test("a snapshot is created while the VM runs, and restored only while it is sto
 });
 
 test("the status of a VM names its snapshots, also those that an earlier daemon did not report", async (t) => {
-  const { agent, assign, controlPlane, runtime, start } = createAgentBench(t);
+  const { agent, assign, clock, controlPlane, runtime, start } = createAgentBench(t);
+  const [earlier] = await Promise.all([
+    runtime.launch(aLaunchRequest("vm-1"), new AbortController().signal),
+    clock.advance(1000),
+  ]);
+  await earlier.shutdown({ timeoutMs: 0, force: true });
   await runtime.changeSnapshots("vm-1", { kind: "create", name: "unreported", operationId: "earlier" });
   await start(anAssignment({}, { disks: [data] }));
   const reported = () => controlPlane.lastReport("vm-1")?.snapshots;
@@ -73,6 +81,13 @@ test("a complete copy gets each snapshot, and stops counting before one is made 
   const spec = { disks: [data], diskCopies: 2 } as const;
   const route = { fromNodeId: "node-1", toNodeId: "node-2", toAddress: "[fd00::2]:7001" };
   const diskCopy = { ...route, epoch: 2, state: "complete", timeMs: Date.now(), reason: "" } as const;
+  const launch = runtime.launch.bind(runtime);
+  // There is no second node, so the machine only pretends to have the copy.
+  t.mock.method(runtime, "launch", async (...request: Parameters<typeof launch>): Promise<Machine> => {
+    const machine = await launch(...request);
+    const keep = (signal: AbortSignal) => unlessAborted(new Promise<never>(() => undefined), signal);
+    return { ...machine, diskCopy: { ...machine.diskCopy, begin: async () => 0, keep } };
+  });
   await start(anAssignment({}, spec));
   await assign(anAssignment({ diskCopy }, spec));
   const steps: string[] = [];

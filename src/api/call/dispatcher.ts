@@ -19,7 +19,7 @@ import { type CallShareLimits, createCallShares } from "./call-shares.ts";
 import { type CallTelemetry, OTHER_METHOD } from "./call-telemetry.ts";
 import { statusNameOf } from "./errors.ts";
 import { carriesGuestTraffic, createGuestTraffic } from "./guest-traffic.ts";
-import { type CallRules, foreignRules, rulesOf } from "./method-rules.ts";
+import { type CallRules, foreignRules, rulesOnNode } from "./method-rules.ts";
 import { contentTypeOf, headerOf, pathOf } from "./request-headers.ts";
 import { planSpanPlace, SAMPLING_HEADER } from "./trace-headers.ts";
 import { destroy } from "./write-response.ts";
@@ -235,13 +235,8 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
 /** The handlers by path. */
 function createTable({ handlers, forwardedPaths, unknown }: DispatcherRoutes) {
   const entries = handlers.map((handler) => {
-    const rules = rulesOf(handler.method);
-    // Calls of nodes are refused here instead of being forwarded.
-    const own: CallRules =
-      forwardedPaths.has(handler.requestPath) && rules.requiredRole !== "node"
-        ? { ...rules, requiredRole: "public", audited: false }
-        : rules;
-    return [handler.requestPath, { handler, rules: own, name: handler.requestPath.slice(1) }] as const;
+    const rules = rulesOnNode(handler.method, forwardedPaths.has(handler.requestPath));
+    return [handler.requestPath, { handler, rules, name: handler.requestPath.slice(1) }] as const;
   });
   return { handlers: new Map(entries), unknown };
 }

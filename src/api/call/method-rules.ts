@@ -66,3 +66,9 @@ export function rulesOf(method: DescMethod): CallRules {
     unrepeatable,
   };
 }
+
+/** @param isForwarded a server answers the call, and checks its caller. Calls of nodes are refused here instead */
+export function rulesOnNode(method: DescMethod, isForwarded: boolean): CallRules {
+  const rules = rulesOf(method);
+  return isForwarded && rules.requiredRole !== "node" ? { ...rules, requiredRole: "public", audited: false } : rules;
+}

@@ -63,7 +63,7 @@ export function createMembershipHandler(options: MembershipHandlerOptions): Serv
         if (access === "server") return { role: CallerRole.SERVER };
         return access === "node" ? { role: CallerRole.NODE } : grantsToMessage(access);
       });
-      return { roles: grants.map(({ role }) => role), grants, accessRevision: view.accessRevision };
+      return { grants, accessRevision: view.accessRevision };
     },
   };
 }

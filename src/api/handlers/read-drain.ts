@@ -16,8 +16,8 @@ export interface DrainSource {
   readonly nodeId: string;
   readonly maximumVmsPerNode: number;
   readonly images: Pick<ChunkReader, "keptManifests">;
-  /** Digests of the images on the node with this API address. Undefined: it cannot tell. @throws if it does not answer */
-  readonly imagesAt: (address: string, signal: AbortSignal) => Promise<readonly string[] | undefined>;
+  /** Digests of the images on the node with this API address. @throws if it does not answer */
+  readonly imagesAt: (address: string, signal: AbortSignal) => Promise<readonly string[]>;
 }
 
 export interface Drain {

@@ -7,7 +7,7 @@ import { BlixardError } from "#base/errors.ts";
 import { matchJson, parseJson } from "#base/json.ts";
 import type { BackupSummary } from "#model/backup/archive.ts";
 
-/** Of the target and of each manifest. A release reads its own and all earlier ones. */
+/** Of the target and of each manifest. */
 export const FORMAT_VERSION = 1;
 export const CHUNK_BYTES = 2 * 2 ** 20;
 export const CHUNKS_IN_PAGE = 2048;

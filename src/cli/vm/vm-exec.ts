@@ -69,7 +69,7 @@ export async function execInGuest(
   }
 }
 
-/** Whether SSH is the only way. An older node has no calls for commands and files. */
+/** Whether SSH is the only way. */
 export function lacksAgent(error: unknown): boolean {
-  return ["GUEST_AGENT_MISSING", "UNIMPLEMENTED"].includes(fromRpcError(error).code);
+  return fromRpcError(error).code === "GUEST_AGENT_MISSING";
 }

@@ -95,7 +95,7 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
         signal.throwIfAborted();
         const { code, hint } = toBlixardError(cause);
         if (code === "BACKUP_KEY_WRONG" && sent.key !== spec.key) return;
-        // It says nothing about the target that a node is away, or has an older release.
+        // A node that is away says nothing about the target.
         if (!code.startsWith("BACKUP_")) return;
         throw new BlixardError(code, `node ${id} cannot use the target`, {
           cause,

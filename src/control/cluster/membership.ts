@@ -18,7 +18,7 @@ import { isServer } from "../access/node-rights.ts";
 import { liveNodes } from "./node-gateway.ts";
 
 export interface JoinInput extends NodeSubject {
-  /** Version of the node's package. Empty if an older node does not send it. */
+  /** Version of the node's package. */
   readonly version: string;
   readonly token: string;
   readonly requestPem: string;
@@ -100,7 +100,7 @@ export function createMembership({ repository, issuer, clock, view }: Membership
         if (token.use !== undefined && !isKnown) throw nodeWasRemoved(node.nodeId);
         if (token.neverServer === true && !isKnown) checkNeverServer(view(), node.nodeId, nowMs, previous);
         // The token can still be used by another version of the program.
-        if (version !== "") checkRelease({ id: node.nodeId, version }, liveNodes(view()));
+        checkRelease({ id: node.nodeId, version }, liveNodes(view()));
         const use = token.use ?? { timeMs: nowMs, name: node.nodeId, keyFingerprint };
         return { token: { previous: stored, next: { ...token, use } } };
       });

@@ -101,7 +101,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
   const { nodeId, instanceId, nodes, assignments, statuses, images, migrations, diskCopies, clock, cache, turns } =
     options;
 
-  function grant({ leaseId, ttlMs, written }: Pick<NodeLease, "leaseId" | "ttlMs" | "written">): LeaseGrant {
+  function grant({ leaseId, ttlMs }: Pick<NodeLease, "leaseId" | "ttlMs">): LeaseGrant {
     const view = cache.snapshot();
     const { registrations, serverParts } = view;
     return {
@@ -110,7 +110,6 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       mustFence: registrations.size > 1 && !isOnlyServer(view, nodeId),
       servers: view.serverAddresses(),
       serverPart: serverParts.get(nodeId)?.value,
-      written,
       registerAgain: false,
       accessRevision: view.accessRevision,
       trust: view.authorities.nodes.length === 0 ? undefined : wantedTrust(view.authorities, "nodes"),
@@ -172,10 +171,10 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     async heartbeat(leaseId) {
       // A leader that was cut off or frozen renews leases by itself. After a call that needs a majority, the renewal
       // reaches the true leader, or a later one has started the lease again.
-      const written = await nodes.confirmHeartbeat(nodeId, leaseId);
+      await nodes.confirmHeartbeat(nodeId, leaseId);
       const { ttlMs } = await nodes.renew(leaseId);
       const [isLong, mustBeLong] = [ttlMs >= PLANNED_ABSENCE_MS, isIndispensable(cache.snapshot(), nodeId)];
-      const granted = grant({ leaseId, ttlMs: isLong && !mustBeLong ? LEASE_TTL_MS : ttlMs, written });
+      const granted = grant({ leaseId, ttlMs: isLong && !mustBeLong ? LEASE_TTL_MS : ttlMs });
       return { ...granted, registerAgain: isLong !== mustBeLong };
     },
     watchAssignments,

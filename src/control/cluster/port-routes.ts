@@ -70,8 +70,8 @@ export function createPortRoutes({ cache, clock }: PortRoutesOptions): PortRoute
 }
 
 /**
- * Only for running guests. Two VMs may have the same port from before ports were exclusive; the older one then keeps
- * it. Pure.
+ * Only for running guests. An adopted orphan has not passed the scheduler, so two VMs may have the same port. The older
+ * one then keeps it. Pure.
  */
 export function planPortRoutes(view: Pick<StoreView, "publishingVmIds" | "vm" | "node">): readonly PortRoute[] {
   const vms = [...view.publishingVmIds].flatMap((vmId) => view.vm(vmId) ?? []);

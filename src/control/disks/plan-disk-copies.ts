@@ -82,7 +82,6 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
         placement: placed,
         toNodeId: to.id,
         sender,
-        // Releases without copies only see a VM that must not run.
         receiver: { ...planAssignment(intent, undefined, epoch), desiredState: "stopped" },
         // It may keep older disks, beside which the copy is made.
         receiverRevision: view.assignment(to.id, vmId)?.modRevision ?? 0n,

@@ -7,7 +7,7 @@ import { type VmExit, exitMeanings } from "#model/vm/vm-exit.ts";
 import type { Vm, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { planRestart } from "#model/vm/restart-policy.ts";
-import { creationOf, exitsOf } from "#model/vm/vm-history.ts";
+import { exitsOf } from "#model/vm/vm-history.ts";
 import { expireTimeOf } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
@@ -26,7 +26,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
   return {
     summary: summarize(vm, placements) + lifetimeSentence(vm),
     entries: inOrder([
-      ...operationsOf(vm).map(operationEntry),
+      ...intent.operations.map(operationEntry),
       ...nodeEntriesDuring(view, placements),
       ...placements.map((event) => placementEntry(event, vm)),
       ...failedMigration(vm),
@@ -57,14 +57,9 @@ const operationVerbs: Readonly<Record<VmOperationKind, string>> = {
   delete: "deleted",
 };
 
-/** Records of older versions may not contain the creation. */
-function operationsOf({ intent }: Vm): readonly VmOperation[] {
-  return [...new Set([...intent.operations, creationOf(intent)])];
-}
-
 // --- Where it runs -----------------------------------------------------------------
 
-/** Newest first. Records of older versions contain only the last decision. */
+/** Newest first. A VM that was adopted, or restored from the trash, has no history yet. */
 function placementsOf({ placement }: Vm): readonly PlacementEvent[] {
   if (placement === undefined || placement.history.length > 0) return placement?.history ?? [];
   const { timeMs, nodeId, refusals, move } = placement;

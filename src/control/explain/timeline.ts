@@ -26,7 +26,7 @@ export function inOrder(entries: readonly TimelineEntry[]): readonly TimelineEnt
 /** Two loops write the loss of a node and the moves of its VMs, in any order. */
 export const SAME_MOMENT_MS = 10_000;
 
-/** Records of older versions do not contain the user. */
+/** Not every change has a caller. */
 export function actorOf(caller = ""): string {
   return caller === "" ? "somebody" : caller;
 }

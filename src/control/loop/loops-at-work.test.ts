@@ -4,7 +4,7 @@ import { describe, test } from "node:test";
 import { schedulerQueueAge, schedulerQueueSize, vmCount, vmPlacementAttempts } from "#gen/telemetry/metrics.ts";
 import { cliCommand } from "#gen/telemetry/spans.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
-import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
+import { createTimedHost } from "#test/support/simulated-hosts.ts";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { leadershipKey, placementKey, STORE_PREFIX, vmKey, vmNameKey } from "#store/kv/keys.ts";
@@ -25,7 +25,7 @@ async function createBench(t: { after(fn: () => Promise<void>): void }) {
     nodeId: "node-1",
     instanceId: "daemon-1",
     store,
-    runtime: createSimulatedRuntime({ clock, launchDelayMs: 10, bootDelayMs: 50 }),
+    runtime: createTimedHost(clock, { launch: 10, boot: 50 }).createRuntime(clock),
     clock,
     random: () => 0.5,
     telemetry,

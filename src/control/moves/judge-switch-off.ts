@@ -64,7 +64,7 @@ export interface SwitchOffFacts {
   readonly answers: boolean;
   /** Members of the consensus, none for an external store. Undefined: the store does not answer. */
   readonly members: readonly SwitchOffMember[] | undefined;
-  /** Digests of the images on the node, and on each of `stayingServers`. Undefined: an earlier release cannot tell. */
+  /** Digests of the images on the node, and on each of `stayingServers`. Undefined: it has no address for its API. */
   readonly images: { readonly here: Digests; readonly onServers: readonly Digests[] };
 }
 

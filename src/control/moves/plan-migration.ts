@@ -64,7 +64,6 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
     // It may have a copy of the disks, which it uses or sets aside.
     receiverRevision: view.assignment(to.id, id)?.modRevision ?? 0n,
     diskCopy: next.diskCopy,
-    // Releases without migrations only see a VM that must not run.
     receiver: {
       ...planAssignment(intent.value, trace, swap?.copyEpoch ?? epoch),
       desiredState: "stopped",
@@ -158,16 +157,16 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
 }
 
 /**
- * Returns a function that says why the guest cannot continue on a node. What an older version does not report is no
+ * Returns a function that says why the guest cannot continue on a node. What the nodes have not reported is no
  * obstacle here: the other node compares everything again when the guest comes.
  */
 function compareWithGuest(from: Node, { machine, ...status }: VmStatus): (to: Node) => string | undefined {
   const accelerator = status.accelerator ?? from.accelerator;
   const booted = machine ?? { hypervisorVersion: from.hypervisorVersion, machineType: "q35" };
-  // Every node can emulate the default. Older versions report a description of the processor, which contains spaces.
-  const isComparable = machine !== undefined && machine.cpu !== TCG_CPU && !machine.cpu.includes(" ");
+  // Every node can emulate the default.
+  const isComparable = machine !== undefined && machine.cpu !== TCG_CPU;
   const guest = isComparable && from.processor ? processorOfGuest(from.processor, machine.cpu) : undefined;
-  // A q35 may have come from an older version, to which QEMU cannot send it back.
+  // A q35 may have come from an older version of QEMU, to which it cannot go back.
   const versions = [booted.hypervisorVersion, ...(booted.machineType === "q35" ? [from.hypervisorVersion] : [])];
   const lacks = new Map<Processor, string | undefined>();
   return (to) => {

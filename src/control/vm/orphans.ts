@@ -146,14 +146,15 @@ function orphansNamed(view: StoreView, { vm, project, principal }: OrphanRequest
 function findOrphan(view: StoreView, request: OrphanRequest): Orphan {
   const wanted = parseVmReference(request.vm);
   const found = orphansNamed(view, request);
-  const [first, second] = found;
+  const [first] = found;
   if (first === undefined) {
     throw new BlixardError("VM_NOT_FOUND", `there is no orphan ${wanted}`, {
       field: "vm",
       hint: "`blixard orphan list` shows all orphans.",
     });
   }
-  if (second === undefined) return first;
+  // A VM with two copies of its disks is an orphan on two nodes. No ID tells them apart, so they are taken one by one.
+  if (found.every(({ vmId }) => vmId === first.vmId)) return found.find(({ state }) => state !== "stopped") ?? first;
   throw new BlixardError("INVALID_ARGUMENT", `vm: ${found.length} orphans are named ${wanted}`, {
     field: "vm",
     hint: `Use one of these IDs instead: ${found.map(({ vmId }) => vmId).join(", ")}.`,

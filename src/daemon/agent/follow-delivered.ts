@@ -1,7 +1,7 @@
 /** Gives private networks, the egress guard and volumes what the servers deliver to this node. */
 import { createNodeNetworks, followClusterAddresses, type NodeServices } from "#agent/node/node-networks.ts";
 import { followObjects, type NodeObjects } from "#agent/node/node-objects.ts";
-import type { ClusterLink } from "../cluster/cluster-link.ts";
+import type { ServerLink } from "../cluster/server-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { followVolumeFiles } from "#agent/node/node-volumes.ts";
@@ -11,7 +11,7 @@ import type { NodeRuntime } from "./start-runtime.ts";
 /** Call this before the agent starts, because a guest that starts waits for its network. */
 export function followDelivered(
   { identity, clock, random, telemetry }: StartEnvironment,
-  { controlPlane, peers }: Pick<ClusterLink, "controlPlane" | "peers">,
+  { controlPlane, peers }: Pick<ServerLink, "controlPlane" | "peers">,
   { networks: plane, runtime, egressGuard }: Pick<NodeRuntime, "networks" | "runtime" | "egressGuard">,
   lifecycle: Lifecycle,
 ): { readonly services: NodeServices; readonly objects: NodeObjects } {

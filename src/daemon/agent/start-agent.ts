@@ -1,73 +1,85 @@
-/** The part of a node that runs guests: the agent and its metrics. It is the same in every role. */
-import { randomUUID } from "node:crypto";
-import { mkdir } from "node:fs/promises";
-import { networkInterfaces } from "node:os";
-import { join } from "node:path";
-import { createAgent, type Agent } from "#agent/agent.ts";
+/**
+ * The part of a node that runs guests: the agent, its backups and its metrics. It is the same in every role. It reaches
+ * its machine only through its parameters, so the simulator runs it, too.
+ */
+import type { networkInterfaces } from "node:os";
+import { createAgent, type Agent, type AgentOptions } from "#agent/agent.ts";
 import type { AgentRegistration } from "#agent/control-plane.ts";
 import { observeNode } from "#agent/node/node-metrics.ts";
-import { measureNodeResources, type MeasuredResources } from "#agent/node/node-resources.ts";
+import type { MeasuredResources } from "#agent/node/node-resources.ts";
 import { observeVmUsage } from "#agent/usage/vm-usage-metrics.ts";
+import type { Archive } from "#backup/archive.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { NodeObjects } from "#agent/node/node-objects.ts";
 import { serviceKind } from "#kinds/service.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { recentUsage } from "#model/usage.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
-import { measureDiskUsage } from "#process/disk-usage.ts";
-import { readDirectoryIdentity } from "#process/directory-identity.ts";
-import { readBootId, readUptimeSeconds } from "#process/identity.ts";
 import type { RuntimeCapabilities } from "#runtime/runtime.ts";
 import { peerUrlOf } from "#store/etcd/member/peer-listener.ts";
-import { planApiAddress, planNodeAddresses, readHostAddresses } from "../addresses/advertised-address.ts";
+import { planNodeAddresses } from "../addresses/advertised-address.ts";
 import { planOwnPorts } from "../addresses/own-ports.ts";
-import type { ClusterLink } from "../cluster/cluster-link.ts";
+import { createPeerRights } from "../cluster/peer-rights.ts";
+import type { LocalNode, ServerLink } from "../cluster/server-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { NodeEnvironment, StartEnvironment } from "../node-environment.ts";
+import type { StartEnvironment } from "../node-environment.ts";
 import { observePeers } from "../telemetry/observe-peers.ts";
 import { followDelivered } from "./follow-delivered.ts";
-import { keepUsage, readEarlierUsage } from "./keep-usage.ts";
 import { receiveGuestTelemetry } from "./receive-guest-telemetry.ts";
-import { preparePortForwarding } from "./start-port-forwarding.ts";
+import { startNodeBackups } from "./start-node-backups.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
 
-export interface AgentParts extends NodeRuntime {
-  readonly link: ClusterLink;
+export interface AgentParts extends NodeRuntime, Pick<AgentOptions, "freePorts"> {
+  readonly link: ServerLink;
+  readonly host: NodeHost;
   readonly images: ImageStore;
+  readonly archive: Archive;
   /** Called after each confirmed heartbeat. */
   readonly onGrant: (grant: LeaseGrant) => void;
 }
+
+/** The agent knows this about its machine. */
+export interface NodeHost extends Pick<AgentOptions, "earlierUsage" | "readUptimeMs"> {
+  readonly resources: MeasuredResources;
+  readonly addresses: AgentRegistration["hostAddresses"];
+  readonly apiAddress: AgentRegistration["apiAddress"];
+  readonly location: string;
+  readonly readInterfaces: typeof networkInterfaces;
+  readonly readTotals: AgentOptions["readHostTotals"];
+}
+
+export type StartedAgent = Pick<LocalNode, "agent" | "backups" | "networks" | "peerRights">;
 
 const AGENT_STOP_TIMEOUT_MS = 5_000;
 
 export async function startAgent(
   environment: StartEnvironment,
-  { runtime, capabilities, networks, networkSupport, egressGuard, link, images, onGrant }: AgentParts,
+  parts: AgentParts,
   lifecycle: Lifecycle,
   signal: AbortSignal,
-): Promise<{ readonly agent: Agent; readonly objects: NodeObjects }> {
+): Promise<StartedAgent> {
   const { clock, telemetry } = environment;
-  const resources = await measureResources(environment);
-  const ports = await preparePortForwarding(environment, link, () => agent.vms);
-  const { services, objects } = followDelivered(environment, link, { networks, runtime, egressGuard }, lifecycle);
+  const { runtime, capabilities, networks, link, host, images } = parts;
+  const { services, objects } = followDelivered(environment, link, parts, lifecycle);
   const agent = createAgent({
-    registration: await registrationOf(environment, { capabilities, networkSupport }, resources, link, objects),
+    registration: registrationOf(environment, parts, objects),
     instanceId: environment.instanceId,
     capabilities,
     runtime,
     images,
     controlPlane: link.controlPlane,
-    onGrant,
+    onGrant: parts.onGrant,
     services,
     openGuestEndpoint: receiveGuestTelemetry(environment, objects, lifecycle),
-    earlierUsage: await readEarlierUsage(environment),
+    earlierUsage: host.earlierUsage,
     peerNodes: createPeerNodes(link.peers),
     scrubIntervalMs: environment.config.runtime.scrubIntervalMs,
-    freePorts: async (wanted) => ports?.makeWay(wanted),
+    freePorts: parts.freePorts,
     clock,
-    readUptimeMs: () => readUptimeSeconds() * 1000,
+    readUptimeMs: host.readUptimeMs,
+    readHostTotals: host.readTotals,
     random: environment.random,
-    newInstanceId: randomUUID,
+    newInstanceId: environment.newId,
     telemetry,
   });
   lifecycle.started({
@@ -76,45 +88,28 @@ export async function startAgent(
     stopTimeoutMs: AGENT_STOP_TIMEOUT_MS + 1_000,
   });
   await agent.start(signal);
-  keepUsage(environment, agent.usage.histories, lifecycle);
-  if (ports !== undefined) {
-    lifecycle.started({ name: "forwarded ports", stop: () => ports.stop(), stopTimeoutMs: 2_000 });
-    ports.start();
-  }
-  const node = { agent, resources, capabilities, link };
+  const node = { agent, resources: host.resources, capabilities, link };
   telemetry.tracing.run(undefined, () => observe(environment, node, lifecycle));
   // Finding leftovers of a crash takes a while, so nothing waits for it.
   telemetry.tasks.run({ name: "image_cleanup" }, () => images.collectGarbage());
-  return { agent, objects };
+  telemetry.followProjects(
+    (vmId) => link.server?.view().intents.get(vmId)?.value.project ?? agent.vms.find((vm) => vm.vmId === vmId)?.project,
+  );
+  const backups = startNodeBackups(environment, { ...parts, agent, objects }, lifecycle);
+  return { agent, backups, networks, peerRights: createPeerRights(link, agent, objects) };
 }
 
-async function measureResources({ config }: NodeEnvironment): Promise<MeasuredResources> {
-  const { capacity, reserved, vcpuOvercommit, dataDir } = config.node;
-  // It may have a file system of its own.
-  const vmsDirectory = join(dataDir, "vms");
-  await mkdir(vmsDirectory, { recursive: true, mode: 0o700 });
-  return measureNodeResources({
-    vmsDirectory,
-    vmBytes: (await measureDiskUsage(vmsDirectory)).bytes,
-    vcpusPerProcessor: vcpuOvercommit,
-    reserved,
-    configured: capacity,
-  });
-}
-
-async function registrationOf(
+function registrationOf(
   environment: StartEnvironment,
-  { capabilities, networkSupport }: Pick<NodeRuntime, "capabilities" | "networkSupport">,
-  resources: MeasuredResources,
-  link: ClusterLink,
+  { capabilities, networkSupport, host, link }: AgentParts,
   objects: NodeObjects,
-): Promise<AgentRegistration> {
+): AgentRegistration {
   const { config, peers } = environment;
   // It may be an address that a router translates.
   const tunnelAddresses = networkSupport.kind === "supported" ? [networkSupport.endpoint.address] : [];
   return {
     id: environment.identity.nodeId,
-    capacity: resources.capacity,
+    capacity: host.resources.capacity,
     version: environment.version,
     driver: capabilities.driver,
     get accelerator() {
@@ -146,21 +141,20 @@ async function registrationOf(
     ...(networkSupport.kind === "supported"
       ? { tunnel: networkSupport.endpoint }
       : { noTunnelReason: networkSupport.reason }),
-    hostAddresses: await readHostAddresses(),
+    hostAddresses: host.addresses,
     get addresses() {
       const floating = objects
         .list(serviceKind)
         .values()
         .map(({ spec }) => spec.address);
-      return planNodeAddresses(tunnelAddresses, networkInterfaces(), new Set(floating));
+      return planNodeAddresses(tunnelAddresses, host.readInterfaces(), new Set(floating));
     },
     ownPorts: planOwnPorts(config),
     isEgressUnguarded: config.runtime.unguardedEgress,
-    // A port that changes with every start is useless for other nodes.
-    apiAddress: config.node.bind.port === 0 ? undefined : await planApiAddress(config, undefined),
+    apiAddress: host.apiAddress,
     metrics: environment.metricsEndpoint,
     peerUrl: peers === undefined ? undefined : peerUrlOf(peers),
-    location: `${readBootId()} ${readDirectoryIdentity(config.node.dataDir) ?? ""}`,
+    location: host.location,
   };
 }
 
@@ -168,7 +162,7 @@ interface ObservedNode {
   readonly agent: Agent;
   readonly resources: MeasuredResources;
   readonly capabilities: RuntimeCapabilities;
-  readonly link: ClusterLink;
+  readonly link: ServerLink;
 }
 
 function observe(

@@ -4,13 +4,13 @@ import { currentUserId } from "#config/paths.ts";
 import { createImageStore, type ImageStore } from "#image/image-store.ts";
 import { createChunkFetcher } from "#peer/chunk-fetcher.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { ClusterLink } from "../cluster/cluster-link.ts";
+import type { ServerLink } from "../cluster/server-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 
 export async function startImages(
   { config, identity, telemetry, clock, tools }: StartEnvironment,
-  link: ClusterLink,
+  link: ServerLink,
   lifecycle: Lifecycle,
 ): Promise<ImageStore> {
   const { controlPlane, peers } = link;

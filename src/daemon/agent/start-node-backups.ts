@@ -1,5 +1,4 @@
 /** The part of backups that needs this node's disks. It is the same in every role. */
-import { resolve } from "node:path";
 import type { Agent } from "#agent/agent.ts";
 import { createNodeBackups } from "#agent/backup/node-backups.ts";
 import type { NodeBackups } from "#agent/backups.ts";
@@ -7,34 +6,26 @@ import { deliveredAddresses } from "#agent/node/node-networks.ts";
 import type { NodeObjects } from "#agent/node/node-objects.ts";
 import { withCluster } from "#backup/with-cluster.ts";
 import { nodeAddressesKind } from "#kinds/network-members.ts";
-import { withinRoots } from "#backup/within-roots.ts";
-import { createArchive } from "#backup/worker-archive.ts";
-import { backupRootsOf } from "../files/backup-roots.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import type { AgentParts } from "./start-agent.ts";
 
 export function startNodeBackups(
-  { config, identity, clock, telemetry, tools, runDirectory }: StartEnvironment,
+  { identity, clock, telemetry }: StartEnvironment,
   {
     agent,
     runtime,
     images,
+    archive,
     link,
     objects,
-  }: Pick<AgentParts, "runtime" | "images" | "link"> & { readonly agent: Agent; readonly objects: NodeObjects },
+  }: AgentParts & { readonly agent: Agent; readonly objects: NodeObjects },
   lifecycle: Lifecycle,
 ): NodeBackups {
   const addresses = () => (objects.list(nodeAddressesKind).size === 0 ? undefined : deliveredAddresses(objects));
   const backups = createNodeBackups({
     ...identity,
-    archive: withCluster(
-      withinRoots(
-        createArchive({ clock, tasks: telemetry.tasks, tools, runDir: resolve(runDirectory) }),
-        backupRootsOf(config),
-      ),
-      addresses,
-    ),
+    archive: withCluster(archive, addresses),
     runtime,
     images,
     resolveImage: (name) => link.controlPlane.resolveImage(name),

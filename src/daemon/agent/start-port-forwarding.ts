@@ -10,7 +10,7 @@ import { createPortForwarder, type PortForwarder } from "#peer/port-forwarder.ts
 import { createPortTarget } from "#peer/port-target.ts";
 import { isSameMachine, planApiAddress } from "../addresses/advertised-address.ts";
 import { planOwnPorts } from "../addresses/own-ports.ts";
-import type { ClusterLink } from "../cluster/cluster-link.ts";
+import type { ServerLink } from "../cluster/server-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 
@@ -19,7 +19,7 @@ const STOP_TIMEOUT_MS = 2_000;
 /** @param vms VMs of this node. Undefined: the node forwards nothing */
 export async function preparePortForwarding(
   { config, identity, clock, telemetry }: StartEnvironment,
-  link: Pick<ClusterLink, "peers" | "controlPlane">,
+  link: Pick<ServerLink, "peers" | "controlPlane">,
   vms: () => Agent["vms"],
 ): Promise<PortForwarder | undefined> {
   const { bind, forwardPorts } = config.node;

@@ -9,7 +9,7 @@ import { copyResolver, RESOLVER_REFRESH_MS } from "#process/jail/resolver-copy.t
 import { withPreparedGuests } from "#runtime/qemu/prepared-guests.ts";
 import { createQemuRuntime } from "#runtime/qemu/qemu-runtime.ts";
 import type { Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
-import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
+import { createSimulatedHost } from "#runtime/simulated/create-simulated-host.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { planOwnPorts } from "../addresses/own-ports.ts";
 import { guardianEntry } from "../guardian-program.ts";
@@ -73,7 +73,8 @@ function createRuntime(
 ): Runtime {
   const { driver, qemuBinary, accelerator, machine, guardian, warmStart } = config.runtime;
   if (driver === "simulated") {
-    return createSimulatedRuntime({ clock, readUptimeMs: () => readUptimeSeconds() * 1000 });
+    const readUptimeMs = (): number => readUptimeSeconds() * 1000;
+    return createSimulatedHost({ clock, readUptimeMs, endsWithDaemon: true }).createRuntime(clock);
   }
   const runtime = createQemuRuntime({
     dataDir: config.node.dataDir,

@@ -4,10 +4,10 @@ import type { NodeObjects } from "#agent/node/node-objects.ts";
 import type { PeerRights } from "#api/ports.ts";
 import { needsChunk } from "#control/access/node-rights.ts";
 import { findFile, volumeKind } from "#kinds/volume.ts";
-import type { ClusterLink } from "./cluster-link.ts";
+import type { ServerLink } from "./server-link.ts";
 
 export function createPeerRights(
-  link: Pick<ClusterLink, "server">,
+  link: Pick<ServerLink, "server">,
   agent: Pick<Agent, "vms">,
   objects: Pick<NodeObjects, "list">,
 ): PeerRights {

@@ -31,7 +31,6 @@ import { confineProbe } from "#runtime/qemu/host/confinement.ts";
 import { probeDiskAccess } from "#runtime/qemu/host/host-io.ts";
 import { createVersionReader } from "#runtime/qemu/host/qemu-version.ts";
 import { findUefiFirmware } from "#runtime/qemu/host/uefi-firmware.ts";
-import { groupSupportOf } from "#runtime/qemu/plan/group-limits.ts";
 import { measureFdatasync } from "#store/etcd/member/disk-probe.ts";
 import { formatEtcdVersion, readEtcdVersion } from "#store/etcd/member/etcd-version.ts";
 import { peerBindOf } from "../addresses/peer-listener.ts";
@@ -69,7 +68,7 @@ export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
     groups: {
       controllers: await readControllers(CGROUP_ROOT).catch(() => undefined),
       isWritable: isWritable(CGROUP_ROOT),
-      ofGuardian: guardian && groupSupportOf(guardian),
+      ofGuardian: guardian?.groups,
     },
     clock: await probeClock(options),
     ports: await probePorts(config),

@@ -5,16 +5,40 @@ import { join } from "node:path";
 import { IMAGE_PART, imageRoles } from "#agent/backups.ts";
 import { createImageDeletion, type ImageHandlerOptions } from "#api/handlers/image-handler.ts";
 import { registerImage } from "#api/handlers/register-image.ts";
-import type { Archive } from "#backup/archive.ts";
+import type { Archive, ArchiveCall } from "#backup/archive.ts";
 import type { RestoredImages } from "#control/backup/backup-environment.ts";
 import { parseImageHeader } from "#image/image-header.ts";
+import type { TargetAccess } from "#model/backup/archive.ts";
 import { checkImport } from "#store/cache/check-quota.ts";
 import { readBack } from "#store/cache/read-back.ts";
 
 export interface RestoredImagesOptions extends Omit<ImageHandlerOptions, "listCatalog"> {
   readonly archive: Archive;
-  /** It is emptied when the daemon starts. */
-  readonly temporaryDirectory: string;
+  readonly downloadParts: DownloadParts;
+}
+
+/** Resolves with the content of these parts of a backup, one after the other. Dispose of it when it has been read. */
+export type DownloadParts = (
+  archive: Archive,
+  request: { readonly access: TargetAccess; readonly id: string; readonly names: readonly string[] },
+  call: ArchiveCall,
+) => Promise<AsyncDisposable & { readonly data: AsyncIterable<Uint8Array> }>;
+
+/** @param temporaryDirectory it is emptied when the daemon starts */
+export function downloadPartsInto(temporaryDirectory: string): DownloadParts {
+  return async (archive, { access, id, names }, call) => {
+    await using cleanup = new AsyncDisposableStack();
+    const folder = cleanup.use(await mkdtempDisposable(join(temporaryDirectory, "restore-")));
+    const parts = names.map((name, index) => ({
+      name,
+      to: { kind: "file", path: join(folder.path, String(index)) } as const,
+    }));
+    await archive.restore(access, { id, parts }, call);
+    async function* read(): AsyncGenerator<Uint8Array> {
+      for (const { to } of parts) yield* createReadStream(to.path, { highWaterMark: 2 ** 20 });
+    }
+    return Object.assign(cleanup.move(), { data: read() });
+  };
 }
 
 export function createRestoredImages(options: RestoredImagesOptions): RestoredImages {
@@ -39,17 +63,9 @@ export function createRestoredImages(options: RestoredImagesOptions): RestoredIm
       parseImageHeader(header);
       const diskBytes = files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
       const roomBytes = checkImport(cache.snapshot(), { project, name }, diskBytes);
-      await using folder = await mkdtempDisposable(join(options.temporaryDirectory, "restore-"));
-      const pathOf = (role: string): string => join(folder.path, role);
-      const parts = files.map(({ role }) => ({
-        name: `${IMAGE_PART}${role}`,
-        to: { kind: "file", path: pathOf(role) } as const,
-      }));
-      await archive.restore(access, { id: backup.id, parts }, call);
-      const data = (async function* (): AsyncGenerator<Uint8Array> {
-        for (const { role } of files) yield* createReadStream(pathOf(role), { highWaterMark: 2 ** 20 });
-      })();
-      const imported = await images.import({ ...header, roomBytes }, data, call.signal);
+      const names = files.map(({ role }) => `${IMAGE_PART}${role}`);
+      await using download = await options.downloadParts(archive, { access, id: backup.id, names }, call);
+      const imported = await images.import({ ...header, roomBytes }, download.data, call.signal);
       const { revision } = await registerImage(imported, clock, () => manifests.create(imported.manifest));
       await readBack(cache, clock, revision, call.signal);
     },

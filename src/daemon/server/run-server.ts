@@ -9,6 +9,9 @@
  * import or a followed log, and use the member of another server meanwhile, which allows that for ten minutes.
  */
 import { once } from "node:events";
+import { join } from "node:path";
+import { loadImageCatalog } from "#config/image-catalog.ts";
+import type { ImageStore } from "#image/image-store.ts";
 import { storeReachable } from "#gen/telemetry/metrics.ts";
 import type { BlixardError } from "#base/errors.ts";
 import { pause, succeeds, unlessAborted } from "#base/waiting.ts";
@@ -16,11 +19,21 @@ import { findTool } from "#process/find-tool.ts";
 import { createMemberExitReporter } from "#store/etcd/member/member-signals.ts";
 import { createEtcdSupervisor, type EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
 import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
+import type { ClusterLink } from "../cluster/cluster-link.ts";
+import type { OwnServer } from "../cluster/server-link.ts";
+import { createNodeArchive } from "../files/node-archive.ts";
 import { Lifecycle, type StopFailure } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
-import { type ServerOptions, startServer } from "./start-server.ts";
+import { createConsensusReader } from "./consensus-reader.ts";
+import { downloadPartsInto } from "./restored-images.ts";
+import { type ServerStore, startServer } from "./start-server.ts";
+import { type NodeStore, type ServerLifecycles, startStore } from "./start-store.ts";
+import { takeLeadership, useOtherMembers } from "./start-store-relay.ts";
+import { startTrust } from "./start-trust.ts";
 
-export interface RunServerOptions extends Pick<ServerOptions, "link" | "images"> {
+export interface RunServerOptions {
+  readonly link: ClusterLink;
+  readonly images: ImageStore;
   /** Aborted when the node stops. */
   readonly stopping: AbortSignal;
   /** Has no effect once the node serves. */
@@ -39,7 +52,7 @@ const LOOK_AGAIN_MS = 1_000;
  */
 export async function runServer(environment: StartEnvironment, options: RunServerOptions): Promise<void> {
   const { config, clock, telemetry } = environment;
-  const { link, images, stopping } = options;
+  const { link, stopping } = options;
   const { logger } = telemetry;
   const [member, clients, duties] = [new Lifecycle({ clock }), new Lifecycle({ clock }), new Lifecycle({ clock })];
   const memberEnded = new AbortController();
@@ -57,7 +70,7 @@ export async function runServer(environment: StartEnvironment, options: RunServe
       await clients.stop();
     };
     const server = await outlastStoreTrouble({ clock, signal, limitMs: Number.POSITIVE_INFINITY, onTrouble }, () =>
-      startServer(environment, { link, images, supervisor, clients, duties }, signal),
+      startParts(environment, { ...options, clients, duties }, supervisor, signal),
     );
     telemetry.tasks.run({ name: "server_role" }, () => link.setServer(server));
     options.onServing();
@@ -88,6 +101,44 @@ export async function runServer(environment: StartEnvironment, options: RunServe
   } finally {
     await stop();
   }
+}
+
+/** @param supervisor of this node's own member, which is ready; undefined for an external store */
+async function startParts(
+  environment: StartEnvironment,
+  { link, images, ...lifecycles }: RunServerOptions & ServerLifecycles,
+  supervisor: EtcdSupervisor | undefined,
+  signal: AbortSignal,
+): Promise<OwnServer> {
+  const { config } = environment;
+  const nodeStore = await startStore(environment, supervisor, lifecycles, signal);
+  signal.throwIfAborted();
+  const trust = await startTrust(environment, nodeStore, link, lifecycles.duties);
+  await useOtherMembers(environment, nodeStore, link.peers, lifecycles.clients);
+  const options = {
+    link,
+    images,
+    trust,
+    nodeStore: withMembers(environment, nodeStore, link),
+    archive: createNodeArchive(environment),
+    downloadParts: downloadPartsInto(join(config.node.dataDir, "images", "temporary")),
+    listCatalog: () => loadImageCatalog(config.images.catalogFile),
+  };
+  return startServer(environment, options, lifecycles.duties);
+}
+
+function withMembers(
+  { identity: { nodeId }, clock, runDirectory }: StartEnvironment,
+  nodeStore: NodeStore,
+  { peers }: ClusterLink,
+): ServerStore {
+  const { cache, consensus } = nodeStore;
+  const member = { ...nodeStore, nodeId, peers, directory: join(runDirectory, "store") };
+  return {
+    ...nodeStore,
+    members: createConsensusReader({ ...nodeStore, nodeId, view: () => cache.snapshot(), clock }),
+    own: consensus && { consensus, takeLeadership: (fromNodeId, signal) => takeLeadership(member, fromNodeId, signal) },
+  };
 }
 
 /** @param ended aborted with the reason when the member will not run again */

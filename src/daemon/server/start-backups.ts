@@ -1,12 +1,9 @@
 /** A server's part of backups: it accepts requests, reads targets, and runs the jobs while it leads. */
-import { randomUUID } from "node:crypto";
-import { join, resolve } from "node:path";
 import type { NodeBackups } from "#agent/backups.ts";
 import type { ApiServicesOptions } from "#api/api-services.ts";
+import type { Archive } from "#backup/archive.ts";
 import { withCluster } from "#backup/with-cluster.ts";
 import { clusterAddressesIn } from "#kinds/network-members.ts";
-import { withinRoots } from "#backup/within-roots.ts";
-import { createArchive } from "#backup/worker-archive.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createBackupCatalog } from "#control/backup/backup-catalog.ts";
 import type { BackupEnvironment, JobEnvironment } from "#control/backup/backup-environment.ts";
@@ -15,14 +12,14 @@ import { type BackupRequests, createBackupRequests } from "#control/backup/backu
 import type { Reconciler } from "#control/loop/reconciler.ts";
 import type { ObjectCheck } from "#control/objects/object-admission.ts";
 import { createRemoteBackups } from "#peer/remote-backups.ts";
-import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createBackupRepository } from "#store/repositories/backup-repository.ts";
+import type { PeerConnections } from "#peer/peer-connections.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import type { QuotaGate } from "#store/writes/quota-gate.ts";
-import { backupRootsOf } from "../files/backup-roots.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
-import { createRestoredImages } from "./restored-images.ts";
-import type { NodeStore } from "./start-store.ts";
+import { createRestoredImages, type DownloadParts } from "./restored-images.ts";
 
 export interface ServerBackups {
   readonly requests: BackupRequests;
@@ -35,10 +32,18 @@ export interface ServerBackups {
   ): void;
 }
 
+export interface BackupParts {
+  readonly store: KeyValueStore;
+  readonly cache: WatchCache;
+  readonly withinQuota: QuotaGate;
+  readonly peers: PeerConnections;
+  readonly archive: Archive;
+  readonly downloadParts: DownloadParts;
+}
+
 export function startBackups(
-  { config, identity, clock, telemetry, tools, runDirectory }: StartEnvironment,
-  { store, cache, withinQuota }: NodeStore & { readonly withinQuota: QuotaGate },
-  peers: PeerConnections,
+  { identity, clock, telemetry, newId: newOperationId }: StartEnvironment,
+  { store, cache, withinQuota, peers, downloadParts, ...parts }: BackupParts,
   lifecycle: Lifecycle,
 ): ServerBackups {
   const { clusterId, nodeId } = identity;
@@ -54,24 +59,16 @@ export function startBackups(
     throw new BlixardError("NODE_UNREACHABLE", `node ${id} has no address that other nodes can reach`);
   }
 
-  const archive = withCluster(
-    withinRoots(
-      createArchive({ clock, tasks: telemetry.tasks, tools, runDir: resolve(runDirectory) }),
-      backupRootsOf(config),
-    ),
-    () => clusterAddressesIn(cache.snapshot()),
-  );
+  const archive = withCluster(parts.archive, () => clusterAddressesIn(cache.snapshot()));
   const repository = createBackupRepository(store, withinQuota);
   const environment: BackupEnvironment = { clusterId, nodeId, cache, repository, archive, nodes, clock, telemetry };
   const catalog = createBackupCatalog(environment, stopping.signal);
-  const newOperationId = randomUUID;
   return {
     requests: createBackupRequests({ ...environment, catalog, newOperationId }),
     nodes,
     checkTarget: catalog.checkTarget,
     reconciler: createBackupReconciler({ ...environment, catalog, jobs: () => later?.jobs }),
     connect({ localBackups: local, admission: vms, objects, trash, images: files, manifests }) {
-      const temporaryDirectory = join(config.node.dataDir, "images", "temporary");
       const images = createRestoredImages({
         images: files,
         manifests,
@@ -79,7 +76,7 @@ export function startBackups(
         cache,
         clock,
         newOperationId,
-        temporaryDirectory,
+        downloadParts,
       });
       later = { local, jobs: { ...environment, vms, objects, trash, images } };
     },

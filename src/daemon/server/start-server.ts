@@ -1,7 +1,7 @@
-/** The parts of a server above its member: the store, the control loops, and the API services that use them. */
-import { loadImageCatalog } from "#config/image-catalog.ts";
-import { randomUUID } from "node:crypto";
-import { join } from "node:path";
+/**
+ * The parts of a server above its store: the control loops, and the API services that use the store. They reach their
+ * machine only through their parameters, so the simulator runs them, too.
+ */
 import { type ApiServicesOptions, createApiServices } from "#api/api-services.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
@@ -22,14 +22,12 @@ import { restoreImages } from "#control/restore-images.ts";
 import { watchSilentServers } from "#control/cluster/silent-servers.ts";
 import { createServerAdmission } from "#control/cluster/server-admission.ts";
 import { createTraceRules } from "#control/trace-rules.ts";
-import { createVotersReconciler } from "#control/cluster/voters-reconciler.ts";
+import { createVotersReconciler, type VotersReconcilerOptions } from "#control/cluster/voters-reconciler.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
 import { createClusterMachines } from "#peer/cluster-machines.ts";
 import { createClusterNetworks } from "#peer/cluster-networks.ts";
 import { createOtherTraces } from "#peer/other-traces.ts";
-import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
-import type { EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { joinReads } from "#store/kv/joined-reads.ts";
 import { joinTransactions } from "#store/kv/joined-transactions.ts";
@@ -58,19 +56,16 @@ import { diagnosePeer } from "#peer/node-doctor.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { ClusterLink, LocalNode, OwnServer } from "../cluster/cluster-link.ts";
+import type { LocalNode, OwnServer, ServerLink } from "../cluster/server-link.ts";
 import type { StartEnvironment } from "../node-environment.ts";
-import { followAccess } from "./follow-access.ts";
-import { createConsensusReader } from "./consensus-reader.ts";
 import { followTraceRules } from "./follow-trace-rules.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { observeCluster } from "./observe-cluster.ts";
 import { replicateImages } from "./replicate-images.ts";
-import { type ServerBackups, startBackups } from "./start-backups.ts";
+import { type BackupParts, type ServerBackups, startBackups } from "./start-backups.ts";
 import { type Follower, startFollower } from "./start-follower.ts";
-import { type NodeStore, type ServerLifecycles, startStore } from "./start-store.ts";
-import { takeLeadership, useOtherMembers } from "./start-store-relay.ts";
-import { type ServerTrust, startTrust } from "./start-trust.ts";
+import type { ServerAccess } from "./server-access.ts";
+import type { NodeStore } from "./start-store.ts";
 import { createCardinalityReader } from "../telemetry/telemetry-inspection.ts";
 import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 import { createScrubRequests } from "#control/disks/scrub-requests.ts";
@@ -79,30 +74,38 @@ import { createTrash } from "#control/disks/trash.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 
-export interface ServerOptions extends ServerLifecycles {
-  readonly link: ClusterLink;
+export interface ServerOptions extends Pick<BackupParts, "archive" | "downloadParts"> {
+  readonly link: ServerLink;
   readonly images: ImageStore;
-  /** Of this node's own member, which is ready. Undefined for an external store. */
-  readonly supervisor: EtcdSupervisor | undefined;
+  readonly listCatalog: ApiServicesOptions["listCatalog"];
+  readonly nodeStore: ServerStore;
+  readonly trust: ServerTrust;
 }
 
-/** @throws BlixardError STORE_*, CONFIG_INVALID, CANCELLED; the caller then stops the parts that have started */
+export interface ServerStore extends Pick<NodeStore, "store" | "electionStore" | "heartbeatStore" | "cache"> {
+  readonly members: ApiServicesOptions["consensus"];
+  /** Undefined for an external store. */
+  readonly own: Pick<VotersReconcilerOptions, "consensus" | "takeLeadership"> | undefined;
+}
+
+export type ServerTrust = Omit<ServerAccess, "issuer"> & Pick<OwnServer, "renewCertificate" | "reportTrust">;
+
+/**
+ * @param duties they end when the node is no longer a server
+ * @throws BlixardError STORE_*; the caller then stops the parts that have started
+ */
 export async function startServer(
   environment: StartEnvironment,
   options: ServerOptions,
-  signal: AbortSignal,
+  duties: Lifecycle,
 ): Promise<OwnServer> {
-  const { identity, instanceId, telemetry, clock } = environment;
-  const { link, images, clients, duties } = options;
+  const { identity, instanceId, telemetry, clock, newId: newOperationId } = environment;
+  const { link, images, nodeStore, trust } = options;
   const { nodeId } = identity;
   const { logger } = telemetry;
-  const nodeStore = await startStore(environment, options.supervisor, options, signal);
   const { store, cache } = nodeStore;
-  signal.throwIfAborted();
-  const trust = await startTrust(environment, nodeStore, link, duties);
   const repository = createImageRepository(store);
-  await restoreImages({ kept: await images.keptManifests(), repository, newOperationId: randomUUID, logger });
-  await useOtherMembers(environment, nodeStore, link.peers, clients);
+  await restoreImages({ kept: await images.keptManifests(), repository, newOperationId, logger });
 
   const view = (): StoreView => cache.snapshot();
   const portRoutes = createPortRoutes({ cache, clock });
@@ -111,14 +114,8 @@ export async function startServer(
   const requestStore = joinTransactions(store, telemetry.tracing);
   const controlPlaneFor = createControlPlanes(nodeStore, requestStore, { portRoutes, objects }, clock);
   const withinQuota = createQuotaGate({ store: requestStore, cache, clock, tracing: telemetry.tracing });
-  const backups = startBackups(environment, { ...nodeStore, withinQuota }, link.peers, duties);
-  const controlLoops = startControl(
-    environment,
-    nodeStore,
-    link.peers,
-    [backups.reconciler, trust.replacer.reconciler],
-    duties,
-  );
+  const backups = startBackups(environment, { ...options, store, cache, withinQuota, peers: link.peers }, duties);
+  const controlLoops = startControl(environment, nodeStore, [backups.reconciler, trust.replacer.reconciler], duties);
   const silence = watchSilentServers({
     nodeId,
     nodes: createNodeRepository(store),
@@ -133,7 +130,6 @@ export async function startServer(
   duties.started({ name: "cluster metrics", stop: () => figures[Symbol.dispose](), stopTimeoutMs: 1_000 });
   const followers: readonly Follower[] = [
     { name: "servers", follow: (until) => followServers(cache, nodeId, link, until) },
-    { name: "access", follow: (until) => followAccess(cache, link.callers.announceChange, until) },
     { name: "trace rules", follow: (until) => followTraceRules({ cache, recorder: telemetry.recorder }, until) },
     { name: "published ports", follow: (until) => portRoutes.follow(until) },
     { name: "objects", follow: (until) => objects.follow(until) },
@@ -141,8 +137,7 @@ export async function startServer(
   ];
   for (const follower of followers) startFollower(environment, duties, follower);
 
-  const stores = { nodeStore, requestStore, withinQuota };
-  const parts = { ...stores, trust, link, images, view, controlPlaneFor, controlLoops, backups };
+  const parts = { ...options, requestStore, withinQuota, view, controlPlaneFor, controlLoops, backups };
   return {
     controlPlane: controlPlaneFor(nodeId, instanceId),
     view,
@@ -154,7 +149,7 @@ export async function startServer(
 }
 
 /** Not only with heartbeats: the cluster may remove this node's member as soon as there is another server. */
-async function followServers(cache: WatchCache, nodeId: string, link: ClusterLink, signal: AbortSignal): Promise<void> {
+async function followServers(cache: WatchCache, nodeId: string, link: ServerLink, signal: AbortSignal): Promise<void> {
   for await (const { everything, nodeIds } of cache.subscribe(signal)) {
     if (!everything && nodeIds.size === 0) continue;
     const view = cache.snapshot();
@@ -167,7 +162,7 @@ async function followServers(cache: WatchCache, nodeId: string, link: ClusterLin
 
 /** The agents' port, for this node and for others. */
 function createControlPlanes(
-  { store, heartbeatStore, cache }: NodeStore,
+  { store, heartbeatStore, cache }: ServerStore,
   requestStore: KeyValueStore,
   streams: Pick<NodeGatewayOptions, "portRoutes" | "objects">,
   clock: Clock,
@@ -185,13 +180,9 @@ function createControlPlanes(
   return (nodeId, instanceId) => createNodeGateway({ ...shared, nodeId, instanceId });
 }
 
-interface ServerParts {
-  readonly nodeStore: NodeStore;
+interface ServerParts extends ServerOptions {
   readonly requestStore: KeyValueStore;
   readonly withinQuota: QuotaGate;
-  readonly trust: ServerTrust;
-  readonly link: ClusterLink;
-  readonly images: ImageStore;
   readonly view: () => StoreView;
   readonly controlPlaneFor: (nodeId: string, instanceId: string) => ControlPlane;
   readonly controlLoops: () => readonly LoopPass[];
@@ -199,7 +190,7 @@ interface ServerParts {
 }
 
 function createServices(
-  { config, identity, telemetry, clock, version }: StartEnvironment,
+  { config, identity, telemetry, clock, version, newId }: StartEnvironment,
   { nodeStore, requestStore, withinQuota, ...parts }: ServerParts,
   node: LocalNode,
 ): ReturnType<typeof createApiServices> {
@@ -208,7 +199,7 @@ function createServices(
   const { peers, mesh } = link;
   const { nodeId, clusterId } = identity;
   const { agent, ownAddress } = node;
-  const writing = { cache, clock, telemetry, newOperationId: randomUUID };
+  const writing = { cache, clock, telemetry, newOperationId: newId };
   const writeVm = createVmWriter({ store, cache, clock, withinQuota });
   const addressOf = (id: string): string | undefined => view().node(id)?.apiAddress;
   const clusterName = (): string => view().cluster?.name ?? config.cluster.name;
@@ -232,7 +223,7 @@ function createServices(
     objects: createObjectAdmission({
       ...writing,
       repository: createObjectRepository(store, cache, clock, withinQuota),
-      newObjectId: randomUUID,
+      newObjectId: newId,
       checks: { [backupTargetKind.name]: backups.checkTarget },
     }),
     backups: backups.requests,
@@ -247,7 +238,7 @@ function createServices(
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),
-      newRuleId: randomUUID,
+      newRuleId: newId,
       tracing: telemetry.tracing,
     }),
     controlPlaneFor,
@@ -282,7 +273,7 @@ function createServices(
     }),
     manifests: createImageRepository(store, withinQuota),
     images,
-    listCatalog: () => loadImageCatalog(config.images.catalogFile),
+    listCatalog: parts.listCatalog,
     traces: telemetry.traces,
     otherTraces: createOtherTraces(peers, () =>
       view()
@@ -301,11 +292,11 @@ function createServices(
       if (leaderId === nodeId) return controlLoops().map(loopToMessage);
       return leaderId === undefined ? [] : readLeaderLoops(peers, addressOf(leaderId), signal);
     },
-    consensus: createConsensusReader({ ...nodeStore, nodeId, view, clock }),
+    consensus: nodeStore.members,
     servers: createServerAdmission({
       ...writing,
       nodeId,
-      consensus: nodeStore.consensus,
+      consensus: nodeStore.own?.consensus,
       servers: createServerRepository(store),
       view,
     }),
@@ -319,17 +310,18 @@ function createServices(
 /** Returns the last passes of the loops. Empty if another node is the leader. */
 function startControl(
   environment: StartEnvironment,
-  { store, electionStore, cache, maintenance, consensus }: NodeStore,
-  peers: PeerConnections,
+  { store, electionStore, cache, own }: ServerStore,
   others: readonly Reconciler[],
   lifecycle: Lifecycle,
 ): () => readonly LoopPass[] {
-  const { clock, random, telemetry, config, identity, instanceId, runDirectory } = environment;
+  const { clock, random, telemetry, config, identity, instanceId, newId } = environment;
   const { nodeId } = identity;
-  const member = { cache, maintenance, nodeId, peers, directory: join(runDirectory, "store") };
   const withinQuota = createQuotaGate({ store, cache, clock, tracing: telemetry.tracing });
   const admission = createVmAdmission({
-    ...{ cache, clock, telemetry, newOperationId: randomUUID },
+    cache,
+    clock,
+    telemetry,
+    newOperationId: newId,
     vms: createVmRepository(store, createVmWriter({ store, cache, clock, withinQuota })),
     images: createImageRepository(store),
   });
@@ -341,17 +333,9 @@ function startControl(
       ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms }),
       ...others,
       createLifetimeReconciler({ admission, clock, logger: telemetry.logger }),
-      ...(consensus === undefined
+      ...(own === undefined
         ? []
-        : [
-            createVotersReconciler({
-              consensus,
-              servers: createServerRepository(store),
-              takeLeadership: (fromNodeId, signal) => takeLeadership(member, fromNodeId, signal),
-              clock,
-              telemetry,
-            }),
-          ]),
+        : [createVotersReconciler({ ...own, servers: createServerRepository(store), clock, telemetry })]),
     ],
   });
   const leadership = createLeadership({

@@ -4,17 +4,11 @@
  *   <data>/trust/node.pem, node-authorities.pem   the API port
  *   <data>/trust/peer.pem, peer-authorities.pem   traffic between etcd members
  */
-import { randomUUID, X509Certificate } from "node:crypto";
+import { X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
-import { type Access, createAccess } from "#control/access/access.ts";
-import { type AuthorityReplacer, createAuthorityReplacer } from "#control/access/authority-replacer.ts";
-import { createCertificateIssuer, issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
-import { createMembership, type Membership } from "#control/cluster/membership.ts";
-import { createAccessRepository } from "#store/repositories/access-repository.ts";
-import { createReplacementRepository } from "#store/repositories/replacement-repository.ts";
-import type { Telemetry } from "#telemetry/port.ts";
+import { issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
 import { type IssuedCertificate, requestCertificate } from "#trust/certificate-keeper.ts";
 import { bundleAuthorities } from "#trust/authority-rotation.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
@@ -27,58 +21,38 @@ import {
 } from "#trust/trust-material.ts";
 import { ownAddresses } from "../addresses/advertised-address.ts";
 import { certifyMember } from "../cluster/certify-member.ts";
-import type { ClusterLink, OwnServer } from "../cluster/cluster-link.ts";
+import type { ClusterLink } from "../cluster/cluster-link.ts";
 import { createKeeper } from "../cluster/keep-certificate.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { NodeEnvironment } from "../node-environment.ts";
+import type { StartEnvironment } from "../node-environment.ts";
 import { forgetCertificates } from "../telemetry/certificate-expirations.ts";
 import { followAccess } from "./follow-access.ts";
 import { followPeerAuthorities } from "./follow-peer-authorities.ts";
+import { createServerAccess } from "./server-access.ts";
 import { startFollower } from "./start-follower.ts";
+import type { ServerTrust } from "./start-server.ts";
 import type { NodeStore } from "./start-store.ts";
-
-export interface ServerTrust {
-  readonly access: Access;
-  readonly membership: Membership;
-  /** Issues this node's certificate for the API port. */
-  readonly renewCertificate: Renew;
-  readonly reportTrust: OwnServer["reportTrust"];
-  readonly replacer: AuthorityReplacer;
-}
 
 type Renew = (requestPem: string, signal?: AbortSignal) => Promise<IssuedCertificate>;
 
 const STOP_TIMEOUT_MS = 2_000;
 
 export async function startTrust(
-  environment: NodeEnvironment & { readonly telemetry: Telemetry },
+  environment: StartEnvironment,
   { store, cache, reloadAuthorities }: Pick<NodeStore, "store" | "cache" | "reloadAuthorities">,
-  link: Pick<ClusterLink, "certificate" | "setCertificate" | "peers">,
+  link: Pick<ClusterLink, "certificate" | "setCertificate" | "peers" | "callers">,
   lifecycle: Lifecycle,
 ): Promise<ServerTrust> {
   const { clock, config, telemetry } = environment;
   const { clusterId, nodeId } = environment.identity;
-  const repository = createAccessRepository(store);
-  const isAlone = (): boolean => {
-    const { users, nodeKeys } = cache.snapshot();
-    return nodeKeys.keys().every((id) => id === nodeId) && users.values().every(({ keys }) => keys.length === 0);
-  };
-  const replacer = createAuthorityReplacer({
-    repository: createReplacementRepository(store),
-    clusterId,
-    nodeId,
-    clock,
-    logger: telemetry.logger,
-    newOperationId: randomUUID,
-  });
-  const issuer = createCertificateIssuer({
-    repository,
-    clusterId,
-    clock,
-    isAlone,
-    keptAuthority: replacer.keptAuthority,
-  });
-  const membership = createMembership({ repository, issuer, clock, view: () => cache.snapshot() });
+  const { access, membership, issuer, replacer } = createServerAccess(
+    environment,
+    { store, cache },
+    {
+      authorityFingerprint: () => issuerFingerprintOf(link.certificate().certificatePem),
+      serverFingerprint: () => fingerprintOf(new X509Certificate(link.certificate().certificatePem).publicKey),
+    },
+  );
   const node = { nodeId, addresses: await ownAddresses(config) };
 
   const authorities = await issuer.authorities();
@@ -162,14 +136,9 @@ export async function startTrust(
     name: "authorities",
     follow: (until) => followAccess(cache, () => wake.wake(), until),
   });
-  const access = createAccess({
-    repository,
-    issuer,
-    cache,
-    clock,
-    newOperationId: randomUUID,
-    authorityFingerprint: () => issuerFingerprintOf(link.certificate().certificatePem),
-    serverFingerprint: () => fingerprintOf(new X509Certificate(link.certificate().certificatePem).publicKey),
+  startFollower(environment, lifecycle, {
+    name: "access",
+    follow: (until) => followAccess(cache, link.callers.announceChange, until),
   });
   const reportTrust: ServerTrust["reportTrust"] = (held, signal) =>
     membership.reportTrust(nodeId, "trust", held, { signal });

@@ -15,7 +15,7 @@ test("the list is missing until this node is registered and in the cache; then i
       removed: false,
     },
   ];
-  const cluster = { id: "c1", name: "prod", createTimeMs: 0, storeFormat: 2 };
+  const cluster = { id: "c1", name: "prod", createTimeMs: 0, storeFormat: 1 };
   const heartbeats: number[] = [];
   const board = createKnownNodesBoard();
   assert.equal(board.read(), undefined);

@@ -15,11 +15,9 @@ export interface LeaseGrant {
   readonly servers: readonly string[];
   /** The node's intended role in the consensus. Undefined: never decided. */
   readonly serverPart: ServerPart | undefined;
-  /** The heartbeat was written to the store. Servers promise this when they register: see `silence.ts`. */
-  readonly written: boolean;
   /** The node needs a lease of another length, and gets it when it registers again. `ttlMs` is already the shorter one. */
   readonly registerAgain: boolean;
-  /** This number changes when users, roles or keys of nodes change. Servers of the previous release send 0. */
+  /** This number changes when users, roles or keys of nodes change. */
   readonly accessRevision: bigint;
   /** The node renews its certificate if it uses other authorities. Undefined: the cluster has none. */
   readonly trust?: HeldTrust | undefined;

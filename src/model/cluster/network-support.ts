@@ -7,6 +7,6 @@ export function whyNodeCannotJoin(
   { tunnel, noTunnelReason }: Pick<NodeRegistration, "tunnel" | "noTunnelReason">,
   { isEncrypted }: Pick<PrivateNetwork, "isEncrypted">,
 ): string | undefined {
-  if (tunnel === undefined) return noTunnelReason ?? "its release has no private networks";
+  if (tunnel === undefined) return noTunnelReason ?? "it has no tunnel";
   return isEncrypted && tunnel.wireGuard === undefined ? "it has no WireGuard, which this network needs" : undefined;
 }

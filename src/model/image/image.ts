@@ -67,8 +67,7 @@ export interface SavedMachine extends GuestProcessor {
   readonly tscKhz: number;
   /** The guest was given baggage. Its firmware must then have the same entries. */
   readonly hasBaggage: boolean;
-  /** Undefined: an earlier version started the guest, without any of them. */
-  readonly devices?: GuestDevices | undefined;
+  readonly devices: GuestDevices;
 }
 
 /** The devices that not every guest has. */
@@ -80,12 +79,8 @@ export interface GuestDevices {
   readonly watchdog: boolean;
   /** Pairs of queues of its network interface. */
   readonly networkQueues: number;
-  /** The controller to which volumes are attached. */
-  readonly scsi?: boolean;
   /** The host's kernel serves these queues, with fewer features than QEMU. */
   readonly vhost: boolean;
-  /** Its agent's port also carries ssh. Otherwise, an earlier version started it, with a shell script as its agent. */
-  readonly sharedPort?: boolean;
 }
 
 const MACHINE_LIFETIME_YEARS = 6;

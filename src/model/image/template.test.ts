@@ -1,15 +1,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { aSavedMachine } from "#test/support/store-fixtures.ts";
 import type { SavedGuest } from "./image.ts";
 import { checkFitsTemplate, fillFromTemplate } from "./template.ts";
 import { parseVmSpec, parseVmSpecValues, type VmSpecInput } from "../vm/vm-spec.ts";
 
 const port = { hostPort: 8080, guestPort: 80 };
 const guest: SavedGuest = {
-  machine: {
-    ...{ hypervisorVersion: "7.2", accelerator: "tcg", machineType: "microvm", cpu: "qemu64", tscKhz: 0 },
-    hasBaggage: false,
-  },
+  machine: aSavedMachine(),
   bootMs: 2000,
   fromImage: false,
   spec: parseVmSpec({

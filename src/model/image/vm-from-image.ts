@@ -133,7 +133,5 @@ function rootDiskBytesOf(
 }
 
 export function diskBytesOfImage({ files }: Pick<ImageManifest, "files">): number {
-  const disk = files.find((file) => file.role === "disk");
-  // Older records have no virtual size. The size of the file is then its minimum.
-  return disk?.virtualSizeBytes ?? disk?.sizeBytes ?? 0;
+  return files.find((file) => file.role === "disk")?.virtualSizeBytes ?? 0;
 }

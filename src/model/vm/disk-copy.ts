@@ -46,7 +46,7 @@ export function currentDiskCopy(
   placement: Pick<VmPlacement, "nodeId" | "epoch" | "diskCopy"> | undefined,
 ): VmDiskCopy | undefined {
   const { nodeId, epoch = 0, diskCopy } = placement ?? {};
-  // An earlier version may have placed the VM again and kept the field, which it does not know.
+  // It belongs to one placement, and must not count if the VM was placed again.
   const isCurrent = diskCopy?.state !== "ended" && diskCopy?.fromNodeId === nodeId && (diskCopy?.epoch ?? 0) > epoch;
   return isCurrent ? diskCopy : undefined;
 }

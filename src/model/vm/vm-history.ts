@@ -81,7 +81,7 @@ function shorten(text: string): string {
   return line.length > vmHistoryLimits.textLength ? `${line.slice(0, vmHistoryLimits.textLength - 1)}…` : line;
 }
 
-/** Also if it was removed from the list of operations. */
+/** The list of operations always keeps it, so the fallback only satisfies the type. */
 export function creationOf({ operations, createOperationId, origin, createTimeMs }: VmIntent): VmOperation {
   const creation = operations.find(({ kind }) => kind === "create" || kind === "adopt");
   return (

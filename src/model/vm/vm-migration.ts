@@ -41,7 +41,7 @@ export function currentMigration(
   placement: Pick<VmPlacement, "epoch" | "migration"> | undefined,
 ): VmMigration | undefined {
   const { epoch = 0, migration } = placement ?? {};
-  // An earlier version may have placed the VM again and kept the field, which it does not know.
+  // It belongs to one placement, and must not count if the VM was placed again.
   return migration !== undefined && migration.failure === "" && arrivalEpochOf(migration) > epoch
     ? migration
     : undefined;

@@ -122,7 +122,7 @@ export interface PlacementEvent {
   readonly timeMs: number;
   /** Undefined: no node was suitable. */
   readonly nodeId: string | undefined;
-  /** Of the placement that it made. Undefined: it made none, or an earlier version stored it. */
+  /** Of the placement that it made. Undefined: it made none. */
   readonly epoch?: number | undefined;
   /** Number of suitable nodes. */
   readonly choiceCount: number;

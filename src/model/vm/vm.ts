@@ -57,7 +57,7 @@ export interface VmOperation {
   /** Context of the span that accepted the call. */
   readonly trace: TraceContext | undefined;
   readonly timeMs: number;
-  /** Who requested it, as in the audit log. Empty in records of older versions. */
+  /** Who requested it, as in the audit log. Empty if the request had no caller. */
   readonly caller: string;
 }
 
@@ -175,7 +175,7 @@ export const SUSPENDED = "suspended";
 export interface VmStatus {
   readonly vmId: string;
   readonly nodeId: string | undefined;
-  /** Epoch of the reported placement. 0: none (an orphan), or an older version. */
+  /** Epoch of the reported placement. 0: none (an orphan). */
   readonly epoch: number;
   readonly state: VmState;
   /** Machine-readable, for example "guest_ready", "insufficient_memory" or "guest_panicked". */

@@ -90,7 +90,7 @@ export function withPreparedGuests(runtime: QemuRuntime, options: PreparedGuests
     await telemetry.tracing.span(vmPrepare, { attributes, parent: null }, async () => {
       let machine: Machine | undefined;
       const names = { vmId, vmName: vmId, instanceId: randomUUID(), trace: telemetry.tracing.active() };
-      const source = { ...request, ...names, image, spec: unreachable(request.spec), isForTemplate: true };
+      const source = { ...request, ...names, image, spec: unreachable(request.spec) };
       try {
         await withDeadline(clock, BOOT_TIMEOUT_MS, stopping.signal, async (signal) => {
           machine = await runtime.launch(source, signal);

@@ -10,6 +10,7 @@ import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestExit, GuestReport } from "#guardian/protocol.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
+import { anInstanceNote } from "#test/support/instance-note.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createEndedGuests, type EndedGuests } from "./machine/ended-guests.ts";
@@ -22,8 +23,9 @@ const killed = { code: undefined, signal: "SIGKILL", timeMs: 1, stderrTail: "", 
 const exit: GuestExit = { ...killed, reason: "start_failed" };
 
 function aReport(more: Partial<GuestReport> = {}): GuestReport {
+  const metadata = anInstanceNote();
   const times = { startTimeMs: 0, startUptimeSeconds: 0 };
-  return { vmId: "vm-1", instanceId: "run-1", metadata: {}, ...times, identity: undefined, exit: undefined, ...more };
+  return { vmId: "vm-1", instanceId: "run-1", metadata, ...times, identity: undefined, exit: undefined, ...more };
 }
 
 /** @param answer result of a command. Undefined: an empty one */
@@ -110,9 +112,9 @@ describe("the machines of a host", () => {
       if (command === "query-status") return { status: "prelaunch" };
       return command === "query-migrate" ? { status: "completed" } : undefined;
     });
-    const machine = { plan: { memory: { kind: "private" }, disks: [], opensStateFiles: true }, saved: {} };
+    const metadata = anInstanceNote({}, { memory: { kind: "private" }, opensStateFiles: true });
     const client = useGuardian({
-      list: async () => [aReport({ metadata: { machine } })],
+      list: async () => [aReport({ metadata })],
       openChannel: async (_instanceId: string, name: string) => (name === "qmp" ? monitor : duplexPair()[0]),
     });
     await machines.recover(client, await client.list());

@@ -15,7 +15,7 @@ import type { VmFiles } from "./disks/confined-qemu-img.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { EndedGuests } from "./machine/ended-guests.ts";
 import { findComplaints, planVmExit } from "./machine/exit-cause.ts";
-import { type InstanceNote, parseInstanceNote } from "./plan/instance-note.ts";
+import { type InstanceNote, noteOf } from "./plan/instance-note.ts";
 import { createQemuMachine, type QemuMachine } from "./machine/qemu-machine.ts";
 import { connectAgain } from "./monitor/stay-connected.ts";
 import { invalidateResumeSource } from "./saved/resume-source.ts";
@@ -117,7 +117,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
   }
 
   async function recoverMachine(report: GuestReport, client: GuardianClient): Promise<RecoveredMachine> {
-    const note = parseInstanceNote(report.metadata);
+    const note = noteOf(report);
     const machine = add(report, note);
     if (note.isKeptFromHost) await closeEgressAgain(report, note, client, options);
     let isWatched = false;
@@ -132,7 +132,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
 
   function recoverEnd(report: GuestReport, exit: GuestExit): RecoveredMachine {
     const { vmId, instanceId } = report;
-    const { tapName, isInPrivateNetwork, readyPort } = parseInstanceNote(report.metadata);
+    const { tapName, isInPrivateNetwork, readyPort } = noteOf(report);
     ended.add({ vmId, instanceId, tapName, isInPrivateNetwork });
     return { kind: "exited", vmId, instanceId, exit: planVmExit(exit, readyPort) };
   }

@@ -19,6 +19,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { Repetition } from "#base/tasks.ts";
 import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
+import { syncDirectory } from "#process/durable-file.ts";
 import { removeTree } from "#process/foreign-folder.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { changeSnapshots, finishSnapshots, type SnapshotDisks } from "../change-snapshots.ts";
@@ -319,6 +320,8 @@ async function remove({ vmsDir, host, machines, copies, ended }: RuntimeParts, v
   await Promise.all([removeLeftTap(vmId, host.tools), host.privateNetworks?.remove(vmId)]);
   await ended.acknowledge(vmId, host.client);
   await removeTree(vmDirectoryOf(vmsDir, vmId).root);
+  // The cluster forgets the VM next. Otherwise, a power loss would bring its disks back as an orphan.
+  await syncDirectory(vmsDir);
 }
 
 /** The VM's turn lasts until the files are disposed of. */

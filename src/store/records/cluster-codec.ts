@@ -9,7 +9,7 @@ export interface Cluster {
   readonly id: string;
   readonly name: string;
   readonly createTimeMs: number;
-  /** See `store-format.ts`. 0 in a store of format 1. */
+  /** See `store-format.ts`. */
   readonly storeFormat: number;
 }
 

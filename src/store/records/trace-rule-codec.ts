@@ -2,7 +2,6 @@
 import { create } from "@bufbuild/protobuf";
 import { type TraceRuleRecord, TraceRuleRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
-import { projectOrDefault } from "#model/project.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { createRecordCodec } from "./record-codec.ts";
 
@@ -13,7 +12,7 @@ function traceRuleFromMessage(message: TraceRuleRecord): TraceRule {
     id: message.id,
     vmId: message.vmId,
     vmName: message.vmName,
-    project: projectOrDefault(message.project),
+    project: message.project,
     createTimeMs: timeFromMessage(message.createTime),
     expireTimeMs: timeFromMessage(message.expireTime),
     traceId: message.traceId === "" ? undefined : message.traceId,

@@ -13,7 +13,6 @@ import {
   VmSettingsRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { VmIntent, VmSettings } from "#model/vm/vm.ts";
-import { projectOrDefault } from "#model/project.ts";
 import { timeFromMessage, timeToMessage, traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import { desiredVmStateCodec } from "#wire/enum-codec.ts";
 import { keepUnknown, restoreUnknown } from "#wire/unknown-fields.ts";
@@ -38,7 +37,7 @@ export const imageUserCodec = createRecordCodec(
 export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec = decodeVmSpec): VmIntent {
   const intent: VmIntent = {
     id: message.id,
-    project: projectOrDefault(message.project),
+    project: message.project,
     name: message.name,
     ...settingsFromMessage(message, decodeSpec),
     // An unknown request of a newer version is ignored, so the VM stays as it is.

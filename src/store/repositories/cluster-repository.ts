@@ -8,8 +8,7 @@ import { putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts
 
 export interface ClusterRepository {
   /**
-   * Returns the existing record, or stores `proposed` if there is none. An older store of the same cluster gets the
-   * current format.
+   * Returns the existing record, or stores `proposed` if there is none.
    * @throws BlixardError VERSION_UNSUPPORTED if a newer release has written the store; STORE_*
    */
   ensure(proposed: Omit<Cluster, "storeFormat">, options?: CallOptions): Promise<Cluster>;
@@ -23,9 +22,9 @@ export function createClusterRepository(store: KeyValueStore): ClusterRepository
         const read = await readRecord(store, clusterKey, clusterCodec, options);
         if (read !== undefined) {
           checkStoreFormat(read.value.storeFormat, "the store");
-          if (read.value.storeFormat === STORE_FORMAT || read.value.id !== proposed.id) return read;
+          return read;
         }
-        const value = { ...(read?.value ?? proposed), storeFormat: STORE_FORMAT };
+        const value = { ...proposed, storeFormat: STORE_FORMAT };
         const { succeeded } = await store.transact(
           { compare: [unchanged(clusterKey, read)], success: [putRecord(clusterKey, clusterCodec, value)] },
           options,

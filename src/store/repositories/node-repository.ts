@@ -50,8 +50,6 @@ export interface NodeLease {
   readonly ttlMs: number;
   /** Revision of the registration, for `WatchCache.waitForRevision`. */
   readonly revision: bigint;
-  /** The node writes its heartbeats to the store. */
-  readonly written: boolean;
 }
 
 export interface SilentNode {
@@ -89,11 +87,11 @@ export interface NodeRepository {
   /** Resolves with the granted TTL. @throws BlixardError LEASE_LOST, then register again; STORE_UNAVAILABLE */
   renew(leaseId: string): Promise<Pick<NodeLease, "ttlMs">>;
   /**
-   * Confirms with a majority of the store that the node holds this lease, and writes its heartbeat. Call `renew`
-   * afterwards. False if the node does not write heartbeats.
+   * Confirms with a majority of the store that the node holds this lease, and writes its heartbeat if it is a
+   * fenced server. Call `renew` afterwards.
    * @throws BlixardError LEASE_LOST, then register again; STORE_*
    */
-  confirmHeartbeat(nodeId: string, leaseId: string): Promise<boolean>;
+  confirmHeartbeat(nodeId: string, leaseId: string): Promise<void>;
   /**
    * Marks the node as lost, so that it must register again. False if it has sent a heartbeat since, or is already lost.
    */
@@ -143,7 +141,7 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
         await store.revokeLease(previousLeaseId, options);
       }
       const { ttlMs } = await lease.keepAlive();
-      return { leaseId: lease.id, ttlMs, revision, written };
+      return { leaseId: lease.id, ttlMs, revision };
     });
   }
 
@@ -170,12 +168,12 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
         const key = livenessKey(nodeId);
         const entry = await heartbeatStore.get(key);
         if (entry?.leaseId !== leaseId) throw new BlixardError("LEASE_LOST", `${nodeId} has no lease ${leaseId}`);
-        if (leaseHolderCodec.decode(entry).value.silenceLimitMs === undefined) return { value: false };
+        if (leaseHolderCodec.decode(entry).value.silenceLimitMs === undefined) return { value: undefined };
         const { succeeded } = await heartbeatStore.transact({
           compare: [unchanged(key, entry)],
           success: [{ kind: "put", key, value: entry.value, leaseId }],
         });
-        return succeeded ? { value: true } : undefined;
+        return succeeded ? { value: undefined } : undefined;
       }),
     async giveUp({ nodeId, heartbeatRevision, term }, options) {
       const key = livenessKey(nodeId);

@@ -343,7 +343,7 @@ describe("nodes", () => {
     const { leaseId } = await nodes.register(server);
     const seen = await memory.get(livenessKey("node-1"));
     const silent = { nodeId: "node-1", heartbeatRevision: seen?.modRevision ?? 0n, term: undefined };
-    assert.equal(await nodes.confirmHeartbeat("node-1", leaseId), true);
+    await nodes.confirmHeartbeat("node-1", leaseId);
     assert.equal(await nodes.giveUp(silent), false);
     const last = await memory.get(livenessKey("node-1"));
     assert.equal(await nodes.giveUp({ ...silent, heartbeatRevision: last?.modRevision ?? 0n }), true);
@@ -356,7 +356,7 @@ describe("nodes", () => {
     const registration = aRegistration({ server: false, fenced: true });
     const { leaseId } = await nodes.register({ registration, instanceId: "a", leaseTtlMs: 10_000 });
     const { revision } = memory;
-    assert.equal(await nodes.confirmHeartbeat("node-1", leaseId), false);
+    await nodes.confirmHeartbeat("node-1", leaseId);
     assert.equal(memory.revision, revision);
   });
 

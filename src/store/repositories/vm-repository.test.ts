@@ -93,12 +93,10 @@ describe("a new VM", () => {
   test("a VM counts the disk of its image with the size that the guest sees", async () => {
     const images = createImageRepository(memory);
     await images.create(anImage({ name: "sparse", files: [aDiskFile({ virtualSizeBytes: 10 * 1024 ** 4 })] }));
-    await images.create(anImage({ name: "old", files: [aDiskFile({ virtualSizeBytes: undefined })] }));
     const create = async (image: string) =>
       (await vms.create(aCreateVm({ name: image, operationId: image, spec: aSpec({ image }) }))).vm.value
         .imageDiskBytes;
     assert.equal(await create("sparse"), 10 * 1024 ** 4);
-    assert.equal(await create("old"), 200_000);
     assert.equal(await create("demo"), 0);
   });
 

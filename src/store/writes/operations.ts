@@ -105,7 +105,6 @@ export async function findAnswer<Answer extends object>(
   return codec.decode({ ...entry, value: earlier.answer });
 }
 
-/** The default project has the keys from before there were projects, so a retry works across that upgrade. */
 function keyOf({ project = CLUSTER, operationId }: Pick<Operation, "project" | "operationId">): string {
   return operationKey(qualifiedName({ project, name: operationId }));
 }

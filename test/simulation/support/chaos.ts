@@ -11,8 +11,7 @@ import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
-import { createFakeHost, type FakeHost } from "./fake-host.ts";
-import type { HostFaults } from "./host-guest.ts";
+import { createFakeHost, type FakeHost, type HostFaults } from "./fake-host.ts";
 import { createFaultyStore, type StoreFaults } from "./faulty-store.ts";
 import { createRandomUsers, type RandomUsers } from "./random-users.ts";
 import { createSeededRandom } from "#test/support/seeded-random.ts";

@@ -12,9 +12,8 @@ import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createSeededRandom, type SeededRandom } from "#test/support/seeded-random.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
-import { createFakeHost, type FakeHost } from "./fake-host.ts";
+import { createFakeHost, createVolumeLedger, type FakeHost, type VolumeLedger } from "./fake-host.ts";
 import { completeHypervisor, withHardware } from "./hardware.ts";
-import { createVolumeLedger, type VolumeLedger } from "./host-volumes.ts";
 import { createFaultyStore, type StoreFaults } from "./faulty-store.ts";
 import type { SimulatedTarget } from "./simulated-backups.ts";
 import { createSimulatedDaemon } from "./simulated-daemon.ts";
@@ -80,6 +79,7 @@ export async function createSimulatedCluster(options: {
   const violations = new Set<string>();
   const writes = new Map<string, number>();
   const ledger = createVolumeLedger();
+  const poweredOff = new Set<string>();
   await createImageRepository(store).create(anImage());
 
   function createMember(id: string, hypervisor: SimulatedNodeOptions["hypervisor"]): ClusterMember {
@@ -90,6 +90,10 @@ export async function createSimulatedCluster(options: {
       clock,
       random,
       faults: { launchFailure: 0, hangingBoot: 0, ignoredStop: 0, deafHypervisor: 0 },
+      reach: (nodeId) =>
+        poweredOff.has(nodeId) || clock.now() < faults.outageUntilMs
+          ? undefined
+          : members.find((member) => member.id === nodeId)?.host.simulated,
     });
     let clockOffsetMs = 0;
     const daemon = createSimulatedDaemon(clock, (current, starts) => {
@@ -153,9 +157,13 @@ export async function createSimulatedCluster(options: {
       kill: daemon.kill,
       crash() {
         daemon.kill();
-        host.loseGuardian();
+        poweredOff.add(id);
+        host.simulated.losePower();
       },
-      start: daemon.start,
+      start() {
+        poweredOff.delete(id);
+        daemon.start();
+      },
       cutOff(durationMs) {
         faults.outageUntilMs = clock.now() + durationMs;
       },

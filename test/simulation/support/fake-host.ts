@@ -1,24 +1,58 @@
-/**
- * A simulated host whose guests outlive the daemon that launched them, as with a guardian. A restarted agent finds
- * them again. It also records what the invariants need: which guests run, what is left on disk, and whether a VM ever
- * had two guests.
- */
-import { Duplex } from "node:stream";
-import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
+/** A simulated host whose guests write numbered contents. It reports a guest that starts without its last write. */
+import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
-import type { VmDescription } from "#model/vm/vm.ts";
-import { createMemoryLogFiles, type MemoryLogFiles } from "#runtime/log-files.ts";
-import type { LaunchRequest, RecoveredMachine, Runtime } from "#runtime/runtime.ts";
-import { HostGuest, type World } from "./host-guest.ts";
-import { machineOf } from "./host-machine.ts";
+import type { VmExitCause } from "#model/vm/vm-exit.ts";
+import type { MemoryLogFiles } from "#runtime/log-files.ts";
+import type { LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
+import { createSimulatedHost } from "#runtime/simulated/create-simulated-host.ts";
+import {
+  EMPTY,
+  GARBAGE,
+  type GuestDisk,
+  type HostEvent,
+  type SimulatedHost,
+  type SimulatedHostOptions,
+} from "#runtime/simulated/simulated-host.ts";
+import type { SeededRandom } from "#test/support/seeded-random.ts";
 import type { Life } from "./life.ts";
-import { createSimulatedBackups } from "#runtime/simulated/simulated-backups.ts";
-import { createSimulatedDiskSets } from "#runtime/simulated/simulated-disk-sets.ts";
-import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
-import { createHostVolumes, createVolumeLedger, type HostDisks, type VolumeLedger } from "./host-volumes.ts";
+
+/** The probabilities of faults. */
+export interface HostFaults {
+  launchFailure: number;
+  hangingBoot: number;
+  ignoredStop: number;
+  deafHypervisor: number;
+}
+
+export interface HostDisks {
+  /** The last of the VM's writes that they contain. */
+  lastWrite: number | undefined;
+  hasRotted: boolean;
+}
+
+/** What all hosts know about the content of volumes. */
+export interface VolumeLedger {
+  /** By volume: a user has given up the writes after this one, so its next guest may lack them. */
+  readonly accepted: Map<string, number>;
+  /** By volume: the write with which its present VM got it. */
+  readonly taken: Map<string, number>;
+}
+
+export function createVolumeLedger(): VolumeLedger {
+  return { accepted: new Map(), taken: new Map() };
+}
+
+interface FakeHostOptions extends Pick<SimulatedHostOptions, "reach"> {
+  readonly clock: Clock;
+  readonly random: SeededRandom;
+  readonly faults: HostFaults;
+  /** By VM and by volume: the number of its last write. All hosts share it, and the ledger. */
+  readonly writes?: Map<string, number>;
+  readonly ledger?: VolumeLedger;
+}
 
 export interface FakeHost {
+  readonly simulated: SimulatedHost;
   readonly violations: readonly string[];
   readonly runningVmIds: ReadonlySet<string>;
   /** Once for each guest that can write to them. */
@@ -29,7 +63,7 @@ export interface FakeHost {
   readonly logFiles: MemoryLogFiles;
   /** The current ones first, then those that were set aside. */
   disksOf(vmId: string): readonly Readonly<HostDisks>[];
-  /** Somebody deletes a file of the VM's current disks. */
+  /** Somebody deletes the files of the VM's own disks, or overwrites those of its copy. */
   damageDisks(vmId: string): void;
   /** Data in the VM's current disks changes by itself. */
   rotDisks(vmId: string): void;
@@ -48,213 +82,156 @@ export interface FakeHost {
   runtimeFor(life: Life): Runtime;
 }
 
-/** @param options `writes` and `ledger` are shared by all hosts */
-export function createFakeHost({
-  ledger = createVolumeLedger(),
-  ...options
-}: Omit<World, "writes"> & Partial<Pick<World, "writes">> & { readonly ledger?: VolumeLedger }): FakeHost {
-  const world = { ...options, writes: options.writes ?? new Map<string, number>() };
-  const guests = new Map<string, HostGuest>();
-  const ended = new Map<string, { readonly instanceId: string; readonly exit: VmExit }>();
-  const kept = new Map<string, VmDescription>();
-  const disks = new Map<string, HostDisks>();
-  const diskSets = createSimulatedDiskSets(disks);
-  const disksOf = (vmId: string): HostDisks => disks.getOrInsert(vmId, { lastWrite: undefined, isDamaged: false });
+const MAXIMUM_MS = { call: 5, file: 5, launch: 50, boot: 3000, shutdown: 2000, transfer: 2500 };
+const WRITE_INTERVAL_MS = 500;
+
+export function createFakeHost(options: FakeHostOptions): FakeHost {
+  const { clock, random, faults, reach = () => undefined } = options;
+  const { writes = new Map<string, number>(), ledger = createVolumeLedger() } = options;
   const snapshotVmIds = new Set<string>();
-  const suspendedVmIds = new Set<string>();
   const unusableMemoryVmIds = new Set<string>();
   const silentVmIds = new Set<string>();
-  const logFiles = createMemoryLogFiles();
   const violations: string[] = [];
+  const requests = new Map<string, LaunchRequest>();
+  /** These guests make a new write as soon as they can, because no copy is certain to get it. */
+  const due = new Set<string>();
+  const unconfirmed = new Set<string>();
+  const stagedFileIds = new Set<number | undefined>();
+  const views = new Map<number, HostDisks>();
   let launches = 0;
-  let deadlineMs: number | undefined;
 
-  const volumes = createHostVolumes({ world, ledger, guests, disks, disksOf, violations });
+  const host = createSimulatedHost({
+    clock,
+    reach,
+    onEvent,
+    durationOf: (work) => random.between(work === "boot" ? 50 : 1, MAXIMUM_MS[work]),
+    happens(fault) {
+      const { launchFailure, hangingBoot, ignoredStop, deafHypervisor } = faults;
+      const chances = { launch_fails: launchFailure, boot_hangs: hangingBoot, shutdown_is_ignored: ignoredStop };
+      return random.chance({ ...chances, call_fails: deafHypervisor, disk_is_full: 0 }[fault]);
+    },
+    isSilent: (vmId) => silentVmIds.has(vmId),
+  });
+  const present = () => [...host.guests.values()].filter(({ state, hasLeft }) => state !== "arriving" && !hasLeft);
+  const filesOf = (vmId: string) => host.storedDisks().filter(({ path }) => path.startsWith(`vms/${vmId}/`));
+  const fileIdOf = (vmId: string, name: string) => filesOf(vmId).find(({ path }) => path.endsWith(`/${name}`))?.fileId;
 
-  function isPastDeadline(): boolean {
-    return deadlineMs !== undefined && world.clock.monotonicMs() >= deadlineMs;
+  function onEvent(event: HostEvent): void {
+    if (event.kind === "misused") violations.push(event.message);
+    if (event.kind === "written" && due.delete(event.vmId)) unconfirmed.add(event.vmId);
+    if (event.kind === "synced" && unconfirmed.delete(event.vmId)) {
+      for (const { volumeId, content } of event.disks) writes.set(volumeId ?? event.vmId, content);
+    }
+    if (event.kind !== "disks_opened") return;
+    unconfirmed.delete(event.vmId);
+    for (const disk of event.disks) check(event.vmId, disk);
+    if (event.how !== "boot" || requests.get(event.vmId)?.copy === undefined) due.add(event.vmId);
+    if (event.how === "plug") writeAll();
   }
 
-  function endFenced(): void {
-    if (!isPastDeadline()) return;
-    for (const guest of guests.values()) if (guest.isFenced) guest.end("fenced");
+  function check(vmId: string, { name, volumeId, content, isPersistent }: GuestDisk): void {
+    const last = writes.get(volumeId ?? vmId) ?? EMPTY;
+    if (volumeId === undefined) {
+      const isCopied = isPersistent && (requests.get(vmId)?.spec.diskCopies ?? 1) > 1;
+      if (isCopied && content < last) violations.push(`VM ${vmId} starts without its last data`);
+      return;
+    }
+    if (stagedFileIds.delete(fileIdOf(vmId, name))) ledger.taken.set(volumeId, content);
+    if (content < (ledger.accepted.get(volumeId) ?? last)) {
+      violations.push(`VM ${vmId} gets volume ${volumeId} with write ${content} of ${last}`);
+    }
+    ledger.accepted.delete(volumeId);
   }
 
-  function spawn(request: LaunchRequest): HostGuest {
-    if (mayStartElsewhere(request.spec) && isPastDeadline()) {
-      throw new BlixardError("LEASE_LOST", "the node has lost touch with the cluster");
+  /** Between new writes, guests write the same content again. Otherwise, nobody would notice a lost copy. */
+  function writeAll(): void {
+    for (const guest of host.guests.values()) {
+      const isNew = due.has(guest.vmId);
+      const next = ({ volumeId }: GuestDisk): number => (writes.get(volumeId ?? guest.vmId) ?? EMPTY) + 1;
+      guest.write((disk) => (isNew ? next(disk) : disk.content), { sync: isNew });
     }
-    if (unusableMemoryVmIds.has(request.vmId) && !request.forgetsMemory) {
-      throw new BlixardError("SAVED_STATE_UNUSABLE", "the VM was suspended on another machine");
-    }
-    if (disks.get(request.vmId)?.isDamaged === true) throw new BlixardError("DISK_MISSING", "a disk is missing");
-    launches++;
-    const { vmId, vmName, spec, arriving } = request;
-    const own = disksOf(vmId);
-    const checkDisks = (): void => {
-      const isStale = spec.diskCopies > 1 && own.lastWrite !== world.writes.get(vmId);
-      if (isStale) violations.push(`VM ${vmName} starts without its last data`);
+  }
+
+  async function keepWriting(): Promise<never> {
+    for (;;) await clock.delay(WRITE_INTERVAL_MS).then(writeAll);
+  }
+  void keepWriting();
+
+  function watch(machine: Machine): Machine {
+    const end = (): Promise<void> => machine.diskCopy.end().then(() => void due.add(machine.vmId));
+    // Scenarios rely on a first write that the copy lacks.
+    const begin: Machine["diskCopy"]["begin"] = async (route, known, signal) => {
+      for (let waitedMs = 0; due.has(machine.vmId) && waitedMs <= MAXIMUM_MS.boot; waitedMs += WRITE_INTERVAL_MS) {
+        await clock.delay(WRITE_INTERVAL_MS, signal);
+      }
+      await clock.delay(WRITE_INTERVAL_MS, signal);
+      return machine.diskCopy.begin(route, known, signal);
     };
-    const volumeIds = volumeDisksOf(spec).map(({ volume }) => volume.id);
-    if (arriving === undefined) for (const id of volumeIds) volumes.use(vmId, id);
-    if (arriving === undefined) checkDisks();
-    if (guests.has(request.vmId)) violations.push(`VM ${request.vmName} got a second machine`);
-    const write = (): void => volumes.write(vmId, own, guests.get(vmId)?.volumes.keys() ?? volumeIds);
-    if (arriving === undefined && request.copy === undefined) write();
-    const receive = (lastWrite: number): void => volumes.receive(vmId, own, lastWrite);
-    const guest = new HostGuest(
-      request,
-      { ...world, isSilent: silentVmIds.has(vmId), write, receive, checkDisks },
-      (exit) => {
-        guests.delete(request.vmId);
-        ended.set(request.vmId, { instanceId: request.instanceId, exit });
-        if (guest.isSaved) suspendedVmIds.add(vmId);
+    return { ...machine, diskCopy: { ...machine.diskCopy, begin, end } };
+  }
+
+  function runtimeFor(life: Life): Runtime {
+    const runtime = host.createRuntime(life.clock(clock));
+    return {
+      ...runtime,
+      recover: async () =>
+        (await runtime.recover()).map((each) =>
+          each.kind === "running" ? { ...each, machine: watch(each.machine) } : each,
+        ),
+      async launch(request, signal) {
+        if (unusableMemoryVmIds.has(request.vmId) && !request.forgetsMemory) {
+          throw new BlixardError("SAVED_STATE_UNUSABLE", "the VM was suspended on another machine");
+        }
+        requests.set(request.vmId, request);
+        const machine = await runtime.launch(request, signal);
+        launches++;
+        return watch(machine);
       },
-    );
-    guests.set(request.vmId, guest);
-    ended.delete(request.vmId);
-    suspendedVmIds.delete(vmId);
-    return guest;
+      volumes: {
+        ...runtime.volumes,
+        stage: (vmId, disk) =>
+          runtime.volumes.stage(vmId, disk).then(() => void stagedFileIds.add(fileIdOf(vmId, `${disk.name}.arriving`))),
+      },
+      listSnapshots: async (vmId) =>
+        snapshotVmIds.has(vmId) ? [{ name: "one", timeMs: 0, disks: ["data"], guest: "running" }] : [],
+    };
   }
 
   return {
+    simulated: host,
     violations,
-    logFiles,
+    logFiles: host.logFiles,
     snapshotVmIds,
     unusableMemoryVmIds,
     silentVmIds,
     get runningVmIds() {
-      return new Set(
-        guests
-          .values()
-          .filter(({ isElsewhere }) => !isElsewhere)
-          .map(({ vmId }) => vmId),
-      );
+      return new Set(present().map(({ vmId }) => vmId));
     },
     get writtenVolumeIds() {
-      return [...guests.values()].flatMap((guest) => (guest.isElsewhere ? [] : [...guest.volumes.keys()]));
+      return present().flatMap(({ disks }) => disks.flatMap(({ volumeId }) => volumeId ?? []));
     },
-    isPaused: (vmId) => guests.get(vmId)?.isPaused === true,
+    isPaused: (vmId) => host.guests.get(vmId)?.state === "halted",
     get keptVmIds() {
-      return new Set([...kept.keys(), ...diskSets.older.keys()]);
+      return new Set(host.keptVmIds());
     },
-    disksOf: (vmId) =>
-      [disks.get(vmId), ...[...(diskSets.older.get(vmId)?.values() ?? [])].map((set) => set.disks)].filter(
-        (set) => set !== undefined,
-      ),
-    damageDisks(vmId) {
-      Object.assign(disksOf(vmId), { lastWrite: undefined, isDamaged: true, volumes: undefined });
+    disksOf(vmId) {
+      const own = requests.get(vmId)?.spec.disks.find(({ volume }) => volume === undefined)?.name ?? "";
+      const files = host.storedDisks().filter(({ path }) => path.startsWith(`vms/${vmId}`) && path.endsWith(own));
+      const sets = Map.groupBy(files, ({ path }) => path.slice(0, path.lastIndexOf("/")));
+      return [...sets.values()].flatMap((set) =>
+        set.slice(0, 1).map(({ fileId, content }) => {
+          const view = { lastWrite: content > EMPTY ? content : undefined, hasRotted: content === GARBAGE };
+          return Object.assign(views.getOrInsert(fileId, view), view);
+        }),
+      );
     },
-    rotDisks: (vmId) => void (disksOf(vmId).hasRotted = true),
+    damageDisks: (vmId) => filesOf(vmId).forEach((file) => (requests.has(vmId) ? file.destroy() : file.corrupt())),
+    rotDisks: (vmId) => filesOf(vmId).forEach((file) => file.rot()),
     get launches() {
       return launches;
     },
-    endGuest: (vmId, cause) => guests.get(vmId)?.end(cause),
-    loseGuardian() {
-      for (const guest of guests.values()) guest.end("guardian_lost");
-    },
-    runtimeFor(life) {
-      const clock = life.clock(world.clock);
-      return {
-        driver: "simulated",
-        backups: createSimulatedBackups({
-          clock,
-          kept,
-          isRunning: (vmId) => guests.has(vmId),
-          onRestored: (vmId, description) => void kept.set(vmId, description),
-        }),
-        start: async () => {
-          throw new Error("not asked for here");
-        },
-        recover: async () => {
-          await clock.delay(1);
-          // As with QEMU: see `planAdoption`.
-          for (const guest of guests.values()) if (guest.isArriving) guest.end("killed");
-          const running = [...guests.values()].map((guest): RecoveredMachine => ({
-            kind: "running",
-            vmId: guest.vmId,
-            machine: machineOf(guest, world, life),
-          }));
-          return [...running, ...[...ended].map(([vmId, end]) => ({ kind: "exited", vmId, ...end }) as const)];
-        },
-        async launch(request, signal) {
-          const { vmId, project, vmName, spec, image } = request;
-          kept.set(vmId, { project, vmName, spec, imageDigest: image.digest });
-          await clock.delay(world.random.between(0, 50), signal);
-          if (world.random.chance(world.faults.launchFailure)) {
-            throw new BlixardError("HYPERVISOR_FAILED", "the hypervisor did not start");
-          }
-          const guest = spawn(request);
-          try {
-            await clock.delay(world.random.between(0, 50), signal);
-          } catch (error) {
-            guest.end("killed");
-            ended.delete(request.vmId);
-            throw error;
-          }
-          return machineOf(guest, world, life);
-        },
-        async keepCopy({ vmId, project, spec, image, hasDisks }, signal) {
-          await clock.delay(world.random.between(0, 50), signal);
-          if (hasDisks && !disks.has(vmId)) throw new BlixardError("DISK_MISSING", "a disk is missing");
-          disksOf(vmId);
-          kept.set(vmId, { project, vmName: vmId, spec, imageDigest: image.digest });
-        },
-        openCopy: async (vmId) => {
-          const copy = disks.get(vmId);
-          if (copy?.isDamaged !== false || guests.get(vmId)?.isArriving === false)
-            throw new BlixardError("VM_NOT_ON_NODE", "there is no copy");
-          return connectTo(copy, (lastWrite) => volumes.receive(vmId, copy, lastWrite));
-        },
-        closeCopy: async () => {},
-        checkCopy: async (vmId) => (disks.get(vmId)?.isDamaged === false ? undefined : "a disk is missing"),
-        diskSets,
-        volumes: volumes.portFor(clock),
-        keptVmIds: async () => [...new Set([...kept.keys(), ...diskSets.older.keys()])],
-        describe: async (vmId) => (kept.has(vmId) ? { description: kept.get(vmId), diskBytes: 0 } : undefined),
-        save: async () => {
-          throw new Error("not asked for here");
-        },
-        listSnapshots: async (vmId) =>
-          snapshotVmIds.has(vmId) ? [{ name: "one", timeMs: 0, disks: ["data"], guest: "running" }] : [],
-        changeSnapshots: () => Promise.reject(new Error("not asked for here")),
-        async suspend(vmId) {
-          await clock.delay(world.random.between(0, 50));
-          const guest = guests.get(vmId);
-          if (guest === undefined) throw new BlixardError("VM_STATE_CONFLICT", "no machine runs");
-          guest.isSaved = true;
-        },
-        isSuspended: async (vmId) => suspendedVmIds.has(vmId),
-        async remove(vmId) {
-          await clock.delay(world.random.between(0, 20));
-          if (guests.has(vmId)) violations.push(`VM ${vmId} was removed while its machine ran`);
-          kept.delete(vmId);
-          logFiles.removeOwn(vmId);
-          diskSets.forget(vmId);
-          ended.delete(vmId);
-          suspendedVmIds.delete(vmId);
-          await clock.delay(world.random.between(0, 20));
-        },
-        logFiles,
-        async setDeadline(uptimeMs) {
-          deadlineMs = uptimeMs;
-          if (uptimeMs !== undefined) void world.clock.delay(uptimeMs - world.clock.monotonicMs()).then(endFenced);
-        },
-        stop: async () => {},
-      };
-    },
+    endGuest: (vmId, cause) => host.guests.get(vmId)?.end(cause),
+    loseGuardian: () => host.loseGuardian(),
+    runtimeFor,
   };
-}
-
-/** It takes the number of the last write. It has something to say only if a scrub would find differences. */
-function connectTo(copy: HostDisks, receive: (lastWrite: number) => void): Duplex {
-  const connection = new Duplex({
-    read() {},
-    write(count: Buffer, _encoding, done) {
-      receive(Number(count));
-      done();
-    },
-  });
-  if (copy.hasRotted === true) connection.push("it differs");
-  return connection;
 }

@@ -1,6 +1,7 @@
 /** One daemon with the parts of a real one, on a faulty store and a simulated host. */
 import type { PeerNodes } from "#agent/control-plane.ts";
 import { createAgent, type Agent } from "#agent/agent.ts";
+import { readHostTotals } from "#agent/usage/host-totals.ts";
 import { createVmAdmission, type VmAdmission } from "#control/vm/vm-admission.ts";
 import { createNodeAdmission, type NodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
@@ -141,6 +142,7 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
     peerNodes,
     clock,
     readUptimeMs: () => clock.monotonicMs(),
+    readHostTotals,
     random,
     newInstanceId: fresh("run"),
     telemetry,

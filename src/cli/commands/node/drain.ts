@@ -7,6 +7,7 @@ import {
   GetDrainResponseSchema,
   NodeService,
   type SwitchOff,
+  SwitchOffSchema,
 } from "#gen/api/blixard/v1/node_pb.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { obstacleText } from "#view/node-texts.ts";
@@ -79,10 +80,7 @@ function judgeDrain(
 }
 
 function switchOffOf({ switchOff }: GetDrainResponse): SwitchOff {
-  if (switchOff !== undefined) return switchOff;
-  throw new BlixardError("VERSION_UNSUPPORTED", "the server cannot tell whether the machine can be switched off", {
-    hint: "It has an earlier release. The drain continues: check `blixard vm list` and `blixard cluster status` yourself.",
-  });
+  return switchOff ?? create(SwitchOffSchema);
 }
 
 function needsOperator({ obstacles }: SwitchOff): boolean {

@@ -164,10 +164,6 @@ test("node drain --wait ends with 1 when waiting does not help, and gives progra
   assert.partialDeepStrictEqual(JSON.parse(json.io.output), { switchOff: { safe: false, obstacles: [lost] } });
 });
 
-test("node drain --wait does not end with 0 if the server is too old to know", async () => {
-  assert.notEqual((await drain([{ vms: [] }])).exitCode, 0);
-});
-
 test("node drain --wait goes on while the cluster chooses another leader", async () => {
   const { exitCode, io } = await drain(["NOT_LEADER", { switchOff: safe }]);
   assert.equal(exitCode, 0, io.errors);

@@ -126,7 +126,7 @@ export async function withKnownImage<T>(context: CommandContext, name: string, c
     const failure = fromRpcError(error);
     if (failure.code !== "IMAGE_NOT_FOUND") throw error;
     const { findKnownImage } = await import("../image/known-image.ts");
-    // An older node has no catalog. The first error is then sufficient.
+    // If the catalog cannot be read, the first error is sufficient.
     const image = await findKnownImage(context, name).catch(() => undefined);
     if (image?.disk === undefined) throw error;
     throw new BlixardError("IMAGE_NOT_FOUND", failure.message, {

@@ -3,13 +3,20 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { toConnectError } from "#api/call/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { runningVm, runOn } from "#test/support/fake-vm.ts";
 
 const ed25519 = `AAAAC3NzaC1lZDI1NTE5AAAAI${"K".repeat(43)}`;
 
+function withoutAgent(): never {
+  throw toConnectError(new BlixardError("GUEST_AGENT_MISSING", "Blixard's agent does not run in the guest"));
+}
+
 function startNode(greeting: string): Promise<FakeNode> {
   return FakeNode.start({
+    guests: { exec: withoutAgent, readFiles: withoutAgent, writeFiles: withoutAgent },
     vms: {
       async *connectVmSsh(requests) {
         const first = await requests[Symbol.asyncIterator]().next();

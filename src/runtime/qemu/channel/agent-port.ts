@@ -59,12 +59,9 @@ export interface AgentPortOptions {
   /** The guest cannot answer now, so its silence is not a fault. */
   readonly isBusy: () => boolean;
   readonly onSession: (session: AgentSession) => void;
-  /** The shell agent of an earlier version has said that the guest is ready. */
-  readonly onOldAgent: () => void;
   readonly onFault: (fault: ChannelFault) => void;
 }
 
-const OLD_AGENT = '{"type":"ready","protocol":1,';
 /** More than a hello. */
 const KEPT_BYTES = 128;
 const COST_OF_SESSION_BYTES = 2 ** 20;
@@ -147,9 +144,7 @@ export class AgentPort {
     const echo = id === undefined ? -1 : bytes.indexOf(helloLine(id));
     this.#skip(echo === -1 ? Math.max(0, bytes.length - KEPT_BYTES) : echo);
     if (id === undefined || echo === -1) {
-      const isOld = id !== undefined && bytes.includes(OLD_AGENT);
-      this.#unread = Buffer.from(isOld ? [] : bytes.subarray(-KEPT_BYTES));
-      if (isOld) this.#options.onOldAgent();
+      this.#unread = Buffer.from(bytes.subarray(-KEPT_BYTES));
       return false;
     }
     this.#unread = bytes.subarray(echo + helloLine(id).length);

@@ -21,8 +21,9 @@ export function withoutAgent(): BlixardError {
   });
 }
 
-export function withOldAgent(): BlixardError {
-  return new BlixardError("GUEST_AGENT_MISSING", "the guest has the agent of an earlier version of Blixard", {
+/** Guests outlive upgrades, so their agent can have another version than the node. */
+function unknownRequest(): BlixardError {
+  return new BlixardError("GUEST_AGENT_MISSING", "the guest's agent does not know this request", {
     hint: "Restart the VM. If its image contains the agent, as the demo image and container images do, import the image again first.",
   });
 }
@@ -33,7 +34,7 @@ export type Subjects = Readonly<Record<string, string>>;
 /** @param words what follows "error" in a result: the number of the error in Linux, and the step that has failed */
 export function refusal([number = "", step = ""]: readonly string[], subjects: Subjects): BlixardError {
   const errno = Number(number);
-  if (errno === constants.errno.ENOSYS && step === "request") return withOldAgent();
+  if (errno === constants.errno.ENOSYS && step === "request") return unknownRequest();
   const subject = Object.hasOwn(subjects, step) ? subjects[step] : undefined;
   const isMissing = errno === constants.errno.ENOENT;
   if (isMissing && (step === "user" || step === "group")) {

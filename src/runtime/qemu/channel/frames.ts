@@ -25,7 +25,7 @@ export const MAXIMUM_WORDS = 16 * 1024;
 const HEADER_BYTES = 12;
 const TRAILER_BYTES = 4;
 
-/** It never appears in a frame of the node, so the guest finds a line at any byte. The shell agent read lines too. */
+/** It never appears in a frame of the node, so the guest finds a line at any byte. */
 export const LINE_START = '\u001e{"blixard":';
 
 /**
@@ -39,11 +39,11 @@ export function sessionIdOf(random: Buffer): string {
 
 /** @param session 32 hexadecimal digits */
 export function helloLine(session: string): string {
-  return `${LINE_START}2,"type":"hello","id":"${session}"}\n`;
+  return `${LINE_START}1,"type":"hello","id":"${session}"}\n`;
 }
 
 /** Works without a session, so the guardian can send it. It has no line break yet. */
-export const POWER_OFF_LINE = `${LINE_START}2,"type":"poweroff","id":"node"}`;
+export const POWER_OFF_LINE = `${LINE_START}1,"type":"poweroff","id":"node"}`;
 
 /** The trailer of the first frame in each direction. Each further one is higher by 1. */
 export function firstTrailerOf(session: string): number {

@@ -111,13 +111,12 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     await inTurn(async () => (signal.throwIfAborted(), state.write({ epoch, phase: "copying" })));
     const feed = startFeed(route);
     await awaitConnections(feed, options, signal);
-    const canCompare = await jobs.canReadDisks(options);
     await limitWaits(feed, options, signal, async (either) => {
       await inTurn(async () => {
         either.throwIfAborted();
-        await options.exclusively(() => jobs.startJobs(options, disks(), epoch, canCompare ? "none" : "full"));
+        await options.exclusively(() => jobs.startJobs(options, disks(), epoch));
       });
-      if (canCompare) await compareDisks(session, sendDifferences);
+      await compareDisks(session, sendDifferences);
       while (!(await jobs.checkJobs(options, disks().length, epoch))) await clock.delay(POLL_MS, either);
       await inTurn(async () => {
         either.throwIfAborted();
@@ -184,7 +183,7 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
         await resume(route, known, signal);
         return 0;
       }
-      // An earlier release may have begun it, or an earlier daemon was ending it.
+      // An earlier daemon was ending it.
       const isUnknown =
         known === undefined && (await jobs.listJobs(options)).some(({ id }) => id.endsWith(`-${route.epoch}`));
       if (isComplete || isUnknown) throw new BlixardError("HYPERVISOR_FAILED", "the copy cannot be continued");

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
 import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { ensureNbdServer } from "../monitor/nbd-server.ts";
@@ -50,16 +50,8 @@ export async function listJobs({ execute, clock, lifetime }: MirrorHost): Promis
   }
 }
 
-/**
- * From then on, each write of the guest completes only when the relay has confirmed it.
- * @param sync `none`: the jobs copy nothing else
- */
-export async function startJobs(
-  host: MirrorHost,
-  disks: readonly MirroredDisk[],
-  epoch: number,
-  sync: "none" | "full" = "none",
-): Promise<void> {
+/** From then on, each write of the guest completes only when the relay has confirmed it. The jobs copy nothing else. */
+export async function startJobs(host: MirrorHost, disks: readonly MirroredDisk[], epoch: number): Promise<void> {
   const { execute } = host;
   const known = (await listJobs(host)).map(({ id }) => id);
   for (const [index, { name, node }] of disks.entries()) {
@@ -79,7 +71,7 @@ export async function startJobs(
       "job-id": target,
       device: node,
       target,
-      sync,
+      sync: "none",
       "filter-node-name": `${node}-copied`,
       "copy-mode": "write-blocking",
       "on-target-error": "report",
@@ -96,7 +88,7 @@ export async function checkJobs(host: MirrorHost, diskCount: number, epoch: numb
   throw new BlixardError("HYPERVISOR_FAILED", `a disk could not be copied: ${broken?.error ?? "the copy ended"}`);
 }
 
-/** For jobs that copy nothing else. Newer versions of QEMU pass a write on at once only after the job has set itself up. */
+/** Newer versions of QEMU pass a write on at once only after the job has set itself up. */
 export async function awaitJobs(host: MirrorHost, diskCount: number, epoch: number): Promise<void> {
   const untilMs = host.clock.monotonicMs() + MAXIMUM_WAIT_MS;
   while (!(await checkJobs(host, diskCount, epoch))) {
@@ -132,17 +124,6 @@ async function awaitSetup(host: MirrorHost): Promise<void> {
   const untilMs = host.clock.monotonicMs() + MAXIMUM_WAIT_MS;
   while ((await listJobs(host)).some(({ status }) => BEFORE_READY.has(status)) && host.clock.monotonicMs() < untilMs) {
     await pause(host.clock, JOB_POLL_MS);
-  }
-}
-
-/** False for a guest that an earlier release has started. */
-export async function canReadDisks({ execute, place }: MirrorHost): Promise<boolean> {
-  try {
-    await (await ensureNbdServer(execute, place))[Symbol.asyncDispose]();
-    return true;
-  } catch (error) {
-    if (toBlixardError(error).code === "VM_STATE_CONFLICT") return false;
-    throw error;
   }
 }
 

@@ -26,7 +26,7 @@ interface CopyFile {
 /** Exit code of `qemu-img check`. It has another one for unused clusters, which each crash can leave. */
 const CORRUPT = 2;
 
-/** The files are new, or are from a release that kept no record. */
+/** Does nothing if the files have a record already. */
 export async function recordCopy(directory: VmDirectory, names: readonly string[]): Promise<void> {
   if ((await readRecord(directory)) !== undefined) return;
   await writeRecord(directory, await Promise.all(names.map((name) => inspect(directory, name))));

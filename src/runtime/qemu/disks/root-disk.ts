@@ -78,7 +78,7 @@ export async function onOwnBase({ base }: VmDirectory, request: LaunchRequest): 
 }
 
 /** Stands for everything that a root disk is made from. The name of the image does not count. */
-function identityOf({ imageDigest, spec }: VmDescription): string {
+export function identityOf({ imageDigest, spec }: VmDescription): string {
   const values = vmFieldEntries.flatMap(([name, { change }]) =>
     change === "new-root-disk" && name !== "image" ? [spec[name]] : [],
   );

@@ -8,7 +8,6 @@ import type { KeptVm, VmDescription, VmSpec } from "#model/vm/vm.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
-import { DEFAULT_PROJECT } from "#model/project.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import type { CopyRequest } from "../../runtime.ts";
 import { isVmId, OLDER_SUFFIX, type VmDirectory } from "../host/vm-directory.ts";
@@ -26,7 +25,7 @@ export function descriptionOf({
 }
 
 /** If the store is lost, so are the records of volumes. The VM that is adopted then has them as its own disks. */
-function withoutVolumes(spec: VmSpec): VmSpec {
+export function withoutVolumes(spec: VmSpec): VmSpec {
   if (spec.volumes.length === 0 && volumeDisksOf(spec).length === 0) return spec;
   const disks = spec.disks.map((disk) => ({ ...disk, volume: undefined }));
   return { ...spec, disks, volumes: [], diskCopies: 1, onNodeLoss: "hold" };
@@ -81,13 +80,9 @@ export async function listKeptVmIds(vmsDir: string): Promise<readonly string[]> 
 
 function parseVmDescription(text: string): VmDescription | undefined {
   try {
-    const {
-      project = DEFAULT_PROJECT,
-      vmName,
-      imageDigest,
-      spec,
-      rootResetTimeMs,
-    } = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    const { project, vmName, imageDigest, spec, rootResetTimeMs } = JSON.parse(text) as Readonly<
+      Record<string, unknown>
+    >;
     if (typeof project !== "string" || typeof vmName !== "string" || typeof imageDigest !== "string") return undefined;
     const reset = typeof rootResetTimeMs === "number" && { rootResetTimeMs };
     return { project, vmName, imageDigest, spec: parseVmSpec(spec as VmSpecInput), ...reset };

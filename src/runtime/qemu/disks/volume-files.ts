@@ -62,6 +62,8 @@ export function createVolumeFiles(vmsDir: string): VolumeFiles {
       }),
     async remove(file) {
       for (const suffix of [".partial", ""]) await rm(pathOf(vmsDir, file) + suffix, { force: true });
+      // The cluster forgets the file next. If a power loss brought it back, nobody would remove it.
+      if (await exists(folderOf(vmsDir))) await syncDirectory(folderOf(vmsDir));
     },
   };
 }

@@ -1,10 +1,11 @@
-/** The node's end of the channel against agents that are slow, old or hostile. images/agent has the real one. */
+/** The node's end of the channel against agents that are slow or hostile. images/agent has the real one. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import fc from "fast-check";
 import { BlixardError } from "#base/errors.ts";
 import { resultOf } from "#test/support/guest-commands.ts";
+import { anInstanceNote } from "#test/support/instance-note.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { linkTo } from "#test/support/native-agent.ts";
 import { ScriptedAgent } from "#test/support/scripted-agent.ts";
@@ -16,7 +17,7 @@ import {
   POWER_OFF_LINE,
   WIDE_WINDOW_BYTES,
 } from "../channel/frames.ts";
-import { parseInstanceNote } from "../plan/instance-note.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
 import type { AgentLinkOptions } from "./agent-link.ts";
 
 const never = new AbortController().signal;
@@ -43,12 +44,8 @@ async function settle(): Promise<void> {
   for (let turn = 0; turn < 12; turn++) await nextTurn();
 }
 
-const asClone = (note: object = {}): Partial<AgentLinkOptions> => ({
-  note: parseInstanceNote({
-    expectsAgent: true,
-    machine: { plan: { hostname: "web", memory: { kind: "private" } } },
-    ...note,
-  }),
+const asClone = (note: Partial<InstanceNote> = {}): Partial<AgentLinkOptions> => ({
+  note: anInstanceNote({ expectsAgent: true, ...note }, { memory: { kind: "private" } }),
   readiness: { isReady: false },
 });
 
@@ -82,7 +79,7 @@ describe("an agent that does not answer", () => {
       [{ mayReport: true }, "GUEST_AGENT_MISSING"],
       [{}, "GUEST_AGENT_MISSING"],
     ] as const) {
-      const { agent, clock, link } = start({ note: parseInstanceNote(note) });
+      const { agent, clock, link } = start({ note: anInstanceNote(note) });
       agent.answersHello = false;
       await Promise.all([assert.rejects(link.run({ argv: [] }, never), { code }), clock.advance(30_000)]);
     }
@@ -158,7 +155,7 @@ describe("a hostile agent", () => {
   it("cannot report more memory than it has, or terminal escapes", async () => {
     const network = "lo: 9 0 0 0 0 0 0 0 9 0\n  eth0: 5 0 0 0 0 0 0 0 7 0\n";
     const figures = ["done", "0", "-1 NaN 1e99", MEMINFO, network, "/dev/vda", "/\u001b[2J", "ext4", "10", "99", "99"];
-    const { link } = start({ note: parseInstanceNote({ expectsAgent: true, memoryBytes: 1_000 }) }, { figures });
+    const { link } = start({ note: anInstanceNote({ expectsAgent: true, memoryBytes: 1_000 }) }, { figures });
     assert.deepEqual(await link.figures(never), {
       load: [0, 0, 1e6],
       memory: { totalBytes: 1_000, availableBytes: 1_000 },
@@ -210,14 +207,12 @@ describe("a hostile agent", () => {
   });
 });
 
-it("a guest with the agent of an earlier version is ready and powers off, and commands say what to do", async () => {
-  const { agent, link, reports } = start({ readiness: { isReady: false } });
+it("a guest whose agent has not answered yet is asked to power off without a session", async () => {
+  const { agent, clock, link } = start();
   agent.answersHello = false;
-  agent.write(' {"type":"ready","protocol":1,"bootId":"b007","uptimeSeconds":2,"marks":{}}\n');
-  await assert.rejects(link.run({ argv: [] }, never), { code: "GUEST_AGENT_MISSING", message: /earlier version/ });
-  assert.match(reports.join("\n"), /import the image again.*\nready$/);
-  assert.equal(await link.powerOff(10_000), true);
+  const [hasAccepted] = await Promise.all([link.powerOff(10_000), clock.advance(2_000)]);
   await settle();
+  assert.equal(hasAccepted, false);
   assert.ok(agent.received.endsWith(`${POWER_OFF_LINE}\n`));
 });
 

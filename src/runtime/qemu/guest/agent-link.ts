@@ -15,7 +15,7 @@ import { gracePeriodOf } from "#model/vm/guest-timeouts.ts";
 import type { GuestChannel, GuestFigures } from "../../guest-channel.ts";
 import type { GuestBoot, MachineConsole } from "../../runtime.ts";
 import type { AgentSession, ChannelFault } from "../channel/agent-port.ts";
-import { unavailable, withOldAgent, withoutAgent } from "../channel/channel-errors.ts";
+import { unavailable, withoutAgent } from "../channel/channel-errors.ts";
 import { type OpenStream, requireSuccess, runCommand } from "../channel/guest-commands.ts";
 import { acceptConnections } from "../channel/guest-connections.ts";
 import { createGuestFiles } from "../channel/guest-files.ts";
@@ -84,12 +84,6 @@ export class AgentLink implements GuestChannel {
       isExpected: note.expectsAgent,
       isBusy: () => this.#isFrozen || options.isHalted(),
       onSession: (session) => this.#inBackground(() => this.#begin(session)),
-      onOldAgent: () => {
-        const { message, hint } = withOldAgent();
-        options.onWarning(`Commands, files and SSH do not work: ${message}. ${hint}`);
-        // It cannot renew the identity of a guest from a template.
-        if (this.#origin !== "private") options.onReport(undefined);
-      },
       onFault: options.onFault,
     });
     this.#clock = createGuestClock(async (...words) => ask(this.#requireSession(), ...words), clock);
@@ -137,11 +131,11 @@ export class AgentLink implements GuestChannel {
   async powerOff(timeoutMs: number): Promise<boolean> {
     const { expectsAgent, machine } = this.#options.note;
     if (!expectsAgent) return false;
-    const graceSeconds = (gracePeriodOf(timeoutMs, machine?.saved.accelerator) / 1000).toFixed(1);
+    const graceSeconds = (gracePeriodOf(timeoutMs, machine.saved.accelerator) / 1000).toFixed(1);
     if (await succeeds(this.#agent.ask(["power-off", graceSeconds], Math.min(ANSWER_MS, timeoutMs)))) return true;
     // An agent that starts later reads it too.
     if (this.#agent.port?.session === undefined) this.#agent.port?.sendPowerOff();
-    return this.#agent.isOld;
+    return false;
   }
 
   /** Freezes all programs of the guest, so that it can be saved as a template. @throws as `GuestChannel` */
@@ -228,7 +222,7 @@ export class AgentLink implements GuestChannel {
   }
 
   get #origin() {
-    return this.#options.note.machine?.plan.memory?.kind;
+    return this.#options.note.machine.plan.memory?.kind;
   }
 
   #requireSession(): AgentSession {
@@ -246,7 +240,7 @@ export class AgentLink implements GuestChannel {
     const { note, readiness, onSsh, onRenewalFailed, warn } = this.#options;
     const isRenewal = this.#origin === "private" && !readiness.isReady;
     try {
-      if (isRenewal && note.machine !== undefined) return await this.#renew(session, note.machine);
+      if (isRenewal) return await this.#renew(session, note.machine);
       if (note.hasSsh && !note.expectsAgent && !readiness.isReady) {
         const waiting = session.open({ kind: "request", words: ["hook", "await-ssh"] });
         requireSuccess(waiting, "the guest's wait for ssh").then(onSsh, () => undefined);

@@ -8,7 +8,7 @@ import { atMost, NOT_NEEDED, succeeds, unlessAborted } from "#base/waiting.ts";
 import type { FrozenFileSystems } from "../../guest-channel.ts";
 import { AgentPort, type AgentPortOptions, type AgentSession, type StreamRequest } from "../channel/agent-port.ts";
 import type { AgentStream } from "../channel/agent-stream.ts";
-import { unavailable, withOldAgent, withoutAgent } from "../channel/channel-errors.ts";
+import { unavailable, withoutAgent } from "../channel/channel-errors.ts";
 import { requireSuccess } from "../channel/guest-commands.ts";
 
 export interface GuestAgentOptions extends Omit<AgentPortOptions, "stream"> {
@@ -24,7 +24,7 @@ const THAW_TIMEOUT_MS = 10_000;
 export class GuestAgent {
   readonly #options: GuestAgentOptions;
   #port: AgentPort | undefined;
-  #known: "nothing" | "current" | "old" = "nothing";
+  #hasAnswered = false;
   /** Called when the agent answers a hello. */
   readonly #waiting = new Set<() => void>();
 
@@ -37,27 +37,14 @@ export class GuestAgent {
     return this.#port;
   }
 
-  /** The guest has the shell agent of an earlier version, which can only report readiness and power off. */
-  get isOld(): boolean {
-    return this.#known === "old";
-  }
-
   connect(stream: Duplex): void {
-    const learn = (known: "current" | "old"): void => {
-      this.#known = known;
-      for (const wake of this.#waiting) wake();
-    };
     this.#port = new AgentPort({
       ...this.#options,
       stream,
       onSession: (session) => {
-        learn("current");
+        this.#hasAnswered = true;
+        for (const wake of this.#waiting) wake();
         this.#options.onSession(session);
-      },
-      onOldAgent: () => {
-        if (this.#known !== "nothing") return;
-        learn("old");
-        this.#options.onOldAgent();
       },
     });
   }
@@ -89,7 +76,7 @@ export class GuestAgent {
 
   async freezeFileSystems(timeoutMs: number, signal: AbortSignal): Promise<FrozenFileSystems> {
     // Callers go on without a freeze, so they should not wait for an agent that has not started.
-    if (this.#known !== "current") throw this.#explainSilence();
+    if (!this.#hasAnswered) throw this.#explainSilence();
     const words = ["freeze-file-systems", String(Math.ceil(timeoutMs))];
     const stream = await this.open({ kind: "process", words, subjects: { freeze: "cannot freeze them" } }, signal);
     await stream.started;
@@ -102,7 +89,7 @@ export class GuestAgent {
   }
 
   async #awaitSession(signal: AbortSignal): Promise<AgentSession> {
-    if (this.#port?.session === undefined && !this.isOld) {
+    if (this.#port?.session === undefined) {
       const { promise, resolve } = Promise.withResolvers<void>();
       const timeoutMs = this.#hasAgent() ? SESSION_TIMEOUT_MS : UNEXPECTED_SESSION_TIMEOUT_MS;
       this.#waiting.add(resolve);
@@ -116,11 +103,10 @@ export class GuestAgent {
   }
 
   #hasAgent(): boolean {
-    return this.#options.isExpected || this.#known === "current";
+    return this.#options.isExpected || this.#hasAnswered;
   }
 
   #explainSilence(): BlixardError {
-    if (this.isOld) return withOldAgent();
     return this.#hasAgent() ? unavailable("the guest's agent does not answer") : withoutAgent();
   }
 }

@@ -42,7 +42,7 @@ export function renewalRequest(identity: GuestIdentity, timeMs: number): readonl
 /** What takes the place of a boot. */
 export function describeContinuation(
   bootId: string,
-  machine: InstanceMachine | undefined,
+  machine: InstanceMachine,
   times: Pick<GuestBoot, "hypervisorStartTimeMs" | "receivedTimeMs">,
 ): GuestBoot {
   return {
@@ -50,7 +50,7 @@ export function describeContinuation(
     bootId,
     uptimeSeconds: (times.receivedTimeMs - times.hypervisorStartTimeMs) / 1000,
     marks: {},
-    traceparent: machine?.plan.traceparent,
-    replacedBootMs: machine?.replacedBootMs,
+    traceparent: machine.plan.traceparent,
+    replacedBootMs: machine.replacedBootMs,
   };
 }

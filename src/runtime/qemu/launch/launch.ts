@@ -268,7 +268,7 @@ async function beginInTurn(request: LaunchRequest, machine: QemuMachine, host: O
 /** Without KVM, QEMU would have to pass on every interrupt of vhost. */
 async function hasVhost({ capabilities, client }: OfferingHost): Promise<boolean> {
   if (capabilities.accelerator !== "kvm" || readDeviceState("vhost-net") !== "usable") return false;
-  return (await client()).hello.opensVhostNet === true;
+  return (await client()).hello.opensVhostNet;
 }
 
 /** Files for the guest, which only the user of its hypervisor may read. */

@@ -5,7 +5,6 @@ import { BlixardError } from "#base/errors.ts";
 import type { MaterializedImage, SavedMachine } from "#model/image/image.ts";
 import { stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
-import { FIRST_VERSION_WITH_DISK_THREAD } from "../monitor/nbd-server.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import { POWER_OFF_LINE } from "../channel/frames.ts";
 import { containerSettings } from "../seed/container-settings.ts";
@@ -26,13 +25,21 @@ import {
   type QemuDisk,
   type QemuPlan,
 } from "../plan/qemu-plan.ts";
-import { cpuOf, planBootMachine, planContinuation, planContinuedMachine } from "../plan/machine-compatibility.ts";
+import {
+  type BareMachine,
+  planBootMachine,
+  planContinuation,
+  planContinuedMachine,
+} from "../plan/machine-compatibility.ts";
 import type { ResumeSource } from "../saved/resume-source.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import type { VmNetworkPlan } from "../network/vm-network.ts";
 import { hideNesting } from "#model/cluster/processor.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
+
+/** Earlier versions of QEMU can abort while they export a disk that an I/O thread serves. */
+export const FIRST_VERSION_WITH_DISK_THREAD = 9;
 
 export interface MadeParts {
   readonly disks: readonly QemuDisk[];
@@ -65,7 +72,7 @@ export function planLaunch(
   return { plan, note, command: planCommand(request, directory, host, parts, plan, note) };
 }
 
-function planHardware(request: LaunchRequest, host: OfferingHost, saved: SavedMachine | undefined): SavedMachine {
+function planHardware(request: LaunchRequest, host: OfferingHost, saved: SavedMachine | undefined): BareMachine {
   if (saved !== undefined) return planContinuedMachine(host, saved);
   const { spec, image, trace, commonCpu } = request;
   const { accelerator, machineType: usual, tscKhz } = host.capabilities;
@@ -80,7 +87,7 @@ function planMachine(
   request: LaunchRequest,
   host: OfferingHost,
   { disks, diskAccess, network, saved, hasVhost }: MachineParts,
-  hardware: SavedMachine,
+  hardware: BareMachine,
 ): QemuPlan {
   const { vmId, vmName, spec, image, trace } = request;
   if (image.kernelPath === undefined && image.disk === undefined) {
@@ -93,7 +100,7 @@ function planMachine(
     hostname: hostnameOf(request),
     accelerator: hardware.accelerator,
     machineType: hardware.machineType,
-    cpu: hideNesting(cpuOf(hardware), spec.cpu),
+    cpu: hideNesting(hardware.cpu, spec.cpu),
     ...(saved === undefined ? {} : planContinuation(saved.machine, host)),
     vcpus: spec.vcpus,
     memoryBytes: spec.memoryBytes,
@@ -113,7 +120,6 @@ function planMachine(
     guestDisks: spec.disks.filter(({ volume, path }) => volume !== undefined || path !== undefined).map(guestDiskWord),
     hasBaggage: hardware.hasBaggage,
     hasSeed: hasSeed(request),
-    hasSsh: hasSsh(request),
     keepsOtlpPorts: spec.guestAgent === false || spec.guestTelemetry === "off",
     memory: saved === undefined ? undefined : { kind: saved.memory },
   };
@@ -124,7 +130,7 @@ function planNote(
   host: OfferingHost,
   { disks, network, saved }: MachineParts,
   plan: QemuPlan,
-  hardware: SavedMachine,
+  hardware: BareMachine,
 ): InstanceNote {
   const { spec, image, vmName } = request;
   const hasKernel = image.kernelPath !== undefined;

@@ -127,9 +127,8 @@ describe("the first line of an exit's details, which the CLI and the log show,",
 
   it("has QEMU's reason if KVM could not continue the guest, however long the rest is", () => {
     const stderrTail = `KVM internal error. Suberror: 1\n${"RAX=0000000000000000\n".repeat(190)}qemu-system-x86_64: terminating on signal 15\n`;
-    for (const reason of ["cannot_continue", "forced"] as const) {
-      assert.match(firstLine({ reason, stderrTail }), /^crash: QEMU halted .*: KVM internal error\. Suberror: 1$/);
-    }
+    const reason = "cannot_continue";
+    assert.match(firstLine({ reason, stderrTail }), /^crash: QEMU halted .*: KVM internal error\. Suberror: 1$/);
   });
 
   it("says whether the guest powered off when its host was shut down", () => {

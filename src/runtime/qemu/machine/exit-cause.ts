@@ -56,10 +56,6 @@ function judgeGivenReason(reason: Exclude<ExitReason, "">, exit: GuestExit, read
     const hasPoweredOff = judgeOwnEnd(exit).cause !== "killed";
     return { ...verdict, detail: hasPoweredOff ? "the guest powered off" : "the guest was ended without a power-off" };
   }
-  // A guardian of an earlier version calls every reason that it does not know "forced".
-  if (reason === "forced" && /^KVM(?: internal error|: entry failed)/m.test(exit.stderrTail)) {
-    return reasons.cannot_continue;
-  }
   if (reason !== "boot_timeout") return verdict;
   const missing = readyPort === undefined ? verdict.detail : `port ${readyPort} accepted no connection`;
   const panic = findPanic(exit);

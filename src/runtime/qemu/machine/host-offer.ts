@@ -15,7 +15,7 @@ import type { RunProbe } from "../host/guardian-probes.ts";
 import { planMachineType, readHostTscKhz } from "../host/host-tsc.ts";
 import { processorQueryArguments, readProcessor } from "../host/read-processor.ts";
 import { connectQmp } from "../monitor/qmp-client.ts";
-import { describeMissingLimits, groupSupportOf } from "../plan/group-limits.ts";
+import { describeMissingLimits } from "../plan/group-limits.ts";
 import { planHostDevices } from "../plan/qemu-plan.ts";
 import type { HostOffer, HostOptions, LaunchHost } from "./launch-host.ts";
 
@@ -109,7 +109,7 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
   }
 
   async function askGuardian(): Promise<void> {
-    missingLimits = describeMissingLimits(groupSupportOf((await host.client()).hello));
+    missingLimits = describeMissingLimits((await host.client()).hello.groups);
   }
 
   async function followUpgrades(): Promise<number> {

@@ -115,19 +115,18 @@ export async function findOpenChannels({ link, dispatch }: MachineParts): Promis
 /** Sets the kernel command line and lets QEMU create the machine. An earlier daemon may have done this, or a part. */
 export async function assembleMachine({ note, link: { execute }, clock, lifetime }: MachineParts): Promise<void> {
   const { kernelCommandLine: value, machine } = note;
-  const saved = machine?.plan.memory?.kind;
+  const saved = machine.plan.memory?.kind;
   if (value !== undefined && saved === undefined) {
     await execute("qom-set", { path: "/machine", property: "append", value });
   }
   await execute("x-exit-preconfig").catch((error: unknown) => {
     if (!/only before machine initialization/.test(toBlixardError(error).message)) throw error;
   });
-  if (machine === undefined) return;
   for (const [index, { growToBytes: size }] of machine.plan.disks.entries()) {
     if (size !== undefined) await execute("block_resize", { "node-name": note.diskNodes[index], size });
   }
   if (saved === undefined) return;
-  if (saved === "arriving") return awaitGuest(execute, note.diskNodes, note.arrivesOnCopy === true);
+  if (saved === "arriving") return awaitGuest(execute, note.diskNodes, note.arrivesOnCopy);
   const uri = stateAddress(machine.plan);
   await loadState({ execute, clock, signal: lifetime.signal, uri, hasMemoryFile: saved === "private" });
 }

@@ -3,7 +3,7 @@ import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { VmLimits } from "#model/vm/vm-limits.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
-import { groupSupportOf, withMoreDisks } from "../plan/group-limits.ts";
+import { withMoreDisks } from "../plan/group-limits.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { volumeOfNode } from "../plan/disk-arguments.ts";
 
@@ -19,14 +19,11 @@ export async function applyLimits(machine: LimitedMachine, limits: VmLimits): Pr
   const { instanceId, note, guardian } = machine;
   const { cpuLimit } = limits;
   await throttleDisks(machine, limits);
-  const { controllers, reason } = groupSupportOf(guardian.hello);
-  if (controllers.includes("cpu") && note.groupLimits !== undefined) {
-    const added = note.diskNodes.length - (note.machine?.plan.disks.length ?? note.diskNodes.length);
-    await guardian.limit(instanceId, { ...withMoreDisks(note.groupLimits, added), cpuLimit });
-    return undefined;
-  }
-  if (cpuLimit === undefined) return undefined;
-  return controllers.includes("cpu") ? "an older version started the guest" : reason;
+  const { controllers, reason } = guardian.hello.groups;
+  if (!controllers.includes("cpu")) return cpuLimit === undefined ? undefined : reason;
+  const added = note.diskNodes.length - note.machine.plan.disks.length;
+  await guardian.limit(instanceId, { ...withMoreDisks(note.groupLimits, added), cpuLimit });
+  return undefined;
 }
 
 /** This limits the guest's devices, so copies, migrations and snapshots keep their speed. */

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { anInstanceNote } from "#test/support/instance-note.ts";
 import type { GuestBoot } from "../../runtime.ts";
 import { activityOf } from "../monitor/run-state.ts";
-import { parseInstanceNote } from "../plan/instance-note.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
 import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";
 import { bootMsOf, type MachineInput, newMachineState, planAdoption, stepMachine } from "./machine-state.ts";
 
@@ -11,9 +12,9 @@ const reported = { kind: "agent_reported", boot: { hypervisorStartTimeMs: 40 } a
 const known = { source: "guest", boot: undefined, timeMs: 7 } as const;
 
 /** @param memory undefined: the guest boots */
-function machineWith(note: object, memory?: string) {
-  const machine = { plan: { memory: memory && { kind: memory } } };
-  return newMachineState(parseInstanceNote({ kernelCommandLine: "", expectsAgent: true, ...note, machine }), 0);
+function machineWith(note: Partial<InstanceNote>, memory?: "state" | "arriving" | "private") {
+  const plan = { memory: memory && { kind: memory } };
+  return newMachineState(anInstanceNote({ kernelCommandLine: "", expectsAgent: true, ...note }, plan), 0);
 }
 
 /** The effects of each input. */
@@ -43,7 +44,7 @@ describe("a guest", () => {
   });
 
   test("that was suspended or has moved begins a new session with its agent, which also corrects its clock", () => {
-    for (const memory of ["state", "arriving"])
+    for (const memory of ["state", "arriving"] as const)
       assert.match(follow(machineWith({}, memory), begun)[0] ?? "", /greet_agent/);
   });
 

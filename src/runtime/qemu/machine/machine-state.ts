@@ -137,7 +137,7 @@ const origins = {
 
 /** Where the guest's memory comes from. */
 function originOf({ note }: MachineState): (typeof origins)[keyof typeof origins] {
-  return origins[note.machine?.plan.memory?.kind ?? "none"];
+  return origins[note.machine.plan.memory?.kind ?? "none"];
 }
 
 function watch(state: MachineState, known: Readiness | undefined, timeMs: number): MachineStep {

@@ -61,16 +61,7 @@ export function createMachineVolumes(launched: InstanceNote, execute: Execute, c
       return sizeBytes === undefined || (await hasDevice(nodeOf(disk))) ? sizeBytes : 0;
     },
     async plug(disk) {
-      const plan = launched.machine?.plan;
-      if (plan?.devices?.scsi !== true) {
-        throw new BlixardError(
-          "VM_STATE_CONFLICT",
-          "an earlier version started the guest, without a place for volumes",
-          {
-            hint: `Restart it: \`blixard vm restart ${launched.vmName}\`.`,
-          },
-        );
-      }
+      const { plan } = launched.machine;
       const { name, sizeBytes: size, volume } = disk;
       const { node, device } = planVolumeDevice(plan, { name, fileName: diskFileName(name), slot: volume.slot });
       if ((await nodeBytes(disk)) === undefined) await execute("blockdev-add", node);
@@ -124,7 +115,7 @@ export async function tellGuest(
     if (toBlixardError(error).code !== "GUEST_AGENT_MISSING") throw error;
     if (isOptional || verb === "remove") return;
     throw new BlixardError("GUEST_AGENT_MISSING", `the guest has not mounted it at ${disk.path}`, {
-      hint: "Its image is from an earlier version, or has no agent. Import the container image again.",
+      hint: "Only container images with Blixard's agent mount disks. Attach it without a path, and mount it in the guest.",
     });
   }
 }

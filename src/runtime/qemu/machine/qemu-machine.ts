@@ -207,7 +207,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     note,
     pid: report.identity?.pid,
     publishedPorts: note.publishedPorts,
-    hardware: note.machine?.saved,
+    hardware: note.machine.saved,
     mustReport: note.mustReport,
     get readinessSoFar() {
       return bestReadiness(state.signs);
@@ -389,7 +389,7 @@ function createFaultCounter({ metrics, logger }: Telemetry, vm: { readonly "blix
 
 function disksOf({ disks, diskNodes, machine, basePath = "" }: InstanceNote) {
   return disks.map((name, index) => {
-    const base = machine?.plan.disks.find((disk) => disk.name === name)?.base;
+    const base = machine.plan.disks.find((disk) => disk.name === name)?.base;
     return { name, node: diskNodes[index] ?? "", base: base && { ...base, path: basePath } };
   });
 }

@@ -6,7 +6,6 @@ import { pathOfDescriptor } from "#process/child-listener.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
 import type { QemuDirectory } from "./qemu-socket.ts";
 import type { Execute } from "./qmp-client.ts";
-import { query } from "./qmp-query.ts";
 
 /** Disposing of it leaves the server running. */
 export interface NbdServer extends AsyncDisposable {
@@ -14,28 +13,15 @@ export interface NbdServer extends AsyncDisposable {
   readonly socketPath: string;
 }
 
-/** Earlier versions of QEMU can abort while they export a disk that an I/O thread serves. */
-export const FIRST_VERSION_WITH_DISK_THREAD = 9;
-
 /** Only here may QEMU create its socket. */
 const DIRECTORY = "nbd";
 const SOCKET = `${DIRECTORY}/disks.sock`;
 
 /**
  * Starts it unless it runs.
- * @throws BlixardError VM_STATE_CONFLICT if exports would endanger the guest, HYPERVISOR_FAILED; errors of the file system
+ * @throws BlixardError HYPERVISOR_FAILED; errors of the file system
  */
 export async function ensureNbdServer(execute: Execute, { directory, user }: QemuDirectory): Promise<NbdServer> {
-  const isOld = (await query(execute, "query-version")).qemu.major < FIRST_VERSION_WITH_DISK_THREAD;
-  if (isOld && (await query(execute, "query-iothreads")).length > 0) {
-    throw new BlixardError(
-      "VM_STATE_CONFLICT",
-      "an earlier release started this guest, so its disks cannot be read while it runs",
-      {
-        hint: "Restart the VM once, or move it to another node.",
-      },
-    );
-  }
   await mkdir(join(directory, DIRECTORY), { recursive: true, mode: 0o700 });
   if (user !== undefined) await chown(join(directory, DIRECTORY), user.uid, user.gid);
   await execute("nbd-server-start", { addr: { type: "unix", data: { path: SOCKET } } }).catch((error: unknown) => {

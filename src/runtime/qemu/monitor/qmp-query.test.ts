@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { assertWrongTypesRefused } from "#test/support/wrong-types.ts";
 import { readMachineUsage } from "../machine/machine-usage.ts";
-import { parseInstanceNote } from "../plan/instance-note.ts";
+import { anInstanceNote } from "#test/support/instance-note.ts";
 import { query } from "./qmp-query.ts";
 
 test("a reply of QEMU with a wrong type is an error that names the command and the field", async () => {
@@ -19,7 +19,7 @@ test("no reply of QEMU makes a VM's usage anything but numbers", async () => {
     const { disks } = await readMachineUsage({
       vmId: "a",
       pid: process.pid,
-      note: parseInstanceNote({ disks: ["root"] }),
+      note: anInstanceNote({ disks: ["root"], diskNodes: ["disk0"] }),
       execute,
     });
     for (const { name: _name, ...counts } of disks) assert.ok(Object.values(counts).every(Number.isInteger));

@@ -51,7 +51,6 @@ const replies = {
   ),
   "query-chardev": z.array(z.object({ label: z.string(), "frontend-open": z.boolean() })),
   "query-cpus-fast": z.array(z.object({ "thread-id": z.number() })),
-  "query-iothreads": z.array(z.object({ id: z.string() })),
   "query-jobs": z.array(z.object({ id: z.string(), status: z.string(), error: text })),
   "query-migrate": z.object({
     status: text,

@@ -1,5 +1,5 @@
 /** What the control group of a guest allows, and what to say if the host cannot enforce it. Pure. */
-import type { GroupLimits, GroupSupport, HelloReply } from "#guardian/protocol.ts";
+import type { GroupLimits, GroupSupport } from "#guardian/protocol.ts";
 import type { QemuPlan } from "./qemu-plan.ts";
 
 const MEBIBYTE = 1024 * 1024;
@@ -50,10 +50,6 @@ export function planGroupLimits(
     memoryBytes: plan.diskAccess?.isInMemory === true ? Number.MAX_SAFE_INTEGER : memoryBytes,
     cpuWeight: WEIGHT_PER_VCPU * plan.vcpus,
   };
-}
-
-export function groupSupportOf({ groups }: Pick<HelloReply, "groups">): GroupSupport {
-  return groups ?? { controllers: [], reason: "the guardian is of an older version until it is restarted" };
 }
 
 /** Empty if all limits apply. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { deviceArguments, type DeviceInput, planDevices, tapOptions } from "./guest-devices.ts";
+import { type DeviceInput, planDevices, tapOptions } from "./guest-devices.ts";
 
 const bridged = { kind: "bridge", bridge: "br0", macAddress: undefined } as const;
 const boot: DeviceInput = {
@@ -25,11 +25,6 @@ test("a guest that was suspended or has moved keeps its devices and its generati
   }
 });
 
-test("a guest that an earlier version saved gets none of the newer devices", () => {
-  const devices = planDevices({ ...later, saved: { machine: {}, memory: "state" } });
-  assert.deepEqual([deviceArguments(devices), tapOptions(devices)], [[], { netdev: "", device: "" }]);
-});
-
 test("a guest loses vhost on a host without it, and does not get it back before its next boot", () => {
   const moved = planDevices({ ...later, hasVhost: false, saved: { machine: { devices: booted }, memory: "arriving" } });
   const back = planDevices({ ...later, saved: { machine: { devices: moved }, memory: "arriving" } });
@@ -43,8 +38,4 @@ test("a clone, and a boot from restored disks, get another generation ID; a clon
     assert.notEqual(generationId, booted.generationId);
   }
   assert.equal(clone.balloon, false);
-});
-
-test("a guest that is prepared for warm starts has no balloon, so its image may have an older agent", () => {
-  assert.deepEqual(planDevices({ ...boot, isForTemplate: true }), { ...booted, balloon: false });
 });

@@ -6,8 +6,6 @@ import type { VmSpec } from "#model/vm/vm.ts";
 export interface DeviceInput {
   readonly spec: Pick<VmSpec, "vcpus" | "network" | "watchdog">;
   readonly instanceId: string;
-  /** See `LaunchRequest`. */
-  readonly isForTemplate?: boolean | undefined;
   readonly machineType: "q35" | "microvm";
   /** Guests may use the kernel's vhost-net. */
   readonly hasVhost: boolean;
@@ -17,24 +15,14 @@ export interface DeviceInput {
     | undefined;
 }
 
-/** Of guests that an earlier version started or saved. */
-export const noDevices: GuestDevices = {
-  balloon: false,
-  generationId: "",
-  watchdog: false,
-  networkQueues: 1,
-  vhost: false,
-};
-
 export const SCSI_CONTROLLER = "scsi";
 export const BALLOON_PATH = "/machine/peripheral/balloon";
 /** Each queue costs the host a thread and descriptors. */
 const MAXIMUM_NETWORK_QUEUES = 8;
 
-export function planDevices(input: DeviceInput): GuestDevices {
-  const { spec, instanceId, machineType, hasVhost, saved } = input;
+export function planDevices({ spec, instanceId, machineType, hasVhost, saved }: DeviceInput): GuestDevices {
   if (saved !== undefined) {
-    const { devices = noDevices } = saved.machine;
+    const { devices } = saved.machine;
     const isClone = saved.memory === "private";
     const isRenewed = isClone && devices.generationId !== "";
     return {
@@ -47,21 +35,18 @@ export function planDevices(input: DeviceInput): GuestDevices {
     };
   }
   return {
-    // A template has none, and the agents of older images cannot remove it.
-    balloon: input.isForTemplate !== true,
+    balloon: true,
     // Every boot gets a new one, because its disks may be a snapshot, a copy or older ones. The ACPI tables of a microvm
     // do not describe this device.
     generationId: machineType === "q35" ? generationIdOf(instanceId) : "",
     watchdog: spec.watchdog === true,
     networkQueues: networkQueuesOf({ spec, saved }),
     vhost: hasTap(spec) && hasVhost,
-    sharedPort: true,
-    scsi: true,
   };
 }
 
 export function networkQueuesOf({ spec, saved }: Pick<DeviceInput, "spec" | "saved">): number {
-  if (saved !== undefined) return (saved.machine.devices ?? noDevices).networkQueues;
+  if (saved !== undefined) return saved.machine.devices.networkQueues;
   return hasTap(spec) ? Math.min(spec.vcpus, MAXIMUM_NETWORK_QUEUES) : 1;
 }
 
@@ -75,14 +60,14 @@ function generationIdOf(instanceId: string): string {
 }
 
 /** These come after all other devices, and the balloon is the last, so that others keep their PCI addresses without it. */
-export function deviceArguments({ generationId, watchdog, scsi, balloon }: GuestDevices): readonly string[] {
+export function deviceArguments({ generationId, watchdog, balloon }: GuestDevices): readonly string[] {
   return [
     // A saved one comes from outside, and a comma in it would begin another option.
     ...(generationId === "" ? [] : [`vmgenid,guid=${generationId.replaceAll(",", "")}`]),
     // It resets the machine, which ends QEMU.
     ...(watchdog ? ["i6300esb"] : []),
-    // The number of its queues would follow the processors, and each takes memory of the guest.
-    ...(scsi === true ? [`virtio-scsi-pci,id=${SCSI_CONTROLLER},num_queues=1`] : []),
+    // Volumes are attached to it. The number of its queues would follow the processors, and each takes memory of the guest.
+    `virtio-scsi-pci,id=${SCSI_CONTROLLER},num_queues=1`,
     ...(balloon ? ["virtio-balloon-pci,id=balloon,free-page-reporting=on"] : []),
   ].flatMap((device) => ["-device", device]);
 }

@@ -1,8 +1,7 @@
 /** Data about an instance that the guardian stores for the next daemon. */
-import type { GroupLimits } from "#guardian/protocol.ts";
+import type { GroupLimits, GuestReport } from "#guardian/protocol.ts";
 import type { SavedMachine } from "#model/image/image.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
-import { diskNode } from "./disk-arguments.ts";
 import type { QemuPlan } from "./qemu-plan.ts";
 
 export interface InstanceNote {
@@ -30,10 +29,10 @@ export interface InstanceNote {
   readonly disks: readonly string[];
   /** The block node of each of them. */
   readonly diskNodes: readonly string[];
-  /** File of the image below the first disk. Undefined in older versions. */
-  readonly basePath?: string | undefined;
+  /** File of the image below the first disk. Undefined: the image has no disk. */
+  readonly basePath: string | undefined;
   /** Its guest arrives, and its disks are here already. */
-  readonly arrivesOnCopy?: boolean | undefined;
+  readonly arrivesOnCopy: boolean;
   readonly tapName: string | undefined;
   /** To which the tap interface is attached. */
   readonly bridge: string | undefined;
@@ -43,10 +42,10 @@ export interface InstanceNote {
   readonly isKeptFromHost: boolean;
   /** The private ranges that its egress reaches. */
   readonly egressRanges: readonly string[];
-  /** As they were at its start. Undefined in older versions. */
-  readonly groupLimits?: GroupLimits | undefined;
-  /** Data for creating a template. Undefined in older versions. */
-  readonly machine: InstanceMachine | undefined;
+  /** As they were at its start. */
+  readonly groupLimits: GroupLimits;
+  /** Data for creating a template. */
+  readonly machine: InstanceMachine;
 }
 
 export interface InstanceMachine {
@@ -56,32 +55,7 @@ export interface InstanceMachine {
   readonly replacedBootMs: number | undefined;
 }
 
-/** Another version may have written this, so missing values get safe defaults. */
-export function parseInstanceNote(value: unknown): InstanceNote {
-  const note = (typeof value === "object" && value !== null ? value : {}) as Partial<InstanceNote>;
-  return {
-    version: 1,
-    vmName: note.vmName ?? "",
-    kernelCommandLine: note.kernelCommandLine,
-    memoryBytes: note.memoryBytes ?? Infinity,
-    expectsAgent: note.expectsAgent ?? false,
-    expectsSsh: note.expectsSsh ?? false,
-    hasSsh: note.hasSsh ?? true,
-    mayReport: note.mayReport ?? false,
-    readyPort: note.readyPort,
-    mustReport: note.mustReport ?? note.expectsAgent ?? false,
-    renewCommand: note.renewCommand ?? "",
-    publishedPorts: note.publishedPorts ?? [],
-    disks: note.disks ?? [],
-    diskNodes: note.diskNodes ?? note.disks?.map((_, index) => diskNode(index)) ?? [],
-    basePath: note.basePath,
-    arrivesOnCopy: note.arrivesOnCopy,
-    tapName: note.tapName,
-    bridge: note.bridge,
-    isInPrivateNetwork: note.isInPrivateNetwork ?? false,
-    egressRanges: note.egressRanges ?? [],
-    isKeptFromHost: note.isKeptFromHost ?? false,
-    groupLimits: note.groupLimits,
-    machine: note.machine,
-  };
+/** The guardian returns the note as the daemon gave it. */
+export function noteOf({ metadata }: Pick<GuestReport, "metadata">): InstanceNote {
+  return metadata as InstanceNote;
 }

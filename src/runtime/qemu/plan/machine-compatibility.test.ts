@@ -1,12 +1,9 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { type Processor, TCG_CPU } from "#model/cluster/processor.ts";
-import type { SavedMachine } from "#model/image/image.ts";
 import { intel, milan, naples, processorWith, rome } from "#test/support/processors.ts";
 import {
-  cpuOf,
-  describeHostCpu,
+  type BareMachine,
   findDifferences,
   type MachineHost,
   planBootMachine,
@@ -17,7 +14,7 @@ const emulating = (more: Partial<MachineHost["capabilities"]> = {}): MachineHost
   capabilities: { accelerator: "tcg", hypervisorVersion: "7.2.22", tscKhz: 2_400_000, processor: naples, ...more },
 });
 const withKvm = (processor: Processor): MachineHost => emulating({ accelerator: "kvm", tscKhz: undefined, processor });
-const boot = (host: MachineHost, cpu = "", commonCpu?: string): SavedMachine =>
+const boot = (host: MachineHost, cpu = "", commonCpu?: string): BareMachine =>
   planBootMachine(host, { machineType: "microvm", hasBaggage: false, cpu, commonCpu });
 const saved = boot(emulating());
 
@@ -97,13 +94,5 @@ describe("a saved guest", () => {
     assert.deepEqual(findDifferences(boot(withKvm(rome), "Nehalem"), withKvm(intel)), [
       "this node has a processor of GenuineIntel, not AuthenticAMD",
     ]);
-  });
-
-  it("of an earlier version continues on the processor that it was saved on", () => {
-    const cpu = describeHostCpu(readFileSync("/proc/cpuinfo", "utf8"));
-    const earlier: SavedMachine = { ...saved, accelerator: "kvm", cpu };
-    assert.deepEqual(findDifferences(earlier, withKvm(rome)), []);
-    assert.equal(cpuOf(planContinuedMachine(withKvm(rome), earlier)), "host");
-    assert.equal(findDifferences({ ...earlier, cpu: describeHostCpu("flags : fpu") }, withKvm(rome)).length, 1);
   });
 });

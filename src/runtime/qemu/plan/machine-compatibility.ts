@@ -2,8 +2,6 @@
  * On which machines a saved guest can continue. QEMU refuses some others, but accepts a processor with fewer features,
  * on which the guest would crash. So all that matters is compared before.
  */
-import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
 import {
   findLack,
@@ -22,8 +20,9 @@ import type { QemuPlan } from "./qemu-plan.ts";
 /** Version 7.2 cannot open files for a migration, and version 11 accepts only sockets and pipes as descriptors. */
 const FIRST_VERSION_WITH_STATE_FILES = 10;
 const FIRST_VERSION_WITH_READ_ONLY_MEMORY = 8.2;
-/** Earlier versions of Blixard gave every guest with KVM all of its host's processor, and saved only a description. */
-const DESCRIBED_CPU = / \(features [0-9a-f]{8}\)$/;
+
+/** Its devices follow from this and from the VM: see `guest-devices.ts`. */
+export type BareMachine = Omit<SavedMachine, "devices">;
 
 export interface MachineHost {
   readonly capabilities: Pick<RuntimeCapabilities, "hypervisorVersion" | "processor" | "tscKhz"> &
@@ -37,7 +36,7 @@ export interface MachineRequest extends Pick<SavedMachine, "machineType" | "hasB
 }
 
 /** What a guest gets that boots on this host. @throws BlixardError HYPERVISOR_FAILED if it cannot have its processor */
-export function planBootMachine(host: MachineHost, wanted: MachineRequest): SavedMachine {
+export function planBootMachine(host: MachineHost, wanted: MachineRequest): BareMachine {
   const { accelerator, hypervisorVersion, tscKhz = 0 } = host.capabilities;
   const { machineType, hasBaggage } = wanted;
   const version = minorVersionOf(hypervisorVersion);
@@ -63,14 +62,9 @@ function chooseProcessor({ capabilities }: MachineHost, { cpu, commonCpu }: Mach
 }
 
 /** What a saved guest has on this host, which must suit it. */
-export function planContinuedMachine({ capabilities }: MachineHost, saved: SavedMachine): SavedMachine {
+export function planContinuedMachine({ capabilities }: MachineHost, saved: BareMachine): BareMachine {
   const { processor, tscKhz = 0 } = capabilities;
   return { ...saved, cpu: processor === undefined ? saved.cpu : planContinuedCpu(processor, saved), tscKhz };
-}
-
-/** The processor for QEMU's command line. */
-export function cpuOf({ cpu }: SavedMachine): string {
-  return DESCRIBED_CPU.test(cpu) ? HOST_CPU : cpu;
 }
 
 /** How this host's QEMU continues a saved guest. */
@@ -87,15 +81,8 @@ export function planContinuation(
   };
 }
 
-/** The processor's name, and a sum that changes with its features. */
-export function describeHostCpu(cpuinfo: string): string {
-  const valueOf = (name: string): string => new RegExp(`^${name}\\s*: (.*)$`, "m").exec(cpuinfo)?.[1] ?? "";
-  const features = createHash("sha256").update(valueOf("flags")).digest("hex").slice(0, 8);
-  return `${valueOf("model name").trim()} (features ${features})`;
-}
-
 /** Why the guest cannot continue on this host. Empty: it can. */
-export function findDifferences(saved: SavedMachine, { capabilities }: MachineHost): readonly string[] {
+export function findDifferences(saved: BareMachine, { capabilities }: MachineHost): readonly string[] {
   const { accelerator, hypervisorVersion, tscKhz = 0 } = capabilities;
   if (saved.accelerator !== accelerator) return compare("accelerator", saved.accelerator, accelerator);
   return [
@@ -107,11 +94,8 @@ export function findDifferences(saved: SavedMachine, { capabilities }: MachineHo
   ];
 }
 
-function compareProcessors(saved: SavedMachine, { processor }: MachineHost["capabilities"]): readonly string[] {
+function compareProcessors(saved: BareMachine, { processor }: MachineHost["capabilities"]): readonly string[] {
   if (saved.cpu === TCG_CPU && saved.accelerator === "tcg") return [];
-  if (DESCRIBED_CPU.test(saved.cpu)) {
-    return compare("processor", saved.cpu, describeHostCpu(readFileSync("/proc/cpuinfo", "utf8")));
-  }
   const lack = processor === undefined ? "does not know yet what its processor offers" : findLack(processor, saved);
   return lack === undefined ? [] : [`this node ${lack}`];
 }

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { noDevices } from "./guest-devices.ts";
+import { aQemuPlan } from "#test/support/instance-note.ts";
 import { planQemuArguments, stateAddress } from "./qemu-arguments.ts";
 import { planChannels, planOpenedFiles, type QemuPlan } from "./qemu-plan.ts";
 
-const plan: QemuPlan = {
+const plan = aQemuPlan({
   vmId: "0c8d6f2e-3e0e-4f0e-9d2a-0d3f6f1c2b3a",
   vmName: "web-1",
   hostname: "www",
@@ -13,14 +13,8 @@ const plan: QemuPlan = {
   vcpus: 2,
   memoryBytes: 256 * 1024 * 1024,
   kernel: { hasInitrd: true },
-  firmware: "bios",
-  disks: [],
-  network: undefined,
-  hasBaggage: false,
-  hasSeed: false,
-  hasSsh: false,
   traceparent: "00-11111111111111111111111111111111-2222222222222222-01",
-};
+});
 
 function valuesOf(argv: readonly string[], name: string): string[] {
   return argv.flatMap((word, index) => (word === name ? [argv[index + 1] ?? ""] : []));
@@ -104,7 +98,7 @@ describe("QEMU's command line", () => {
   it("adds data for cloud-init after all disks, and a port for the QEMU guest agent, without showing the data on the host", () => {
     const base = { format: "qcow2" } as const;
     const disks = [{ name: "root", fileName: "root.qcow2", format: "qcow2", base }] as const;
-    const whole: QemuPlan = { ...plan, disks, hasSeed: true, hasSsh: true };
+    const whole: QemuPlan = { ...plan, disks, hasSeed: true };
     const argv = planQemuArguments(whole);
     assert.deepEqual(planChannels(whole), ["qmp", "agent", "qemu-agent"]);
     assert.deepEqual(planOpenedFiles(whole), ["kernel", "initrd", "disk", "seed"]);
@@ -112,14 +106,6 @@ describe("QEMU's command line", () => {
     // After 0 to 2, three channels, and three other files.
     assert.match(seed, /"read-only":true.*"\/proc\/self\/fd\/9"/);
     assert.match(argv.join(" "), /socket,id=qemu-agent,fd=5 .*name=org\.qemu\.guest_agent\.0/);
-  });
-
-  it("has ports for SSH only for a guest that an earlier version started with them", () => {
-    const portsOf = (sharedPort: boolean) =>
-      planQemuArguments({ ...plan, hasSsh: true, devices: { ...noDevices, sharedPort } })
-        .join(" ")
-        .match(/org\.blixard\.ssh/g);
-    assert.deepEqual([portsOf(false)?.length, portsOf(true)], [4, null]);
   });
 
   it("contains a systemd unit for guests without cloud-init, on machines that support this", () => {

@@ -7,10 +7,10 @@
  * Every user of the host can read these arguments with `ps`, so they contain no secrets. QEMU waits for the kernel
  * command line on its monitor (`-preconfig`) before it creates the machine, and reads baggage from a file.
  */
-import { HOST_CPU, isHostCpu, TCG_CPU } from "#model/cluster/processor.ts";
+import { isHostCpu } from "#model/cluster/processor.ts";
 import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
 import { DISK_THREAD, diskArguments, volumeArguments } from "./disk-arguments.ts";
-import { deviceArguments, noDevices, tapOptions } from "./guest-devices.ts";
+import { deviceArguments, tapOptions } from "./guest-devices.ts";
 import {
   AGENT_CHANNEL,
   descriptorOf,
@@ -54,7 +54,7 @@ export function planQemuArguments(plan: QemuPlan): string[] {
     ...(plan.hasDiskThread === true && plan.disks.length > 0 ? option("-object", `iothread,id=${DISK_THREAD}`) : []),
     ...plan.disks.flatMap((disk, index) => (disk.slot === undefined ? diskArguments(plan, disk, index) : [])),
     ...seedArguments(plan),
-    ...deviceArguments(plan.devices ?? noDevices),
+    ...deviceArguments(plan.devices),
     ...plan.disks.flatMap((disk) => (disk.slot === undefined ? [] : volumeArguments(plan, disk))),
     ...kernelArguments(plan),
     ...firmwareArguments(plan),
@@ -94,8 +94,8 @@ function machineArguments(plan: QemuPlan): string[] {
 
 function cpuArgument({ accelerator, cpu, memoryBytes }: QemuPlan): string {
   // QEMU's name for all that it can emulate.
-  if (accelerator === "tcg") return cpu?.replace(/^host(?=,|$)/, "max") ?? TCG_CPU;
-  if (cpu === undefined || isHostCpu(cpu)) return cpu ?? HOST_CPU;
+  if (accelerator === "tcg") return cpu.replace(/^host(?=,|$)/, "max");
+  if (isHostCpu(cpu)) return cpu;
   return memoryBytes > MAXIMUM_MEMORY_OF_MODELS ? `${cpu},host-phys-bits=on` : cpu;
 }
 
@@ -139,7 +139,7 @@ function networkArguments(plan: QemuPlan): string[] {
   const { network } = plan;
   if (network === undefined) return [];
   const mtu = network.kind === "tap" && network.mtuBytes !== undefined ? `,host_mtu=${network.mtuBytes}` : "";
-  const tap = tapOptions(plan.devices ?? noDevices);
+  const tap = tapOptions(plan.devices);
   const device = ["-device", `virtio-net-pci,netdev=net0,mac=${network.macAddress}${mtu},romfile=${tap.device}`];
   switch (network.kind) {
     case "user": {
@@ -161,13 +161,10 @@ function networkArguments(plan: QemuPlan): string[] {
 
 function guestChannelArguments(plan: QemuPlan): string[] {
   const socket = (id: string): string => `socket,id=${id},fd=${FIRST_DESCRIPTOR + planChannels(plan).indexOf(id)}`;
-  const port = (id: string, name: string, chardev = socket(id)): readonly string[] =>
-    option("-chardev", chardev, "-device", `virtserialport,chardev=${id},id=${id},name=${name}`);
-  // A guest that an earlier version started only continues if it finds its ports. Nobody uses them.
-  const oldPorts = plan.hasSsh && plan.devices?.sharedPort !== true ? [0, 1, 2, 3] : [];
+  const port = (id: string, name: string): readonly string[] =>
+    option("-chardev", socket(id), "-device", `virtserialport,chardev=${id},id=${id},name=${name}`);
   return [
     ...port(AGENT_CHANNEL, "org.blixard.agent"),
-    ...oldPorts.flatMap((index) => port(`ssh${index}`, `org.blixard.ssh.${index}`, `ringbuf,id=ssh${index}`)),
     ...(plan.hasSeed ? port(QEMU_AGENT_CHANNEL, "org.qemu.guest_agent.0") : []),
   ];
 }

@@ -19,8 +19,8 @@ export interface QemuPlan {
   readonly hostname: string;
   readonly accelerator: "kvm" | "tcg";
   readonly machineType: "q35" | "microvm";
-  /** See `processor.ts`. Absent in plans of older versions, which had one processor for each accelerator. */
-  readonly cpu?: string;
+  /** See `processor.ts`. */
+  readonly cpu: string;
   /** Version of QEMU whose machine a saved guest knows. Undefined: that of this QEMU. */
   readonly machineVersion?: string | undefined;
   /** QEMU opens the file with a saved state by its name. Otherwise, it only accepts the descriptor. */
@@ -38,8 +38,7 @@ export interface QemuPlan {
   /** The disks have an I/O thread. */
   readonly hasDiskThread?: boolean;
   readonly network: QemuNetwork | undefined;
-  /** Undefined: none of them. */
-  readonly devices?: GuestDevices | undefined;
+  readonly devices: GuestDevices;
   readonly traceparent: string | undefined;
   /** One of the opened files contains a W3C baggage header. */
   readonly hasBaggage: boolean;
@@ -51,8 +50,6 @@ export interface QemuPlan {
   readonly guestDisks?: readonly string[];
   /** One of the opened files contains data for cloud-init. Such guests may also have the QEMU guest agent. */
   readonly hasSeed: boolean;
-  /** The guest may serve ssh. */
-  readonly hasSsh: boolean;
   /** The guest's agent leaves the OTLP ports to its programs. */
   readonly keepsOtlpPorts?: boolean;
   /** The guest continues from a saved state. Otherwise it boots. */

@@ -77,7 +77,7 @@ export async function captureTemplate(options: CaptureOptions): Promise<Template
     ];
     const { devices } = saved.saved;
     const guest = {
-      machine: { ...saved.saved, devices: devices && { ...devices, balloon: false } },
+      machine: { ...saved.saved, devices: { ...devices, balloon: false } },
       bootMs: machine.bootMs,
     };
     return { guest, files, data: readFiles(files), [Symbol.asyncDispose]: dispose };
@@ -109,10 +109,10 @@ function requireCapturable({ machine: { note }, host }: CaptureOptions): Instanc
       hint: "Only Blixard's guest agent can give the clones identities of their own. Create the VM with --guest-agent yes.",
     });
   }
-  if (machine === undefined || findDifferences(machine.saved, host).length > 0) {
+  if (findDifferences(machine.saved, host).length > 0) {
     throw new BlixardError(
       "TEMPLATE_UNSUPPORTED",
-      `VM ${vmName} was started by another version of QEMU or Blixard, or before KVM worked`,
+      `VM ${vmName} was started by another version of QEMU, or before KVM worked`,
       {
         hint: `Restart it first: \`blixard vm restart ${vmName}\`.`,
       },
@@ -145,7 +145,7 @@ async function saveStream(
   const { clock } = host;
   try {
     await machine.whileFrozen(async () => {
-      if (plan.devices?.balloon === true) await requireUnusedBalloon(execute);
+      if (plan.devices.balloon) await requireUnusedBalloon(execute);
       if (hasDisk) {
         // An earlier daemon may have ended while it saved the guest.
         await cancelBlockJob({ execute, clock }, COPY, COPY);
@@ -224,7 +224,7 @@ async function shareMemory(
   await using files = new AsyncDisposableStack();
   // It needs the devices of the guest. Nothing is connected to its tap, which ends with its namespace.
   const tapName = plan.network?.kind === "tap" ? plan.network.interfaceName : undefined;
-  const tap = { user, queues: plan.devices?.networkQueues };
+  const tap = { user, queues: plan.devices.networkQueues };
   const copy = { ...planCopy(plan), ...planContinuation(saved, host) };
   const descriptors: number[] = [];
   for (const name of planOpenedFiles(copy)) {
@@ -253,8 +253,7 @@ async function shareMemory(
     const options = { execute, clock: host.clock, signal };
     await loadState({ ...options, uri: stateAddress(copy), hasMemoryFile: false });
     // `device_del` would need a bus with hot plugging, and a guest that runs.
-    if (copy.devices?.balloon === true)
-      await execute("qom-set", { path: BALLOON_PATH, property: "realized", value: false });
+    if (copy.devices.balloon) await execute("qom-set", { path: BALLOON_PATH, property: "realized", value: false });
     await saveState({
       ...options,
       directory: directory.save,
@@ -290,7 +289,7 @@ function planCopy(plan: QemuPlan): QemuPlan {
     ...plan,
     memory: { kind: "shared", fileName: MEMORY },
     diskAccess: undefined,
-    devices: plan.devices && { ...plan.devices, vhost: false },
+    devices: { ...plan.devices, vhost: false },
     network: plan.network?.kind === "tap" ? plan.network : plan.network && loose,
     disks: plan.disks.map((disk) => ({ name: disk.name, fileName: COPY, format: "raw", base: undefined })),
   };

@@ -3,16 +3,10 @@ import { describe, test } from "node:test";
 import type { MaterializedGuest, MaterializedImage, SavedMachine } from "#model/image/image.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { TCG_CPU } from "#model/cluster/processor.ts";
+import { aSavedMachine } from "#test/support/store-fixtures.ts";
 import { type PreparedGuestInput, planPreparedGuest } from "./plan-prepared-guest.ts";
 
-const offered: SavedMachine = {
-  hypervisorVersion: "7.2",
-  accelerator: "tcg",
-  machineType: "q35",
-  cpu: TCG_CPU,
-  tscKhz: 2_000_000,
-  hasBaggage: false,
-};
+const offered = aSavedMachine({ machineType: "q35", cpu: TCG_CPU, tscKhz: 2_000_000 });
 const image: MaterializedImage = {
   digest: "sha256:1",
   kernelPath: "/kernel",

@@ -4,10 +4,10 @@
  *  - VMs of an image, with `runtime.warm_start`.
  */
 import { createHash } from "node:crypto";
-import type { MaterializedImage, SavedMachine } from "#model/image/image.ts";
+import type { MaterializedImage } from "#model/image/image.ts";
 import { sharedSettings } from "#model/image/template.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
-import { findDifferences, type MachineHost } from "../plan/machine-compatibility.ts";
+import { type BareMachine, findDifferences, type MachineHost } from "../plan/machine-compatibility.ts";
 import { agentBuildSum } from "../seed/agent-program.ts";
 
 export interface PreparedGuestInput {
@@ -15,7 +15,7 @@ export interface PreparedGuestInput {
   readonly spec: VmSpec;
   readonly host: MachineHost;
   /** What the VM gets on this node if it boots. */
-  readonly offered: SavedMachine;
+  readonly offered: BareMachine;
   readonly warmStart: boolean;
 }
 

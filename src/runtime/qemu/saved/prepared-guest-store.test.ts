@@ -3,19 +3,12 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
-import type { SavedMachine } from "#model/image/image.ts";
 import { TCG_CPU } from "#model/cluster/processor.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { aSavedMachine } from "#test/support/store-fixtures.ts";
 import { createPreparedGuestStore } from "./prepared-guest-store.ts";
 
-const machine: SavedMachine = {
-  hypervisorVersion: "7.2",
-  accelerator: "tcg",
-  machineType: "microvm",
-  cpu: TCG_CPU,
-  tscKhz: 0,
-  hasBaggage: false,
-};
+const machine = aSavedMachine({ cpu: TCG_CPU });
 const host = { capabilities: machine };
 
 async function keepGuest(context: TestContext) {

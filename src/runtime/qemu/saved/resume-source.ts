@@ -51,7 +51,7 @@ export async function invalidateResumeSource(
   directory: VmDirectory,
   { machine }: Pick<InstanceNote, "machine">,
 ): Promise<void> {
-  const isFromTemplate = machine?.plan.memory?.kind === "private";
+  const isFromTemplate = machine.plan.memory?.kind === "private";
   if (isFromTemplate && !(await succeeds(stat(directory.continued)))) await replaceDurableFile(directory.continued, "");
   await forgetSuspension(directory);
 }
@@ -80,11 +80,6 @@ async function findTemplate(
   // They were changed before the first start, so the VM boots from the template's disk.
   if (findOtherSetting(spec, guest) !== undefined) return undefined;
   const attributes = { "blixard.vm.id": vmId, "blixard.vm.name": vmName };
-  if (guest.machine.devices?.sharedPort !== true) {
-    const reason = `template ${spec.image} has the guest agent of an earlier version, so the VM boots. Create the template again.`;
-    host.telemetry.logger.warn(reason, attributes);
-    return undefined;
-  }
   const differences = findDifferences(guest.machine, host);
   if (differences.length > 0) {
     const next = guest.fromImage

@@ -22,11 +22,6 @@ export type Suspension = Pick<SavedGuest, "machine" | "bootMs">;
 export async function suspendGuest(machine: QemuMachine, directory: VmDirectory, host: LaunchHost): Promise<void> {
   const { note, vmId, bootMs } = machine;
   const { machine: instance, vmName } = note;
-  if (instance === undefined) {
-    throw new BlixardError("VM_STATE_CONFLICT", `VM ${vmName} was started by another version of Blixard`, {
-      hint: `Restart it first: \`blixard vm restart ${vmName}\`.`,
-    });
-  }
   // It has not run since.
   if ((await readSuspension(directory)) !== undefined) return;
   // An interrupted attempt may have left a part of it.

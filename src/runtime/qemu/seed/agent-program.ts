@@ -1,7 +1,7 @@
 // Generated from images/agent by its build.ts. Do not edit.
 
 export const agentCompiler = "gcc (Debian 12.2.0-14+deb12u1) 12.2.0 for x86_64-linux-gnu";
-export const agentBuildSum = "680941ece4aab3ded8de7a9612695690079f1b686b10713af8fe1683d25ddfb2";
+export const agentBuildSum = "3a3f27b508509c0f337f18f6980f16c4a75daee970775050b6af86f0b6d199a2";
 
 /** A static program for x86-64, in base64. */
 export const agentProgram = [
@@ -403,8 +403,8 @@ export const agentProgram = [
   "PQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAVGhpcyBpcyB0aGUgZ3Vlc3QgYWdlbnQgb2YgQmxpeGFyZC4gVGhlIGd1ZXN0IHN0",
   "YXJ0cyBpdCB3aGVuIGl0IGJvb3RzLgoAL3Byb2Mvc2VsZi9tb3VudHMAL2Rldi8AZnVzZQBydwAvcHJvYy9sb2FkYXZnAC9wcm9jL21lbWluZm8A",
   "L3Byb2MvbmV0L2RldgBkb25lAC9zeXMvY2xhc3MvdmlydGlvLXBvcnRzAC9zeXMvY2xhc3MvdmlydGlvLXBvcnRzLwAvbmFtZQBvcmcuYmxpeGFy",
-  "ZC5hZ2VudAAeeyJibGl4YXJkIjoyLCJ0eXBlIjoiYnllIn0KAB57ImJsaXhhcmQiOjIsInR5cGUiOiJoZWxsbyIsImlkIjoiAB57ImJsaXhhcmQi",
-  "OjIsInR5cGUiOiJwb3dlcm9mZiIsImlkIjoibm9kZSJ9CgBlcnJvcgAvZGV2L3B0bXgAL2Rldi9wdHMAZGV2cHRzAC9ibGl4YXJkLWNvbW1hbmRz",
+  "ZC5hZ2VudAAeeyJibGl4YXJkIjoxLCJ0eXBlIjoiYnllIn0KAB57ImJsaXhhcmQiOjEsInR5cGUiOiJoZWxsbyIsImlkIjoiAB57ImJsaXhhcmQi",
+  "OjEsInR5cGUiOiJwb3dlcm9mZiIsImlkIjoibm9kZSJ9CgBlcnJvcgAvZGV2L3B0bXgAL2Rldi9wdHMAZGV2cHRzAC9ibGl4YXJkLWNvbW1hbmRz",
   "LwAvY2dyb3VwLnByb2NzAC9jZ3JvdXAua2lsbAAvaG9va3MAaG9vawAvZGV2L251bGwAL3Byb2Mvc2VsZi9jZ3JvdXAAMDo6LwAvY2dyb3VwLmZy",
   "ZWV6ZQAvY2dyb3VwLmV2ZW50cwBmcm96ZW4gMQAvZGV2L3VyYW5kb20AL3Byb2Mvc3lzL2tlcm5lbC9yYW5kb20vYm9vdF9pZAAvZXRjL21hY2hp",
   "bmUtaWQAL2V0Yy9ob3N0cwBkaGNwAC9ldGMvcmVzb2x2LmNvbmYAL3N5cy9jbGFzcy9uZXQAL3N5cy9jbGFzcy9uZXQvAC9kZXZpY2UAL2RoY3Au",

@@ -42,7 +42,7 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
   const { machine, publishedPorts } = note;
   return {
     get state() {
-      return machine === undefined ? undefined : { machine: machine.saved, bootMs: readiness.bootMs };
+      return { machine: machine.saved, bootMs: readiness.bootMs };
     },
     async send(connect, signal, { hasCopy = false, inPhase = unmeasured } = {}) {
       if (!readiness.isReady) throw new BlixardError("VM_STATE_CONFLICT", "the guest is still booting");
@@ -72,7 +72,7 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
     openArrival: async (channel) => connections?.receive(channel) ?? openArrival(place.directory, channel),
     async arrive() {
       await Promise.all([
-        finishArrival(execute, place.directory, note.arrivesOnCopy === true ? 0 : note.disks.length),
+        finishArrival(execute, place.directory, note.arrivesOnCopy ? 0 : note.disks.length),
         connections?.arrive(),
       ]);
       await options.begin();
@@ -83,7 +83,7 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
       });
     },
     async publishPorts() {
-      if (machine?.plan.network?.kind !== "user") return;
+      if (machine.plan.network?.kind !== "user") return;
       for (const { protocol, hostAddress, hostPort, guestPort } of publishedPorts) {
         const rule = `hostfwd_add net0 ${protocol}:${hostAddress}:${hostPort}-:${guestPort}`;
         const answer = await execute("human-monitor-command", { "command-line": rule });
@@ -93,9 +93,9 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
   };
 }
 
-/** Without KVM, older versions lose writes of a guest that runs while its memory is sent. */
+/** Without KVM, older versions of QEMU lose writes of a guest that runs while its memory is sent. */
 async function losesWrites({ machine }: InstanceNote, execute: Execute): Promise<boolean> {
-  if (machine?.saved.accelerator !== "tcg") return false;
+  if (machine.saved.accelerator !== "tcg") return false;
   const { qemu } = await query(execute, "query-version");
   return qemu.major < FIRST_SAFE_VERSION;
 }

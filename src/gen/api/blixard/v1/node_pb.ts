@@ -622,8 +622,6 @@ export type GetDrainResponse = Message<"blixard.v1.GetDrainResponse"> & {
   vms: RemainingVm[];
 
   /**
-   * Absent if the server has an earlier release.
-   *
    * @generated from field: blixard.v1.SwitchOff switch_off = 2;
    */
   switchOff?: SwitchOff | undefined;

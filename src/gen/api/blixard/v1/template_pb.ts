@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/template.proto.
  */
 export const file_blixard_v1_template: GenFile = /*@__PURE__*/
-  fileDesc("ChlibGl4YXJkL3YxL3RlbXBsYXRlLnByb3RvEgpibGl4YXJkLnYxIrICCghUZW1wbGF0ZRIMCgRuYW1lGAEgASgJEg4KBmRpZ2VzdBgCIAEoCRISCgpzaXplX2J5dGVzGAMgASgEEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIgCgRzcGVjGAUgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSKQoHbWFjaGluZRgGIAEoCzIYLmJsaXhhcmQudjEuU2F2ZWRNYWNoaW5lEjAKDWJvb3RfZHVyYXRpb24YByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDwoHdXNlZF9ieRgIIAMoCRISCgpmcm9tX2ltYWdlGAkgASgIEg8KB3Byb2plY3QYDiABKAkSDgoGc2hhcmVkGA8gASgIItkBCgxTYXZlZE1hY2hpbmUSGgoSaHlwZXJ2aXNvcl92ZXJzaW9uGAEgASgJEhMKC2FjY2VsZXJhdG9yGAIgASgJEhQKDG1hY2hpbmVfdHlwZRgDIAEoCRILCgNjcHUYBCABKAkSDwoHdHNjX2toehgFIAEoDRIPCgdiYWdnYWdlGAYgASgIEhIKCmNwdV92ZW5kb3IYByABKAkSFAoMY3B1X2ZlYXR1cmVzGAggAygJEikKB2RldmljZXMYDCABKAsyGC5ibGl4YXJkLnYxLkd1ZXN0RGV2aWNlcyKSAQoMR3Vlc3REZXZpY2VzEgwKBHNjc2kYBiABKAgSDwoHYmFsbG9vbhgBIAEoCBIVCg1nZW5lcmF0aW9uX2lkGAIgASgJEhAKCHdhdGNoZG9nGAMgASgIEhYKDm5ldHdvcmtfcXVldWVzGAQgASgNEg0KBXZob3N0GAUgASgIEhMKC3NoYXJlZF9wb3J0GAcgASgIIoIBChVDcmVhdGVUZW1wbGF0ZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIKCgJ2bRgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSEgoKZnJvbV9pbWFnZRgEIAEoCBIPCgdwcm9qZWN0GA8gASgJEhQKDGFwcGxpZWRfZnJvbRgQIAEoCSJSChZDcmVhdGVUZW1wbGF0ZVJlc3BvbnNlEiYKCHRlbXBsYXRlGAEgASgLMhQuYmxpeGFyZC52MS5UZW1wbGF0ZRIQCgh3YXJuaW5ncxgCIAMoCSIzChJHZXRUZW1wbGF0ZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GA8gASgJIj0KE0dldFRlbXBsYXRlUmVzcG9uc2USJgoIdGVtcGxhdGUYASABKAsyFC5ibGl4YXJkLnYxLlRlbXBsYXRlImQKFExpc3RUZW1wbGF0ZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYDyABKAkSFAoMYWxsX3Byb2plY3RzGA4gASgIIlkKFUxpc3RUZW1wbGF0ZXNSZXNwb25zZRInCgl0ZW1wbGF0ZXMYASADKAsyFC5ibGl4YXJkLnYxLlRlbXBsYXRlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCTKsAgoPVGVtcGxhdGVTZXJ2aWNlEmMKDkNyZWF0ZVRlbXBsYXRlEiEuYmxpeGFyZC52MS5DcmVhdGVUZW1wbGF0ZVJlcXVlc3QaIi5ibGl4YXJkLnYxLkNyZWF0ZVRlbXBsYXRlUmVzcG9uc2UiCvrKGAYIAxABIAESVgoLR2V0VGVtcGxhdGUSHi5ibGl4YXJkLnYxLkdldFRlbXBsYXRlUmVxdWVzdBofLmJsaXhhcmQudjEuR2V0VGVtcGxhdGVSZXNwb25zZSIG+soYAggCElwKDUxpc3RUZW1wbGF0ZXMSIC5ibGl4YXJkLnYxLkxpc3RUZW1wbGF0ZXNSZXF1ZXN0GiEuYmxpeGFyZC52MS5MaXN0VGVtcGxhdGVzUmVzcG9uc2UiBvrKGAIIAmIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChlibGl4YXJkL3YxL3RlbXBsYXRlLnByb3RvEgpibGl4YXJkLnYxIrICCghUZW1wbGF0ZRIMCgRuYW1lGAEgASgJEg4KBmRpZ2VzdBgCIAEoCRISCgpzaXplX2J5dGVzGAMgASgEEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIgCgRzcGVjGAUgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSKQoHbWFjaGluZRgGIAEoCzIYLmJsaXhhcmQudjEuU2F2ZWRNYWNoaW5lEjAKDWJvb3RfZHVyYXRpb24YByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDwoHdXNlZF9ieRgIIAMoCRISCgpmcm9tX2ltYWdlGAkgASgIEg8KB3Byb2plY3QYDiABKAkSDgoGc2hhcmVkGA8gASgIItkBCgxTYXZlZE1hY2hpbmUSGgoSaHlwZXJ2aXNvcl92ZXJzaW9uGAEgASgJEhMKC2FjY2VsZXJhdG9yGAIgASgJEhQKDG1hY2hpbmVfdHlwZRgDIAEoCRILCgNjcHUYBCABKAkSDwoHdHNjX2toehgFIAEoDRIPCgdiYWdnYWdlGAYgASgIEhIKCmNwdV92ZW5kb3IYByABKAkSFAoMY3B1X2ZlYXR1cmVzGAggAygJEikKB2RldmljZXMYDCABKAsyGC5ibGl4YXJkLnYxLkd1ZXN0RGV2aWNlcyJvCgxHdWVzdERldmljZXMSDwoHYmFsbG9vbhgBIAEoCBIVCg1nZW5lcmF0aW9uX2lkGAIgASgJEhAKCHdhdGNoZG9nGAMgASgIEhYKDm5ldHdvcmtfcXVldWVzGAQgASgNEg0KBXZob3N0GAUgASgIIoIBChVDcmVhdGVUZW1wbGF0ZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIKCgJ2bRgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSEgoKZnJvbV9pbWFnZRgEIAEoCBIPCgdwcm9qZWN0GA8gASgJEhQKDGFwcGxpZWRfZnJvbRgQIAEoCSJSChZDcmVhdGVUZW1wbGF0ZVJlc3BvbnNlEiYKCHRlbXBsYXRlGAEgASgLMhQuYmxpeGFyZC52MS5UZW1wbGF0ZRIQCgh3YXJuaW5ncxgCIAMoCSIzChJHZXRUZW1wbGF0ZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GA8gASgJIj0KE0dldFRlbXBsYXRlUmVzcG9uc2USJgoIdGVtcGxhdGUYASABKAsyFC5ibGl4YXJkLnYxLlRlbXBsYXRlImQKFExpc3RUZW1wbGF0ZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYDyABKAkSFAoMYWxsX3Byb2plY3RzGA4gASgIIlkKFUxpc3RUZW1wbGF0ZXNSZXNwb25zZRInCgl0ZW1wbGF0ZXMYASADKAsyFC5ibGl4YXJkLnYxLlRlbXBsYXRlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCTKsAgoPVGVtcGxhdGVTZXJ2aWNlEmMKDkNyZWF0ZVRlbXBsYXRlEiEuYmxpeGFyZC52MS5DcmVhdGVUZW1wbGF0ZVJlcXVlc3QaIi5ibGl4YXJkLnYxLkNyZWF0ZVRlbXBsYXRlUmVzcG9uc2UiCvrKGAYIAxABIAESVgoLR2V0VGVtcGxhdGUSHi5ibGl4YXJkLnYxLkdldFRlbXBsYXRlUmVxdWVzdBofLmJsaXhhcmQudjEuR2V0VGVtcGxhdGVSZXNwb25zZSIG+soYAggCElwKDUxpc3RUZW1wbGF0ZXMSIC5ibGl4YXJkLnYxLkxpc3RUZW1wbGF0ZXNSZXF1ZXN0GiEuYmxpeGFyZC52MS5MaXN0VGVtcGxhdGVzUmVzcG9uc2UiBvrKGAIIAmIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Template
@@ -145,7 +145,7 @@ export type SavedMachine = Message<"blixard.v1.SavedMachine"> & {
   baggage: boolean;
 
   /**
-   * Empty in records of older versions.
+   * Empty for the default processor of emulated guests, which every node can run.
    *
    * @generated from field: string cpu_vendor = 7;
    */
@@ -159,8 +159,6 @@ export type SavedMachine = Message<"blixard.v1.SavedMachine"> & {
   cpuFeatures: string[];
 
   /**
-   * Absent: an earlier version started the guest, without any of them.
-   *
    * @generated from field: blixard.v1.GuestDevices devices = 12;
    */
   devices?: GuestDevices | undefined;
@@ -179,13 +177,6 @@ export const SavedMachineSchema: GenMessage<SavedMachine> = /*@__PURE__*/
  * @generated from message blixard.v1.GuestDevices
  */
 export type GuestDevices = Message<"blixard.v1.GuestDevices"> & {
-  /**
-   * The controller to which volumes are attached.
-   *
-   * @generated from field: bool scsi = 6;
-   */
-  scsi: boolean;
-
   /**
    * @generated from field: bool balloon = 1;
    */
@@ -216,13 +207,6 @@ export type GuestDevices = Message<"blixard.v1.GuestDevices"> & {
    * @generated from field: bool vhost = 5;
    */
   vhost: boolean;
-
-  /**
-   * Its agent's port also carries ssh. Otherwise, an earlier version started it, with four more ports.
-   *
-   * @generated from field: bool shared_port = 7;
-   */
-  sharedPort: boolean;
 };
 
 /**

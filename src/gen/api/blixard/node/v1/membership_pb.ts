@@ -8,7 +8,7 @@ import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegen
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { TrustRecord } from "../../../../store/blixard/store/v1/records_pb.ts";
 import { file_blixard_store_v1_records } from "../../../../store/blixard/store/v1/records_pb.ts";
-import type { CallerRole, Grants } from "../../v1/method_rules_pb.ts";
+import type { Grants } from "../../v1/method_rules_pb.ts";
 import { file_blixard_v1_method_rules } from "../../v1/method_rules_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/membership.proto.
  */
 export const file_blixard_node_v1_membership: GenFile = /*@__PURE__*/
-  fileDesc("CiBibGl4YXJkL25vZGUvdjEvbWVtYmVyc2hpcC5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhQKEkxpc3RTZXJ2ZXJzUmVxdWVzdCImChNMaXN0U2VydmVyc1Jlc3BvbnNlEg8KB3NlcnZlcnMYASADKAkibgoLSm9pblJlcXVlc3QSDQoFdG9rZW4YASABKAkSDwoHbm9kZV9pZBgCIAEoCRIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAMgASgJEhEKCWFkZHJlc3NlcxgEIAMoCRIPCgd2ZXJzaW9uGAUgASgJInMKDEpvaW5SZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRITCgthdXRob3JpdGllcxgCIAEoCRISCgpjbHVzdGVyX2lkGAMgASgJEhQKDGNsdXN0ZXJfbmFtZRgEIAEoCRIPCgdzZXJ2ZXJzGAUgAygJIj4KDFJlbmV3UmVxdWVzdBIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAEgASgJEhEKCWFkZHJlc3NlcxgCIAMoCSJGChRDZXJ0aWZ5TWVtYmVyUmVxdWVzdBIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAEgASgJEhEKCWFkZHJlc3NlcxgCIAMoCSJBChVDZXJ0aWZ5TWVtYmVyUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkiOQoNUmVuZXdSZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRITCgthdXRob3JpdGllcxgCIAEoCSJCChJSZXBvcnRUcnVzdFJlcXVlc3QSLAoFdHJ1c3QYASABKAsyHS5ibGl4YXJkLnN0b3JlLnYxLlRydXN0UmVjb3JkIhUKE1JlcG9ydFRydXN0UmVzcG9uc2UiPwoQQ2hlY2tLZXlzUmVxdWVzdBIrCgRrZXlzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLlByZXNlbnRlZEtleSJUCgxQcmVzZW50ZWRLZXkSEQoHbm9kZV9pZBgBIAEoCUgAEhMKCXVzZXJfbmFtZRgCIAEoCUgAEhMKC2ZpbmdlcnByaW50GAMgASgJQgcKBW93bmVyIncKEUNoZWNrS2V5c1Jlc3BvbnNlEiUKBXJvbGVzGAEgAygOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEhcKD2FjY2Vzc19yZXZpc2lvbhgCIAEoBBIiCgZncmFudHMYAyADKAsyEi5ibGl4YXJkLnYxLkdyYW50czK+BAoRTWVtYmVyc2hpcFNlcnZpY2USTQoESm9pbhIcLmJsaXhhcmQubm9kZS52MS5Kb2luUmVxdWVzdBodLmJsaXhhcmQubm9kZS52MS5Kb2luUmVzcG9uc2UiCPrKGAQIARABEk4KBVJlbmV3Eh0uYmxpeGFyZC5ub2RlLnYxLlJlbmV3UmVxdWVzdBoeLmJsaXhhcmQubm9kZS52MS5SZW5ld1Jlc3BvbnNlIgb6yhgCCAUSZgoNQ2VydGlmeU1lbWJlchIlLmJsaXhhcmQubm9kZS52MS5DZXJ0aWZ5TWVtYmVyUmVxdWVzdBomLmJsaXhhcmQubm9kZS52MS5DZXJ0aWZ5TWVtYmVyUmVzcG9uc2UiBvrKGAIIBRJgCgtSZXBvcnRUcnVzdBIjLmJsaXhhcmQubm9kZS52MS5SZXBvcnRUcnVzdFJlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuUmVwb3J0VHJ1c3RSZXNwb25zZSIG+soYAggFElwKCUNoZWNrS2V5cxIhLmJsaXhhcmQubm9kZS52MS5DaGVja0tleXNSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLkNoZWNrS2V5c1Jlc3BvbnNlIgj6yhgECAUYARJiCgtMaXN0U2VydmVycxIjLmJsaXhhcmQubm9kZS52MS5MaXN0U2VydmVyc1JlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuTGlzdFNlcnZlcnNSZXNwb25zZSII+soYBAgFGAFiBnByb3RvMw", [file_blixard_store_v1_records, file_blixard_v1_method_rules]);
+  fileDesc("CiBibGl4YXJkL25vZGUvdjEvbWVtYmVyc2hpcC5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhQKEkxpc3RTZXJ2ZXJzUmVxdWVzdCImChNMaXN0U2VydmVyc1Jlc3BvbnNlEg8KB3NlcnZlcnMYASADKAkibgoLSm9pblJlcXVlc3QSDQoFdG9rZW4YASABKAkSDwoHbm9kZV9pZBgCIAEoCRIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAMgASgJEhEKCWFkZHJlc3NlcxgEIAMoCRIPCgd2ZXJzaW9uGAUgASgJInMKDEpvaW5SZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRITCgthdXRob3JpdGllcxgCIAEoCRISCgpjbHVzdGVyX2lkGAMgASgJEhQKDGNsdXN0ZXJfbmFtZRgEIAEoCRIPCgdzZXJ2ZXJzGAUgAygJIj4KDFJlbmV3UmVxdWVzdBIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAEgASgJEhEKCWFkZHJlc3NlcxgCIAMoCSJGChRDZXJ0aWZ5TWVtYmVyUmVxdWVzdBIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAEgASgJEhEKCWFkZHJlc3NlcxgCIAMoCSJBChVDZXJ0aWZ5TWVtYmVyUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkiOQoNUmVuZXdSZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRITCgthdXRob3JpdGllcxgCIAEoCSJCChJSZXBvcnRUcnVzdFJlcXVlc3QSLAoFdHJ1c3QYASABKAsyHS5ibGl4YXJkLnN0b3JlLnYxLlRydXN0UmVjb3JkIhUKE1JlcG9ydFRydXN0UmVzcG9uc2UiPwoQQ2hlY2tLZXlzUmVxdWVzdBIrCgRrZXlzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLlByZXNlbnRlZEtleSJUCgxQcmVzZW50ZWRLZXkSEQoHbm9kZV9pZBgBIAEoCUgAEhMKCXVzZXJfbmFtZRgCIAEoCUgAEhMKC2ZpbmdlcnByaW50GAMgASgJQgcKBW93bmVyIlAKEUNoZWNrS2V5c1Jlc3BvbnNlEiIKBmdyYW50cxgBIAMoCzISLmJsaXhhcmQudjEuR3JhbnRzEhcKD2FjY2Vzc19yZXZpc2lvbhgCIAEoBDK+BAoRTWVtYmVyc2hpcFNlcnZpY2USTQoESm9pbhIcLmJsaXhhcmQubm9kZS52MS5Kb2luUmVxdWVzdBodLmJsaXhhcmQubm9kZS52MS5Kb2luUmVzcG9uc2UiCPrKGAQIARABEk4KBVJlbmV3Eh0uYmxpeGFyZC5ub2RlLnYxLlJlbmV3UmVxdWVzdBoeLmJsaXhhcmQubm9kZS52MS5SZW5ld1Jlc3BvbnNlIgb6yhgCCAUSZgoNQ2VydGlmeU1lbWJlchIlLmJsaXhhcmQubm9kZS52MS5DZXJ0aWZ5TWVtYmVyUmVxdWVzdBomLmJsaXhhcmQubm9kZS52MS5DZXJ0aWZ5TWVtYmVyUmVzcG9uc2UiBvrKGAIIBRJgCgtSZXBvcnRUcnVzdBIjLmJsaXhhcmQubm9kZS52MS5SZXBvcnRUcnVzdFJlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuUmVwb3J0VHJ1c3RSZXNwb25zZSIG+soYAggFElwKCUNoZWNrS2V5cxIhLmJsaXhhcmQubm9kZS52MS5DaGVja0tleXNSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLkNoZWNrS2V5c1Jlc3BvbnNlIgj6yhgECAUYARJiCgtMaXN0U2VydmVycxIjLmJsaXhhcmQubm9kZS52MS5MaXN0U2VydmVyc1JlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuTGlzdFNlcnZlcnNSZXNwb25zZSII+soYBAgFGAFiBnByb3RvMw", [file_blixard_store_v1_records, file_blixard_v1_method_rules]);
 
 /**
  * @generated from message blixard.node.v1.ListServersRequest
@@ -314,11 +314,11 @@ export const PresentedKeySchema: GenMessage<PresentedKey> = /*@__PURE__*/
  */
 export type CheckKeysResponse = Message<"blixard.node.v1.CheckKeysResponse"> & {
   /**
-   * One for each key, in the same order. Unspecified: the key is refused.
+   * One for each key, in the same order. Empty: the key is refused.
    *
-   * @generated from field: repeated blixard.v1.CallerRole roles = 1;
+   * @generated from field: repeated blixard.v1.Grants grants = 1;
    */
-  roles: CallerRole[];
+  grants: Grants[];
 
   /**
    * This is the same number as LeaseGrant.access_revision.
@@ -326,13 +326,6 @@ export type CheckKeysResponse = Message<"blixard.node.v1.CheckKeysResponse"> & {
    * @generated from field: uint64 access_revision = 2;
    */
   accessRevision: bigint;
-
-  /**
-   * One for each key, in the same order. For users, they replace `roles`, which has only roles in the whole cluster.
-   *
-   * @generated from field: repeated blixard.v1.Grants grants = 3;
-   */
-  grants: Grants[];
 };
 
 /**

@@ -1,29 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
-import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
-import type { LaunchRequest, Machine } from "../runtime.ts";
-import { createSimulatedRuntime } from "./simulated-runtime.ts";
-
-const request = (vmId: string): LaunchRequest => ({
-  vmId,
-  project: "default",
-  vmName: vmId,
-  instanceId: `${vmId}-1`,
-  spec: parseVmSpec({ image: "demo" }),
-  image: {
-    digest: "",
-    kernelPath: undefined,
-    initrdPath: undefined,
-    disk: undefined,
-    commandLine: "",
-    guestAgent: true,
-  },
-  trace: undefined,
-  forgetsMemory: false,
-  hasDisks: false,
-});
+import { aLaunchRequest } from "#test/support/simulated-hosts.ts";
+import type { Machine } from "../runtime.ts";
+import { createSimulatedHost } from "./create-simulated-host.ts";
 
 async function eventKinds(machine: Machine): Promise<string[]> {
   const kinds: string[] = [];
@@ -31,18 +12,24 @@ async function eventKinds(machine: Machine): Promise<string[]> {
   return kinds;
 }
 
+function start() {
+  const clock = createManualClock();
+  const host = createSimulatedHost({ clock });
+  return { host, runtime: host.createRuntime(clock) };
+}
+
 const never = new AbortController().signal;
 
 test("a simulated machine is marked as simulated", async () => {
-  const runtime = createSimulatedRuntime({ clock: createManualClock() });
+  const { runtime } = start();
   const capabilities = await runtime.start();
   assert.equal(capabilities.driver, "simulated");
   assert.equal(capabilities.accelerator, "none");
 });
 
 test("a machine reports all its states in order", async () => {
-  const runtime = createSimulatedRuntime({ clock: createManualClock() });
-  const machine = await runtime.launch(request("vm"), never);
+  const { runtime } = start();
+  const machine = await runtime.launch(aLaunchRequest("vm"), never);
   await Promise.resolve();
   await machine.pause();
   await machine.pause();
@@ -53,35 +40,36 @@ test("a machine reports all its states in order", async () => {
 });
 
 test("a VM never has two machines at once, but can have another one after the first has ended", async () => {
-  const runtime = createSimulatedRuntime({ clock: createManualClock() });
-  const first = await runtime.launch(request("vm"), never);
-  await assert.rejects(runtime.launch(request("vm"), never), /runs already/);
+  const { runtime } = start();
+  const first = await runtime.launch(aLaunchRequest("vm"), never);
+  await assert.rejects(runtime.launch(aLaunchRequest("vm"), never), /runs already/);
   await first.shutdown({ timeoutMs: 0, force: true });
-  await runtime.launch(request("vm"), never);
+  await runtime.launch(aLaunchRequest("vm"), never);
 });
 
 test("a guest whose disk is full stays paused until there is space, whatever is requested meanwhile", async () => {
-  const runtime = createSimulatedRuntime({ clock: createManualClock() });
-  const machine = await runtime.launch(request("vm"), never);
+  const { host, runtime } = start();
+  const machine = await runtime.launch(aLaunchRequest("vm"), never);
   await Promise.resolve();
   const fault = { reason: "disk_full", disk: "data", message: "No space left on device" } as const;
-  assert.equal(runtime.failDisk("vm", fault), true);
+  const guest = host.guests.get("vm") ?? assert.fail("it has a guest");
+  guest.failDisk(fault);
   await machine.pause();
   await machine.resume();
-  runtime.repairDisk("vm");
-  runtime.endGuest("vm", "reboot");
+  guest.repairDisk();
+  guest.end("reboot");
   const events = [];
   for await (const event of machine.events) events.push("fault" in event ? event.fault?.reason : event.kind);
   assert.deepEqual(events, ["ready", "disk_full", "paused", "disk_full", "resumed", "exited"]);
-  assert.equal(runtime.failDisk("vm", fault), false);
+  assert.equal(host.guests.size, 0);
 });
 
 test("a guest that ends by itself has an exit cause", async () => {
-  const runtime = createSimulatedRuntime({ clock: createManualClock() });
-  const machine = await runtime.launch(request("vm"), never);
-  assert.equal(runtime.endGuest("vm", "panic"), true);
+  const { host, runtime } = start();
+  const machine = await runtime.launch(aLaunchRequest("vm"), never);
+  host.guests.get("vm")?.end("panic");
   const events = [];
   for await (const event of machine.events) events.push(event);
   assert.ok(events.some((event) => event.kind === "exited" && event.exit.cause === "panic"));
-  assert.equal(runtime.endGuest("vm", "panic"), false);
+  assert.equal(host.guests.size, 0);
 });

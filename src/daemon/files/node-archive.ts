@@ -1,0 +1,13 @@
+import { resolve } from "node:path";
+import type { Archive } from "#backup/archive.ts";
+import { withinRoots } from "#backup/within-roots.ts";
+import { createArchive } from "#backup/worker-archive.ts";
+import { resolveThroughLinks } from "#config/paths.ts";
+import type { StartEnvironment } from "../node-environment.ts";
+
+/** Reads and writes targets in a worker process, and folders only where this node may keep backups. */
+export function createNodeArchive({ config, clock, telemetry, tools, runDirectory }: StartEnvironment): Archive {
+  const archive = createArchive({ clock, tasks: telemetry.tasks, tools, runDir: resolve(runDirectory) });
+  const dataDirectory = resolveThroughLinks(config.node.dataDir);
+  return withinRoots(archive, { roots: config.backup.folderRoots, dataDirectory });
+}

@@ -1,0 +1,50 @@
+/** What the node answers on its API in its present role. `start-api.ts` puts the listeners in front of it. */
+import { createAgentServices } from "#api/api-services.ts";
+import type { ClusterNews } from "#api/call/call-interceptor.ts";
+import type { ServedService } from "#api/routes.ts";
+import type { ImageStore } from "#image/image-store.ts";
+import { projectDirectoryOf } from "#store/cache/project-directory.ts";
+import type { LocalNode, ServerLink } from "./cluster/server-link.ts";
+import type { StartEnvironment } from "./node-environment.ts";
+import { createCardinalityReader } from "./telemetry/telemetry-inspection.ts";
+
+export interface ServiceParts extends LocalNode {
+  readonly link: ServerLink;
+  readonly images: ImageStore;
+}
+
+export function createNodeServices(
+  { identity, clock, telemetry }: StartEnvironment,
+  { link, images, ...node }: ServiceParts,
+): readonly ServedService[] {
+  if (link.server !== undefined) return link.server.services(node);
+  const { agent } = node;
+  return createAgentServices({
+    peers: link.peers,
+    servers: link.servers,
+    nodeId: identity.nodeId,
+    localMachines: agent,
+    guests: agent,
+    usage: agent.usage,
+    localPlane: node.networks,
+    localBackups: node.backups,
+    peerRights: node.peerRights,
+    images,
+    doctor: node.doctor,
+    diagnose: node.diagnose,
+    clock,
+    tasks: telemetry.tasks,
+    traces: telemetry.traces,
+    logLevel: telemetry,
+    cardinality: createCardinalityReader(telemetry, () => agent.vms.length),
+  });
+}
+
+export function readClusterNews({ link, ownAddress }: Pick<ServiceParts, "link" | "ownAddress">): ClusterNews {
+  return {
+    outdatedSinceMs: () => link.server?.outdatedSinceMs(),
+    serverAddresses: () => [...(link.server === undefined ? [] : [ownAddress()]), ...link.otherServers()],
+    refusedKeys: () => link.server?.view().authorities.removedServers.flatMap((each) => each.keyFingerprints) ?? [],
+    projects: () => link.server && projectDirectoryOf(link.server.view()),
+  };
+}

@@ -1,0 +1,51 @@
+/** The parts of a server that issue certificates and admit users and nodes. The store has all their state. */
+import { type Access, createAccess } from "#control/access/access.ts";
+import { type AuthorityReplacer, createAuthorityReplacer } from "#control/access/authority-replacer.ts";
+import { type CertificateIssuer, createCertificateIssuer } from "#control/access/certificate-issuer.ts";
+import { createMembership, type Membership } from "#control/cluster/membership.ts";
+import { createAccessRepository } from "#store/repositories/access-repository.ts";
+import { createReplacementRepository } from "#store/repositories/replacement-repository.ts";
+import type { StartEnvironment } from "../node-environment.ts";
+import type { NodeStore } from "./start-store.ts";
+
+export interface ServerAccess {
+  readonly access: Access;
+  readonly membership: Membership;
+  readonly issuer: CertificateIssuer;
+  readonly replacer: AuthorityReplacer;
+}
+
+/** Tokens name these keys, so that their holders can recognise the cluster. */
+export interface OwnFingerprints {
+  readonly authorityFingerprint: () => string;
+  readonly serverFingerprint: () => string;
+}
+
+export function createServerAccess(
+  { identity, clock, telemetry, newId: newOperationId }: StartEnvironment,
+  { store, cache }: Pick<NodeStore, "store" | "cache">,
+  fingerprints: OwnFingerprints,
+): ServerAccess {
+  const { clusterId, nodeId } = identity;
+  const repository = createAccessRepository(store);
+  const isAlone = (): boolean => {
+    const { users, nodeKeys } = cache.snapshot();
+    return nodeKeys.keys().every((id) => id === nodeId) && users.values().every(({ keys }) => keys.length === 0);
+  };
+  const replacer = createAuthorityReplacer({
+    repository: createReplacementRepository(store),
+    clusterId,
+    nodeId,
+    clock,
+    logger: telemetry.logger,
+    newOperationId,
+  });
+  const { keptAuthority } = replacer;
+  const issuer = createCertificateIssuer({ repository, clusterId, clock, isAlone, keptAuthority });
+  return {
+    issuer,
+    replacer,
+    membership: createMembership({ repository, issuer, clock, view: () => cache.snapshot() }),
+    access: createAccess({ repository, issuer, cache, clock, newOperationId, ...fingerprints }),
+  };
+}

@@ -1,0 +1,210 @@
+/** The runtime of one daemon on a simulated host. It puts its parts together as `qemu/qemu-runtime.ts` does. */
+import { BlixardError } from "#base/errors.ts";
+import type { ImageFileRole } from "#model/image/image.ts";
+import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
+import { changeSnapshots, finishSnapshots } from "../change-snapshots.ts";
+import { type AroundSnapshot, withCopiedSnapshots } from "../qemu/copy/copy-snapshots.ts";
+import type { CopyRoute, GuestSave, LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
+import { createVmQueues, type VmQueues } from "../vm-queues.ts";
+import { createBackups } from "./backups.ts";
+import { type CopyServer, createCopyServer } from "./copy-server.ts";
+import { requireCompleteCopy } from "./disk-mirror.ts";
+import { createDiskSets, removeDirectory } from "./disk-sets.ts";
+import type { Guest } from "./guest.ts";
+import { ROOT } from "./host-files.ts";
+import type { Daemon } from "./daemon.ts";
+import { endUse } from "./host-state.ts";
+import { beginGuest, launchGuest } from "./launch.ts";
+import { createMachine, type SimulatedMachine } from "./machine.ts";
+import { simulatedState } from "./migration.ts";
+import { openSession } from "./sessions.ts";
+import { openSnapshotDisks } from "./snapshots.ts";
+import { forgetSuspension } from "./vm-disks.ts";
+import { createVolumes } from "./volumes.ts";
+
+interface Parts {
+  readonly daemon: Daemon;
+  readonly copies: CopyServer;
+  readonly machines: Map<string, SimulatedMachine>;
+  /** The files of a VM's disks belong to one piece of work at a time. */
+  readonly inOrder: VmQueues;
+  /** Requests to pause or resume a guest wait for work that has halted it. */
+  readonly halts: VmQueues;
+}
+
+const NEVER = new AbortController().signal;
+
+export function createRuntime(daemon: Daemon): Runtime {
+  const { host } = daemon;
+  const { files } = host;
+  const copies = createCopyServer(daemon);
+  const inOrder = createVmQueues();
+  const parts: Parts = { daemon, copies, machines: new Map(), inOrder, halts: createVmQueues() };
+
+  /** Does `work` in the VM's turn, after a backup has let go of its disks. */
+  function withDisks<T>(vmId: string, reason: string, work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+    return inOrder(vmId, () => daemon.withoutReading(vmId, reason, work), signal);
+  }
+
+  return {
+    driver: "simulated",
+    start: async () => ({
+      driver: "simulated",
+      accelerator: "none",
+      acceleratorReason: "simulated machines run nothing",
+      kvmUsable: undefined,
+      hypervisorVersion: "simulated",
+      machineType: "none",
+    }),
+    recover: () => recover(parts),
+    launch: (request, signal) => withDisks(request.vmId, "a start", () => launch(parts, request, signal), signal),
+    keepCopy: copies.keepCopy,
+    openCopy: copies.openCopy,
+    closeCopy: copies.closeCopy,
+    checkCopy: copies.checkCopy,
+    diskSets: createDiskSets(daemon, (vmId) => daemon.withoutReading(vmId, "a move", () => copies.end(vmId))),
+    backups: createBackups(daemon, inOrder),
+    volumes: createVolumes(daemon, (vmId, work) => withDisks(vmId, "a change of its volumes", work)),
+    keptVmIds: () => daemon.wait("call").then(() => files.keptVmIds()),
+    async describe(vmId) {
+      await daemon.wait("call");
+      const directory = files.vms.get(vmId);
+      if (directory === undefined && files.olderOf(vmId).length === 0) return undefined;
+      return { description: directory?.description, diskBytes: 0 };
+    },
+    remove: (vmId) => withDisks(vmId, "its removal", () => remove(parts, vmId)),
+    save: (vmId, signal) => daemon.withoutReading(vmId, "a template", () => save(daemon, vmId, signal)),
+    suspend: (vmId) => withDisks(vmId, "a suspension", () => suspend(parts, vmId)),
+    isSuspended: (vmId) => daemon.wait("call").then(() => files.vms.get(vmId)?.isSuspended === true),
+    listSnapshots: (vmId) => inOrder(vmId, async () => files.vms.get(vmId)?.record.snapshots ?? []),
+    changeSnapshots: (vmId, change, copy) =>
+      withDisks(vmId, "a snapshot", () => changeAllSnapshots(parts, vmId, change, copy)),
+    logFiles: host.logFiles,
+    setDeadline: (uptimeMs) => daemon.callGuardian().then(() => host.deadline.set(uptimeMs)),
+    async stop() {
+      for (const vmId of host.uses.keys()) endUse(host, vmId, "the end of the node");
+      for (const machine of parts.machines.values()) machine.letGo();
+      if (host.endsWithDaemon === true) host.deadline.set(undefined);
+    },
+  };
+}
+
+function addMachine({ daemon, machines, halts }: Parts, guest: Guest): SimulatedMachine {
+  const machine = createMachine(daemon, guest, () => halts(guest.vmId, async () => {}));
+  machines.set(guest.vmId, machine);
+  return machine;
+}
+
+async function recover(parts: Parts): Promise<readonly RecoveredMachine[]> {
+  const { daemon, inOrder } = parts;
+  const { guests, exits } = daemon.host;
+  await daemon.wait("call");
+  const recovered: RecoveredMachine[] = [];
+  for (const [vmId, end] of exits) if (!guests.has(vmId)) recovered.push({ kind: "exited", vmId, ...end });
+  const found = [...guests.values()];
+  for (const guest of found) recovered.push({ kind: "running", vmId: guest.vmId, machine: addMachine(parts, guest) });
+  for (const guest of found) {
+    // As in `planAdoption`, a guest that arrives may still belong to the other host.
+    if (guest.state === "arriving") guest.end("start_failed");
+    else if (!guest.hasBegun) await beginGuest(daemon, guest);
+  }
+  // If this fails, it is repeated before the next start or change.
+  for (const { vmId } of recovered) {
+    inOrder(vmId, () => finishSnapshots(openSnapshotDisks(daemon, vmId))).catch(() => undefined);
+  }
+  return recovered;
+}
+
+async function launch(parts: Parts, request: LaunchRequest, signal: AbortSignal): Promise<SimulatedMachine> {
+  const { daemon, copies } = parts;
+  const { vmId, vmName } = request;
+  if (daemon.host.guests.has(vmId)) {
+    daemon.host.onEvent({ kind: "misused", message: `VM ${vmName} is launched while it has a machine` });
+    throw new BlixardError("HYPERVISOR_FAILED", `a simulated machine of ${vmName} runs already`);
+  }
+  // The guest that arrives still writes to the copy.
+  if (request.arriving === undefined || !request.hasDisks) {
+    await copies.closeCopy(vmId);
+    await finishSnapshots(openSnapshotDisks(daemon, vmId));
+  }
+  return addMachine(parts, await launchGuest(daemon, request, signal));
+}
+
+async function remove({ daemon, copies, machines }: Parts, vmId: string): Promise<void> {
+  const { host } = daemon;
+  if (host.guests.has(vmId)) {
+    host.onEvent({ kind: "misused", message: `VM ${vmId} is removed while its machine runs` });
+    throw new BlixardError("VM_STATE_CONFLICT", "a machine that runs cannot be removed");
+  }
+  await copies.end(vmId);
+  machines.delete(vmId);
+  host.exits.delete(vmId);
+  await removeDirectory(daemon, host.files.vms, vmId);
+  host.logFiles.removeOwn(vmId);
+  await daemon.beforeChange();
+}
+
+async function suspend({ daemon, halts }: Parts, vmId: string): Promise<void> {
+  const guest = daemon.requireGuest(vmId);
+  const directory = daemon.host.files.directoryOf(vmId);
+  if (directory.isSuspended === true) return;
+  await halts(vmId, async () => {
+    await daemon.betweenWrites(guest, () => guest.halt());
+    try {
+      await daemon.beforeGrowth();
+      guest.refuseWhenGone();
+    } catch (error) {
+      if (!guest.isPaused) guest.resume();
+      throw error;
+    }
+    directory.isSuspended = true;
+  });
+}
+
+/** The files contain nothing of the guest, so a VM from this template boots with empty disks. */
+async function save(daemon: Daemon, vmId: string, signal: AbortSignal): Promise<GuestSave> {
+  const guest = daemon.requireGuest(vmId);
+  if (guest.isSilent || guest.disks.some(({ name }) => name !== ROOT)) {
+    throw new BlixardError("TEMPLATE_UNSUPPORTED", "the guest has additional disks or no agent");
+  }
+  if (guest.state !== "ready") {
+    throw new BlixardError("VM_STATE_CONFLICT", "only a guest that is ready and runs can be saved");
+  }
+  await daemon.beforeGrowth(signal);
+  await daemon.callHypervisor(guest);
+  const content = Buffer.from(`simulated ${guest.request.instanceId}`);
+  const roles: ImageFileRole[] = guest.openDisks.has(ROOT) ? ["memory", "devices", "disk"] : ["memory", "devices"];
+  const files = roles.map((role) => ({ role, sizeBytes: content.length }));
+  async function* read(): AsyncGenerator<Uint8Array> {
+    yield* files.map(() => content);
+  }
+  return { guest: simulatedState, files, data: read(), [Symbol.asyncDispose]: async () => {} };
+}
+
+async function changeAllSnapshots(parts: Parts, vmId: string, change: SnapshotChange, copy: CopyRoute | undefined) {
+  const { daemon, copies } = parts;
+  const open = (around?: AroundSnapshot) => openSnapshotDisks(daemon, vmId, around);
+  // The VM may have come here from a lost node, and not have started yet.
+  await copies.end(vmId);
+  const guest = daemon.host.guests.get(vmId);
+  const running = guest && { whileDetached: (work: () => Promise<void>) => whileHalted(parts, guest, work) };
+  using session = copy && openSession(daemon, copy, NEVER);
+  const disks = session ? await withCopiedSnapshots(open, session, running) : open();
+  return await changeSnapshots(disks, change, daemon.clock);
+}
+
+/** The guest and its copy get a snapshot without a write in between. A crash leaves the guest halted. */
+function whileHalted({ daemon, halts }: Parts, guest: Guest, work: () => Promise<void>): Promise<void> {
+  return halts(guest.vmId, async () => {
+    await daemon.betweenWrites(guest, () => guest.halt());
+    try {
+      requireCompleteCopy(guest);
+      await work();
+    } finally {
+      if (!guest.isPaused) {
+        await forgetSuspension(daemon, daemon.host.files.vms.get(guest.vmId));
+        guest.resume();
+      }
+    }
+  });
+}

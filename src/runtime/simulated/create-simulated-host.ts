@@ -1,0 +1,109 @@
+/** Creates a host without real guests. `simulated-host.ts` says what it promises. */
+import type { Clock } from "#base/clock.ts";
+import { NOT_NEEDED } from "#base/waiting.ts";
+import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
+import { createMemoryLogFiles } from "../log-files.ts";
+import { fileOfPart } from "./backups.ts";
+import { createRuntime } from "./create-runtime.ts";
+import type { Guest } from "./guest.ts";
+import { HostFiles, JOURNAL_MS, overwriteFile, writeFile } from "./host-files.ts";
+import { Daemon } from "./daemon.ts";
+import { endUse, type Host } from "./host-state.ts";
+import { EMPTY, type SimulatedHost, type SimulatedHostOptions } from "./simulated-host.ts";
+
+export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHost {
+  const { clock, readUptimeMs = () => clock.monotonicMs() } = options;
+  let count = 0;
+  const host: Host<Guest> = {
+    ...options,
+    durationOf: options.durationOf ?? (() => 0),
+    happens: options.happens ?? (() => false),
+    onEvent: options.onEvent ?? (() => undefined),
+    files: new HostFiles(clock),
+    logFiles: createMemoryLogFiles(),
+    guests: new Map(),
+    exits: new Map(),
+    copyServers: new Map(),
+    uses: new Map(),
+    parts: new WeakMap(),
+    deadline: createDeadline(clock, readUptimeMs, () => {
+      for (const guest of host.guests.values()) if (mayStartElsewhere(guest.request.spec)) guest.end("fenced");
+    }),
+    nextNumber: () => count++,
+  };
+
+  /** Readings and restores end with their daemon. */
+  function endUses(): void {
+    for (const vmId of host.uses.keys()) endUse(host, vmId, "the end of the node");
+  }
+
+  return {
+    createRuntime(daemonClock) {
+      endUses();
+      return createRuntime(new Daemon(host, daemonClock));
+    },
+    guests: host.guests,
+    logFiles: host.logFiles,
+    keptVmIds: () => host.files.keptVmIds(),
+    storedDisks: () => host.files.storedDisks(),
+    losePower() {
+      // The guardian does not sync its records, so it forgets the recent starts and exits.
+      const isRecent = (timeMs: number): boolean => timeMs > clock.now() - JOURNAL_MS;
+      for (const [vmId, { exit }] of host.exits) if (isRecent(exit.timeMs)) host.exits.delete(vmId);
+      for (const guest of host.guests.values()) {
+        guest.end("host_rebooted");
+        if (isRecent(guest.startTimeMs)) host.exits.delete(guest.vmId);
+      }
+      endUses();
+      host.copyServers.clear();
+      host.deadline.set(undefined);
+      host.files.losePower();
+    },
+    loseGuardian() {
+      for (const guest of host.guests.values()) guest.end("guardian_lost");
+    },
+    // The other parts of a backup are the files of its image.
+    readPart: ({ kind, from }) => (kind === "disk" ? fileOfPart(host, from).content : EMPTY),
+    writePart: ({ to }, content) => overwriteFile(fileOfPart(host, to), content),
+    writeCopy(vmId, key, writes) {
+      const server = host.copyServers.get(vmId);
+      if (server?.key !== key) return false;
+      for (const write of writes) {
+        const file = server.files.get(write.name);
+        if (file !== undefined) writeFile(file, write, true);
+      }
+      return true;
+    },
+  };
+}
+
+/** Each heartbeat moves the deadline. One timer serves all later deadlines, because that is much cheaper. */
+function createDeadline(clock: Clock, readUptimeMs: () => number, onDeadline: () => void): Host["deadline"] {
+  let deadlineMs = Infinity;
+  let timer: AbortController | undefined;
+  const isPast = (): boolean => readUptimeMs() >= deadlineMs;
+
+  function watch(own: AbortController): void {
+    if (timer !== own) return;
+    if (isPast()) {
+      timer = undefined;
+      return onDeadline();
+    }
+    clock.delay(Math.max(1, deadlineMs - readUptimeMs()), own.signal).then(
+      () => watch(own),
+      () => undefined,
+    );
+  }
+
+  return {
+    isPast,
+    set(uptimeMs = Infinity) {
+      if (uptimeMs < deadlineMs || uptimeMs === Infinity) {
+        timer?.abort(NOT_NEEDED);
+        timer = undefined;
+      }
+      deadlineMs = uptimeMs;
+      if (timer === undefined && uptimeMs !== Infinity) watch((timer = new AbortController()));
+    },
+  };
+}

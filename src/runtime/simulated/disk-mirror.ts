@@ -1,0 +1,227 @@
+/** A daemon begins, watches and ends the copy of a guest's disks, as in `qemu/copy/mirror-disks.ts`. */
+import { BlixardError } from "#base/errors.ts";
+import { backoffMs, unlessAborted } from "#base/waiting.ts";
+import { noSnapshots, type SnapshotRecord } from "#model/vm/vm-snapshot.ts";
+import { sendRecord } from "../qemu/copy/catch-up.ts";
+import type { CopySession, SessionAnswer } from "../qemu/copy/copy-session.ts";
+import type { CopyRoute, MachineDiskCopy } from "../runtime.ts";
+import type { Guest, Mirror } from "./guest.ts";
+import type { Daemon } from "./daemon.ts";
+import { openSession, readContent, sendContent } from "./sessions.ts";
+import { GARBAGE } from "./simulated-host.ts";
+
+const MAXIMUM_WAIT_MS = 20_000;
+const START_WAIT_MS = 5_000;
+const TICKET_TIMEOUT_MS = 10_000;
+/** The other host may first have to download the image. */
+const MAXIMUM_PREPARATION_MS = 2 * 3_600_000;
+const RETRY = { initialMs: 125, maximumMs: 1000 };
+const DIFFERING_BYTES = 4096;
+
+/** What the steps of one copy share. */
+interface Copying {
+  readonly daemon: Daemon;
+  readonly guest: Guest;
+  readonly route: CopyRoute;
+  readonly signal: AbortSignal;
+}
+
+export function createDiskCopy(daemon: Daemon, guest: Guest): MachineDiskCopy {
+  let current: CopyRoute | undefined;
+
+  function copyingFor(signal: AbortSignal): Copying {
+    if (current === undefined) throw hasEnded();
+    return { daemon, guest, route: current, signal };
+  }
+
+  async function end(): Promise<void> {
+    current = undefined;
+    await daemon.wait("call");
+    guest.mirror = undefined;
+    guest.deliver();
+    guest.onCopyTrouble?.();
+  }
+
+  return {
+    async begin(route, { isComplete = false, isRepair = false }, signal) {
+      await daemon.wait("call", signal);
+      const { mirror } = guest;
+      const isKnown = mirror?.epoch === route.epoch && mirror.isComplete;
+      if (!isKnown && isComplete) throw new BlixardError("HYPERVISOR_FAILED", "the copy cannot be continued");
+      if (!isKnown) await end();
+      current = route;
+      return isKnown ? resume(copyingFor(signal), mirror) : catchUp(copyingFor(signal), isRepair);
+    },
+    async keep(signal) {
+      const copying = copyingFor(signal);
+      const { mirror } = guest;
+      for (;;) {
+        if (mirror === undefined || guest.mirror !== mirror) throw hasEnded();
+        if (guest.waitingSinceMs !== undefined) await feed(copying, mirror, () => guest.waitingSinceMs === undefined);
+        else await unlessAborted(new Promise<void>((wake) => (guest.onCopyTrouble = wake)), signal);
+        await daemon.clock.delay(0, signal);
+      }
+    },
+    async scrub(_options, signal) {
+      using session = openSession(daemon, copyingFor(signal).route, signal);
+      const found = [];
+      await daemon.wait("transfer", signal);
+      for (const [disk, { file }] of guest.openDisks) {
+        const writeCount = guest.waitingSinceMs === undefined ? guest.writeCount : undefined;
+        const there = await readContent(session, disk);
+        guest.refuseWhenGone();
+        // A write that is under way explains a difference, but not garbage.
+        const isCertain = writeCount === guest.writeCount || there === GARBAGE || file.content === GARBAGE;
+        if (isCertain && there !== file.content) found.push({ disk, bytes: DIFFERING_BYTES });
+      }
+      return found;
+    },
+    prepare: () => daemon.wait("call"),
+    async takeOver(epoch) {
+      await daemon.wait("call");
+      guest.mirror = { epoch, isComplete: true };
+    },
+    async atRest() {
+      const { mirror, fingerprint } = guest;
+      return isUsable(mirror) && fingerprint !== undefined ? { epoch: mirror.epoch, fingerprint } : undefined;
+    },
+    wasBegun: async () => guest.mirror !== undefined,
+    end,
+  };
+}
+
+function isUsable(mirror: Mirror | undefined): mirror is Mirror {
+  return mirror?.isComplete === true && mirror.start !== "other_disks";
+}
+
+/** @throws BlixardError HYPERVISOR_FAILED unless the copy has had every write until now */
+export function requireCompleteCopy(guest: Guest): void {
+  guest.refuseWhenGone();
+  if (!isUsable(guest.mirror)) throw hasEnded();
+}
+
+function recordOf({ daemon, guest }: Copying): SnapshotRecord {
+  return daemon.host.files.vms.get(guest.vmId)?.record ?? noSnapshots;
+}
+
+async function resume(copying: Copying, mirror: Mirror): Promise<number> {
+  const { daemon, route, signal } = copying;
+  if (mirror.start === "other_disks") {
+    throw new BlixardError("VM_STATE_CONFLICT", "the disks changed before the guest started");
+  }
+  if (mirror.start === undefined) {
+    // A complete copy is worth keeping while its host is away, as long as no write waits for it.
+    await feed(copying, mirror, () => mirror.ticket !== undefined);
+    return 0;
+  }
+  using session = openSession(daemon, route, signal);
+  await sendRecord(session, recordOf(copying), START_WAIT_MS);
+  await feed(copying, mirror, () => mirror.ticket !== undefined, daemon.host.clock.monotonicMs());
+  mirror.start = undefined;
+  return 0;
+}
+
+async function catchUp(copying: Copying, isRepair: boolean): Promise<number> {
+  const { daemon, guest, route, signal } = copying;
+  const ready = await awaitCopy(copying);
+  using session = ready.session;
+  await sendSnapshots(copying, session, ready.copied, isRepair);
+  // The guest's writes go to both hosts only once there is a connection.
+  const mirror: Mirror = { epoch: route.epoch, isComplete: false };
+  const sinceMs = daemon.host.clock.monotonicMs();
+  await feed(copying, mirror, () => mirror.ticket !== undefined, sinceMs);
+  await daemon.withoutReading(guest.vmId, "a change of the copy", async () => {
+    await daemon.callHypervisor(guest);
+    signal.throwIfAborted();
+    guest.mirror = mirror;
+  });
+  const { writeCount } = guest;
+  await daemon.wait("transfer", signal);
+  for (const [name, { file }] of guest.openDisks) {
+    if ((await readContent(session, name)) !== file.content) await sendContent(session, name, file.content);
+  }
+  await daemon.wait("call", signal);
+  // A request may have overtaken a write. The real relay locks the range instead.
+  if (guest.writeCount !== writeCount && guest.mirror === mirror && !guest.hasEnded) guest.sendDisks();
+  await feed(copying, mirror, () => guest.waitingSinceMs === undefined);
+  guest.refuseWhenGone();
+  if (guest.mirror !== mirror) throw hasEnded();
+  mirror.isComplete = true;
+  return session.transferredBytes;
+}
+
+/** The other host refuses until it has its files. */
+async function awaitCopy({ daemon, route, signal }: Copying) {
+  const untilMs = daemon.clock.monotonicMs() + MAXIMUM_PREPARATION_MS;
+  for (let failures = 0; ; failures++) {
+    // A request that fails closes its session.
+    const session = openSession(daemon, route, signal);
+    try {
+      return { session, copied: (await session.ask({ kind: "reset" })).disks ?? [] };
+    } catch (error) {
+      if (daemon.clock.monotonicMs() > untilMs) throw error;
+    }
+    await daemon.clock.delay(backoffMs(failures, RETRY), signal);
+  }
+}
+
+/** As in `qemu/copy/catch-up.ts`, the copy first gets the content of each snapshot that it lacks. */
+async function sendSnapshots(
+  copying: Copying,
+  session: CopySession,
+  copied: SessionAnswer["disks"],
+  isRepair: boolean,
+) {
+  const { openDisks } = copying.guest;
+  const record = recordOf(copying);
+  const otherDisks = new Set(copied?.map(({ name }) => name)).symmetricDifference(openDisks);
+  for (const name of otherDisks) {
+    throw new BlixardError("VM_STATE_CONFLICT", `only one of the two nodes has disk ${name}`);
+  }
+  for (const [disk, { file }] of openDisks) {
+    const there = copied?.find(({ name }) => name === disk);
+    const wanted = record.snapshots.map(({ tag }) => tag).filter((tag) => file.snapshots.has(tag));
+    const kept = there?.tags.filter((tag) => !isRepair && wanted.includes(tag)) ?? [];
+    for (const tag of there?.tags.filter((each) => !kept.includes(each)) ?? []) {
+      await session.ask({ kind: "snapshot", action: "discard", tag, disks: [disk] });
+    }
+    if (there?.sizeBytes !== file.sizeBytes) await session.ask({ kind: "resize", disk, sizeBytes: file.sizeBytes });
+    for (const tag of wanted.filter((each) => !kept.includes(each))) {
+      const snapshot = file.snapshots.get(tag);
+      if (snapshot === undefined) throw new BlixardError("TOOL_FAILED", `disk ${disk} has no snapshot ${tag}`);
+      await sendContent(session, disk, snapshot.content);
+      await session.ask({ kind: "snapshot", action: "take", tag, disks: [disk] });
+    }
+  }
+  await sendRecord(session, record);
+}
+
+/**
+ * Gets permissions for the guest's writes until `isDone`.
+ * @param sinceMs starts the time limit, which otherwise starts when a write begins to wait
+ */
+async function feed(copying: Copying, mirror: Mirror, isDone: () => boolean, sinceMs?: number): Promise<void> {
+  const { daemon, guest, route, signal } = copying;
+  for (let failures = 0; !isDone(); failures++) {
+    if (failures > 0) await daemon.clock.delay(backoffMs(failures - 1, RETRY), signal);
+    const nowMs = daemon.host.clock.monotonicMs();
+    const leftMs = (sinceMs ?? guest.waitingSinceMs ?? nowMs) + MAXIMUM_WAIT_MS - nowMs;
+    if (leftMs <= 0) {
+      throw new BlixardError("NODE_UNREACHABLE", `writes were not confirmed within ${MAXIMUM_WAIT_MS / 1000} s`);
+    }
+    if (mirror.ticket !== undefined) continue;
+    using session = openSession(daemon, route, signal);
+    const timeoutMs = Math.min(TICKET_TIMEOUT_MS, leftMs);
+    const answer = await session.ask({ kind: "ticket", disk: "" }, { timeoutMs }).catch(() => undefined);
+    signal.throwIfAborted();
+    // The relay connects directly, and that path can fail while the daemons reach each other.
+    const isReachable = daemon.host.reach === undefined || daemon.host.reach(route.nodeId) !== undefined;
+    if (answer?.ticket === undefined || !isReachable) continue;
+    mirror.ticket = { nodeId: route.nodeId, key: answer.ticket.key };
+    guest.deliver();
+  }
+}
+
+function hasEnded(): BlixardError {
+  return new BlixardError("HYPERVISOR_FAILED", "the copy has ended");
+}

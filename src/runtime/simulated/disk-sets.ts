@@ -1,0 +1,62 @@
+/** Marks, and directories that are set aside, as in `qemu/disks/disk-sets.ts`. */
+import { BlixardError } from "#base/errors.ts";
+import type { DiskSets } from "../runtime.ts";
+import { diskNamesOf, type VmDirectory } from "./host-files.ts";
+import type { Daemon } from "./daemon.ts";
+
+/** @param endWrites resolves when nothing reads the VM's disks or writes to a copy of them */
+export function createDiskSets(daemon: Daemon, endWrites: (vmId: string) => Promise<void>): DiskSets {
+  const { files, guests, onEvent } = daemon.host;
+  const pathOf = (vmId: string, epoch: number): string => `${vmId}.older/${epoch}`;
+
+  async function move(from: Map<string, VmDirectory>, path: string, to: typeof from, newPath: string): Promise<void> {
+    await daemon.beforeChange();
+    const directory = from.get(path);
+    if (directory === undefined || to.has(newPath)) {
+      throw new BlixardError("DATA_DIRECTORY_UNUSABLE", `vms/${path} cannot be renamed to vms/${newPath}`);
+    }
+    from.delete(path);
+    to.set(newPath, directory);
+  }
+
+  return {
+    readMark: (vmId) => daemon.wait("call").then(() => files.vms.get(vmId)?.mark),
+    async writeMark(vmId, mark) {
+      await daemon.beforeChange();
+      files.directoryOf(vmId).mark = mark;
+    },
+    removeMark: (vmId) => daemon.wait("file").then(() => files.unlinkRecord(files.vms.get(vmId), "mark")),
+    hasDisks: (vmId) => daemon.wait("call").then(() => diskNamesOf(files.vms.get(vmId)).length > 0),
+    async setAside(vmId, epoch) {
+      await endWrites(vmId);
+      if (guests.has(vmId))
+        onEvent({ kind: "misused", message: `the disks of VM ${vmId} are set aside while it runs` });
+      await move(files.vms, vmId, files.older, pathOf(vmId, epoch));
+    },
+    async takeBack(vmId, epoch) {
+      if (diskNamesOf(files.vms.get(vmId)).length > 0) {
+        onEvent({ kind: "misused", message: `older disks of VM ${vmId} replace its current ones` });
+      }
+      await removeDirectory(daemon, files.vms, vmId);
+      await move(files.older, pathOf(vmId, epoch), files.vms, vmId);
+    },
+    async list(vmId) {
+      await daemon.wait("call");
+      return files.olderOf(vmId).map(({ epoch, directory }) => ({ epoch, hasRun: directory.mark?.hasRun ?? true }));
+    },
+    remove: (vmId, epoch) => removeDirectory(daemon, files.older, pathOf(vmId, epoch)),
+  };
+}
+
+/** A crash can leave the directory with its records, but without some of its disks. */
+export async function removeDirectory(daemon: Daemon, parent: Map<string, VmDirectory>, path: string): Promise<void> {
+  const { files, onEvent } = daemon.host;
+  const directory = parent.get(path);
+  if (directory === undefined) return;
+  for (const name of directory.files.keys()) {
+    await daemon.wait("file");
+    if (files.unlink(directory.files, name)) onEvent({ kind: "erased", what: `vms/${path}/${name}` });
+  }
+  await daemon.wait("file");
+  files.unlink(parent, path);
+}

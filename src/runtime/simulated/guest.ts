@@ -1,0 +1,302 @@
+/** A simulated guest with its hypervisor and its relay. It needs no daemon, so it waits on the host's clock. */
+import type { Duplex } from "node:stream";
+import { BlixardError } from "#base/errors.ts";
+import { NOT_NEEDED } from "#base/waiting.ts";
+import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
+import { formatTraceparent } from "#trace/w3c-trace-context.ts";
+import type { DiskFault, GuestBoot, LaunchRequest, MachineEvent } from "../runtime.ts";
+import { type DiskFile, fingerprintOf, syncFile, writeFile } from "./host-files.ts";
+import { endUse, type Host } from "./host-state.ts";
+import { type DiskWrite, GARBAGE, type GuestDisk, type SimulatedGuest } from "./simulated-host.ts";
+
+/** `content` is what the guest has last read or written. The file may have changed by itself since. */
+export interface OpenDisk extends Omit<GuestDisk, "content"> {
+  readonly file: DiskFile;
+  content: number;
+}
+
+/** As in `qemu/copy/mirror-state.ts`. While a guest has one, its writes complete only when the copy has them. */
+export interface Mirror {
+  readonly epoch: number;
+  isComplete: boolean;
+  start?: "same_disks" | "other_disks" | undefined;
+  /** This permission lets the guest write to the copy. Only a daemon can get a new one. */
+  ticket?: { readonly nodeId: string; readonly key: string } | undefined;
+}
+
+/** The daemon that has the guest's machine. */
+interface Observer {
+  report(event: MachineEvent): void;
+  connectTelemetry(): Duplex | undefined;
+}
+
+const CLEAN_CAUSES: ReadonlySet<VmExitCause> = new Set(["shutdown", "reboot", "completed", "program_failed"]);
+const RESEND_MS = 1000;
+
+export class Guest implements SimulatedGuest {
+  readonly vmId: string;
+  readonly request: LaunchRequest;
+  readonly startTimeMs: number;
+  readonly number: number;
+  readonly isSilent: boolean;
+  readonly openDisks = new Map<string, OpenDisk>();
+  readonly #host: Host;
+  readonly #origin: "boot" | "resume" | "arrival";
+  readonly #lifetime = new AbortController();
+  readonly #exit = Promise.withResolvers<VmExit>();
+  mirror: Mirror | undefined;
+  /** This is set if the guest has ended cleanly. */
+  fingerprint: string | undefined;
+  hasBegun = false;
+  hasLeft = false;
+  /** All its memory has come from the other host. */
+  hasArrived = false;
+  writeCount = 0;
+  /** The guest calls this when a write begins to wait, and when its copy ends. */
+  onCopyTrouble: (() => void) | undefined;
+  #isHalted = false;
+  #isPaused = false;
+  #fault: DiskFault | undefined;
+  #ready: MachineEvent | undefined;
+  #observer: Observer | undefined;
+  #waiting: { readonly sinceMs: number; writes: readonly DiskWrite[]; readonly sync: boolean } | undefined;
+  #isResending = false;
+  /** The guest does this as soon as it can run. */
+  #postponed: (() => void)[] = [];
+
+  constructor(host: Host, request: LaunchRequest, origin: "boot" | "resume" | "arrival") {
+    this.#host = host;
+    this.#origin = origin;
+    this.request = request;
+    this.vmId = request.vmId;
+    this.startTimeMs = host.clock.now();
+    this.number = host.nextNumber();
+    this.isSilent = host.isSilent?.(request.vmId) === true;
+  }
+
+  get state(): SimulatedGuest["state"] {
+    if (!this.hasBegun) return this.#origin === "arrival" ? "arriving" : "booting";
+    if (this.#isHalted || this.#fault !== undefined || this.hasEnded) return "halted";
+    return this.#ready === undefined ? "booting" : "ready";
+  }
+
+  get disks(): GuestDisk[] {
+    return [...this.openDisks.values()].map(({ file: _file, ...disk }) => disk);
+  }
+
+  get lifetime(): AbortSignal {
+    return this.#lifetime.signal;
+  }
+
+  get exit(): Promise<VmExit> {
+    return this.#exit.promise;
+  }
+
+  get hasEnded(): boolean {
+    return this.#lifetime.signal.aborted;
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
+  get waitingSinceMs(): number | undefined {
+    return this.#waiting?.sinceMs;
+  }
+
+  refuseWhenGone(): void {
+    if (this.hasEnded) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the simulated machine has ended");
+  }
+
+  /** A new daemon cannot know why the guest is halted, so it counts as paused. */
+  observe(observer: Observer): void {
+    this.#observer = observer;
+    if (this.#ready !== undefined) observer.report(this.#ready);
+    this.#isPaused = this.#isHalted;
+    if (this.#isPaused) observer.report({ kind: "paused", timeMs: this.#host.clock.now() });
+    else if (this.#fault !== undefined) this.failDisk(this.#fault);
+  }
+
+  connectTelemetry(): Duplex | undefined {
+    return this.#observer?.connectTelemetry();
+  }
+
+  /** Starts the virtual CPUs for the first time. */
+  begin(): void {
+    const { vmId, request } = this;
+    const host = this.#host;
+    this.hasBegun = true;
+    for (const disk of this.openDisks.values()) disk.content = disk.file.content;
+    if (host.reach === undefined) {
+      host.logFiles.write(vmId, `simulated: this machine runs as ${request.instanceId}, and no guest writes here\n`);
+    }
+    if (this.#origin !== "boot") this.#becomeReady(undefined);
+    else if (!this.isSilent && this.disks.every(({ content }) => content !== GARBAGE) && !host.happens("boot_hangs")) {
+      const bootMs = host.durationOf("boot");
+      this.#after(bootMs, () => this.#becomeReady(describeBoot(request, bootMs, host.clock.now())));
+    }
+    host.onEvent({ kind: "disks_opened", vmId, how: this.#origin, disks: this.disks });
+  }
+
+  #becomeReady(boot: GuestBoot | undefined): void {
+    const { files, clock, onEvent } = this.#host;
+    this.#ready = { kind: "ready", source: "guest", boot, timeMs: clock.now() };
+    this.#observer?.report(this.#ready);
+    // The root disk has proved good, so the ones that it replaced are deleted.
+    const folder = files.vms.get(this.vmId)?.files ?? new Map<string, DiskFile>();
+    for (const name of folder.keys()) {
+      if (!name.startsWith("previous-roots/")) continue;
+      files.unlink(folder, name);
+      onEvent({ kind: "erased", what: `vms/${this.vmId}/${name}` });
+    }
+  }
+
+  /** Does `work` after the delay, or later if the guest cannot run then. */
+  #after(delayMs: number, work: () => void): void {
+    const proceed = (): void => {
+      this.#postponed.push(work);
+      this.#proceed();
+    };
+    this.#host.clock.delay(delayMs, this.lifetime).then(proceed, () => undefined);
+  }
+
+  #proceed(): void {
+    while (this.state !== "halted" && this.#waiting === undefined && this.#postponed.length > 0) {
+      this.#postponed.shift()?.();
+    }
+  }
+
+  /** The hypervisor syncs the disks, but the guest is not told. */
+  halt(): void {
+    this.#isHalted = true;
+    for (const { file } of this.openDisks.values()) syncFile(file);
+  }
+
+  pause(): void {
+    this.halt();
+    if (!this.#isPaused) this.#observer?.report({ kind: "paused", timeMs: this.#host.clock.now() });
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    const wasPaused = this.#isPaused;
+    this.#isHalted = this.#isPaused = this.hasLeft = false;
+    if (wasPaused && this.#fault !== undefined) this.failDisk(this.#fault);
+    else if (wasPaused) this.#observer?.report({ kind: "resumed", timeMs: this.#host.clock.now() });
+    this.#proceed();
+  }
+
+  failDisk(fault: DiskFault): void {
+    this.#fault = fault;
+    if (!this.#isPaused) this.#observer?.report({ kind: "paused", timeMs: this.#host.clock.now(), fault });
+  }
+
+  repairDisk(): void {
+    if (this.#fault === undefined) return;
+    this.#fault = undefined;
+    if (!this.#isPaused) this.#observer?.report({ kind: "resumed", timeMs: this.#host.clock.now() });
+    this.#proceed();
+  }
+
+  askToPowerOff(): void {
+    if (!this.hasBegun || this.#host.happens("shutdown_is_ignored")) return;
+    const shutdownMs = this.#host.durationOf("shutdown");
+    const powerOff = (): void => this.end("shutdown");
+    // The real runtime lets a guest with a failed disk run for this. Its end does not count as clean.
+    if (this.#fault === undefined) this.#after(shutdownMs, powerOff);
+    else this.#host.clock.delay(shutdownMs, this.lifetime).then(powerOff, () => undefined);
+  }
+
+  write(contentOf: (disk: GuestDisk) => number, { sync }: { readonly sync: boolean }): void {
+    if (this.state !== "ready" || this.#waiting !== undefined || this.#host.reach === undefined) return;
+    const writes = [...this.openDisks.values()].map((disk) => {
+      const { file, ...seen } = disk;
+      const write = { name: disk.name, before: disk.content, after: contentOf(seen) };
+      writeFile(file, write, false);
+      disk.content = write.after;
+      return write;
+    });
+    this.writeCount++;
+    this.#waiting = { sinceMs: this.#host.clock.monotonicMs(), writes, sync };
+    this.#host.onEvent({ kind: "written", vmId: this.vmId, disks: this.disks });
+    this.deliver();
+  }
+
+  /** Sends the whole content of the disks to the copy. Writes wait for that. */
+  sendDisks(): void {
+    const writes = [...this.openDisks].map(([name, { file }]) => ({ name, before: undefined, after: file.content }));
+    this.#waiting = { sinceMs: this.#host.clock.monotonicMs(), sync: false, ...this.#waiting, writes };
+    this.deliver();
+  }
+
+  /** Completes the write that waits, if the copy takes it or has ended. */
+  deliver(): void {
+    const waiting = this.#waiting;
+    if (waiting === undefined) return;
+    const { clock } = this.#host;
+    if (this.mirror !== undefined && !this.#send(this.mirror, waiting.writes)) return this.onCopyTrouble?.();
+    this.#waiting = undefined;
+    const copy = this.mirror?.ticket;
+    const waitedMs = clock.monotonicMs() - waiting.sinceMs;
+    if (copy !== undefined && waitedMs >= RESEND_MS) {
+      const timeMs = clock.now();
+      this.#observer?.report({ kind: "copy_waited", startTimeMs: timeMs - waitedMs, timeMs, copy });
+    }
+    if (waiting.sync) this.sync();
+    this.#proceed();
+  }
+
+  #send(mirror: Mirror, writes: readonly DiskWrite[]): boolean {
+    if (mirror.ticket === undefined) return false;
+    const other = this.#host.reach?.(mirror.ticket.nodeId);
+    if (other?.writeCopy(this.vmId, mirror.ticket.key, writes) === true) return true;
+    if (other !== undefined) mirror.ticket = undefined;
+    else if (!this.#isResending) {
+      this.#isResending = true;
+      const resend = (): void => {
+        this.#isResending = false;
+        this.deliver();
+      };
+      this.#host.clock.delay(RESEND_MS, this.lifetime).then(resend, () => undefined);
+    }
+    return false;
+  }
+
+  /** No write may wait. @param only the name of one disk */
+  sync(only?: string): void {
+    const isMeant = ({ name }: GuestDisk): boolean => only === undefined || name === only;
+    for (const disk of this.openDisks.values()) if (isMeant(disk)) syncFile(disk.file);
+    this.#host.onEvent({ kind: "synced", vmId: this.vmId, disks: this.disks.filter(isMeant) });
+  }
+
+  end(cause: VmExitCause): void {
+    if (this.hasEnded) return;
+    const { vmId } = this;
+    const host = this.#host;
+    const isRunning = this.hasBegun && this.state !== "halted";
+    const isClean = CLEAN_CAUSES.has(cause) && isRunning && this.#waiting === undefined;
+    const exit = { cause, exitCode: undefined, signal: undefined, timeMs: host.clock.now(), detail: "" };
+    this.#waiting = undefined;
+    this.#lifetime.abort(NOT_NEEDED);
+    host.guests.delete(vmId);
+    host.exits.set(vmId, { instanceId: this.request.instanceId, exit });
+    endUse(host, vmId, "the end of the guest");
+    if (isClean) this.fingerprint = fingerprintOf(host.files.vms.get(vmId), this.openDisks.keys());
+    if (isClean) this.sync();
+    this.#observer?.report({ kind: "exited", exit });
+    this.#exit.resolve(exit);
+  }
+}
+
+function describeBoot({ instanceId, trace }: LaunchRequest, bootMs: number, timeMs: number): GuestBoot {
+  const uptimeSeconds = bootMs / 1000;
+  return {
+    bootId: instanceId,
+    uptimeSeconds,
+    marks: { init: uptimeSeconds / 2, agent: uptimeSeconds },
+    traceparent: trace === undefined ? undefined : formatTraceparent(trace),
+    baggage: trace?.baggage,
+    hypervisorStartTimeMs: timeMs - bootMs,
+    receivedTimeMs: timeMs,
+  };
+}

@@ -1,0 +1,157 @@
+/** The file system of a simulated host. It has the directories of `qemu/host/vm-directory.ts`, and the files of volumes. */
+import type { Clock } from "#base/clock.ts";
+import type { SetAsideDisks, VmDescription } from "#model/vm/vm.ts";
+import { noSnapshots, type SnapshotRecord } from "#model/vm/vm-snapshot.ts";
+import { type DiskWrite, EMPTY, GARBAGE, type StoredDisk } from "./simulated-host.ts";
+
+export interface DiskState {
+  content: number;
+  sizeBytes: number;
+}
+
+/** Hard links share this object. */
+export interface DiskFile extends DiskState {
+  readonly id: number;
+  syncedContent: number;
+  /** This count stands for the time of the last change. */
+  changes: number;
+  isCorrupt?: boolean;
+  /** The keys are tags. */
+  readonly snapshots: Map<string, Readonly<DiskState>>;
+}
+
+export interface VmDirectory {
+  /** A disk has its own name. The names of other files, such as `data.arriving`, contain a dot or a slash. */
+  readonly files: Map<string, DiskFile>;
+  record: SnapshotRecord;
+  mark?: SetAsideDisks | undefined;
+  description?: VmDescription | undefined;
+  copyDescription?: VmDescription | undefined;
+  /** A copy consists of these files. */
+  copyFiles?: ReadonlyMap<string, DiskFile> | undefined;
+  isSuspended?: boolean;
+  isRestoring?: boolean;
+}
+
+export const ROOT = "root";
+/** A file system writes its journal after this time at the latest. */
+export const JOURNAL_MS = 30_000;
+
+export class HostFiles {
+  readonly vms = new Map<string, VmDirectory>();
+  /** The keys are `<VM ID>.older/<epoch>`. */
+  readonly older = new Map<string, VmDirectory>();
+  readonly volumes = new Map<string, DiskFile>();
+  readonly #clock: Clock;
+  #unsynced: { readonly atMs: number; readonly undo: () => void }[] = [];
+  #fileCount = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Creates the directory if it is missing. */
+  directoryOf(vmId: string): VmDirectory {
+    return this.vms.getOrInsertComputed(vmId, () => ({ files: new Map(), record: noSnapshots }));
+  }
+
+  /** The newest ones come last. */
+  olderOf(vmId: string): { readonly epoch: number; readonly directory: VmDirectory }[] {
+    const prefix = `${vmId}.older/`;
+    return [...this.older]
+      .filter(([path]) => path.startsWith(prefix))
+      .map(([path, directory]) => ({ epoch: Number(path.slice(prefix.length)), directory }))
+      .toSorted((left, right) => left.epoch - right.epoch);
+  }
+
+  keptVmIds(): string[] {
+    return [...new Set([...this.vms.keys(), ...this.older.keys().map((path) => path.replace(/\.older\/\d+$/, ""))])];
+  }
+
+  createFile(sizeBytes: number, content = EMPTY, snapshots: Iterable<[string, DiskState]> = []): DiskFile {
+    const id = ++this.#fileCount;
+    return { id, sizeBytes, content, syncedContent: content, changes: 0, snapshots: new Map(snapshots) };
+  }
+
+  /** The real runtime does not sync most removals, so a power loss can undo them. */
+  unlink<T>(folder: Map<string, T>, name: string): boolean {
+    const removed = folder.get(name);
+    if (removed !== undefined) this.#remember(() => folder.set(name, removed));
+    return folder.delete(name);
+  }
+
+  unlinkRecord(directory: VmDirectory | undefined, name: "mark" | "description" | "copyFiles"): void {
+    const removed = directory?.[name];
+    if (directory === undefined || removed === undefined) return;
+    this.#remember(() => Object.assign(directory, { [name]: removed }));
+    directory[name] = undefined;
+  }
+
+  #remember(undo: () => void): void {
+    this.#unsynced.push({ atMs: this.#clock.monotonicMs(), undo });
+  }
+
+  /** As in a file system with a journal, each durable change makes all earlier removals durable. */
+  syncJournal(): void {
+    this.#unsynced.length = 0;
+  }
+
+  losePower(): void {
+    const sinceMs = this.#clock.monotonicMs() - JOURNAL_MS;
+    for (const { atMs, undo } of this.#unsynced.toReversed()) if (atMs > sinceMs) undo();
+    this.#unsynced = [];
+    for (const [, folder] of this.#folders()) for (const file of folder.values()) file.content = file.syncedContent;
+  }
+
+  storedDisks(): StoredDisk[] {
+    return this.#folders().flatMap(([path, folder]) =>
+      [...folder].map(([name, file]) => ({
+        path: `${path}/${name}`,
+        fileId: file.id,
+        content: file.content,
+        destroy: () => void folder.delete(name),
+        rot: () => void (file.content = file.syncedContent = GARBAGE),
+        corrupt: () => void Object.assign(file, { content: GARBAGE, syncedContent: GARBAGE, isCorrupt: true }),
+      })),
+    );
+  }
+
+  #folders(): (readonly [string, Map<string, DiskFile>])[] {
+    const directories = [...this.vms, ...this.older].map(([path, { files }]) => [`vms/${path}`, files] as const);
+    return [...directories, ["volumes", this.volumes]];
+  }
+}
+
+/** The root disk comes first. */
+export function diskNamesOf(directory: VmDirectory | undefined): string[] {
+  const names = [...(directory?.files.keys() ?? [])].filter((name) => !/[./]/.test(name)).toSorted();
+  return [...names.filter((name) => name === ROOT), ...names.filter((name) => name !== ROOT)];
+}
+
+export function lastDescriptionOf(directory: VmDirectory | undefined): VmDescription | undefined {
+  return directory?.description ?? directory?.copyDescription;
+}
+
+export function writeFile(file: DiskFile, { before, after }: Omit<DiskWrite, "name">, sync: boolean): void {
+  const fits = file.content !== GARBAGE && (file.content === before || file.content === after);
+  file.content = before === undefined || fits ? after : GARBAGE;
+  file.changes++;
+  if (sync) syncFile(file);
+}
+
+export function overwriteFile(file: DiskFile, content: number): void {
+  writeFile(file, { before: undefined, after: content }, true);
+}
+
+export function syncFile(file: DiskFile): void {
+  file.syncedContent = file.content;
+}
+
+/** It changes when a disk is added, replaced or written to. It is undefined if a file is missing. */
+export function fingerprintOf(directory: VmDirectory | undefined, names: Iterable<string>): string | undefined {
+  const parts = [...names].toSorted().map((name) => {
+    const file = directory?.files.get(name);
+    return file && `${name} ${file.id} ${file.changes}`;
+  });
+  return parts.includes(undefined) ? undefined : parts.join("\n");
+}

@@ -1,0 +1,137 @@
+/**
+ * A host without real guests. Its guests and disks outlive the daemon, as they do with a guardian and a file system.
+ * The driver `simulated` uses it in a real daemon, and the simulator adds delays, faults and writes.
+ *
+ * The content of a disk is one number, which stands for its last write.
+ */
+import type { Duplex } from "node:stream";
+import type { Clock } from "#base/clock.ts";
+import type { PartDestination, PartSource } from "#model/backup/archive.ts";
+import type { VmExitCause } from "#model/vm/vm-exit.ts";
+import type { MemoryLogFiles } from "../log-files.ts";
+import type { DiskFault, Runtime } from "../runtime.ts";
+
+/** A new disk has this content. */
+export const EMPTY = 0;
+/** A disk has this content after its data has changed by itself. */
+export const GARBAGE = -1;
+
+export interface SimulatedHostOptions {
+  /** The host's own clock. It keeps running when a daemon is killed. */
+  readonly clock: Clock;
+  /** The clock of `Runtime.setDeadline`. Default: the monotonic clock. */
+  readonly readUptimeMs?: () => number;
+  /** Default: nothing takes time. */
+  readonly durationOf?: (work: SimulatedWork) => number;
+  /** The host asks this at each chance for the fault. Default: nothing fails. */
+  readonly happens?: (fault: SimulatedFault) => boolean;
+  /**
+   * The writes of guests go to their copies directly, not through the daemons. The result is undefined while that host
+   * is off or cannot be reached. Without this function, guests do not write, and their copies never fall silent.
+   */
+  readonly reach?: (nodeId: string) => SimulatedHost | undefined;
+  /** The host calls this synchronously, after the change. */
+  readonly onEvent?: (event: HostEvent) => void;
+  /**
+   * The host exists only in the memory of one daemon. It has lost the disks of earlier daemons, so it creates empty ones
+   * instead of reporting that they are missing. Its deadline ends with `Runtime.stop`.
+   */
+  readonly endsWithDaemon?: boolean;
+  /** The guests of this VM never become ready, and their image is not known to report. */
+  readonly isSilent?: (vmId: string) => boolean;
+  /** The saved memory of this VM does not fit the host any more. */
+  readonly refusesMemory?: (vmId: string) => boolean;
+}
+
+/** `call`: a request to the hypervisor or the guardian. `file`: one durable change. `transfer`: disks or memory travel. */
+export type SimulatedWork = "call" | "file" | "launch" | "boot" | "shutdown" | "transfer";
+
+export type SimulatedFault = "launch_fails" | "boot_hangs" | "shutdown_is_ignored" | "call_fails" | "disk_is_full";
+
+export type HostEvent =
+  /** A guest can now read and write these disks. After `boot`, `resume` and `arrival`, they are all that it has. */
+  | {
+      readonly kind: "disks_opened";
+      readonly vmId: string;
+      readonly how: "boot" | "resume" | "arrival" | "plug";
+      readonly disks: readonly GuestDisk[];
+    }
+  /** The guest has begun a write, which these disks now contain. */
+  | { readonly kind: "written"; readonly vmId: string; readonly disks: readonly GuestDisk[] }
+  /** The guest was told that this content is durable: after its own sync, a clean shutdown, or an unmount. */
+  | { readonly kind: "synced"; readonly vmId: string; readonly disks: readonly GuestDisk[] }
+  /** Something other than a guest's write or a fault has deleted or overwritten a disk or the file of a volume. */
+  | { readonly kind: "erased"; readonly what: string }
+  /** A caller has broken a rule of the Runtime port. For example, it has removed the disks of a running guest. */
+  | { readonly kind: "misused"; readonly message: string };
+
+export interface GuestDisk {
+  /** Its name in the VM's spec, or "root". */
+  readonly name: string;
+  readonly volumeId: string | undefined;
+  readonly isPersistent: boolean;
+  readonly content: number;
+}
+
+export interface SimulatedGuest {
+  readonly vmId: string;
+  /** `halted`: it is paused or saved, or has been sent to another host. `arriving`: it has not run here yet. */
+  readonly state: "booting" | "ready" | "halted" | "arriving";
+  readonly disks: readonly GuestDisk[];
+  /**
+   * Writes to all its disks at one moment. Has no effect while it is not ready, or while its writes wait for its copy.
+   * A write without a sync can be lost when the host loses its power.
+   */
+  write(contentOf: (disk: GuestDisk) => number, options: { readonly sync: boolean }): void;
+  /** The guest ends by itself. */
+  end(cause: VmExitCause): void;
+  /** It is halted because it was sent to another host, where it may run already. */
+  readonly hasLeft: boolean;
+  /** Its writes fail, so it is halted until `repairDisk`. */
+  failDisk(fault: DiskFault): void;
+  repairDisk(): void;
+  /** Connects to an OTLP port as a program in the guest. The result is undefined if nobody accepts the connection. */
+  connectTelemetry(): Duplex | undefined;
+}
+
+/** A write changes only a part of a disk. So a disk that had neither of these contents becomes `GARBAGE`. */
+export interface DiskWrite {
+  readonly name: string;
+  /** If it is undefined, the whole disk is overwritten. */
+  readonly before: number | undefined;
+  readonly after: number;
+}
+
+/** A disk of a VM, a copy of one, one that was set aside, or the file of a volume. Snapshots are not listed. */
+export interface StoredDisk {
+  /** It says where the disk is, for messages. */
+  readonly path: string;
+  /** Hard links to one file have the same ID, and a file keeps it when it is moved. */
+  readonly fileId: number;
+  readonly content: number;
+  /** The file is gone, which checks of the runtime notice. */
+  destroy(): void;
+  /** Its content becomes `GARBAGE`. Only a scrub notices that, and a guest that boots from it never becomes ready. */
+  rot(): void;
+  /** The file stays, but cannot be opened as a disk any more, which checks of the runtime notice. */
+  corrupt(): void;
+}
+
+export interface SimulatedHost {
+  /** The runtime of one daemon. Its work waits on this clock, so it stops where it is when that daemon is killed. */
+  createRuntime(daemonClock: Clock): Runtime;
+  readonly guests: ReadonlyMap<string, SimulatedGuest>;
+  storedDisks(): readonly StoredDisk[];
+  /** All guests end, and the disks lose what was not synced. */
+  losePower(): void;
+  /** The guardian ends with all guests. The disks lose nothing. */
+  loseGuardian(): void;
+  /** What a backup reads from this part. @throws BlixardError BACKUP_INTERRUPTED if the reading has given way */
+  readPart(part: PartSource): number;
+  writePart(part: PartDestination, content: number): void;
+  /** Other hosts call this for the writes of their guests. It returns false if the permission has ended. */
+  writeCopy(vmId: string, key: string, writes: readonly DiskWrite[]): boolean;
+  /** As `Runtime.keptVmIds`. */
+  keptVmIds(): readonly string[];
+  readonly logFiles: MemoryLogFiles;
+}

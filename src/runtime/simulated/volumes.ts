@@ -1,0 +1,175 @@
+/** The files of volumes, and their way to and from guests, as in `qemu/qemu-volumes.ts` and `qemu/disks/volume-files.ts`. */
+import { BlixardError } from "#base/errors.ts";
+import { withDiskTags } from "#model/vm/vm-snapshot.ts";
+import type { VolumeDisk, VolumeVersion } from "#model/vm/vm-volumes.ts";
+import { finishSnapshots } from "../change-snapshots.ts";
+import { withoutVolumes } from "../qemu/disks/vm-description.ts";
+import type { VolumeFiles, Volumes } from "../volumes.ts";
+import type { Guest } from "./guest.ts";
+import type { DiskFile, DiskState } from "./host-files.ts";
+import type { Daemon } from "./daemon.ts";
+import { diskMissing, type Host } from "./host-state.ts";
+import { adoptSnapshots, openSnapshotDisks } from "./snapshots.ts";
+
+const nameOf = ({ volumeId, version }: VolumeVersion): string => `${volumeId}-${version}`;
+
+/** @param withDisks does `work` when nothing else uses the files of the VM's disks */
+export function createVolumes(
+  daemon: Daemon,
+  withDisks: <T>(vmId: string, work: () => Promise<T>) => Promise<T>,
+): Volumes {
+  const { host } = daemon;
+  const { files, guests, onEvent } = host;
+
+  function refuseWhileCopied({ vmId, mirror }: Guest): void {
+    if (mirror === undefined) return;
+    onEvent({ kind: "misused", message: `the volumes of VM ${vmId} change while its disks are copied` });
+    throw new BlixardError("HYPERVISOR_FAILED", "the disks are being copied");
+  }
+
+  function tellGuest(vmId: string, work: (guest: Guest) => void): Promise<void> {
+    const guest = daemon.requireGuest(vmId);
+    return daemon.betweenWrites(guest, () => {
+      if (guest.state !== "ready") throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the guest does not run");
+      work(guest);
+    });
+  }
+
+  async function plug(vmId: string, disk: VolumeDisk): Promise<void> {
+    const { name, sizeBytes, volume } = disk;
+    const guest = daemon.requireGuest(vmId);
+    const plugged = guest.openDisks.get(name)?.file;
+    const file = plugged ?? (await requireVolume(daemon, vmId, disk));
+    await describeDisk(daemon, vmId, name, disk);
+    await daemon.callHypervisor(guest);
+    if (plugged === undefined || file.sizeBytes < sizeBytes) refuseWhileCopied(guest);
+    file.sizeBytes = Math.max(file.sizeBytes, sizeBytes);
+    if (plugged !== undefined) return;
+    const seen = { name, volumeId: volume.id, isPersistent: true, content: file.content };
+    guest.openDisks.set(name, { ...seen, file });
+    onEvent({ kind: "disks_opened", vmId, how: "plug", disks: [seen] });
+  }
+
+  async function unplug(vmId: string, { name }: VolumeDisk): Promise<void> {
+    const guest = daemon.requireGuest(vmId);
+    await daemon.callHypervisor(guest);
+    if (!guest.openDisks.has(name)) return;
+    refuseWhileCopied(guest);
+    guest.sync(name);
+    guest.openDisks.delete(name);
+  }
+
+  async function release(vmId: string, disk: VolumeDisk): Promise<boolean> {
+    const { name, volume } = disk;
+    const target = nameOf({ volumeId: volume.id, version: volume.timeMs });
+    if (!guests.has(vmId)) await finishSnapshots(openSnapshotDisks(daemon, vmId));
+    await adoptStaged(daemon, vmId, disk);
+    await daemon.beforeChange();
+    const directory = files.vms.get(vmId);
+    if (directory !== undefined) directory.record = withDiskTags(directory.record, name, []);
+    await daemon.beforeChange();
+    if (guests.get(vmId)?.openDisks.has(name) === true) {
+      onEvent({ kind: "misused", message: `VM ${vmId} releases volume ${name}, which its guest has` });
+    }
+    const file = directory?.files.get(name);
+    directory?.files.delete(name);
+    if (file !== undefined) replaceFile(host, files.volumes, target, file);
+    await describeDisk(daemon, vmId, name, undefined);
+    return files.volumes.has(target);
+  }
+
+  async function stage(vmId: string, { name, sizeBytes, volume }: VolumeDisk): Promise<void> {
+    await daemon.beforeGrowth();
+    const folder = files.directoryOf(vmId).files;
+    // This is a hard link, so the guest's writes also change the file of the earlier version on this host.
+    const { id: volumeId, version } = volume;
+    const file = version === 0 ? files.createFile(sizeBytes) : requireFile(host, { volumeId, version });
+    replaceFile(host, folder, `${name}.arriving`, file);
+  }
+
+  return {
+    ...createVolumeFiles(daemon),
+    stage: (vmId, disk) => withDisks(vmId, () => stage(vmId, disk)),
+    async pluggedBytes(vmId, { name }) {
+      const guest = daemon.requireGuest(vmId);
+      await daemon.callHypervisor(guest);
+      return guest.openDisks.get(name)?.file.sizeBytes;
+    },
+    plug: (vmId, disk) => withDisks(vmId, () => plug(vmId, disk)),
+    unplug: (vmId, disk) => withDisks(vmId, () => unplug(vmId, disk)),
+    mount: async (vmId) => tellGuest(vmId, () => undefined),
+    unmount: async (vmId, { name }) => tellGuest(vmId, (guest) => guest.sync(name)),
+    release: (vmId, disk) => withDisks(vmId, () => release(vmId, disk)),
+  };
+}
+
+function createVolumeFiles(daemon: Daemon): VolumeFiles {
+  const { host } = daemon;
+  const { files } = host;
+  return {
+    has: (file) => daemon.wait("call").then(() => files.volumes.has(nameOf(file))),
+    async *read(version) {
+      const file = requireFile(host, version);
+      await daemon.wait("transfer");
+      yield Buffer.from(JSON.stringify([file.sizeBytes, file.content, [...file.snapshots]]));
+    },
+    async write(version, content) {
+      const text = Buffer.concat(await Array.fromAsync(content)).toString();
+      await daemon.beforeGrowth();
+      // Only `read` makes this text.
+      const parts = JSON.parse(text) as [number, number, [string, DiskState][]];
+      replaceFile(host, files.volumes, nameOf(version), files.createFile(...parts));
+    },
+    async remove(file) {
+      await daemon.wait("file");
+      const existed = files.volumes.delete(nameOf(file));
+      files.syncJournal();
+      if (existed) host.onEvent({ kind: "erased", what: `volumes/${nameOf(file)}` });
+    },
+  };
+}
+
+function requireFile({ files }: Host, version: VolumeVersion): DiskFile {
+  const file = files.volumes.get(nameOf(version));
+  if (file === undefined) throw new BlixardError("DISK_MISSING", `the file of a volume is missing: ${nameOf(version)}`);
+  return file;
+}
+
+function replaceFile({ onEvent }: Host, folder: Map<string, DiskFile>, name: string, file: DiskFile): void {
+  const replaced = folder.get(name) ?? file;
+  folder.set(name, file);
+  if (replaced !== file) onEvent({ kind: "erased", what: `the earlier file ${name}` });
+}
+
+/** Makes a staged file the VM's disk. */
+async function adoptStaged(daemon: Daemon, vmId: string, { name, volume }: VolumeDisk): Promise<void> {
+  const directory = daemon.host.files.vms.get(vmId);
+  const staged = directory?.files.get(`${name}.arriving`);
+  if (directory === undefined || staged === undefined) return;
+  if (volume.version !== 0) await adoptSnapshots(daemon, directory, name, staged);
+  await daemon.beforeChange();
+  const outdated = directory.files.get(name);
+  if (!directory.files.delete(`${name}.arriving`)) return;
+  directory.files.set(name, staged);
+  if (outdated !== undefined) replaceFile(daemon.host, directory.files, `${name}.replaced`, outdated);
+}
+
+/** A volume is never replaced by an empty disk. */
+export async function requireVolume(daemon: Daemon, vmId: string, disk: VolumeDisk): Promise<DiskFile> {
+  const { files, endsWithDaemon = false } = daemon.host;
+  await adoptStaged(daemon, vmId, disk);
+  if (endsWithDaemon) files.directoryOf(vmId).files.getOrInsert(disk.name, files.createFile(disk.sizeBytes));
+  const file = files.vms.get(vmId)?.files.get(disk.name);
+  if (file === undefined) throw diskMissing(disk.name);
+  return file;
+}
+
+/** @param disk is undefined if the volume has left */
+async function describeDisk(daemon: Daemon, vmId: string, name: string, disk: VolumeDisk | undefined): Promise<void> {
+  await daemon.beforeChange();
+  const directory = daemon.host.files.vms.get(vmId);
+  if (directory?.description === undefined) return;
+  const { spec } = directory.description;
+  const disks = [...spec.disks.filter((each) => each.name !== name), ...(disk === undefined ? [] : [disk])];
+  directory.description = { ...directory.description, spec: withoutVolumes({ ...spec, disks }) };
+}

@@ -1,0 +1,44 @@
+/**
+ * The end of a run, when no fault is left. The cluster must settle. Then an operator lets a guest open every disk that
+ * still exists, and finally deletes everything, after which no machine may keep a disk.
+ */
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { backupPolicyKind } from "#kinds/backup-policy.ts";
+import { projectKind } from "#kinds/project.ts";
+import { importRequests } from "../workload/object-operations.ts";
+import { ask, IMAGES, PROJECTS, type Scene } from "../workload/operation.ts";
+import { deleteEverything } from "./delete-everything.ts";
+import { openEveryDisk, rescueData } from "./open-every-disk.ts";
+import { settle, waitUntil } from "./settle.ts";
+
+const QUIET_MS = 20_000;
+
+export async function auditCluster(scene: Scene): Promise<void> {
+  await repairNodes(scene);
+  await removeObstacles(scene);
+  await settle(scene, { quietMs: QUIET_MS });
+  await rescueData(scene);
+  await openEveryDisk(scene);
+  await deleteEverything(scene);
+}
+
+async function repairNodes(scene: Scene): Promise<void> {
+  const { cluster } = scene;
+  const isAlive = (id: string): boolean => cluster.view().node(id)?.alive === true;
+  await waitUntil(scene, () => cluster.machines.every(({ id, power }) => isAlive(id) === (power === "on")));
+  for (const { id: node, power } of cluster.machines) {
+    if (power === "destroyed") await ask(scene, NodeService.method.removeNode, { node, force: true });
+    else if (cluster.view().node(node)?.cordoned === true) await ask(scene, NodeService.method.uncordonNode, { node });
+  }
+}
+
+/** Quotas and missing images would refuse the audit's requests, and policies never stop. */
+async function removeObstacles(scene: Scene): Promise<void> {
+  const resetFields = ["maxVms", "maxVcpus", "maxDiskBytes"];
+  await ask(scene, projectKind.methods.update, { name: "team", resetFields });
+  for (const { metadata } of scene.cluster.view().objects(backupPolicyKind).toArray())
+    await ask(scene, backupPolicyKind.methods.delete, { name: metadata.name, project: metadata.project });
+  const imports = PROJECTS.flatMap((project) => IMAGES.map((name) => importRequests(name, project)));
+  await Promise.all(imports.map((requests) => ask(scene, ImageService.method.importImage, requests)));
+}

@@ -1,0 +1,88 @@
+/** Says what the cluster still owes its users. After the faults have ended, that must become nothing. */
+import { dataOf, isCurrent, statusOfVolume, volumeKind } from "#kinds/volume.ts";
+import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { olderDisksOf } from "#model/vm/older-disks.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import { currentMigration } from "#model/vm/vm-migration.ts";
+import { fixedPortsOf } from "#model/vm/vm-network.ts";
+import type { SimulatedCluster } from "../world/cluster.ts";
+
+export interface Debt {
+  /** The ID of a VM, a volume, a job or a node. */
+  readonly subject: string;
+  readonly message: string;
+}
+
+/** @param isHurt whether a fault has damaged the disks of this VM, or the data of this volume */
+export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boolean): readonly Debt[] {
+  const view = cluster.view();
+  const debts: Debt[] = [];
+  const owe = (subject: string, message: string | undefined): void =>
+    void (message && debts.push({ subject, message }));
+  for (const { id, power } of cluster.machines)
+    if (power === "on" && view.node(id)?.alive !== true) owe(id, `${id} runs, but counts as lost`);
+  for (const vm of view.vms()) owe(vm.intent.id, debtOfVm(cluster, vm, isHurt(vm.intent.id)));
+  for (const { id, host } of cluster.machines) {
+    for (const vmId of host.guests.keys()) {
+      const isOrphan = view.orphans().some((status) => status.vmId === vmId && status.nodeId === id);
+      if (view.placements.get(vmId)?.value.nodeId !== id && !isOrphan) owe(vmId, `${id} still has a guest of ${vmId}`);
+    }
+  }
+  for (const volume of view.objects(volumeKind)) {
+    const { id } = volume.metadata;
+    const { state, vm, hasAllCopies, message } = statusOfVolume(view, volume);
+    const data = dataOf(volume);
+    const user = view.findVm(vm, volume.metadata.project);
+    if (data.deletion !== undefined || isHurt(id) || (user !== undefined && isHurt(user.intent.id))) continue;
+    const waitsForVm = user !== undefined && user.status.state !== "running" && state !== "detaching";
+    const isDone =
+      ["empty", "attached"].includes(state) ||
+      (state === "detached" && hasAllCopies && data.files.every((file) => isCurrent(data, file)));
+    if (!isDone && !waitsForVm && user?.status.state !== "paused") owe(id, `volume ${id} is ${state}: ${message}`);
+  }
+  for (const job of view.backups.activeJobs.values()) {
+    // It gives up by itself, but only after a long time.
+    const vm = job.restore === undefined ? view.vm(job.vmId) : view.findVm(job.restore.name, job.project);
+    if (vm !== undefined && (isHurt(vm.intent.id) || hasNoPlace(vm))) continue;
+    if (job.kind === "prune" && view.backups.activeJobs.size > 1) continue;
+    owe(job.restore?.name ?? (job.vmId || job.id), `${job.kind} job ${job.id} has not ended: ${job.message}`);
+  }
+  return debts;
+}
+
+function debtOfVm(cluster: SimulatedCluster, vm: Vm, isHurt: boolean): string | undefined {
+  const { intent, placement, status } = vm;
+  const is = (what: string): string =>
+    `VM ${intent.id} ${what}; it is ${status.state} (${status.reason}: ${status.message})`;
+  if (currentMigration(placement) !== undefined) return is("still moves");
+  if (isHurt) return undefined;
+  if (isBeingDeleted(intent)) return is("is not deleted yet");
+  if (status.state === "pending") return hasNoPlace(vm) ? undefined : is("has no node");
+  if (status.observedGeneration < intent.generation) return is("has not followed its last request");
+  const guest = cluster.machines.find(({ id }) => id === placement?.nodeId)?.host.guests.get(intent.id);
+  const guestStates = { running: "ready", paused: "halted", stopped: undefined, failed: undefined } as const;
+  if (!Object.hasOwn(guestStates, status.state) || status.nextRestartTimeMs !== undefined) return is("has not settled");
+  if (guest?.state !== guestStates[status.state as "running"]) return is(`has a guest that is ${guest?.state}`);
+  // A guest may shut down by itself, and a restart policy may give up.
+  const hasEndedByItself = guest === undefined && intent.desiredState !== "stopped";
+  if (status.state !== intent.desiredState && !hasEndedByItself && status.state !== "failed")
+    return is(`should be ${intent.desiredState}`);
+  if (status.state !== "running") return undefined;
+  const hasNoPlaceForCopy =
+    cluster
+      .view()
+      .vms()
+      .some((other) => other.intent.spec.antiAffinity.length > 0) || fixedPortsOf(intent.spec.network).length > 0;
+  if (hasNoPlaceForCopy && placement?.diskCopy?.toNodeId === "") return undefined;
+  if (intent.spec.diskCopies > 1 && completeDiskCopy(placement) === undefined)
+    return is(`has no copy: ${placement?.diskCopy?.reason}`);
+  const older = olderDisksOf(placement).find(({ isUnknown, differs }) => !isUnknown && differs !== true);
+  return older && is(`still has older disks on ${older.nodeId}`);
+}
+
+/** Its own settings rule every node out. */
+export function hasNoPlace({ placement }: Vm): boolean {
+  const refusals = placement?.refusals.filter(({ reason }) => reason !== "not_alive") ?? [];
+  return refusals.length > 0 && refusals.every(({ reason }) => reason === "anti_affinity" || reason === "port_taken");
+}

@@ -1,0 +1,87 @@
+/** Gives every disk to a guest, so that the checker sees its content. */
+import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
+import { statusOfVolume } from "#kinds/volume.ts";
+import { olderDisksOf } from "#model/vm/older-disks.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { isLackedBy, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { isWanted, type LedgerDisk } from "../checker/ledger.ts";
+import { planAdoption, planGoingBack, planRevert } from "../workload/disk-operations.ts";
+import { aboutVm, ask, carryOut, listTrash, listVolumes, type Scene } from "../workload/operation.ts";
+import { hasNoPlace } from "./debts.ts";
+import { isHurt, isOnDestroyedMachine, LOOK_MS, settle } from "./settle.ts";
+
+const { method } = VmService;
+
+/** Where faults have destroyed data, the operator goes back to what is left. */
+export async function rescueData(scene: Scene): Promise<void> {
+  const { cluster } = scene;
+  for (const orphan of cluster.view().orphans().toArray())
+    await carryOut(scene, OrphanService.method.adoptOrphan, planAdoption(scene, orphan));
+  for (const vm of cluster.view().vms().toArray()) if (isOnDestroyedMachine(scene, vm)) await goBack(scene, vm);
+  for (const volume of listVolumes(scene)) {
+    if (statusOfVolume(cluster.view(), volume).earlierVersion === 0n) continue;
+    await carryOut(scene, VolumeService.method.revertVolume, planRevert(scene, volume));
+  }
+}
+
+async function goBack(scene: Scene, vm: Vm): Promise<void> {
+  const older = olderDisksOf(vm.placement).at(-1);
+  if (older === undefined) return;
+  const lacked = volumeDisksOf(vm.intent.spec).filter((disk) => isLackedBy(disk, older));
+  if (lacked.length > 0) {
+    await ask(scene, method.updateVm, aboutVm(vm, { removedVolumes: lacked.map(({ name }) => name) }).request);
+    await scene.cluster.clock.delay(LOOK_MS);
+  }
+  await carryOut(scene, method.restoreVmOlderDisks, planGoingBack(scene, vm, older));
+}
+
+export async function openEveryDisk(scene: Scene): Promise<void> {
+  const { cluster } = scene;
+  for (const [index, { id: item, project }] of listTrash(scene).entries())
+    await ask(scene, TrashService.method.restoreFromTrash, { item, project, newName: `back-${index}` });
+  const refused = new Set<string>();
+  for (const vm of cluster.view().vms().toArray()) {
+    if (vm.status.state === "running") continue;
+    if (!(await ask(scene, method.startVm, aboutVm(vm, {}).request))) refused.add(vm.intent.id);
+  }
+  // A paused VM lets a volume go only when it runs again.
+  await settle(scene);
+  for (const [index, volume] of listVolumes(scene).entries()) {
+    if (statusOfVolume(cluster.view(), volume).state !== "detached") continue;
+    const { name, project } = volume.metadata;
+    await ask(scene, method.createVm, { name: `reader-${index}`, project, spec: { image: "small", volumes: [name] } });
+  }
+  await settle(scene);
+  const blocked = cluster
+    .view()
+    .vms()
+    .filter((vm) => refused.has(vm.intent.id) || hasNoPlace(vm) || isHurt(scene, vm.intent.id));
+  checkOpenDisks(scene, blocked.toArray());
+}
+
+/** @param blocked their settings or their damaged disks keep them from running */
+function checkOpenDisks(scene: Scene, blocked: readonly Vm[]): void {
+  const { cluster, ledger, data, moments } = scene;
+  for (const { intent, status } of cluster.view().vms()) {
+    if (status.state === "running" || blocked.some((vm) => vm.intent.id === intent.id)) continue;
+    cluster.history.violate(`VM ${intent.id} does not start: ${status.message}`, intent.id);
+  }
+  if (cluster.wasRecovered) return;
+  const guests = cluster.machines.flatMap(({ host }) => [...host.guests.values()]);
+  const reached = new Set([
+    ...guests.flatMap(({ vmId, disks }) => disks.map((disk) => ledger.diskOf(vmId, disk))),
+    ...blocked.flatMap(({ intent }) => moments.disksOf(intent.id)),
+  ]);
+  const isExcused = (disk: LedgerDisk): boolean =>
+    data.isDamaged(disk) ||
+    data.mayHaveExpired(disk) ||
+    isHurt(scene, disk.vmId) ||
+    listTrash(scene).some(({ id }) => disk.key.startsWith(id));
+  for (const disk of ledger.disks.values()) {
+    if (!isWanted(disk) || reached.has(disk) || isExcused(disk)) continue;
+    cluster.history.violate(`no guest can open ${disk.key}, although nobody has given it up`, disk.key, disk.vmId);
+  }
+}

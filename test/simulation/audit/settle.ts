@@ -1,0 +1,53 @@
+/** Waits until the cluster owes nothing any more. */
+import type { Vm } from "#model/vm/vm.ts";
+import { isVolume, isWanted, type LedgerDisk } from "../checker/ledger.ts";
+import { allDisksOf } from "../workload/disk-operations.ts";
+import type { Scene } from "../workload/operation.ts";
+import { findDebts } from "./debts.ts";
+
+/** A copy that has failed several times in a row begins again after five minutes. */
+const SETTLING_MS = 420_000;
+export const LOOK_MS = 2_000;
+
+/** Resolves with false if that does not happen in time. */
+export async function waitUntil({ cluster }: Scene, isDone: () => boolean): Promise<boolean> {
+  const endMs = cluster.scheduler.nowMs + SETTLING_MS;
+  while (!isDone()) {
+    if (cluster.scheduler.nowMs > endMs) return false;
+    await cluster.clock.delay(LOOK_MS);
+  }
+  return true;
+}
+
+/** @param quietMs for so long, no VM may change either */
+export async function settle(scene: Scene, { quietMs = 0 } = {}): Promise<void> {
+  const { scheduler, observers, history } = scene.cluster;
+  const debts = () => findDebts(scene.cluster, (id) => isHurt(scene, id));
+  let last = { vmId: "", timeMs: scheduler.nowMs };
+  const observer = {
+    onStoreChanged(vmIds: Iterable<string>): void {
+      for (const vmId of vmIds) if (!isHurt(scene, vmId)) last = { vmId, timeMs: scheduler.nowMs };
+    },
+  };
+  observers.add(observer);
+  const hasSettled = await waitUntil(scene, () => scheduler.nowMs - last.timeMs >= quietMs && debts().length === 0);
+  observers.delete(observer);
+  if (hasSettled) return;
+  const [debt = { subject: last.vmId, message: `VM ${last.vmId} keeps changing` }] = debts();
+  history.violate(`the cluster does not settle: ${debt.message}`, debt.subject);
+}
+
+/** A VM or a volume whose data a fault has damaged needs a user's decision, so it need not settle. */
+export function isHurt(scene: Scene, id: string): boolean {
+  const { cluster, ledger, data } = scene;
+  const vm = cluster.view().vm(id);
+  if (vm !== undefined && isOnDestroyedMachine(scene, vm)) return true;
+  // The snapshot of the store may have VMs and volumes whose data was deleted or has moved since.
+  const isOutdated = (disk: LedgerDisk): boolean => cluster.wasRecovered && (isVolume(disk) || !isWanted(disk));
+  const disks = vm === undefined ? [ledger.disks.get(id) ?? []].flat() : allDisksOf(scene, vm);
+  return disks.some((disk) => data.isDamaged(disk) || isOutdated(disk));
+}
+
+export function isOnDestroyedMachine({ cluster }: Scene, { placement }: Vm): boolean {
+  return cluster.machines.some(({ id, power }) => power === "destroyed" && id === placement?.nodeId);
+}

@@ -1,0 +1,191 @@
+/**
+ * Checks the promises about guests and their data, at every event of every host:
+ *
+ * - No VM runs twice, and no volume has two writers.
+ * - A guest finds every write that was confirmed to an earlier one.
+ * - The cluster never deletes the last copy of such a write.
+ * - If the store says that a copy is complete, it has every confirmed write.
+ * - Data that was on two machines stays on two, in some version, until a fault or its user changes that.
+ */
+import { dataOf, volumeKind } from "#kinds/volume.ts";
+import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import { EMPTY, GARBAGE, type GuestDisk, type HostEvent } from "#runtime/simulated/simulated-host.ts";
+import type { SimulatedCluster } from "../world/cluster.ts";
+import type { SimulatedMachine } from "../world/machine.ts";
+import {
+  describeContents,
+  isVolume,
+  isWanted,
+  type Ledger,
+  type LedgerDisk,
+  openDisk,
+  type Permit,
+  syncDisk,
+  writeDisk,
+} from "./ledger.ts";
+
+export interface DataChecker {
+  /** Call this after a fault has destroyed data, which is not the cluster's doing. */
+  acceptDamage(): void;
+  /** Whether a fault has ever destroyed a copy of its content. */
+  isDamaged(disk: LedgerDisk): boolean;
+  /** Call this when a clock has jumped past the time for which the trash keeps things. */
+  letTrashExpire(): void;
+  mayHaveExpired(disk: LedgerDisk): boolean;
+  checkGuests(): void;
+}
+
+/** How many machines have a disk's present content, and how many have a protected version of it. */
+interface Holders {
+  readonly present: number;
+  readonly protected: number;
+}
+
+/** Its user has agreed to an empty disk in its place. */
+export const REPLACEABLE: Permit = { accepts: (content) => content === EMPTY };
+
+export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecker {
+  const { history } = cluster;
+  const damaged = new Set<LedgerDisk>();
+  let holders = new Map<LedgerDisk, Holders>();
+  let hasDayPassed = false;
+  const mayHaveExpired = (disk: LedgerDisk): boolean => hasDayPassed && copiesWanted(cluster, disk) === 0;
+
+  function onHostEvent(machine: SimulatedMachine, event: HostEvent): void {
+    if (event.kind === "misused") return history.violate(`${machine.id}: ${event.message}`, machine.id);
+    if (event.kind === "erased") return checkErasure(machine, event.what);
+    const disks = event.disks.filter(({ isPersistent }) => isPersistent);
+    const contents = disks.map(({ name, content }) => `${name}=${content}`).join(" ");
+    const what = event.kind === "disks_opened" ? `opens (${event.how})` : event.kind;
+    history.record(
+      event.kind === "disks_opened" ? "state" : "detail",
+      `guest ${event.vmId} on ${machine.id} ${what} ${contents}`,
+    );
+    for (const disk of disks) {
+      const known = ledger.diskOf(event.vmId, disk);
+      if (event.kind === "disks_opened") checkOpening(cluster, ledger, known, event, disk);
+      else if (event.kind === "written") writeDisk(known, disk.content);
+      else syncDisk(known, disk.content);
+    }
+    if (event.kind === "synced") checkCopy(machine, event.vmId, disks);
+    else checkGuests(cluster);
+    holders = countHolders(cluster, ledger);
+  }
+
+  function checkCopy(machine: SimulatedMachine, vmId: string, disks: readonly GuestDisk[]): void {
+    const placement = cluster.view().placements.get(vmId)?.value;
+    const copy = cluster.machines.find(({ id }) => id === completeDiskCopy(placement)?.toNodeId);
+    if (placement?.nodeId !== machine.id || copy === undefined || copy.power === "destroyed") return;
+    const stored = contentsOf(copy);
+    for (const disk of disks) {
+      const known = ledger.diskOf(vmId, disk);
+      if (stored.has(disk.content)) known.protectedSince = disk.content;
+      else if (!damaged.has(known) && disk.content !== GARBAGE && copiesWanted(cluster, known) > 0) {
+        const message = `write ${disk.content} to ${known.key} is confirmed, but the complete copy on ${copy.id} lacks it`;
+        history.violate(message, vmId);
+      }
+    }
+  }
+
+  /** The cluster may rely on a copy whose damage it has not noticed yet. */
+  function isProtected(disk: LedgerDisk): boolean {
+    return disk.protectedSince !== undefined && !damaged.has(disk) && copiesWanted(cluster, disk) > 1;
+  }
+
+  function checkErasure(machine: SimulatedMachine, what: string): void {
+    history.record("state", `${machine.id} erases ${what}`);
+    const before = holders;
+    holders = countHolders(cluster, ledger);
+    for (const [disk, now] of holders) {
+      const earlier = before.get(disk);
+      if (earlier === undefined || !isWanted(disk) || mayHaveExpired(disk)) continue;
+      const last = `${describeContents(disk.expected)} to ${disk.key}`;
+      if (earlier.present > 0 && now.present === 0)
+        history.violate(`${machine.id} has erased the last copy of ${last}`, disk.key, disk.vmId);
+      else if (earlier.protected > 1 && now.protected < 2 && isProtected(disk))
+        history.violate(
+          `${machine.id} has erased the second copy of ${disk.key} before it had a successor`,
+          disk.key,
+          disk.vmId,
+        );
+    }
+  }
+
+  cluster.observers.add({ onHostEvent });
+  return {
+    acceptDamage() {
+      const before = holders;
+      holders = countHolders(cluster, ledger);
+      for (const [disk, { present }] of holders) if (present < (before.get(disk)?.present ?? 0)) damaged.add(disk);
+    },
+    isDamaged: (disk) => damaged.has(disk),
+    letTrashExpire: () => void (hasDayPassed = true),
+    mayHaveExpired,
+    checkGuests: () => checkGuests(cluster),
+  };
+}
+
+function checkOpening(
+  cluster: SimulatedCluster,
+  ledger: Ledger,
+  known: LedgerDisk,
+  { vmId, how }: Extract<HostEvent, { kind: "disks_opened" }>,
+  { content }: GuestDisk,
+): void {
+  known.vmId = vmId;
+  if (content === GARBAGE && known.hasRotted) {
+    // A guest that boots does not become ready. One that runs already hides the damage from the cluster.
+    known.isAtRisk ||= how !== "boot";
+  } else if (!openDisk(ledger, known, content)) {
+    const found = describeContents([content]);
+    const message = `VM ${vmId} finds ${found} on ${known.key}, instead of ${describeContents(known.expected)}`;
+    cluster.history.violate(message, vmId, known.key);
+  }
+}
+
+function checkGuests({ machines, history, wasRecovered }: SimulatedCluster): void {
+  // The store has forgotten where guests run, until their nodes report. The audit checks that none is left over.
+  if (wasRecovered) return;
+  const users = new Map<string, string>();
+  for (const { id, host } of machines) {
+    for (const { vmId, state, disks } of host.guests.values()) {
+      if (state === "halted" || state === "arriving") continue;
+      for (const used of [vmId, ...disks.flatMap(({ volumeId }) => volumeId ?? [])]) {
+        const other = users.get(used);
+        const what = used === vmId ? `VM ${vmId} runs` : `volume ${used} has a writer`;
+        if (other !== undefined) history.violate(`${what} on ${other} and on ${id}`, used, vmId);
+        users.set(used, id);
+      }
+    }
+  }
+}
+
+function contentsOf({ host }: SimulatedMachine): ReadonlySet<number> {
+  return new Set(host.storedDisks().map(({ content }) => content));
+}
+
+function countHolders({ machines }: SimulatedCluster, ledger: Ledger): Map<LedgerDisk, Holders> {
+  const stored = machines.filter(({ power }) => power !== "destroyed").map((machine) => [...contentsOf(machine)]);
+  const count = (matches: (content: number) => boolean): number => stored.filter((all) => all.some(matches)).length;
+  const holders = new Map<LedgerDisk, Holders>();
+  for (const disk of ledger.disks.values()) {
+    const { expected, past, protectedSince = Infinity } = disk;
+    holders.set(disk, {
+      present: count((content) => expected.has(content)),
+      protected: count((content) => content >= protectedSince && past.has(content)),
+    });
+  }
+  return holders;
+}
+
+/** 0: its user has deleted it, and only the trash keeps it. */
+function copiesWanted(cluster: SimulatedCluster, disk: LedgerDisk): number {
+  const view = cluster.view();
+  if (isVolume(disk)) {
+    const volume = view.objectById(volumeKind, disk.key);
+    return volume === undefined || dataOf(volume).deletion !== undefined ? 0 : volume.spec.copies;
+  }
+  const intent = view.intents.get(disk.vmId)?.value;
+  return intent === undefined || isBeingDeleted(intent) ? 0 : (intent.beforeVolumes ?? intent.spec).diskCopies;
+}

@@ -1,0 +1,151 @@
+/**
+ * Checks that snapshots and backups have all disks of a VM at one moment between their request and their end, and that
+ * a restore gives exactly that.
+ */
+import { kindOfJob } from "#kinds/backup-view.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import { isLeaving } from "#model/vm/vm-volumes.ts";
+import { EMPTY, GARBAGE, type GuestDisk } from "#runtime/simulated/simulated-host.ts";
+import type { SimulatedBackup } from "../world/archive.ts";
+import type { SimulatedCluster } from "../world/cluster.ts";
+import { REPLACEABLE } from "./data-checker.ts";
+import { describeContents, type Ledger, type LedgerDisk, type Moment } from "./ledger.ts";
+
+export interface MomentChecker {
+  /** Every moment of the VM from this time until now. */
+  momentsSince(vmId: string, timeMs: number): readonly Moment[];
+  /** The next guests must find one of these moments on these disks. */
+  expect(vmId: string, disks: readonly LedgerDisk[], moments: readonly Moment[]): void;
+  /** The persistent disks that the store gives the VM now. */
+  disksOf(vmId: string): readonly LedgerDisk[];
+}
+
+export function checkMoments(cluster: SimulatedCluster, ledger: Ledger): MomentChecker {
+  const { scheduler, history } = cluster;
+  const timelines = new Map<string, { readonly timeMs: number; readonly moment: Moment }[]>();
+  const jobTimesMs = new Map<string, number>();
+  const backups = new Map<string, SimulatedBackup>();
+  /** The disks of one restore share their list. Each disk that a guest opens makes it shorter. */
+  const restores = new Map<LedgerDisk, { moments: readonly Moment[] }>();
+
+  function disksOf(vmId: string): readonly LedgerDisk[] {
+    const intent = cluster.view().intents.get(vmId)?.value;
+    return intent === undefined ? [] : persistentDisksOf(intent).map((disk) => ledger.diskOf(vmId, disk));
+  }
+
+  /** A guest that runs shows the exact contents. Otherwise, a crash may have taken some writes that were not synced. */
+  function recordMoment(vmId: string, open: readonly GuestDisk[] = []): void {
+    const moment = new Map<string, { disk: LedgerDisk; contents: ReadonlySet<number> }>();
+    for (const disk of disksOf(vmId)) moment.set(disk.name, { disk, contents: new Set(disk.expected) });
+    for (const each of open.filter(({ isPersistent }) => isPersistent))
+      moment.set(each.name, { disk: ledger.diskOf(vmId, each), contents: new Set([each.content]) });
+    timelines.getOrInsert(vmId, []).push({ timeMs: scheduler.nowMs, moment });
+  }
+
+  function recordNow(vmId: string): void {
+    const guests = cluster.machines.flatMap(({ host }) => host.guests.get(vmId) ?? []);
+    recordMoment(vmId, guests.find(({ state }) => state === "ready")?.disks);
+  }
+
+  function momentsSince(vmId: string, timeMs: number): readonly Moment[] {
+    recordNow(vmId);
+    const timeline = timelines.get(vmId) ?? [];
+    const first = timeline.findLastIndex((entry) => entry.timeMs < timeMs);
+    return timeline.slice(Math.max(0, first)).map(({ moment }) => moment);
+  }
+
+  function checkBackup(backup: SimulatedBackup): void {
+    const { id, vmId, contents } = backup;
+    backups.set(id, backup);
+    history.record("state", `backup ${id} of ${vmId} has ${[...contents].map((entry) => entry.join("=")).join(" ")}`);
+    const isAt = (moment: Moment): boolean =>
+      contents.entries().every(([name, content]) => mayHave(moment.get(name), content));
+    if (!momentsSince(vmId, jobTimesMs.get(id) ?? 0).some(isAt))
+      history.violate(`backup ${id} does not have the disks of VM ${vmId} at one moment since its request`, vmId);
+  }
+
+  function checkRestored(vmId: string, disks: readonly GuestDisk[]): void {
+    for (const { content, ...named } of disks.filter(({ isPersistent }) => isPersistent)) {
+      const disk = ledger.diskOf(vmId, named);
+      const restore = restores.get(disk);
+      restores.delete(disk);
+      if (restore === undefined || content === GARBAGE || disk.permits.size > 0) continue;
+      restore.moments = restore.moments.filter((moment) => mayHave(moment.get(disk.name), content));
+      if (restore.moments.length === 0)
+        history.violate(
+          `${describeContents([content])} on ${disk.key} is from another moment than the other disks`,
+          vmId,
+        );
+    }
+  }
+
+  function onStoreChanged(vmIds: Iterable<string>): void {
+    const view = cluster.view();
+    for (const job of view.backups.activeJobs.values())
+      if (kindOfJob(job) === "backup") jobTimesMs.getOrInsert(job.backupId, scheduler.nowMs);
+    for (const vmId of vmIds) {
+      const intent = view.intents.get(vmId)?.value;
+      if (intent !== undefined) learnOrigin(cluster, ledger, intent, backups);
+      recordNow(vmId);
+    }
+  }
+
+  cluster.targets.onWritten = checkBackup;
+  cluster.observers.add({
+    onStoreChanged,
+    onHostEvent(_machine, event) {
+      if (event.kind === "disks_opened") checkRestored(event.vmId, event.disks);
+      if (event.kind === "written" || event.kind === "disks_opened") recordMoment(event.vmId, event.disks);
+    },
+  });
+  return {
+    momentsSince,
+    disksOf,
+    expect(vmId, disks, moments) {
+      const restore = { moments };
+      for (const disk of disks) {
+        disk.expected = new Set(moments.flatMap((moment) => [...(moment.get(disk.name)?.contents ?? [])]));
+        disk.protectedSince = undefined;
+        restores.set(disk, restore);
+      }
+      recordNow(vmId);
+    },
+  };
+}
+
+/** Disks that end with their guest have no entry. */
+function mayHave(entry: ReturnType<Moment["get"]>, content: number): boolean {
+  if (entry === undefined) return true;
+  if (content === GARBAGE) return entry.disk.hasRotted;
+  return entry.contents.has(content) || entry.disk.permits.values().some((permit) => permit.accepts(content));
+}
+
+function persistentDisksOf({ spec, imageDiskBytes }: VmIntent): readonly Pick<GuestDisk, "name" | "volumeId">[] {
+  const root = imageDiskBytes > 0 && spec.rootDisk === "persistent" ? [{ name: "root", volumeId: undefined }] : [];
+  const others = spec.disks.filter((disk) => disk.kind === "persistent" && !isLeaving(disk));
+  return [...root, ...others.map(({ name, volume }) => ({ name, volumeId: volume?.id }))];
+}
+
+/** The settings of a VM say what its user accepts. Its job says which backup its disks must have. */
+function learnOrigin(
+  cluster: SimulatedCluster,
+  ledger: Ledger,
+  intent: VmIntent,
+  backups: ReadonlyMap<string, SimulatedBackup>,
+): void {
+  const job = cluster.view().backups.jobs.get(intent.restoreJobId ?? "");
+  const backup = backups.get(job?.backupId ?? "");
+  for (const named of persistentDisksOf(intent)) {
+    const disk = ledger.diskOf(intent.id, named);
+    if (named.volumeId === undefined && intent.spec.acceptDiskLoss) disk.permits.add(REPLACEABLE);
+    if (named.volumeId === undefined && intent.spec.lifetimeMs !== undefined) disk.isGivenUp = true;
+    if (job === undefined || backup === undefined || disk.past.size > 1) continue;
+    const renamed = Object.entries(job.restore?.volumes ?? {}).find(([, name]) => name === named.name);
+    const content = backup.contents.get(renamed?.[0] ?? named.name) ?? EMPTY;
+    disk.expected = new Set([content]);
+    disk.past.add(content);
+    // Until a guest writes to it, its content is also that of the original, and a job that fails deletes it.
+    disk.isAtRisk = true;
+    disk.isGivenUp ||= kindOfJob(job) === "test";
+  }
+}

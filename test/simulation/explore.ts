@@ -1,0 +1,41 @@
+/** Runs many seeds, on several threads. */
+import { once } from "node:events";
+import { availableParallelism } from "node:os";
+import { Worker } from "node:worker_threads";
+import type { RunResult } from "./simulate.ts";
+
+export interface ExploreOptions {
+  /** It is asked before each run, so it can end at a deadline or after a failure. */
+  readonly seeds: Iterator<number>;
+  /** Default: one for each processor. */
+  readonly threads?: number | undefined;
+  /** The name of an entry in `planted-bugs.ts`. The product's code then has that bug. */
+  readonly bug?: string | undefined;
+  readonly onResult: (result: RunResult) => void;
+}
+
+/** A run allocates much that it needs only for a moment. With more room for that, it collects less garbage. */
+const YOUNG_GENERATION_MB = 192;
+
+export async function explore({
+  seeds,
+  threads = availableParallelism(),
+  bug,
+  onResult,
+}: ExploreOptions): Promise<void> {
+  async function work(): Promise<void> {
+    const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB };
+    await using worker = new Worker(new URL("explore-thread.ts", import.meta.url), { workerData: bug, resourceLimits });
+    for (let next = seeds.next(); next.done !== true; next = seeds.next()) {
+      worker.postMessage(next.value, []);
+      const [result] = await once(worker, "message");
+      onResult(result as RunResult);
+    }
+  }
+  await Promise.all(Array.from({ length: threads }, work));
+}
+
+export function describeFailure({ seed, failure }: RunResult): string {
+  const replay = `To see its whole history: npm run simulate -- --seed ${seed}`;
+  return [`Seed ${seed} has failed: ${failure?.message}`, ...(failure?.history ?? []), replay].join("\n");
+}

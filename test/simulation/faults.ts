@@ -1,0 +1,192 @@
+/** Everything that can go wrong in a run. Each fault ends by itself, or at the latest when `endFaults` is called. */
+import type { SimulatedFault } from "#runtime/simulated/simulated-host.ts";
+import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { TRASH_MS } from "#model/vm/vm-intent.ts";
+import { isVolume } from "./checker/ledger.ts";
+import { pickAny, pickVm, type Scene } from "./workload/operation.ts";
+import { allow } from "./workload/permits.ts";
+import type { SimulatedMachine } from "./world/machine.ts";
+import { STORE } from "./world/remote-store.ts";
+
+export interface Fault {
+  /** How often it is chosen, compared with the others. */
+  readonly weight: number;
+  /** Undefined: it cannot happen now. */
+  readonly begin: (scene: Scene, machine: SimulatedMachine) => BegunFault | undefined;
+}
+
+interface BegunFault {
+  readonly text: string;
+  /** Absent: it is over at once. */
+  readonly end?: () => void;
+}
+
+const hostFaults: readonly SimulatedFault[] = [
+  "launch_fails",
+  "boot_hangs",
+  "shutdown_is_ignored",
+  "call_fails",
+  "disk_is_full",
+];
+
+function powerOff(machine: SimulatedMachine): BegunFault {
+  machine.powerOff();
+  return { text: `${machine.id} loses its power`, end: machine.start };
+}
+
+/** One machine at most is destroyed, and never the last server. */
+function destroy({ cluster }: Scene, machine: SimulatedMachine): BegunFault | undefined {
+  const { machines } = cluster;
+  const isLastServer = machine.isServer && machines.filter(({ isServer }) => isServer).length === 1;
+  if (isLastServer || machines.some(({ power }) => power === "destroyed")) return undefined;
+  machine.destroy();
+  return { text: `${machine.id} is destroyed` };
+}
+
+/** The copy of a VM's disks is damaged, and is needed before anybody can notice that. */
+function damageCopy(scene: Scene): BegunFault | undefined {
+  const { cluster, random, moments } = scene;
+  const vm = pickVm(scene, ({ placement }) => completeDiskCopy(placement) !== undefined);
+  const own = cluster.machines.find(({ id }) => id === vm?.placement?.nodeId);
+  const copy = cluster.machines.find(({ id }) => id === completeDiskCopy(vm?.placement)?.toNodeId);
+  const disk =
+    vm &&
+    pickAny(
+      random,
+      moments.disksOf(vm.intent.id).filter(({ expected }) => !expected.has(0)),
+    );
+  const file = copy?.host.storedDisks().find(({ content }) => disk?.expected.has(content));
+  if (own === undefined || disk === undefined || file === undefined) return undefined;
+  // No boot shows that a volume has rotted, because it can be attached to a guest that runs.
+  const damage = random.pick(
+    isVolume(disk) ? (["destroy", "corrupt"] as const) : (["destroy", "corrupt", "rot", "rot"] as const),
+  );
+  file[damage]();
+  disk.hasRotted ||= damage === "rot";
+  const text = `${file.path} on ${copy?.id} is damaged (${damage})`;
+  if (random.chance(0.3)) return { text };
+  const loss = powerOff(own);
+  return { ...loss, text: `${text}, and ${loss.text}` };
+}
+
+/** The trash may then be emptied of everything that is in it, or gets there while a clock is wrong. */
+function passDay(scene: Scene, machine: SimulatedMachine): BegunFault {
+  const { cluster, random } = scene;
+  const jumping = random.chance(0.5) ? [machine] : cluster.machines;
+  for (const each of jumping) each.stepClock(TRASH_MS + 3_600_000);
+  scene.data.letTrashExpire();
+  const text = `a day passes on ${jumping.map(({ id }) => id).join(", ")}`;
+  return jumping.length > 1 ? { text } : { text, end: () => machine.stepClock(-TRASH_MS - 3_600_000) };
+}
+
+/** An operator goes back to a snapshot of the store, and so accepts that VMs go back to where they were then. */
+function recoverStore(scene: Scene): BegunFault | undefined {
+  const { cluster, ledger, storeSnapshot } = scene;
+  if (storeSnapshot === undefined || cluster.wasRecovered) return undefined;
+  const servers = cluster.machines.filter(({ isServer, power }) => isServer && power === "on");
+  for (const server of servers) server.killDaemon();
+  allow([...ledger.disks.values()], (disk) => ({
+    accepts: (content) => disk.past.has(content),
+    keepsData: !isVolume(disk),
+  }));
+  const recovered = cluster.recoverStore(storeSnapshot);
+  return {
+    text: "the store goes back to its snapshot",
+    end: () => void recovered.then(() => servers.forEach((server) => server.start())),
+  };
+}
+
+export const faults: Readonly<Record<string, Fault>> = {
+  kill: {
+    weight: 6,
+    begin(_scene, machine) {
+      machine.killDaemon();
+      return { text: `the daemon of ${machine.id} is killed`, end: () => machine.power === "on" && machine.start() };
+    },
+  },
+  pause: {
+    weight: 2,
+    begin({ random }, machine) {
+      const durationMs = random.pick([2000, 8000, 30_000]);
+      machine.pauseDaemon(durationMs);
+      return { text: `the daemon of ${machine.id} stands still for ${durationMs / 1000} s` };
+    },
+  },
+  power: { weight: 5, begin: (_scene, machine) => powerOff(machine) },
+  guardian: {
+    weight: 1,
+    begin: (_scene, machine) => (machine.host.loseGuardian(), { text: `the guardian of ${machine.id} ends` }),
+  },
+  destruction: { weight: 1, begin: destroy },
+  partition: {
+    weight: 6,
+    begin({ cluster, random }, machine) {
+      const others = [STORE, ...cluster.machines.map(({ id }) => id)].filter((id) => id !== machine.id);
+      const near = [machine.id, ...others.filter(() => random.chance(0.15))];
+      const far = others.filter((id) => !near.includes(id) && random.chance(0.8));
+      return { text: `${near.join(", ")} cannot reach ${far.join(", ")}`, end: cluster.network.cut(near, far) };
+    },
+  },
+  quorum: {
+    weight: 1,
+    begin({ cluster }) {
+      const heal = cluster.network.cut(
+        [STORE],
+        cluster.machines.map(({ id }) => id),
+      );
+      let timer = cluster.scheduler.after(0, function keepLeases(): void {
+        cluster.store.restartLeases();
+        timer = cluster.scheduler.after(1000, keepLeases);
+      });
+      return { text: "the store has no quorum, so no lease expires", end: () => (timer.cancel(), heal()) };
+    },
+  },
+  loss: {
+    weight: 3,
+    begin({ cluster: { network }, random }) {
+      Object.assign(network.faults, { loss: random.pick([0.01, 0.1]), slowness: random.pick([0, 0.02, 0.2]) });
+      return {
+        text: "the network loses and delays messages",
+        end: () => Object.assign(network.faults, { loss: 0, slowness: 0 }),
+      };
+    },
+  },
+  clock: {
+    weight: 2,
+    begin({ random }, machine) {
+      const byMs = random.pick([-3_600_000, -20_000, 20_000, 3_600_000]);
+      machine.stepClock(byMs);
+      return { text: `the clock of ${machine.id} jumps by ${byMs / 1000} s`, end: () => machine.stepClock(-byMs) };
+    },
+  },
+  day: { weight: 0.5, begin: passDay },
+  hypervisor: {
+    weight: 3,
+    begin({ cluster, random }) {
+      const fault = random.pick(hostFaults);
+      cluster.hostFaults[fault] = random.pick([0.1, 0.5]);
+      return { text: `hosts have the fault ${fault}`, end: () => (cluster.hostFaults[fault] = 0) };
+    },
+  },
+  guest: {
+    weight: 4,
+    begin({ random }, machine) {
+      const guest = pickAny(
+        random,
+        machine.host.guests.values().filter(({ state }) => state === "ready"),
+      );
+      const cause = random.pick(["reboot", "reboot", "shutdown", "panic"] as const);
+      guest?.end(cause);
+      return guest && { text: `guest ${guest.vmId} ends by itself: ${cause}` };
+    },
+  },
+  damage: { weight: 3, begin: damageCopy },
+  target: {
+    weight: 1,
+    begin({ cluster: { targets } }) {
+      targets.fault = "BACKUP_TARGET_UNAVAILABLE";
+      return { text: "the backup targets do not answer", end: () => (targets.fault = undefined) };
+    },
+  },
+  recovery: { weight: 0.5, begin: recoverStore },
+};

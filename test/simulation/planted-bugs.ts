@@ -1,0 +1,67 @@
+/** Bugs that once lost data. Each can be put back into the code as it is loaded, to prove that the simulator finds it. */
+import { readFileSync } from "node:fs";
+import { registerHooks } from "node:module";
+
+export interface PlantedBug {
+  /** This commit has fixed it. */
+  readonly commit: string;
+  /** Its path is relative to `src/`. */
+  readonly file: string;
+  readonly right: string;
+  readonly wrong: string;
+}
+
+export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
+  "unproved-successor": {
+    commit: "3b8411d5",
+    file: "model/vm/older-disks.ts",
+    right: "differs || !hasProvedGood(facts)",
+    wrong: "differs",
+  },
+  "silent-guest": {
+    commit: "133ba2b6",
+    file: "model/vm/older-disks.ts",
+    right: "isDetaching || (placement.guestReports === true && !hasReported(status))",
+    wrong: "isDetaching",
+  },
+  "unchecked-backup": {
+    commit: "099c0021",
+    file: "agent/backup/transfer-disks.ts",
+    right: "if (damage === undefined) return;",
+    wrong: "return;",
+  },
+  "early-detach": {
+    commit: "1904a4a0",
+    file: "control/disks/plan-volumes.ts",
+    right: " && olderDisksWith(view, user).length === 0",
+    wrong: "",
+  },
+  "forgotten-disks": {
+    commit: "4ec87894",
+    file: "model/vm/older-disks.ts",
+    right: "placement.earlierEpochs?.includes(epoch) !== true && (hasRun || epoch >= nextEpoch(placement))",
+    wrong: "false",
+  },
+};
+
+/** Returns the file's code with the bug. @throws Error if the code has changed, so that the bug no longer fits */
+export function codeWith({ file, right, wrong }: PlantedBug): string {
+  const parts = readFileSync(urlOf(file), "utf8").split(right);
+  if (parts.length !== 2) throw new Error(`src/${file} must contain this exactly once: ${right}`);
+  return parts.join(wrong);
+}
+
+/** It affects the modules that this thread loads from now on. */
+export function plantBug(name: string): void {
+  const bug = plantedBugs[name];
+  if (bug === undefined) throw new Error(`there is no bug ${name}; use one of ${Object.keys(plantedBugs).join(", ")}`);
+  const source = codeWith(bug);
+  registerHooks({
+    load: (url, context, next) =>
+      url === urlOf(bug.file).href ? { ...next(url, context), source } : next(url, context),
+  });
+}
+
+function urlOf(file: string): URL {
+  return new URL(`../../src/${file}`, import.meta.url);
+}

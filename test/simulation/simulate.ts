@@ -1,0 +1,164 @@
+/**
+ * One run of the simulator. Users call the whole API at random while faults happen, guests write, and the checkers watch.
+ * Then the faults end, and the cluster is audited.
+ *
+ * Each seed also chooses the size of the cluster, and leaves out some operations and faults while it favours others. A
+ * run with all of them would rarely get far with any ("Swarm Testing", Groce et al., 2012).
+ */
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { backupTargetKind } from "#kinds/backup-target.ts";
+import { projectKind } from "#kinds/project.ts";
+import { createSeededRandom, type SeededRandom } from "#test/support/seeded-random.ts";
+import { auditCluster } from "./audit/audit.ts";
+import { checkData } from "./checker/data-checker.ts";
+import { createLedger } from "./checker/ledger.ts";
+import { checkMoments } from "./checker/moment-checker.ts";
+import { checkStore } from "./checker/store-checker.ts";
+import { faults } from "./faults.ts";
+import { operationGroups } from "./workload/all-operations.ts";
+import { createCaller } from "./workload/calls.ts";
+import { importRequests, targetSpecOf } from "./workload/object-operations.ts";
+import { carryOut, IMAGES, type Operation, PROJECTS, type Scene } from "./workload/operation.ts";
+import { createSimulatedCluster } from "./world/cluster.ts";
+
+export interface RunResult {
+  readonly seed: number;
+  readonly digest: string;
+  /** The first broken promise, with the events that led to it. Undefined: the run has passed. */
+  readonly failure: { readonly message: string; readonly history: readonly string[] } | undefined;
+  readonly simulatedMs: number;
+  /** The names of the methods of which a call has succeeded. */
+  readonly succeeded: readonly string[];
+}
+
+const STEPS = 150;
+const PAUSES_MS = [0, 20, 200, 1000, 1000, 3000, 6000];
+const FAULT_DURATIONS_MS = [500, 3000, 10_000, 25_000, 45_000];
+
+/** Only one run can be in progress in a process. @param onLine gets the whole history */
+export async function simulate(seed: number, onLine?: (line: string) => void): Promise<RunResult> {
+  const shape = createSeededRandom(~seed);
+  const cluster = await createSimulatedCluster({
+    seed,
+    nodes: 3 + shape.below(3),
+    servers: shape.pick([1, 3]),
+    onLine,
+  });
+  const { history, random, scheduler } = cluster;
+  const ledger = createLedger();
+  const scene: Scene = {
+    cluster,
+    random,
+    ledger,
+    caller: createCaller(cluster),
+    data: checkData(cluster, ledger),
+    moments: checkMoments(cluster, ledger),
+    storeSnapshot: undefined,
+  };
+  checkStore(cluster);
+  const crash = (error: unknown): void =>
+    history.violate(`nothing has handled this error: ${error instanceof Error ? error.stack : String(error)}`);
+  process.on("unhandledRejection", crash).on("uncaughtException", crash);
+  try {
+    await scheduler.run(Promise.race([live(scene).catch(crash), history.violated]));
+  } finally {
+    process.off("unhandledRejection", crash).off("uncaughtException", crash);
+  }
+  const [violation] = history.violations;
+  return {
+    seed,
+    digest: history.digest(),
+    failure: violation && { message: violation.message, history: history.explain() },
+    simulatedMs: scheduler.nowMs,
+    succeeded: [...scene.caller.successes],
+  };
+}
+
+async function live(scene: Scene): Promise<void> {
+  const { cluster, random } = scene;
+  await setUp(scene);
+  const operations = Object.values(operationGroups).flatMap((group) => {
+    const factor = group === operationGroups["vms"] ? 1 : random.pick([0, 1, 1, 3]);
+    return favour(random, group, factor);
+  });
+  const chosenFaults = favour(random, Object.values(faults), 1).filter(() => random.chance(0.7));
+  const faultChance = random.pick([0.02, 0.08, 0.15]);
+  const locks = new Set<string>();
+  const calls: Promise<void>[] = [];
+  const ends = new Set<() => void>();
+  for (let step = 0; step < STEPS; step++) {
+    calls.push(sendRequest(scene, operations, locks));
+    if (chosenFaults.length > 0 && random.chance(faultChance))
+      beginFault(scene, pickWeighted(random, chosenFaults), ends);
+    await cluster.clock.delay(random.pick(PAUSES_MS));
+  }
+  for (const end of ends) end();
+  cluster.history.record("fault", "all faults have ended");
+  await Promise.all(calls);
+  await auditCluster(scene);
+}
+
+async function setUp(scene: Scene): Promise<void> {
+  const { cluster, caller } = scene;
+  for (const machine of cluster.machines) machine.start();
+  while (cluster.machines.some(({ daemon }) => daemon === undefined)) await cluster.clock.delay(500);
+  await caller.call(projectKind.methods.create, { name: "team", spec: { maxVms: 2 } });
+  const calls = PROJECTS.flatMap((project) => [
+    ...IMAGES.map((name) => caller.call(ImageService.method.importImage, importRequests(name, project))),
+    caller.call(backupTargetKind.methods.create, { name: "vault", project, spec: targetSpecOf(project) }),
+  ]);
+  for (const outcome of await Promise.all(calls)) if (outcome.kind !== "done") throw outcome.error;
+  letGuestsWrite(scene);
+}
+
+function letGuestsWrite({ cluster, random, ledger, data }: Scene): void {
+  const chance = random.pick([0.05, 0.3]);
+  cluster.scheduler.after(0, function write(): void {
+    data.checkGuests();
+    for (const guest of cluster.machines.flatMap(({ host }) => [...host.guests.values()]))
+      if (random.chance(chance)) guest.write(() => ledger.nextWrite(), { sync: random.chance(0.7) });
+    cluster.scheduler.after(random.between(0, 2000), write);
+  });
+}
+
+async function sendRequest(scene: Scene, operations: readonly Operation[], locks: Set<string>): Promise<void> {
+  for (let tries = 0; tries < 10; tries++) {
+    const { method, plan: choose } = pickWeighted(scene.random, operations);
+    const plan = choose(scene);
+    const needed = plan?.locks ?? [];
+    if (plan === undefined || needed.some((lock) => locks.has(lock))) continue;
+    for (const lock of needed) locks.add(lock);
+    await carryOut(scene, method, plan);
+    for (const lock of needed) locks.delete(lock);
+    return;
+  }
+}
+
+function beginFault(scene: Scene, fault: (typeof faults)[string], ends: Set<() => void>): void {
+  const { cluster, random } = scene;
+  const machine = random.pick(cluster.machines);
+  const begun = machine.power === "on" ? fault.begin(scene, machine) : undefined;
+  if (begun === undefined) return;
+  cluster.history.record("fault", begun.text);
+  scene.data.acceptDamage();
+  function end(): void {
+    if (!ends.delete(end) || begun?.end === undefined) return;
+    cluster.history.record("fault", `this is over: ${begun.text}`);
+    begun.end();
+  }
+  ends.add(end);
+  cluster.scheduler.after(random.pick(FAULT_DURATIONS_MS), end);
+}
+
+interface Weighted {
+  readonly weight: number;
+}
+
+function favour<T extends Weighted>(random: SeededRandom, items: readonly T[], factor: number): readonly T[] {
+  return items.map((item) => ({ ...item, weight: item.weight * factor * random.pick([0.3, 1, 1, 3]) }));
+}
+
+function pickWeighted<T extends Weighted>(random: SeededRandom, items: readonly T[]): T {
+  let rest = random.next() * items.reduce((sum, { weight }) => sum + weight, 0);
+  return items.find(({ weight }) => (rest -= weight) < 0) ?? random.pick(items);
+}

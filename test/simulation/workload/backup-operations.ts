@@ -1,0 +1,46 @@
+/** Backups and restores. `checker/moment-checker.ts` follows their jobs. */
+import type { DescMethod } from "@bufbuild/protobuf";
+import { type Backup, BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
+import { backupTargetKind } from "#kinds/backup-target.ts";
+import { aboutVm, type Operation, operation, pickAny, pickObject, pickVm, type Scene, VM_NAMES } from "./operation.ts";
+
+const { method } = BackupService;
+
+function aboutBackup(rpc: DescMethod, weight: number, fieldsOf: (scene: Scene, backup: Backup) => object): Operation {
+  return operation(rpc, weight, (scene) => {
+    const targets = scene.cluster.view().backups.inTargets.values();
+    const backup = pickAny(
+      scene.random,
+      targets.flatMap((backups) => backups.values()),
+    );
+    return backup && { request: { project: backup.project, ...fieldsOf(scene, backup) } };
+  });
+}
+
+function aboutJob(rpc: DescMethod, weight: number): Operation {
+  return operation(rpc, weight, ({ cluster, random }) => {
+    const job = pickAny(random, cluster.view().backups.activeJobs.values());
+    return job && { request: { name: job.id, project: job.project } };
+  });
+}
+
+export const backupOperations: readonly Operation[] = [
+  operation(method.createBackup, 6, (scene) => {
+    const vm = pickVm(scene);
+    return vm && aboutVm(vm, {});
+  }),
+  aboutBackup(method.restoreBackup, 4, ({ random }, { id }) => ({
+    backup: { name: id },
+    name: random.chance(0.5) ? "" : `${random.pick(VM_NAMES)}-restored`,
+    stopped: random.chance(0.3),
+  })),
+  aboutBackup(method.verifyBackup, 1, ({ random }, { id }) => ({ backup: { name: id }, boot: random.chance(0.6) })),
+  aboutBackup(method.getBackup, 0.3, (_scene, { id }) => ({ backup: { name: id } })),
+  aboutBackup(method.deleteBackup, 0.5, (_scene, { id }) => ({ name: id })),
+  aboutJob(method.cancelBackupJob, 1),
+  aboutJob(method.watchBackupJob, 1),
+  operation(method.pruneBackups, 0.3, (scene) => {
+    const target = pickObject(scene, backupTargetKind);
+    return target && { request: { name: target.metadata.name, project: target.metadata.project } };
+  }),
+];

@@ -1,0 +1,173 @@
+/** Objects of every kind, images, and `apply`. */
+import type { DescMethod } from "@bufbuild/protobuf";
+import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
+import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { allKinds } from "#kinds/all-kinds.ts";
+import type { Kind } from "#kinds/kind.ts";
+import { projectKind } from "#kinds/project.ts";
+import type { Request } from "./calls.ts";
+import {
+  IMAGES,
+  MEBIBYTE,
+  type Operation,
+  operation,
+  pickAny,
+  pickObject,
+  pickProject,
+  type Plan,
+  type Scene,
+  VM_NAMES,
+  VOLUME_NAMES,
+} from "./operation.ts";
+import { freeVolumes, randomSpec, type Spec } from "./vm-operations.ts";
+
+interface KindWorkload {
+  readonly weight: number;
+  readonly names: readonly string[];
+  readonly create: (scene: Scene, project: string) => object;
+  readonly update: (scene: Scene) => object;
+}
+
+const randomQuota = ({ random }: Scene): object => ({
+  maxVms: 1 + random.below(3),
+  maxVcpus: 2 + random.below(4),
+  maxDiskBytes: MEBIBYTE * BigInt(8 + random.below(32)),
+});
+
+/** A new kind needs an entry here. */
+const workloads: Readonly<Record<string, KindWorkload>> = {
+  project: { weight: 0.5, names: ["team", "other"], create: randomQuota, update: randomQuota },
+  network: { weight: 1, names: ["shop"], create: () => ({}), update: ({ random }) => ({ egress: random.chance(0.5) }) },
+  rule: {
+    weight: 0.5,
+    names: ["web-to-db"],
+    create: () => ({ network: "shop", from: ["app=web"], to: ["app=db"] }),
+    update: ({ random }) => ({ ports: [String(1 + random.below(100))] }),
+  },
+  service: {
+    weight: 0.5,
+    names: ["web"],
+    create: ({ random }) => ({
+      network: "shop",
+      select: ["app=web"],
+      port: 80,
+      publish: random.pick(["", "0.0.0.0:8001"]),
+    }),
+    update: ({ random }) => ({ select: [random.pick(["app=web", "app=db"])] }),
+  },
+  volume: {
+    weight: 6,
+    names: VOLUME_NAMES,
+    create: ({ random }) => ({ sizeBytes: MEBIBYTE, copies: random.pick([1, 2, 2]) }),
+    update: ({ random }) =>
+      random.pick([{ sizeBytes: MEBIBYTE * BigInt(1 + random.below(4)) }, { copies: 1 + random.below(2) }]),
+  },
+  "backup-target": {
+    weight: 1,
+    names: ["vault"],
+    create: (_scene, project) => targetSpecOf(project),
+    update: () => ({ region: "north" }),
+  },
+  "backup-policy": {
+    weight: 0.5,
+    names: ["often"],
+    create: ({ random }) => ({
+      target: "vault",
+      schedule: "* * * * *",
+      keepLast: 1,
+      verify: random.pick(["none", "data", "boot"]),
+    }),
+    update: ({ random }) => ({ keepLast: 1 + random.below(2) }),
+  },
+};
+
+export function targetSpecOf(project: string) {
+  return { url: `s3://backups/${project}`, key: "k".repeat(44), accessKeyId: "id", secretAccessKey: "secret" };
+}
+
+function operationsOf(kind: Kind): readonly Operation[] {
+  const workload = workloads[kind.name];
+  if (workload === undefined) throw new Error(`the workload has no entry for the kind ${kind.name}`);
+  const { weight, names } = workload;
+  const aboutObject = (scene: Scene, fields: object): Plan | undefined => {
+    const object =
+      kind === (projectKind as Kind)
+        ? pickAny(scene.random, scene.cluster.view().objects(kind))
+        : pickObject(scene, kind);
+    if (object === undefined || object.metadata.name === "default") return undefined;
+    const { id, project } = object.metadata;
+    return { request: { name: id, project, ...fields }, locks: [id] };
+  };
+  return [
+    operation(kind.methods.create, weight, (scene) => {
+      const project = pickProject(scene);
+      const name = scene.random.pick(names);
+      const isTaken = scene.cluster.view().object(kind, project, name) !== undefined;
+      return isTaken && scene.random.chance(0.9)
+        ? undefined
+        : { request: { name, project, spec: workload.create(scene, project) } };
+    }),
+    operation(kind.methods.update, weight / 3, (scene) => aboutObject(scene, { spec: workload.update(scene) })),
+    operation(kind.methods.delete, weight / 4, (scene) => aboutObject(scene, {})),
+  ];
+}
+
+export function importRequests(name: string, project: string): Request<typeof ImageService.method.importImage>[] {
+  const kernel = { role: ImageFileRole.KERNEL, sizeBytes: 4096n };
+  const files = name === "small" ? [kernel] : [kernel, { role: ImageFileRole.DISK, sizeBytes: MEBIBYTE }];
+  return [{ project, message: { case: "header", value: { name, files, guestAgent: name !== "silent" } } }];
+}
+
+function aboutImage(method: DescMethod, weight: number): Operation {
+  return operation(method, weight, ({ cluster, random }) => {
+    const image = pickAny(random, cluster.view().images.values())?.value;
+    return image && { request: { name: image.name, project: image.project } };
+  });
+}
+
+/** The file changes from call to call, and shares the names of its VMs with the other operations. */
+function planApply(scene: Scene): Plan<typeof ApplyService.method.apply> {
+  const { random, cluster } = scene;
+  const project = pickProject(scene);
+  const volume = { kind: "volume", spec: { sizeBytes: String(MEBIBYTE), copies: 2 } };
+  const volumes = VOLUME_NAMES.filter(() => random.chance(0.4));
+  const vms = VM_NAMES.filter(() => random.chance(0.3)).map((name) => {
+    const attached = freeVolumes(scene, project).filter(() => random.chance(0.2));
+    const spec: Spec = {
+      image: "small",
+      restartPolicy: 3,
+      labels: { app: random.pick(["web", "db"]) },
+      volumes: attached,
+    };
+    return {
+      name,
+      content: { case: "vm", value: { spec: random.chance(0.5) ? spec : randomSpec(scene, project) } },
+    } as const;
+  });
+  const items = [...volumes.map((name) => ({ name, content: { case: "object", value: volume } }) as const), ...vms];
+  const header = { name: "app.toml", set: "app", prune: random.chance(0.4), deleteDisks: random.chance(0.5) };
+  return {
+    request: [
+      { project, message: { case: "header", value: header } },
+      { project, message: { case: "declarations", value: { items } } },
+    ],
+    locks: [
+      ...cluster
+        .view()
+        .vmsByName(project)
+        .map(({ intent }) => intent.id),
+    ],
+  };
+}
+
+export const objectOperations: readonly Operation[] = [
+  ...allKinds.flatMap(operationsOf),
+  operation(ImageService.method.importImage, 1, (scene) => ({
+    request: importRequests(scene.random.pick(IMAGES), pickProject(scene)),
+  })),
+  aboutImage(ImageService.method.deleteImage, 0.3),
+  aboutImage(ImageService.method.shareImage, 0.3),
+  aboutImage(ImageService.method.unshareImage, 0.3),
+  operation(ApplyService.method.apply, 4, planApply),
+  operation(ApplyService.method.diff, 0.5, (scene) => ({ request: planApply(scene).request as never })),
+];

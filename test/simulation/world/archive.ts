@@ -1,0 +1,92 @@
+/** Backup targets in memory. Their work takes simulated time, and they can be out of reach. */
+import type { Archive, ArchiveCall, StoredBackup } from "#backup/archive.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, type ErrorCode } from "#base/errors.ts";
+import type { TargetAccess } from "#model/backup/archive.ts";
+import type { SimulatedHost } from "#runtime/simulated/simulated-host.ts";
+
+export interface SimulatedBackup extends StoredBackup {
+  /** The content of each disk, by its name. */
+  readonly contents: ReadonlyMap<string, number>;
+}
+
+export interface SimulatedTargets {
+  /** By the target's place, then by ID. */
+  readonly places: Map<string, Map<string, SimulatedBackup>>;
+  /** Calls fail with this, and transfers do in their middle. */
+  fault: ErrorCode | undefined;
+  durationOf: (work: "transfer" | "request") => number;
+  /** Called when a backup is complete. */
+  onWritten: (backup: SimulatedBackup) => void;
+}
+
+export function createSimulatedArchive(targets: SimulatedTargets, host: SimulatedHost, clock: Clock): Archive {
+  async function reach(access: TargetAccess, { signal }: ArchiveCall): Promise<Map<string, SimulatedBackup>> {
+    await clock.delay(targets.durationOf("request"), signal);
+    if (targets.fault !== undefined) throw new BlixardError(targets.fault, "the target has a fault");
+    const backups = targets.places.get(placeOf(access));
+    if (backups === undefined) throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", "the target is gone");
+    return backups;
+  }
+
+  async function get(access: TargetAccess, id: string, call: ArchiveCall): Promise<SimulatedBackup> {
+    const backup = (await reach(access, call)).get(id);
+    if (backup === undefined) throw new BlixardError("BACKUP_NOT_FOUND", `there is no backup ${id}`);
+    return backup;
+  }
+
+  async function transferPart({ signal, onProgress }: ArchiveCall, index: number, count: number): Promise<void> {
+    await clock.delay(targets.durationOf("transfer") / count, signal);
+    onProgress?.({ doneBytes: index + 1, totalBytes: count, transferredBytes: index + 1 });
+  }
+
+  return {
+    async prepare(access, call) {
+      const isNew = !targets.places.has(placeOf(access));
+      if (isNew && targets.fault === undefined) targets.places.set(placeOf(access), new Map());
+      await reach(access, call);
+      return { isNew };
+    },
+    async list(access, call) {
+      const backups = [...(await reach(access, call)).values()].toSorted((left, right) => right.timeMs - left.timeMs);
+      await clock.delay(targets.durationOf("request"), call.signal);
+      return { backups, unreadable: [] };
+    },
+    get,
+    async write(access, { description, settings, parts }, call) {
+      const earlier = (await reach(access, call)).get(description.id);
+      if (earlier !== undefined) return earlier;
+      const contents = new Map<string, number>();
+      for (const [index, part] of parts.entries()) {
+        await transferPart(call, index, parts.length);
+        if (part.kind === "disk") contents.set(part.name, host.readPart(part));
+      }
+      const sizes = { dataBytes: parts.length, readBytes: parts.length, addedBytes: parts.length, durationMs: 0 };
+      const listed = parts.map(({ name, kind, sizeBytes }) => ({ name, kind, sizeBytes }));
+      const backup = { ...description, ...sizes, settings, parts: listed, contents };
+      const stored = (await reach(access, call)).getOrInsert(description.id, backup);
+      if (stored === backup) targets.onWritten(backup);
+      return stored;
+    },
+    async restore(access, { id, parts }, call) {
+      for (const [index, part] of parts.entries()) {
+        await transferPart(call, index, parts.length);
+        const content = (await get(access, id, call)).contents.get(part.name);
+        if (content !== undefined) host.writePart(part, content);
+      }
+    },
+    async delete(access, ids, call) {
+      const backups = await reach(access, call);
+      for (const id of ids) backups.delete(id);
+    },
+    async prune(access, call) {
+      await reach(access, call);
+      await transferPart(call, 0, 1);
+      return { removedChunks: 0, freedBytes: 0, isComplete: true };
+    },
+  };
+}
+
+function placeOf({ location }: TargetAccess): string {
+  return location.kind === "folder" ? location.path : `${location.bucket}/${location.prefix}`;
+}

@@ -1,0 +1,221 @@
+/** Simulated machines with one store and one network. Everything in it follows from a seed. */
+import { X509Certificate } from "node:crypto";
+import type { Transport } from "@connectrpc/connect";
+import type { Clock } from "#base/clock.ts";
+import { isServer } from "#control/access/node-rights.ts";
+import { grantsOf, hasKey } from "#model/access/access.ts";
+import type { Principal } from "#model/access/principal.ts";
+import type { NodeResources } from "#model/cluster/node.ts";
+import type { Runtime } from "#runtime/runtime.ts";
+import type { HostEvent, SimulatedFault, SimulatedWork } from "#runtime/simulated/simulated-host.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
+import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
+import { restoreSnapshot } from "#store/snapshot-file.ts";
+import type { Telemetry } from "#telemetry/port.ts";
+import {
+  createMemoryKeyValueStore,
+  type MemoryKeyValueStore,
+} from "#test/support/memory-store/memory-key-value-store.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { createSeededRandom, type SeededRandom } from "#test/support/seeded-random.ts";
+import { fingerprintOf } from "#trust/key-pair.ts";
+import type { ApiListener, Credentials } from "./api-listener.ts";
+import { createTransport } from "./api-transport.ts";
+import type { SimulatedTargets } from "./archive.ts";
+import { API_PORT, type Surroundings } from "./daemon.ts";
+import { createHistory, type History } from "./history.ts";
+import { computeCryptoInline } from "./inline-crypto.ts";
+import { createMachine, type SimulatedMachine } from "./machine.ts";
+import { createNetwork, type Network } from "./network.ts";
+import { createProcess } from "./process.ts";
+import { STORE } from "./remote-store.ts";
+import { createScheduler, type Scheduler } from "./scheduler.ts";
+
+export interface ClusterOptions {
+  readonly seed: number;
+  /** They are named node-1, node-2 and so on. */
+  readonly nodes: number;
+  /** The first nodes are servers. Default: all. */
+  readonly servers?: number;
+  readonly capacity?: NodeResources;
+  readonly telemetry?: Telemetry;
+  readonly wrapRuntime?: (runtime: Runtime, nodeId: string) => Runtime;
+  readonly onLine?: ((line: string) => void) | undefined;
+}
+
+export interface SimulatedCluster {
+  readonly scheduler: Scheduler;
+  readonly random: SeededRandom;
+  readonly history: History;
+  readonly network: Network<ApiListener>;
+  readonly targets: SimulatedTargets;
+  readonly machines: readonly SimulatedMachine[];
+  readonly store: MemoryKeyValueStore;
+  /** The store has gone back to a snapshot, so it has forgotten requests that it had confirmed. */
+  readonly wasRecovered: boolean;
+  /** The users' clock, which is always right. */
+  readonly clock: Clock;
+  /** The probability of each fault of hosts. */
+  readonly hostFaults: Partial<Record<SimulatedFault, number>>;
+  /** Listeners for the events of hosts, and for changes of the store. */
+  readonly observers: Set<ClusterObserver>;
+  /** The store as it is now. No fault delays this view. */
+  view(): StoreView;
+  /** Calls the API of a node as a user. */
+  transportTo(nodeId: string, credentials: Credentials): Transport;
+  /** Does what `cluster recover` does with this snapshot. No server may run. */
+  recoverStore(snapshot: readonly Uint8Array[]): Promise<void>;
+}
+
+export interface ClusterObserver {
+  onHostEvent?(machine: SimulatedMachine, event: HostEvent): void;
+  /** @param vmIds the VMs that have changed */
+  onStoreChanged?(vmIds: Iterable<string>): void;
+}
+
+/** The cluster knows this user without a login. */
+export const ADMIN = { kind: "user", certificate: Buffer.from("admin") } as const satisfies Credentials;
+/** Users have this name on the network. */
+export const USERS = "users";
+const CAPACITY: NodeResources = { vcpus: 16, memoryBytes: 2 ** 33, diskBytes: 2 ** 36 };
+const LONGEST_MS: Readonly<Record<SimulatedWork, number>> = {
+  call: 20,
+  file: 50,
+  launch: 200,
+  boot: 3000,
+  shutdown: 2000,
+  transfer: 5000,
+};
+
+/** Its machines are on, and their daemons have not started yet. */
+export async function createSimulatedCluster(options: ClusterOptions): Promise<SimulatedCluster> {
+  await computeCryptoInline();
+  const scheduler = createScheduler();
+  const random = createSeededRandom(options.seed);
+  const history = createHistory(scheduler, options.onLine);
+  const network = createNetwork<ApiListener>(scheduler, random);
+  const users = createProcess(scheduler, { machine: USERS });
+  const { clock } = users;
+  const ids = Array.from({ length: options.nodes }, (_, index) => `node-${index + 1}`);
+  const serverIds = ids.slice(0, options.servers);
+  const observers = new Set<ClusterObserver>();
+  const hostFaults: SimulatedCluster["hostFaults"] = {};
+  let wasRecovered = false;
+  let store = createMemoryKeyValueStore({ clock });
+  let cache = await scheduler.run(watchStore(store, clock, observers));
+  const surroundings: Surroundings = {
+    scheduler,
+    network,
+    random,
+    get store() {
+      return store;
+    },
+    targets: {
+      places: new Map(),
+      fault: undefined,
+      durationOf: (work) => random.between(1, work === "transfer" ? 15_000 : 300),
+      onWritten: () => undefined,
+    },
+    firstServers: serverIds.map((id) => `${id}:${API_PORT}`),
+    telemetry: options.telemetry,
+    identify: (credentials, view = cache.snapshot()) => identify(credentials, view, clock.now()),
+    onLog: (nodeId, line) => recordLog(history, nodeId, line),
+  };
+  const machines: readonly SimulatedMachine[] = ids.map((id, index) => {
+    const machine = createMachine(surroundings, history, {
+      id,
+      ipAddress: `10.0.0.${index + 1}`,
+      isServer: serverIds.includes(id),
+      capacity: options.capacity ?? CAPACITY,
+      others: [...ids, STORE, USERS],
+      wrapRuntime: (runtime) => options.wrapRuntime?.(runtime, id) ?? runtime,
+      host: {
+        durationOf: (work) => random.between(1, LONGEST_MS[work]),
+        happens: (fault) => random.chance(hostFaults[fault] ?? 0),
+        reach: (nodeId) => (network.isLinked(id, nodeId) ? machines[ids.indexOf(nodeId)]?.host : undefined),
+        onEvent(event) {
+          for (const observer of observers) observer.onHostEvent?.(machine, event);
+        },
+      },
+    });
+    return machine;
+  });
+
+  return {
+    scheduler,
+    random,
+    history,
+    network,
+    targets: surroundings.targets,
+    machines,
+    get store() {
+      return store;
+    },
+    get wasRecovered() {
+      return wasRecovered;
+    },
+    clock,
+    hostFaults,
+    observers,
+    view: () => cache.snapshot(),
+    transportTo: (to, credentials) =>
+      createTransport({ scheduler, network, credentials, from: users, to, silenceMs: 15_000 }),
+    async recoverStore(snapshot) {
+      wasRecovered = true;
+      const recovered = createMemoryKeyValueStore({ clock });
+      await restoreSnapshot(
+        recovered,
+        (async function* () {
+          yield* snapshot;
+        })(),
+      );
+      await createDiskCopyRepository(recovered).endAll("the cluster was recovered", clock.now());
+      await cache.stop();
+      store = recovered;
+      cache = await watchStore(store, clock, observers);
+    },
+  };
+}
+
+async function watchStore(
+  store: MemoryKeyValueStore,
+  clock: Clock,
+  observers: ReadonlySet<ClusterObserver>,
+): Promise<WatchCache> {
+  const { tasks, logger } = createMemoryTelemetry();
+  const cache = createWatchCache({ store, clock, tasks, logger, random: () => 0 });
+  await cache.start();
+  tasks.run({ name: "store_follower" }, async () => {
+    for await (const { everything, vmIds } of cache.subscribe(new AbortController().signal)) {
+      for (const observer of observers) observer.onStoreChanged?.(everything ? cache.snapshot().intents.keys() : vmIds);
+    }
+  });
+  return cache;
+}
+
+/** A real node finds the same in certificates. An agent asks a server for it. */
+function identify(credentials: Credentials, view: StoreView, nowMs: number): Principal {
+  if (credentials.kind === "anonymous") return credentials;
+  if (credentials.kind === "node") return { ...credentials, isServer: isServer(view, credentials.nodeId, nowMs) };
+  if (credentials.certificate.equals(ADMIN.certificate)) return { kind: "user", name: "admin", role: "admin" };
+  const fingerprint = fingerprintOf(new X509Certificate(credentials.certificate).publicKey);
+  const user = view.users.values().find((each) => hasKey(each, fingerprint));
+  return user === undefined ? { kind: "anonymous" } : { kind: "user", name: user.name, ...grantsOf(user) };
+}
+
+/** These errors of hosts can end a guest or a copy, which an operator must see. */
+const HOST_ERRORS = /^(HYPERVISOR_|GUARDIAN_|DISK_)/;
+
+/** Other faults are no reason for an error in the log: what is normal or is retried is at most a warning. */
+function recordLog(history: History, nodeId: string, line: string): void {
+  const {
+    level,
+    message,
+    "error.type": code = "",
+    "exception.message": cause,
+  } = JSON.parse(line) as Record<string, string>;
+  if (level === "error" && !HOST_ERRORS.test(code)) history.violate(`${nodeId} has logged an error: ${line}`);
+  else if (level !== "info")
+    history.record("detail", `${nodeId} warns: ${message}${cause === undefined ? "" : ` (${cause})`}`);
+}

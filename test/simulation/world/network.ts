@@ -1,0 +1,227 @@
+/**
+ * The network between machines, with connections that behave like TCP. Messages arrive in order or not at all. While a
+ * link is cut, they wait, and each end gives up after its own time. A message can arrive after its sender has given up.
+ */
+import type { SeededRandom } from "#test/support/seeded-random.ts";
+import type { SimulatedProcess } from "./process.ts";
+import type { Scheduler, Timer } from "./scheduler.ts";
+
+export interface NetworkFaults {
+  /** Probability that a message breaks its connection, instead of arriving. */
+  loss: number;
+  /** Probability that a message takes up to `SLOW_MS`. */
+  slowness: number;
+}
+
+export interface Network<Listener extends { readonly process: SimulatedProcess }> {
+  readonly faults: NetworkFaults;
+  /** The processes that accept connections, by machine. */
+  readonly listeners: Map<string, Listener>;
+  isLinked(left: string, right: string): boolean;
+  /** Cuts the links between two groups of machines, until the result is called. */
+  cut(left: readonly string[], right: readonly string[]): () => void;
+  /** Call this when a process was killed or paused, or continues. */
+  refresh(): void;
+  latencyMs(): number;
+  /** @param accept runs in the listener's process when the connection arrives */
+  connect(request: ConnectRequest, accept: (listener: Listener, end: ConnectionEnd) => void): ConnectionEnd;
+}
+
+export interface ConnectRequest {
+  readonly from: SimulatedProcess;
+  readonly to: string;
+  /** The caller gives up if the other side is silent for between one and two times this. */
+  readonly silenceMs: number;
+}
+
+export interface ConnectionEnd {
+  /** Runs `deliver` in the other process, unless the connection breaks. */
+  send(deliver: () => void): void;
+  /** The other side gets what was sent before, and then notices it. */
+  close(): void;
+  /** Called once if the connection ends, unless this side has closed it. */
+  onBroken: () => void;
+}
+
+const SLOW_MS = 1500;
+/** Only TCP's keep-alive shows a listener that its caller is gone. */
+const LISTENER_SILENCE_MS = 30_000;
+
+interface Side {
+  readonly machine: string;
+  readonly silenceMs: number;
+  process: SimulatedProcess | undefined;
+  isClosed: boolean;
+  onBroken: () => void;
+  /** It has sent these messages, and they have reached the cut link. */
+  readonly held: (() => void)[];
+  lastArrivalMs: number;
+  giveUp: Timer | undefined;
+}
+
+interface Wire extends Pick<Network<never>, "faults" | "isLinked" | "latencyMs"> {
+  readonly scheduler: Scheduler;
+  readonly random: SeededRandom;
+}
+
+export function createNetwork<Listener extends { readonly process: SimulatedProcess }>(
+  scheduler: Scheduler,
+  random: SeededRandom,
+): Network<Listener> {
+  const faults = { loss: 0, slowness: 0 };
+  const listeners = new Map<string, Listener>();
+  const cuts = new Set<readonly [readonly string[], readonly string[]]>();
+  const connections = new Set<Connection>();
+  const wire: Wire = { scheduler, random, faults, isLinked, latencyMs };
+
+  function isLinked(one: string, other: string): boolean {
+    for (const [left, right] of cuts) {
+      const isCut = (left.includes(one) && right.includes(other)) || (left.includes(other) && right.includes(one));
+      if (isCut && one !== other) return false;
+    }
+    return true;
+  }
+
+  function latencyMs(): number {
+    return random.between(0.1, random.chance(faults.slowness) ? SLOW_MS : 3);
+  }
+
+  function refresh(): void {
+    for (const connection of connections) connection.refresh();
+  }
+
+  return {
+    faults,
+    listeners,
+    isLinked,
+    latencyMs,
+    refresh,
+    cut(left, right) {
+      const cut = [left, right] as const;
+      cuts.add(cut);
+      refresh();
+      return () => void (cuts.delete(cut) && refresh());
+    },
+    connect(request, accept) {
+      const connection: Connection = new Connection(wire, request, () => connections.delete(connection));
+      connections.add(connection);
+      connection.open(
+        () => listeners.get(request.to),
+        (listener, end) => accept(listener, end),
+      );
+      return connection.endOf(connection.caller);
+    },
+  };
+}
+
+class Connection {
+  readonly caller: Side;
+  readonly #callee: Side;
+  readonly #wire: Wire;
+  readonly #onClosed: () => void;
+
+  constructor(wire: Wire, { from, to, silenceMs }: ConnectRequest, onClosed: () => void) {
+    this.#wire = wire;
+    this.#onClosed = onClosed;
+    this.caller = createSide(from.machine, silenceMs, from);
+    this.#callee = createSide(to, LISTENER_SILENCE_MS, undefined);
+  }
+
+  open<Listener extends { readonly process: SimulatedProcess }>(
+    findListener: () => Listener | undefined,
+    accept: (listener: Listener, end: ConnectionEnd) => void,
+  ): void {
+    this.refresh();
+    if (this.caller.isClosed) return;
+    this.#transmit(this.caller, () => {
+      const listener = findListener();
+      if (listener?.process.isAlive !== true) return this.#close(this.#callee);
+      this.#callee.process = listener.process;
+      listener.process.enter(() => accept(listener, this.endOf(this.#callee)));
+      this.refresh();
+    });
+  }
+
+  endOf(side: Side): ConnectionEnd {
+    const other = this.#otherThan(side);
+    return {
+      send: (deliver) => {
+        if (side.isClosed) return;
+        const isLost = this.#wire.random.chance(this.#wire.faults.loss);
+        this.#transmit(side, () => {
+          if (isLost) this.#break(other);
+          else if (!other.isClosed) other.process?.enter(deliver);
+        });
+      },
+      close: () => this.#close(side),
+      set onBroken(listener: () => void) {
+        side.onBroken = listener;
+      },
+    };
+  }
+
+  /** Follows a change of the link or of the processes. */
+  refresh(): void {
+    const { scheduler, random } = this.#wire;
+    const isLinked = this.#isLinked();
+    for (const side of [this.caller, this.#callee]) {
+      if (side.process?.isAlive === false) this.#close(side);
+      // The kernel often has sent the data of a closed socket long ago, or has dropped it.
+      if (isLinked && side.isClosed && side.held.length > 1 && random.chance(0.5))
+        side.held.splice(0, side.held.length - 1);
+      if (isLinked) for (const arrive of side.held.splice(0)) arrive();
+      const isSilent = !isLinked || this.#otherThan(side).process?.isPaused === true;
+      if (isSilent && !side.isClosed) {
+        side.giveUp ??= scheduler.after(random.between(1, 2) * side.silenceMs, () => this.#break(side));
+      } else {
+        side.giveUp?.cancel();
+        side.giveUp = undefined;
+      }
+    }
+  }
+
+  #transmit(from: Side, arrive: () => void): void {
+    const { scheduler } = this.#wire;
+    from.lastArrivalMs = Math.max(from.lastArrivalMs + 0.001, scheduler.nowMs + this.#wire.latencyMs());
+    scheduler.after(from.lastArrivalMs - scheduler.nowMs, () => {
+      if (this.#isLinked()) arrive();
+      else from.held.push(arrive);
+    });
+  }
+
+  #close(side: Side): void {
+    if (side.isClosed) return;
+    side.isClosed = true;
+    side.giveUp?.cancel();
+    const other = this.#otherThan(side);
+    if (other.isClosed) this.#onClosed();
+    else this.#transmit(side, () => this.#break(other));
+  }
+
+  #break(side: Side): void {
+    if (side.isClosed) return;
+    this.#close(side);
+    side.process?.enter(() => side.onBroken());
+  }
+
+  #isLinked(): boolean {
+    return this.#wire.isLinked(this.caller.machine, this.#callee.machine);
+  }
+
+  #otherThan(side: Side): Side {
+    return side === this.caller ? this.#callee : this.caller;
+  }
+}
+
+function createSide(machine: string, silenceMs: number, process: SimulatedProcess | undefined): Side {
+  return {
+    machine,
+    silenceMs,
+    process,
+    isClosed: false,
+    onBroken: () => undefined,
+    held: [],
+    lastArrivalMs: 0,
+    giveUp: undefined,
+  };
+}
