@@ -8,6 +8,7 @@ import { desiredVmStateCodec } from "./enum-codec.ts";
 import { migrationFromRecord, migrationToRecord } from "./vm-migration-codec.ts";
 import { vmOperationKindFrom } from "./vm-operation-codec.ts";
 import { type DecodeVmSpec, decodeVmSpec, encodeVmSpec } from "./vm-spec-codec.ts";
+import { completionFromRecord, completionToRecord } from "./vm-status-codec.ts";
 
 export function assignmentFromMessage(
   message: AssignmentRecord,
@@ -33,6 +34,7 @@ export function assignmentFromMessage(
     ...(message.isImageShared ? { isImageShared: true } : {}),
     epoch: Number(message.epoch),
     imageDiskBytes: Number(message.imageDiskBytes),
+    ...(message.completion && { completion: completionFromRecord(message.completion) }),
     ...(message.placedTimeMs > 0n && { placedTimeMs: Number(message.placedTimeMs) }),
     ...(message.rootResetTimeMs > 0n && { rootResetTimeMs: Number(message.rootResetTimeMs) }),
     ...(message.migration === undefined ? {} : { migration: migrationFromRecord(message.migration) }),
@@ -65,6 +67,7 @@ export function assignmentToMessage(assignment: VmAssignment): AssignmentRecord 
     isImageShared: assignment.isImageShared === true,
     epoch: BigInt(assignment.epoch),
     imageDiskBytes: BigInt(assignment.imageDiskBytes),
+    completion: assignment.completion && completionToRecord(assignment.completion),
     placedTimeMs: BigInt(Math.round(assignment.placedTimeMs ?? 0)),
     rootResetTimeMs: BigInt(assignment.rootResetTimeMs ?? 0),
     migration: assignment.migration && migrationToRecord(assignment.migration),

@@ -13,6 +13,8 @@ import {
   VmStatusSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import {
+  type CompletionRecord,
+  CompletionRecordSchema,
   type KeptVmRecord,
   KeptVmRecordSchema,
   type VmStatusRecord,
@@ -20,7 +22,15 @@ import {
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { PlacementRefusal } from "#model/vm/vm-placement.ts";
 import { type VmExit, vmExitCauses, MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
-import type { Accelerator, GuestMachine, KeptVm, RuntimeDriver, VmCheck, VmStatus } from "#model/vm/vm.ts";
+import type {
+  Accelerator,
+  GuestMachine,
+  KeptVm,
+  RuntimeDriver,
+  VmCheck,
+  VmCompletion,
+  VmStatus,
+} from "#model/vm/vm.ts";
 import { optionalTimeFromMessage, optionalTimeToMessage, timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { readinessCodec, vmStateCodec } from "./enum-codec.ts";
 import { refusalToMessage } from "./refusal-codec.ts";
@@ -56,6 +66,7 @@ export function vmStatusRecordFromMessage(record: VmStatusRecord): ReportedVmSta
     hasDisks,
     hasSavedMemory,
     ...exits,
+    ...(record.completion && { completion: completionFromRecord(record.completion) }),
     ...(record.volumesKey !== "" && { volumesKey: record.volumesKey }),
     ...(record.setAsideDisks.length === 0 ? {} : { setAsideDisks: record.setAsideDisks.map(setAsideFromRecord) }),
     ...orphan,
@@ -73,11 +84,22 @@ export function vmStatusRecordToMessage(status: ReportedVmStatus): VmStatusRecor
     volumesKey: status.volumesKey ?? "",
     setAsideDisks: status.setAsideDisks?.map(setAsideToRecord) ?? [],
     epoch: BigInt(status.epoch),
+    completion: status.completion && completionToRecord(status.completion),
     orphan: status.orphan && keptVmToMessage(status.orphan),
     instanceId: status.order?.instanceId ?? "",
     sequence: BigInt(status.order?.sequence ?? 0),
     earlierExits: (status.earlierExits ?? []).map(exitToMessage),
   });
+}
+
+export function completionFromRecord(record: CompletionRecord): VmCompletion {
+  const cause = vmExitCauses.find((each) => each === record.cause) ?? "crash";
+  return keepUnknown({ generation: Number(record.generation), cause }, record);
+}
+
+export function completionToRecord(completion: VmCompletion): CompletionRecord {
+  const { generation, cause } = completion;
+  return restoreUnknown(completion, create(CompletionRecordSchema, { generation: BigInt(generation), cause }));
 }
 
 function keptVmFromMessage(message: KeptVmRecord): KeptVm {

@@ -225,8 +225,9 @@ async function provideImage(environment: TransferEnvironment, assignment: VmAssi
  * @throws BlixardError DISK_MISSING
  */
 async function refuseDamagedCopy({ runtime }: TransferEnvironment, assignment: VmAssignment): Promise<void> {
-  const { vmId, vmName, desiredState } = assignment;
-  if (desiredState !== "stopped" || (await runtime.diskSets.readMark(vmId))?.hasRun !== false) return;
+  const { vmId, vmName, desiredState, completion } = assignment;
+  const staysDown = desiredState === "stopped" || completion !== undefined;
+  if (!staysDown || (await runtime.diskSets.readMark(vmId))?.hasRun !== false) return;
   const damage = await runtime.checkCopy(vmId, "start");
   if (damage === undefined) return;
   throw new BlixardError("DISK_MISSING", `the copy of the disks of VM ${vmName} is damaged: ${damage}`, {

@@ -2,7 +2,7 @@
 import type { Moment } from "#base/clock.ts";
 import { cannotBoot, judgeReboot, planRestart } from "#model/vm/restart-policy.ts";
 import { exitMeanings, isCleanExit, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
-import type { VmAssignment, VmState } from "#model/vm/vm.ts";
+import type { VmAssignment, VmCompletion, VmState } from "#model/vm/vm.ts";
 import { enterState, type MachineObservation, type VmObservation } from "./vm-observation.ts";
 
 /** Number of characters that a message quotes from the last output of a guest or its hypervisor. */
@@ -58,8 +58,21 @@ export function guestEnded(
       return {
         ...enterState(ended, plan.kind, plan.reason, describeExit(exit, "it stays stopped"), now.timeMs),
         rest: { kind: "ended", generation },
+        completion: { generation, cause: exit.cause },
       };
   }
+}
+
+/** The VM gets the state in which its guest has ended before it came to this node. */
+export function completedEarlier(observed: VmObservation, completion: VmCompletion, nowMs: number): VmObservation {
+  const { reason, message, errorCode } = exitMeanings[completion.cause];
+  const state = isCleanExit(completion) || isPlannedExit(completion) ? "stopped" : "failed";
+  return {
+    ...enterState(observed, state, reason, `${message}; it stays stopped`, nowMs),
+    errorCode,
+    rest: { kind: "ended", generation: completion.generation },
+    completion,
+  };
 }
 
 /**

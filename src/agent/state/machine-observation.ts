@@ -23,6 +23,7 @@ export function launchBegan(
     consecutiveEnds: byItself ? observed.consecutiveEnds : 0,
     consecutiveReboots: byItself ? observed.consecutiveReboots : 0,
     rest: undefined,
+    completion: undefined,
     errorCode: undefined,
     retryAtMs: undefined,
     failedSteps: 0,

@@ -214,7 +214,9 @@ function planMachine(
 function planStart(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
   const { rest } = observed;
   const cause = isSettled(assignment, observed) ? "recovery" : "operation";
-  if (rest === undefined || rest.generation < assignment.generation) return { kind: "launch", cause };
+  if (rest === undefined || rest.generation < assignment.generation) {
+    return assignment.completion === undefined ? { kind: "launch", cause } : { kind: "settle", state: "stopped" };
+  }
   if (rest.kind === "ended") return { kind: "none", reason: "its guest ended and the restart policy leaves it down" };
   if (nowMs < rest.untilMs) return { kind: "wait", untilMs: rest.untilMs, reason: "pause before the next start" };
   return { kind: "launch", cause };

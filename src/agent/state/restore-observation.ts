@@ -84,6 +84,7 @@ function fromStatus(status: VmStatus, assignment: VmAssignment, now: Moment): Vm
     setAsideDisks: status.setAsideDisks ?? [],
     migrationPauseMs: status.migrationPauseMs,
     rest: restOf(status, now),
+    completion: status.completion,
     removed,
   };
 }

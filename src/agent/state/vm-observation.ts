@@ -14,7 +14,14 @@ import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { VmLimits } from "#model/vm/vm-limits.ts";
 import { transition } from "#model/vm/vm-transitions.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
-import { type ReadinessSource, type SetAsideDisks, SUSPENDED, type VmAssignment, type VmState } from "#model/vm/vm.ts";
+import {
+  type ReadinessSource,
+  type SetAsideDisks,
+  SUSPENDED,
+  type VmAssignment,
+  type VmCompletion,
+  type VmState,
+} from "#model/vm/vm.ts";
 
 export interface MachineObservation {
   readonly instanceId: string;
@@ -89,6 +96,8 @@ export interface VmObservation {
   readonly hasSavedMemory: boolean;
   readonly machine: MachineObservation | undefined;
   readonly rest: Rest | undefined;
+  /** It is still reported when the VM has left the node, because its next node must know it. */
+  readonly completion?: VmCompletion | undefined;
   readonly lastExit: VmExit | undefined;
   readonly errorCode: string | undefined;
   /** Names of the snapshots of its disks, oldest first. */
@@ -166,13 +175,14 @@ export function acknowledge(observed: VmObservation, assignment: VmAssignment): 
  */
 export function requestsLost(observed: VmObservation, assignment: VmAssignment): VmObservation {
   const { generation, restartGeneration } = assignment;
-  const { rest } = observed;
+  const { rest, completion } = observed;
   return {
     ...observed,
     observedGeneration: Math.min(observed.observedGeneration, generation),
     observedRestartGeneration: Math.min(observed.observedRestartGeneration, restartGeneration),
     settledGeneration: Math.min(observed.settledGeneration, generation),
     rest: rest !== undefined && rest.generation > generation ? undefined : rest,
+    completion: completion !== undefined && completion.generation > generation ? undefined : completion,
   };
 }
 

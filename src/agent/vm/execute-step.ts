@@ -5,7 +5,7 @@ import { succeeds } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import type { CopyAtRest } from "#runtime/runtime.ts";
-import { endBeforeLaunch, guestEnded } from "../state/guest-end.ts";
+import { completedEarlier, endBeforeLaunch, guestEnded } from "../state/guest-end.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import {
   launchBegan,
@@ -206,6 +206,9 @@ async function settleVm(context: StepContext, { assignment }: StepOrder, state: 
   const { clock, runtime } = environment;
   // The VM may have come from a lost node, and its copy has brought them along.
   if (assignment.spec.diskCopies > 1) await succeeds(readSnapshots(context));
+  if (assignment.completion !== undefined) {
+    return vm.observe(settle(completedEarlier(vm.life.observed, assignment.completion, clock.now()), assignment));
+  }
   // Only the host knows it for certain: an earlier daemon may have ended before it reported that it saved the memory.
   const isSuspended = await unlessStopped(vm, runtime.isSuspended(vm.life.vmId));
   vm.observe(settle(restStopped(vm.life.observed, assignment, isSuspended, clock.now()), assignment));

@@ -67,6 +67,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
     startTimeMs: machine?.startTimeMs,
     publishedPorts: machine?.publishedPorts ?? [],
     lastExit: observed.lastExit,
+    completion: observed.completion,
     nextRestartTimeMs: rest?.kind === "waiting" ? rest.startTimeMs : undefined,
     errorCode: observed.errorCode,
     snapshots: observed.snapshots,

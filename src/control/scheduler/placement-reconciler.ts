@@ -30,7 +30,7 @@ import { compareAges } from "#store/cache/vm-index.ts";
 import type { ManualSpan, SpanLink, Telemetry } from "#telemetry/port.ts";
 import { commonCpuOf } from "./common-cpu.ts";
 import { createKeptPlanner } from "./kept-planner.ts";
-import { newestOperation, planAssignment } from "./plan-assignment.ts";
+import { completionOn, newestOperation, planAssignment } from "./plan-assignment.ts";
 import { type PlannedMove, planMoves } from "./plan-moves.ts";
 import { joinOutcomes, outcomeOf, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
 import type { PlacementDecision } from "./plan-placements.ts";
@@ -64,6 +64,7 @@ interface Candidate {
   readonly move: PlannedMove | undefined;
   /** On the node that the VM leaves. */
   readonly status: VmStatus | undefined;
+  readonly completion: VmAssignment["completion"];
 }
 
 /** State of the cluster when all waiting VMs were last considered. While it is the same, the refused ones still do not fit. */
@@ -179,7 +180,8 @@ function candidateOf(view: StoreView, vmId: string, move: PlannedMove | undefine
   const vm = view.intents.get(vmId);
   if (vm === undefined || vm.value.desiredState === "deleted") return undefined;
   const status = move && view.status(move.fromNodeId, vmId)?.value;
-  return { vm, previous: view.placements.get(vmId), move, status };
+  const completion = move && completionOn(view, move.fromNodeId, vm.value);
+  return { vm, previous: view.placements.get(vmId), move, status, completion };
 }
 
 function intentsOf(view: StoreView, moves: ReadonlyMap<string, PlannedMove>): readonly VmIntent[] {
@@ -325,7 +327,13 @@ function beginAttempt(
       assignment:
         nodeId === undefined
           ? undefined
-          : { ...planAssignment(intent, span.context, epoch), ...decided.cpu, placedTimeMs: startTimeMs, ...restored },
+          : {
+              ...planAssignment(intent, span.context, epoch),
+              ...decided.cpu,
+              completion: decided.completion,
+              placedTimeMs: startTimeMs,
+              ...restored,
+            },
     },
   };
 }

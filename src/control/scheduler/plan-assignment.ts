@@ -1,8 +1,9 @@
 /** Creates the assignment for a node from the intent and the placement, with the trace context of the cause. Pure. */
 import type { TraceContext } from "#base/trace-context.ts";
-import type { VmAssignment, VmIntent, VmOperation } from "#model/vm/vm.ts";
+import type { VmAssignment, VmCompletion, VmIntent, VmOperation } from "#model/vm/vm.ts";
 import { creationOf } from "#model/vm/vm-history.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 
 /** Stands in for settings that the cluster does not have, or must not send. */
 export const unknownSpec = parseVmSpec({ image: "unknown" });
@@ -32,6 +33,14 @@ export function planAssignment(intent: VmIntent, cause: TraceContext | undefined
     ...(intent.formerVolumes && { formerVolumes: intent.formerVolumes }),
     epoch,
   };
+}
+
+/** A VM takes its completion from node to node, also if one of them is lost before it has reported anything. */
+export function completionOn(view: StoreView, nodeId: string, intent: VmIntent): VmCompletion | undefined {
+  if (intent.desiredState === "stopped") return undefined;
+  const reported = view.status(nodeId, intent.id)?.value.completion;
+  const assigned = view.assignment(nodeId, intent.id)?.value.completion;
+  return [reported, assigned].find((completion) => completion?.generation === intent.generation);
 }
 
 /**

@@ -25,7 +25,7 @@ import type { Versioned } from "#store/records/record-codec.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { commonCpuOf } from "../scheduler/common-cpu.ts";
-import { newestOperation, planAssignment, planOrphanRemoval } from "../scheduler/plan-assignment.ts";
+import { completionOn, newestOperation, planAssignment, planOrphanRemoval } from "../scheduler/plan-assignment.ts";
 import {
   joinOutcomes,
   outcomeOf,
@@ -104,7 +104,8 @@ function planRewrite(view: StoreView, vmId: string): readonly AssignmentWrite[] 
   const assignment = planAssignment(vm.value, newestOperation(vm.value).trace, placement.epoch);
   const { diskCopy, restoredEpoch } = placement;
   const cpu = commonCpuOf(view, vm.value.spec, nodeId);
-  return [{ nodeId, vm, previous, assignment: { ...assignment, ...cpu, diskCopy, restoredEpoch } }];
+  const completion = completionOn(view, nodeId, vm.value);
+  return [{ nodeId, vm, previous, assignment: { ...assignment, ...cpu, completion, diskCopy, restoredEpoch } }];
 }
 
 /** Limits and volumes change without a new generation. The rest stays, so that the node completes the operation that it has. */

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
+import { MAXIMUM_OPERATIONS } from "#model/vm/vm.ts";
 import type { VmSpecInput } from "#model/vm/vm-spec.ts";
 import type { VmDiskInput } from "#model/vm/vm-disk.ts";
 import { createVmRepository } from "#store/repositories/vm-repository.ts";
@@ -77,14 +78,13 @@ describe("admission", () => {
     await assert.rejects(admission.changeVm("resume", { vm: "web", fromDisk: true }), { code: "VM_STATE_CONFLICT" });
   });
 
-  test("resumes a suspended VM from its memory also after it was stopped again", async (t) => {
+  test("resumes a suspended VM from its memory however often it was stopped again", async (t) => {
     const { admission, report } = await createBench(t);
     const { intent } = await admission.createVm({ name: "web", spec: demo });
     await report(intent.id, "running");
     await admission.changeVm("suspend", { vm: "web" });
     await report(intent.id, "stopped", "suspended");
-    await admission.changeVm("stop", { vm: "web" });
-    await admission.changeVm("stop", { vm: "web" });
+    for (let stops = 0; stops < MAXIMUM_OPERATIONS; stops++) await admission.changeVm("stop", { vm: "web" });
     const resumed = await admission.changeVm("resume", { vm: "web", fromDisk: true });
     assert.equal(resumed.intent.desiredState, "running");
     await report(intent.id, "running");

@@ -115,11 +115,11 @@ export const exitMeanings: Readonly<Record<VmExitCause, ExitMeaning>> = {
 };
 
 /** The guest ended as intended: it powered itself off, or its program has completed. */
-export function isCleanExit({ cause }: VmExit): boolean {
+export function isCleanExit({ cause }: Pick<VmExit, "cause">): boolean {
   return cause === "shutdown" || cause === "completed";
 }
 
 /** An operator shut the guest down together with its host or its guardian. Nothing has failed. */
-export function isPlannedExit({ cause }: VmExit): boolean {
+export function isPlannedExit({ cause }: Pick<VmExit, "cause">): boolean {
   return cause === "host_shutdown" || cause === "guardian_stopped";
 }

@@ -69,12 +69,14 @@ export function planIntentChange(current: VmIntent, operation: IntentOperation):
   const { force, purge = false, ...kept } = operation;
   const asksForMore = (force && !current.force) || (purge && current.purgeTimeMs !== undefined);
   if (operation.kind === "delete" && isBeingDeleted(current) && !asksForMore) return current;
+  const suspension = suspensionAfter(current, operation);
   return {
     ...current,
     desiredState: desiredStateAfter(current, operation),
     generation: current.generation + 1,
     restartGeneration: current.restartGeneration + (operation.kind === "restart" ? 1 : 0),
     force,
+    ...(suspension !== current.suspension && { suspension }),
     operations: addOperation(current.operations, kept),
     ...(operation.kind === "delete" && planDeletion(current, purge, operation.timeMs)),
   };
@@ -134,7 +136,7 @@ function desiredStateAfter(current: VmIntent, operation: IntentOperation): Desir
       return "deleted";
     case "resume":
     case "suspend":
-      if (current.desiredState === "stopped" && !mayBeSuspended(current)) break;
+      if (current.desiredState === "stopped" && current.suspension === undefined) break;
       return operation.kind === "resume" ? "running" : "stopped";
     case "pause":
       if (current.desiredState === "stopped") break;
@@ -143,14 +145,11 @@ function desiredStateAfter(current: VmIntent, operation: IntentOperation): Desir
   throw conflict(current, operation, "it should be stopped");
 }
 
-const keepsMemory: ReadonlySet<VmOperation["kind"]> = new Set(["stop", "update", "start", "resume"]);
-
-/**
- * It is stopped, but its node may have its memory: stopping a suspended VM again loses nothing, and neither does a start
- * that fails. Only the node knows whether the guest has run since.
- */
-export function mayBeSuspended({ desiredState, operations }: VmIntent): boolean {
-  return desiredState === "stopped" && operations.find(({ kind }) => !keepsMemory.has(kind))?.kind === "suspend";
+/** Stopping a suspended VM again does not lose its memory, and neither does a start that fails. */
+function suspensionAfter({ suspension }: VmIntent, { kind }: IntentOperation): VmIntent["suspension"] {
+  if (kind === "suspend") return "requested";
+  const keepsMemory = kind === "stop" || kind === "start" || kind === "resume";
+  return keepsMemory && suspension !== undefined ? "earlier" : undefined;
 }
 
 function conflict(current: VmIntent, operation: IntentOperation, reason: string): BlixardError {
@@ -159,8 +158,8 @@ function conflict(current: VmIntent, operation: IntentOperation, reason: string)
 
 /** Also while the node still saves its memory. */
 export function isSuspended({ intent, status }: Vm): boolean {
-  const newest = intent.operations.find(({ kind }) => kind !== "update");
-  return mayBeSuspended(intent) && (newest?.kind === "suspend" || status.reason === SUSPENDED);
+  if (intent.desiredState !== "stopped") return false;
+  return intent.suspension === "requested" || (intent.suspension === "earlier" && status.reason === SUSPENDED);
 }
 
 /** The node itself has reported that no guest runs or is suspended, and none is about to start. */

@@ -5,7 +5,7 @@
  */
 import type { SecretReferences } from "../applied.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import type { VmExit } from "./vm-exit.ts";
+import type { VmExit, VmExitCause } from "./vm-exit.ts";
 import type { VmSpecValues } from "./vm-fields.ts";
 import type { PublishedPort } from "./vm-network.ts";
 import type { VmDiskCopy, VmMigration, VmPlacement } from "./vm-placement.ts";
@@ -98,6 +98,11 @@ export interface VmIntent extends VmSettings {
   readonly networkAddress?: { readonly networkId: string; readonly address: string } | undefined;
   /** The guest has started with the other settings. These replace them when a user starts or restarts the VM. */
   readonly pending?: VmSettings | undefined;
+  /**
+   * `requested`: the last request was to suspend it. `earlier`: it was only started or stopped since. A start can fail, so
+   * only its node knows whether the memory is still saved.
+   */
+  readonly suspension?: "requested" | "earlier" | undefined;
   /** Number of changes of its settings, which do not count for `generation`. Absent: none. */
   readonly updateCount?: number | undefined;
   /** A user has deleted it. Until its volumes are detached, it is only stopped, so it can still start from its copy. */
@@ -117,6 +122,12 @@ export interface VmIntent extends VmSettings {
   readonly restoreJobId?: string | undefined;
 }
 export const MAXIMUM_OPERATIONS = 16;
+
+/** The guest has ended, and its restart policy leaves it down. No node starts it again for this generation. */
+export interface VmCompletion {
+  readonly generation: number;
+  readonly cause: VmExitCause;
+}
 
 /** assign/<node>/<vm>. */
 export interface VmAssignment {
@@ -154,6 +165,8 @@ export interface VmAssignment {
   readonly obsoleteDisks?: readonly number[] | undefined;
   /** The best processor that all suitable nodes can run, for a VM that names none. Absent: the node chooses. */
   readonly commonCpu?: string | undefined;
+  /** The VM has completed this generation before it came to the node. */
+  readonly completion?: VmCompletion | undefined;
   /** When the scheduler chose the node. Absent in the assignments of later operations. */
   readonly placedTimeMs?: number | undefined;
   /** As in `VmIntent`. The node sets the disks aside, and this assignment outlives the VM. */
@@ -206,6 +219,7 @@ export interface VmStatus {
   readonly lastExit: VmExit | undefined;
   /** Earlier exits, newest first. Added by the store. */
   readonly earlierExits?: readonly VmExit[];
+  readonly completion?: VmCompletion | undefined;
   readonly nextRestartTimeMs: number | undefined;
   readonly errorCode: string | undefined;
   /** Names of the snapshots of its disks, oldest first. */

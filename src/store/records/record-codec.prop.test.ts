@@ -77,6 +77,8 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "UserRecord.projects": fc.dictionary(word, role, { maxKeys: 3 }),
   "UserRecord.role": role,
   "VmExit.cause": fc.constantFrom(...vmExitCauses),
+  "CompletionRecord.cause": fc.constantFrom(...vmExitCauses),
+  "VmRecord.suspension": fc.constantFrom("", "requested", "earlier"),
   "VmMove.reason": fc.constantFrom(...vmMoveReasons),
   "VmOperation.kind": fc.constantFrom(...vmOperationKinds),
   "VmRecord.spec": encodedSpec,

@@ -52,6 +52,7 @@ export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec 
     ...(message.isReleasingVolumes && { isReleasingVolumes: true }),
     ...(message.purgeTime && { purgeTimeMs: timeFromMessage(message.purgeTime) }),
     ...(message.formerVolumes.length > 0 && { formerVolumes: message.formerVolumes }),
+    ...((message.suspension === "requested" || message.suspension === "earlier") && { suspension: message.suspension }),
     ...(message.updateCount > 0 && { updateCount: message.updateCount }),
     ...(message.appliedFrom !== "" && { appliedFrom: message.appliedFrom }),
     ...((message.secretReferencesAuthor !== "" || Object.keys(message.secretReferences).length > 0) && {
@@ -82,6 +83,7 @@ export function vmIntentToMessage(intent: VmIntent): VmRecord {
     isReleasingVolumes: intent.isReleasingVolumes === true,
     purgeTime: intent.purgeTimeMs === undefined ? undefined : timeToMessage(intent.purgeTimeMs),
     formerVolumes: [...(intent.formerVolumes ?? [])],
+    suspension: intent.suspension ?? "",
     updateCount: intent.updateCount ?? 0,
     appliedFrom: intent.appliedFrom ?? "",
     secretReferences: { ...intent.secretReferences?.byField },
