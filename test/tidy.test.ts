@@ -77,6 +77,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "trust",
     ...PORTS_OF_NODE,
     "backup/archive.ts",
+    "image",
     "control",
     "peer",
     ...SIGNALS,

@@ -10,9 +10,10 @@ import type { Socket } from "node:net";
 import type { Clock } from "#base/clock.ts";
 import { toBlixardError } from "#base/errors.ts";
 import type { Principal } from "#model/access/principal.ts";
-import type { Telemetry } from "#telemetry/port.ts";
+import type { Logger, Telemetry } from "#telemetry/port.ts";
 import type { CertificateHolder } from "#trust/certificate-holder.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
+import { formatServerAddress } from "#trust/invitation.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import type { ClusterNews } from "./call/call-interceptor.ts";
 import { createCallTelemetry } from "./call/call-telemetry.ts";
@@ -142,8 +143,8 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   ): (socket: Socket) => void {
     const front = createHttpFront<CertifiedPeer>({
       limits,
-      ...(host === undefined ? {} : { host }),
-      ...(tls === undefined ? {} : { tls }),
+      host,
+      tls,
       tunnels: new Map(
         tunnels.map((kind) => [kind.protocol, (encrypted, raw, peer) => gate.admit(kind, encrypted, raw, peer)]),
       ),
@@ -166,33 +167,6 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     return (socket) => front.accept(socket);
   }
 
-  function createTls(
-    { material, watch, identify }: ApiTlsOptions,
-    tunnels: readonly NodeTunnels[] = [],
-  ): TlsFront<CertifiedPeer> {
-    return createTlsFront<CertifiedPeer>({
-      material,
-      watch,
-      otherProtocols: tunnels.map(({ protocol }) => protocol),
-      identify: (certificate) => ({ certificate, ...identify(certificate) }),
-      anonymous: { certificate: undefined, principal: () => ({ kind: "anonymous" }) },
-      refuse(reason, address) {
-        telemetry.logger.warn(
-          "a client certificate was refused",
-          address === undefined ? {} : { "network.peer.address": address },
-          reason,
-        );
-        const error = toBlixardError(reason, "CERTIFICATE_INVALID");
-        return {
-          certificate: undefined,
-          principal() {
-            throw error;
-          },
-        };
-      },
-    });
-  }
-
   async function listenTcp(tcp: ApiTcpOptions): Promise<string> {
     const token = await ensureTokenFile(tcp.tokenFile, () =>
       telemetry.logger.warn(
@@ -208,12 +182,12 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       now: () => clock.now(),
     };
     const accept = createAccept((certified) => createTcpView(token, policy, certified), {
-      tls: tcp.tls && createTls(tcp.tls, tcp.tunnels),
+      tls: tcp.tls && createTls(tcp.tls, tcp.tunnels, telemetry.logger),
       tunnels: tcp.tunnels,
     });
     const listener = await listenOnTcp(tcp, accept);
     listeners.push(listener);
-    return `${tcp.host.includes(":") ? `[${tcp.host}]` : tcp.host}:${listener.port}`;
+    return formatServerAddress({ host: tcp.host, port: listener.port });
   }
 
   async function stopListening(): Promise<void> {
@@ -248,4 +222,28 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       for (const front of fronts) front.destroy();
     },
   };
+}
+
+function createTls(
+  { material, watch, identify }: ApiTlsOptions,
+  tunnels: readonly NodeTunnels[] = [],
+  logger: Logger,
+): TlsFront<CertifiedPeer> {
+  return createTlsFront<CertifiedPeer>({
+    material,
+    watch,
+    otherProtocols: tunnels.map(({ protocol }) => protocol),
+    identify: (certificate) => ({ certificate, ...identify(certificate) }),
+    anonymous: { certificate: undefined, principal: () => ({ kind: "anonymous" }) },
+    refuse(reason, address) {
+      logger.warn("a client certificate was refused", { "network.peer.address": address }, reason);
+      const error = toBlixardError(reason, "CERTIFICATE_INVALID");
+      return {
+        certificate: undefined,
+        principal() {
+          throw error;
+        },
+      };
+    },
+  });
 }

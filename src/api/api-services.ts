@@ -28,7 +28,6 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import { forwardCalls, type ForwardCallsOptions } from "#peer/forward-calls.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { nameCaller } from "./call/forwarded-caller.ts";
 import { type AccessHandlerOptions, createAccessHandler } from "./handlers/access-handler.ts";
 import { type ApplyHandlerOptions, createApplyHandler } from "./handlers/apply-handler.ts";
@@ -69,48 +68,33 @@ import type { ServedService } from "./routes.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { createTrashHandler, type TrashHandlerOptions } from "./handlers/disks/trash-handler.ts";
 
-export interface ApiServicesOptions
-  extends
-    VmHandlerOptions,
-    Omit<GuestHandlerOptions, "cache">,
-    NodeUsageHandlerOptions,
-    Omit<ImageHandlerOptions, "manifests">,
-    Omit<TemplateHandlerOptions, "manifests">,
-    ClusterHandlerOptions,
-    TelemetryHandlerOptions,
-    OrphanHandlerOptions,
-    TrashHandlerOptions,
-    Omit<ConnectionHandlerOptions, "cache">,
-    NodeNetworkHandlerOptions,
-    ObjectHandlerOptions,
-    Omit<BackupHandlerOptions, "cache">,
-    NodeBackupHandlerOptions,
-    Pick<ApplyHandlerOptions, "applyLocks">,
-    Omit<AccessHandlerOptions, "cache">,
-    Omit<MembershipHandlerOptions, "cache">,
-    Pick<NodeHandlerOptions, "nodeAdmission" | "nodeLinks" | "diagnoseNode" | "maximumVmsPerNode" | "imagesAt">,
-    Pick<MachineHandlerOptions, "diagnose" | "tasks" | "peerRights">,
-    ControlPlaneHandlerOptions {
-  readonly manifests: ImageHandlerOptions["manifests"] & TemplateHandlerOptions["manifests"];
-  readonly nodeId: string;
-  /** Guests on this node. `machines` finds those on all nodes. */
-  readonly localMachines: MachineHandlerOptions["machines"];
-  /** Of this node alone; `leaderLoops` has those of the leader. */
-  readonly controlLoops: MachineHandlerOptions["controlLoops"];
-  readonly cache: Pick<WatchCache, "snapshot" | "subscribe" | "waitForRevision" | "outdatedSinceMs">;
-}
+/** Every node needs these options for the methods that are about itself. */
+export type LocalServicesOptions = MachineHandlerOptions &
+  NodeTelemetryHandlerOptions &
+  NodeNetworkHandlerOptions &
+  NodeGuestHandlerOptions &
+  NodeUsageHandlerOptions &
+  NodeBackupHandlerOptions;
 
-export interface AgentServicesOptions
-  extends
-    NodeTelemetryHandlerOptions,
-    NodeNetworkHandlerOptions,
-    NodeGuestHandlerOptions,
-    NodeUsageHandlerOptions,
-    NodeBackupHandlerOptions,
-    Pick<ForwardCallsOptions, "peers" | "servers">,
-    Pick<MachineHandlerOptions, "images" | "diagnose" | "tasks" | "peerRights"> {
-  readonly localMachines: MachineHandlerOptions["machines"];
-}
+export type ApiServicesOptions = LocalServicesOptions &
+  VmHandlerOptions &
+  GuestHandlerOptions &
+  ImageHandlerOptions &
+  TemplateHandlerOptions &
+  ClusterHandlerOptions &
+  TelemetryHandlerOptions &
+  OrphanHandlerOptions &
+  TrashHandlerOptions &
+  ConnectionHandlerOptions &
+  ObjectHandlerOptions &
+  BackupHandlerOptions &
+  ApplyHandlerOptions &
+  AccessHandlerOptions &
+  MembershipHandlerOptions &
+  NodeHandlerOptions &
+  ControlPlaneHandlerOptions;
+
+export type AgentServicesOptions = LocalServicesOptions & Pick<ForwardCallsOptions, "peers" | "servers">;
 
 interface ApiService<S extends DescService = DescService> {
   readonly descriptor: S;
@@ -151,11 +135,7 @@ export const apiServices: readonly ApiService[] = [
     listServers: () => ({ servers: [...servers.all] }),
   })),
   service(ControlPlaneService, createControlPlaneHandler),
-  service(
-    MachineService,
-    (options) => createMachineHandler({ ...options, machines: options.localMachines }),
-    (options) => createMachineHandler({ ...options, machines: options.localMachines, controlLoops: () => [] }),
-  ),
+  service(MachineService, createMachineHandler, createMachineHandler),
   service(NodeGuestService, createNodeGuestHandler, createNodeGuestHandler),
   service(NodeUsageService, createNodeUsageHandler, createNodeUsageHandler),
   service(NodeNetworkService, createNodeNetworkHandler, createNodeNetworkHandler),

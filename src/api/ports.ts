@@ -5,11 +5,10 @@
 import type { DescService } from "@bufbuild/protobuf";
 import type { Client } from "@connectrpc/connect";
 import type { MemberReport } from "#model/cluster/consensus.ts";
-import type { DiskFirmware, ImageManifest, ImageReference, SavedGuest } from "#model/image/image.ts";
 import type { TraceQuery, TraceSummary } from "#model/telemetry/trace-search.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import type { LogPart, LogPiece } from "#model/vm/vm-log.ts";
-import type { GuestSave, GuestState } from "#runtime/runtime.ts";
+import type { GuestState } from "#runtime/runtime.ts";
 import type { VolumeVersion } from "#model/vm/vm-volumes.ts";
 
 /**
@@ -34,60 +33,6 @@ export interface PeerRights {
   needsChunk(nodeId: string, sha256: string): boolean;
   needsVolume(nodeId: string, file: VolumeVersion): boolean;
   sendsGuest(nodeId: string, vmId: string): boolean;
-}
-
-/** Chunks of images on this node. */
-export interface ChunkReader {
-  /** @throws BlixardError IMAGE_CORRUPT if it is missing or damaged */
-  readChunk(sha256: string): Promise<Uint8Array>;
-  /** Of the images whose content is complete here. */
-  keptManifests(): Promise<readonly ImageManifest[]>;
-}
-
-/** Chunks and files on this node: the image store. */
-export interface ImageKeeper extends ChunkReader {
-  /**
-   * The bytes are protected from deletion until the result is disposed of. Do this when the manifest is in the store or
-   * the import has failed.
-   */
-  import(header: ImageHeaderInput, data: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<ImportedImage>;
-  /** Like `import`, for a saved guest. */
-  importTemplate(template: TemplateInput, data: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<ImportedImage>;
-  /** Call it after the manifest was deleted from the store. */
-  remove(image: ImageReference): Promise<void>;
-}
-
-export interface ImportedImage extends Disposable {
-  readonly manifest: ImageManifest;
-  discard(): Promise<void>;
-}
-
-export interface TemplateInput {
-  readonly project: string;
-  readonly name: string;
-  readonly operationId: string;
-  /** Image of the VM that was saved. */
-  readonly base: ImageManifest;
-  readonly guest: SavedGuest;
-  readonly files: GuestSave["files"];
-}
-
-export interface ImageHeaderInput {
-  /** What the quota of the project leaves. Undefined: no limit. */
-  readonly roomBytes?: number | undefined;
-  readonly project: string;
-  readonly name?: string | undefined;
-  readonly files?: readonly {
-    readonly role?: string | undefined;
-    readonly sizeBytes?: number | bigint | undefined;
-    readonly sha256?: string | undefined;
-    readonly sha512?: string | undefined;
-    readonly firmware?: DiskFirmware | undefined;
-    readonly containerImage?: string | undefined;
-  }[];
-  readonly commandLine?: string | undefined;
-  readonly guestAgent?: boolean | undefined;
-  readonly operationId: string;
 }
 
 /** Traces on this node: the span recorder. */

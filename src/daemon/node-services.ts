@@ -1,5 +1,5 @@
 /** What the node answers on its API in its present role. `start-api.ts` puts the listeners in front of it. */
-import { createAgentServices } from "#api/api-services.ts";
+import { createAgentServices, type LocalServicesOptions } from "#api/api-services.ts";
 import type { ClusterNews } from "#api/call/call-interceptor.ts";
 import type { ServedService } from "#api/routes.ts";
 import type { ImageStore } from "#image/image-store.ts";
@@ -17,11 +17,8 @@ export function createNodeServices(
   { identity, clock, telemetry }: StartEnvironment,
   { link, images, ...node }: ServiceParts,
 ): readonly ServedService[] {
-  if (link.server !== undefined) return link.server.services(node);
   const { agent } = node;
-  return createAgentServices({
-    peers: link.peers,
-    servers: link.servers,
+  const local: LocalServicesOptions = {
     nodeId: identity.nodeId,
     localMachines: agent,
     guests: agent,
@@ -37,7 +34,9 @@ export function createNodeServices(
     traces: telemetry.traces,
     logLevel: telemetry,
     cardinality: createCardinalityReader(telemetry, () => agent.vms.length),
-  });
+  };
+  if (link.server !== undefined) return link.server.services(local, node.ownAddress);
+  return createAgentServices({ ...local, peers: link.peers, servers: link.servers });
 }
 
 export function readClusterNews({ link, ownAddress }: Pick<ServiceParts, "link" | "ownAddress">): ClusterNews {

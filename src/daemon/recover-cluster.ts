@@ -15,9 +15,10 @@ import { checkSnapshot, restoreSnapshot, type SnapshotSummary } from "#store/sna
 import type { Logger } from "#telemetry/port.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { parseServerAddress } from "#trust/invitation.ts";
-import { readIntactTrustMaterial, trustFilesIn } from "#trust/trust-material.ts";
+import { readIntactTrustMaterial } from "#trust/trust-material.ts";
 import { readServers } from "./files/cluster-place.ts";
 import { ensureDataDirectory, ensureNodeIdentity, lockDataDirectory } from "./files/data-directory.ts";
+import { ownTrustFiles } from "./files/tls-files.ts";
 import { ensureRunDirectory } from "./guardian-program.ts";
 import { isNodeAt } from "./cluster/refuse-copy.ts";
 
@@ -99,7 +100,7 @@ async function refuseSecondCluster(
   clock: Clock,
 ): Promise<void> {
   const { dataDir } = config.node;
-  const material = await readIntactTrustMaterial(trustFilesIn(join(dataDir, "trust"), "node"));
+  const material = await readIntactTrustMaterial(ownTrustFiles(dataDir, "node"));
   if (material === undefined) return;
   const servers = await readServers(dataDir);
   for (const server of servers) {

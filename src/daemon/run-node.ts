@@ -7,18 +7,9 @@ import type { Config } from "#config/config.ts";
 import { succeeds } from "#base/waiting.ts";
 import { notifyServiceManager, type ServiceState } from "#process/service-manager.ts";
 import { loadLibrary } from "#trust/x509.ts";
-import { startNode } from "./start-node.ts";
+import { startNode, type StartNodeOptions } from "./start-node.ts";
 
-export interface RunNodeOptions {
-  readonly version: string;
-  /** Warnings about the configuration. Logged once telemetry runs. */
-  readonly warnings: readonly string[];
-  /** `TOKEN@HOST:PORT` of the cluster to join. */
-  readonly invitation?: string | undefined;
-  /** The configuration does not set the API's address. */
-  readonly choosesBind: boolean;
-  /** Aborted to stop the node, or its start. */
-  readonly signal: AbortSignal;
+export interface RunNodeOptions extends Omit<StartNodeOptions, "config"> {
   /** Ends the process without waiting for anything. */
   readonly endAtOnce: () => void;
 }
@@ -30,12 +21,12 @@ const STOP_LIMIT_MS = 45_000;
  * Resolves with the exit code when the node has stopped: 0, or 3 if it did not stop cleanly.
  * @throws BlixardError if it cannot start; then no part is left running
  */
-export async function runNode(config: Config, { invitation, endAtOnce, ...rest }: RunNodeOptions): Promise<number> {
+export async function runNode(config: Config, { endAtOnce, ...rest }: RunNodeOptions): Promise<number> {
   const { signal } = rest;
   const onSignal = (): void => void setTimeout(endAtOnce, config.api.drainTimeoutMs + STOP_LIMIT_MS).unref();
   signal.addEventListener("abort", onSignal);
   try {
-    const node = signal.aborted ? undefined : await startNode({ ...rest, invitation, config });
+    const node = signal.aborted ? undefined : await startNode({ ...rest, config });
     if (node === undefined) return 0;
     process.stdout.write(`${node.readyLine}\n`);
     await notify("ready", node.readyLine);

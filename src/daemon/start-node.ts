@@ -22,6 +22,7 @@ import { unlessAborted } from "#base/waiting.ts";
 import { findCacheDir } from "#config/paths.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { readIdentity } from "#process/identity.ts";
+import { type ReadinessCheck, readinessOf } from "#telemetry/http/readiness.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { readMachineAddresses } from "./addresses/advertised-address.ts";
 import { ensureDataDirectory, ensureNodeIdentity, lockDataDirectory } from "./files/data-directory.ts";
@@ -39,7 +40,7 @@ import { inspectHost } from "./agent/inspect-host.ts";
 import { keepUsage } from "./agent/keep-usage.ts";
 import { type AgentParts, startAgent, type StartedAgent } from "./agent/start-agent.ts";
 import { preparePortForwarding } from "./agent/start-port-forwarding.ts";
-import { createReadinessBoard, startObservability, type Observability } from "./telemetry/start-observability.ts";
+import { startObservability, type Observability } from "./telemetry/start-observability.ts";
 import { startImages } from "./agent/start-images.ts";
 import { type ClusterLink, linkToCluster } from "./cluster/cluster-link.ts";
 import { learnClusterId } from "./server/start-store.ts";
@@ -51,15 +52,16 @@ import { startRuntime } from "./agent/start-runtime.ts";
 export interface StartNodeOptions {
   readonly config: Config;
   readonly version: string;
+  /** These warnings about the configuration are logged once telemetry runs. */
   readonly warnings: readonly string[];
   /**
    * `TOKEN@HOST:PORT` of the cluster to join. If the node belongs to it already, the token is only used if the node has no
    * valid certificate.
    */
-  readonly invitation: string | undefined;
+  readonly invitation?: string | undefined;
   /** The configuration does not set the API's address. */
   readonly choosesBind: boolean;
-  /** Aborts the start. */
+  /** It is aborted when the node must stop, which also cancels the start. */
   readonly signal: AbortSignal;
 }
 
@@ -77,10 +79,10 @@ export async function startNode(options: StartNodeOptions): Promise<RunningNode 
     const { choosesBind, invitation } = options;
     const config = choosesBind ? await bindWhereClusterReaches(options.config, invitation) : options.config;
     const environment = await prepareHost({ ...options, config }, lifecycle, clock);
-    const board = createReadinessBoard();
-    board.waitingFor("node", "the node is starting");
+    let check: ReadinessCheck = { name: "node", ready: false, message: "the node is starting" };
+    const readiness = () => readinessOf([check]);
     const known = createKnownNodesBoard();
-    const observability = await startObservability({ ...environment, board, knownNodes: known.read }, lifecycle);
+    const observability = await startObservability({ ...environment, readiness, knownNodes: known.read }, lifecycle);
     const { telemetry } = observability;
     const crashes = await reportCrashes({ ...environment, telemetry }, lifecycle);
     for (const warning of options.warnings) telemetry.logger.warn(warning);
@@ -97,7 +99,7 @@ export async function startNode(options: StartNodeOptions): Promise<RunningNode 
       },
     );
     await crashes.forgetEarlier();
-    board.done("node");
+    check = { name: "node", ready: true };
     state.set("ready");
     const durationMs = clock.monotonicMs() - startedMs;
     telemetry.tracing.run(context, () =>
@@ -108,7 +110,7 @@ export async function startNode(options: StartNodeOptions): Promise<RunningNode 
       }),
     );
     const stop = async (): Promise<readonly StopFailure[]> => {
-      board.waitingFor("node", "the node is stopping");
+      check = { name: "node", ready: false, message: "the node is stopping" };
       state.set("stopping");
       await endpointsFile.remove();
       const failures = await lifecycle.stop();
@@ -187,7 +189,7 @@ async function startParts(
   const link = await linkToCluster(environment, lifecycle);
   const images = await startImages(environment, link, lifecycle);
   // Waits for both before reporting an error, because started parts must be registered to be stopped.
-  const [roleResult, runtimeResult] = await Promise.allSettled([
+  const starts = [
     tracing.span(nodeStartStore, { attributes }, async (span) => {
       const started = await keepRole(environment, { link, images }, lifecycle, signal);
       span.setAttributes(describeStore(base.config, link));
@@ -198,10 +200,9 @@ async function startParts(
       span.setAttributes(describeRuntime(started));
       return started;
     }),
-  ]);
-  if (roleResult.status === "rejected") throw roleResult.reason;
-  if (runtimeResult.status === "rejected") throw runtimeResult.reason;
-  const [role, nodeRuntime] = [roleResult.value, runtimeResult.value];
+  ] as const;
+  await Promise.allSettled(starts);
+  const [role, nodeRuntime] = await Promise.all(starts);
   signal.throwIfAborted();
   const onGrant = (grant: LeaseGrant): void => {
     link.follow(grant);

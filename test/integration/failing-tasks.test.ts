@@ -16,7 +16,7 @@ async function startCluster(context: TestContext): Promise<ProjectScene> {
   const { tasks } = createMemoryTelemetry();
   const scene: ProjectScene = await startProjects(context, {
     nodeClient(service, nodeId) {
-      const unused = { machines: noMachines, traces: traceReaderOf(new Map()), diagnose: noDiagnosis };
+      const unused = { localMachines: noMachines, traces: traceReaderOf(new Map()), diagnose: noDiagnosis };
       const handler = createMachineHandler({
         ...unused,
         images: scene.api.images,

@@ -250,7 +250,7 @@ test("servers report how many VMs each service has, and how full each network is
   const { api, succeed } = await prepareShop(context);
   await succeed("vm create web-2 --image demo --network shop --label app=web");
   await succeed("service create web --network shop --select app=web --port 80");
-  using _ = observeCluster(api);
+  using _ = observeCluster(api.cache, api.telemetry);
   await api.telemetry.collect();
   const series = api.telemetry.series(networkServiceMemberCount);
   const counts = series.map(({ attributes, value }) => [attributes["blixard.service.member.state"], value]);

@@ -16,7 +16,7 @@ test("the snapshots of a VM are changed and listed on its node", async () => {
   const there = await createRuntimeWithDisks(clock, "vm-1");
   const handler = createMachineHandler({
     diagnose: () => assert.fail("no doctor is needed"),
-    machines: { ...noMachines, listSnapshots: there.listSnapshots, changeSnapshots: there.changeSnapshots },
+    localMachines: { ...noMachines, listSnapshots: there.listSnapshots, changeSnapshots: there.changeSnapshots },
     traces: traceReaderOf(new Map()),
     images: { keptManifests: async () => [], readChunk: () => Promise.reject(new Error("not asked for here")) },
     controlLoops: () => [],

@@ -12,6 +12,7 @@ import { describePrincipal } from "#model/access/principal.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import type { Logger } from "#telemetry/port.ts";
+import { changeFirst } from "./call-project.ts";
 import type { Call } from "./call.ts";
 import { fieldsOf, textOf } from "./request-attributes.ts";
 
@@ -39,9 +40,10 @@ export function beginAudit(logger: Logger, call: Call | undefined, request: Call
   let first: MessageShape<DescMessage> | undefined;
   // These streams count as accepted when they begin.
   const atOnce = request.method.methodKind === "bidi_streaming" || call.rules.unrepeatable;
-  const messages = observeFirst(request.message, (message) => {
+  const messages = changeFirst(request.message, (message) => {
     first = message;
     if (atOnce) recordAudit(logger, call, message);
+    return message;
   });
   return {
     request: { ...request, message: messages },
@@ -88,18 +90,6 @@ function auditDenial(
     "blixard.grpc.listener": caller.listener,
     "network.peer.address": peerAddress,
   });
-}
-
-async function* observeFirst(
-  messages: AsyncIterable<MessageShape<DescMessage>>,
-  note: (message: MessageShape<DescMessage>) => void,
-): AsyncGenerator<MessageShape<DescMessage>> {
-  let isFirst = true;
-  for await (const message of messages) {
-    if (isFirst) note(message);
-    isFirst = false;
-    yield message;
-  }
 }
 
 function recordAudit(logger: Logger, call: Call, request: MessageShape<DescMessage> | undefined): void {

@@ -10,7 +10,7 @@ import { unlessAborted } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { digestOf, notSigned } from "#trust/call-proof.ts";
 import { beginAudit } from "./audit.ts";
-import { changeFirst, enterProject, type ProjectDirectory } from "./call-project.ts";
+import { changeRequest, enterProject, type ProjectDirectory } from "./call-project.ts";
 import { callKey, type Call } from "./call.ts";
 import { writeDataTime } from "#wire/data-time.ts";
 import { writeRefusedKeysHeader, writeServersHeader } from "#wire/servers-header.ts";
@@ -83,7 +83,7 @@ export function createCallInterceptor(
   return (next) => async (request) => {
     const call = request.contextValues.get(callKey);
     if (call !== undefined) call.reachedHandler = true;
-    if (!request.stream) annotate(call, request.message);
+    if (!request.stream) call?.span?.setAttributes(describeRequest(request.message));
     try {
       const audit = beginAudit(logger, call, enterProject(checkSigned(request, call), call, projects?.()));
       const response = await unlessAborted(next(withPace(audit.request, call)), request.signal);
@@ -113,13 +113,7 @@ function checkSigned(request: UnaryRequest | StreamRequest, call: Call | undefin
     if (digestOf(request.method.input, message) === signedDigest) return message;
     throw notSigned(forwardedBy);
   }
-  return request.stream
-    ? { ...request, message: changeFirst(request.message, check) }
-    : { ...request, message: check(request.message) };
-}
-
-function annotate(call: Call | undefined, message: MessageShape<DescMessage>): void {
-  call?.span?.setAttributes(describeRequest(message));
+  return changeRequest(request, check);
 }
 
 function isMissing(error: unknown): error is BlixardError {

@@ -55,9 +55,7 @@ export function enterProject(request: CallRequest, call: Call | undefined, proje
     if (belongsTo(call, call.selection)) call.span?.setAttributes({ "blixard.project.name": project });
     return Object.assign(message, { project });
   };
-  return request.stream
-    ? { ...request, message: changeFirst(request.message, enter) }
-    : { ...request, message: enter(request.message) };
+  return changeRequest(request, enter);
 }
 
 /** Why a call that has begun must end, now that its caller has other roles. */
@@ -123,6 +121,13 @@ function mayLess(now: Principal, before: Principal): boolean {
 
 function rolesChanged(): BlixardError {
   return new BlixardError("PERMISSION_DENIED", "your roles have changed during the call", { hint: "Try again." });
+}
+
+/** Changes the only message of a request, or the first one of a stream. */
+export function changeRequest(request: CallRequest, change: (message: Message) => Message): CallRequest {
+  return request.stream
+    ? { ...request, message: changeFirst(request.message, change) }
+    : { ...request, message: change(request.message) };
 }
 
 export async function* changeFirst(

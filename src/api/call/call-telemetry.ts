@@ -12,7 +12,7 @@ import { rpcServer } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { describePrincipal } from "#model/access/principal.ts";
 import type { CounterCell, HistogramCell, ManualSpan, Telemetry, UpDownCounterCell } from "#telemetry/port.ts";
-import type { Call, ListenerKind, RejectionReason, RpcSystem } from "./call.ts";
+import { type Call, isStream, type ListenerKind, type RejectionReason, type RpcSystem } from "./call.ts";
 import { isServerFailure, statusNameOf } from "./errors.ts";
 import type { SpanPlace } from "./trace-headers.ts";
 
@@ -136,16 +136,15 @@ export function createCallTelemetry({ metrics, tracing }: Telemetry, monotonicMs
     },
     measure(call) {
       const cells = cellsOf(call.system, call.rpcMethod);
-      const isStream = call.method !== undefined && call.method.methodKind !== "unary";
       const startMs = monotonicMs();
       cells.callActive.add(1);
-      if (isStream) cells.streamActive.add(1);
+      if (isStream(call.method)) cells.streamActive.add(1);
       return {
         requestSize: (bytes) => cells.requestSize.record(bytes),
         responseSize: (bytes) => cells.responseSize.record(bytes),
         end() {
           cells.callActive.add(-1);
-          if (isStream) cells.streamActive.add(-1);
+          if (isStream(call.method)) cells.streamActive.add(-1);
           const status = call.failure === undefined ? "OK" : statusNameOf(call.failure);
           const seconds = (monotonicMs() - startMs) / 1000;
           for (const cell of durationsOf(call, cells, status)) cell.record(seconds, call.span?.context);

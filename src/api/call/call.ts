@@ -68,6 +68,10 @@ export interface Refusal {
   readonly error: BlixardError;
 }
 
+export function isStream(method: DescMethod | undefined): boolean {
+  return method !== undefined && method.methodKind !== "unary";
+}
+
 export function principalOf(values: ContextValues): Principal {
   return values.get(callKey)?.latestPrincipal ?? { kind: "anonymous" };
 }

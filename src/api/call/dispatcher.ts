@@ -8,12 +8,12 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { createTurnQueue } from "#base/turns.ts";
 import { describePrincipal, maySee } from "#model/access/principal.ts";
-import { FORMER_SERVER_MS } from "#model/cluster/consensus.ts";
 import type { ManualSpan, Telemetry } from "#telemetry/port.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
+import { type ActiveCalls, createActiveCalls, shuttingDown } from "./active-calls.ts";
 import { answerCall, type AnswerLimits, type Exchange } from "./answer-call.ts";
 import { createDenialAudit } from "./audit.ts";
-import type { Call, Caller, Refusal, RejectionReason } from "./call.ts";
+import { type Call, type Caller, isStream, type Refusal, type RejectionReason } from "./call.ts";
 import { recheckProject } from "./call-project.ts";
 import { type CallShareLimits, createCallShares } from "./call-shares.ts";
 import { type CallTelemetry, OTHER_METHOD } from "./call-telemetry.ts";
@@ -47,38 +47,24 @@ export interface ListenerView {
   identify(request: HttpRequest, rules: CallRules): { readonly caller: Caller; readonly refusal: Refusal | undefined };
 }
 
-export interface Dispatcher {
+export interface Dispatcher extends Pick<ActiveCalls, "drain" | "recheckCallers" | "abort" | "idle"> {
   /** Returns who has called. */
   dispatch(view: ListenerView, request: HttpRequest, response: HttpResponse): Caller;
   /** Whether only servers may make this call. */
   isForServers(request: HttpRequest): boolean;
   /** See `ApiServer.replaceServices`. */
   replaceRoutes(routes: DispatcherRoutes): Promise<void>;
-  /** Refuses new calls, and ends streams that would not end by themselves. */
-  drain(): void;
-  /** Ends calls that would be refused now. Short ones whose handler runs end normally: one may be the change itself. */
-  recheckCallers(): void;
-  /** Aborts the remaining calls. */
-  abort(): void;
-  /** Resolves when the present calls have ended. */
-  idle(): Promise<void>;
 }
 
 const MAXIMUM_METHOD_LENGTH = 128;
 
 export function createDispatcher(options: DispatcherOptions): Dispatcher {
-  const { telemetry, callTelemetry, limits } = options;
+  const { telemetry, limits } = options;
+  const active = createActiveCalls();
+  const serve = createCallServer(options);
   let table = createTable(options.routes);
-  /** The promises resolve when the calls have ended. */
-  const active = new Map<Call, Promise<void>>();
-  /** Calls that began before the routes were last replaced. */
-  const outlasting = new WeakSet<Call>();
   const shares = createCallShares(limits);
   const traffic = createGuestTraffic(options.clock);
-  const auditDenial = createDenialAudit(telemetry.logger, () => options.clock.monotonicMs());
-  const turns = createTurnQueue(options.clock);
-  const heartbeatTurns = createTurnQueue(options.clock);
-  let draining = false;
 
   /** Reserves a slot in the caller's share, or returns why there is none. */
   function findPlace(
@@ -86,7 +72,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     address: string | undefined,
     method: DescMethod | undefined,
   ): Disposable | Refusal {
-    if (draining) return { reason: "shutting_down", error: shuttingDown() };
+    if (active.isDraining()) return { reason: "shutting_down", error: shuttingDown() };
     try {
       return shares.enter(caller, address, { isStream: isStream(method), isForGuest: carriesGuestTraffic(method) });
     } catch (error) {
@@ -140,36 +126,6 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     return { exchange: { call, handler, request, response }, place: isRefused ? undefined : place };
   }
 
-  async function serve(exchange: Exchange): Promise<void> {
-    const { call, request } = exchange;
-    const measurement = callTelemetry.measure(call);
-    // After a restart of this server, thousands of nodes register and ask for their VMs. Heartbeats, which are not traced,
-    // overtake them: otherwise, nodes would count as lost. After a pause, these can be many, too.
-    await (call.rules.traced || call.method?.methodKind === "server_streaming" ? turns : heartbeatTurns).enter();
-    const span = isTraced(call) ? startSpan(call, request) : undefined;
-    call.span = span;
-    // A call without a span must not run in the span of the code that opened the listener.
-    await telemetry.tracing.run(span?.context, () => answerCall(exchange, measurement, limits));
-    measurement.end();
-    const rejection = rejectionOf(call);
-    if (rejection !== undefined) callTelemetry.rejected(rejection);
-    if (rejection === "auth" && isWorthRecording(call)) auditDenial(call);
-    if (span !== undefined) callTelemetry.endSpan(span, call);
-  }
-
-  function startSpan(call: Call, request: HttpRequest): ManualSpan {
-    const isKnown = call.caller.principal.kind !== "anonymous";
-    const incoming = telemetry.tracing.extract(
-      { get: (name) => headerOf(request, name), names: () => Object.keys(request.headers) },
-      isKnown ? "known" : "stranger",
-    );
-    const place = planSpanPlace(incoming, isKnown, headerOf(request, SAMPLING_HEADER));
-    const { remoteAddress, remotePort } = request.socket;
-    const authority = headerOf(request, ":authority") ?? headerOf(request, "host");
-    const peer = { listener: call.caller.listener, address: remoteAddress, port: remotePort, authority };
-    return callTelemetry.startSpan(call, place, peer, pathOf(request).slice(1, MAXIMUM_METHOD_LENGTH + 1));
-  }
-
   return {
     dispatch(view, request, response) {
       response.on("error", () => undefined);
@@ -184,51 +140,55 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
           place?.[Symbol.dispose]();
           active.delete(call);
         });
-      active.set(call, served);
+      active.add(call, served);
       return call.caller;
     },
     isForServers: (request) => table.handlers.get(pathOf(request))?.rules.requiredRole === "server",
-    async replaceRoutes(routes) {
+    replaceRoutes(routes) {
       table = createTable(routes);
-      // Health checks and reflection use no part of the node, and a load balancer's watch never ends.
-      const earlier = [...active].filter(([{ rpcMethod }]) => rpcMethod.startsWith("blixard."));
-      for (const [call] of earlier) {
-        const isForServer = call.rules.requiredRole === "node" && routes.forwardedPaths.has(`/${call.rpcMethod}`);
-        if (isForServer && isStream(call.method)) call.abort.abort(noLongerServer());
-      }
-      // Otherwise, one open watch would keep the store client and the cache of every later period as a server.
-      const replaced = earlier.filter(([call]) => !outlasting.has(call));
-      for (const [call] of replaced) outlasting.add(call);
-      // A former server loses the store after a while. Its watches would then fall silent, so their callers must move on.
-      const endWatches = (): void => {
-        for (const [{ method, rules, rpcMethod, abort }] of replaced) {
-          const follows = method?.methodKind === "server_streaming" && !rules.slow && rules.requiredRole !== "public";
-          if (follows && routes.forwardedPaths.has(`/${rpcMethod}`)) abort.abort(noLongerServer());
-        }
-      };
-      const timer = setTimeout(endWatches, FORMER_SERVER_MS).unref();
-      await Promise.all(replaced.map(([, served]) => served));
-      clearTimeout(timer);
+      return active.outlast(routes.forwardedPaths);
     },
-    drain() {
-      draining = true;
-      for (const call of active.keys()) {
-        const kind = call.method?.methodKind;
-        if (kind === "server_streaming" || kind === "bidi_streaming" || call.rules.unrepeatable)
-          call.abort.abort(shuttingDown());
-      }
-    },
-    recheckCallers() {
-      for (const call of active.keys()) {
-        const lasts = isStream(call.method) || call.rules.unrepeatable || call.rules.slow || !call.reachedHandler;
-        const refusal = call.refusal === undefined && lasts ? call.recheck() : undefined;
-        if (refusal !== undefined) call.abort.abort(refusal.error);
-      }
-    },
-    abort() {
-      for (const call of active.keys()) call.abort.abort(shuttingDown());
-    },
-    idle: async () => void (await Promise.all(active.values())),
+    drain: active.drain,
+    recheckCallers: active.recheckCallers,
+    abort: active.abort,
+    idle: active.idle,
+  };
+}
+
+/** Returns a function that answers a call in its turn, and records its span, its metrics and its denial. */
+function createCallServer({ telemetry, callTelemetry, limits, clock }: DispatcherOptions) {
+  const auditDenial = createDenialAudit(telemetry.logger, () => clock.monotonicMs());
+  const turns = createTurnQueue(clock);
+  const heartbeatTurns = createTurnQueue(clock);
+
+  function startSpan(call: Call, request: HttpRequest): ManualSpan {
+    const isKnown = call.caller.principal.kind !== "anonymous";
+    const incoming = telemetry.tracing.extract(
+      { get: (name) => headerOf(request, name), names: () => Object.keys(request.headers) },
+      isKnown ? "known" : "stranger",
+    );
+    const place = planSpanPlace(incoming, isKnown, headerOf(request, SAMPLING_HEADER));
+    const { remoteAddress, remotePort } = request.socket;
+    const authority = headerOf(request, ":authority") ?? headerOf(request, "host");
+    const peer = { listener: call.caller.listener, address: remoteAddress, port: remotePort, authority };
+    return callTelemetry.startSpan(call, place, peer, pathOf(request).slice(1, MAXIMUM_METHOD_LENGTH + 1));
+  }
+
+  return async (exchange: Exchange): Promise<void> => {
+    const { call, request } = exchange;
+    const measurement = callTelemetry.measure(call);
+    // After a restart of this server, thousands of nodes register and ask for their VMs. Heartbeats, which are not traced,
+    // overtake them: otherwise, nodes would count as lost. After a pause, these can be many, too.
+    await (call.rules.traced || call.method?.methodKind === "server_streaming" ? turns : heartbeatTurns).enter();
+    const span = isTraced(call) ? startSpan(call, request) : undefined;
+    call.span = span;
+    // A call without a span must not run in the span of the code that opened the listener.
+    await telemetry.tracing.run(span?.context, () => answerCall(exchange, measurement, limits));
+    measurement.end();
+    const rejection = rejectionOf(call);
+    if (rejection !== undefined) callTelemetry.rejected(rejection);
+    if (rejection === "auth" && isWorthRecording(call)) auditDenial(call);
+    if (span !== undefined) callTelemetry.endSpan(span, call);
   };
 }
 
@@ -272,19 +232,9 @@ function isDenial({ selection, caller, latestPrincipal, rules }: Call, status: s
   return isHidden || status === "UNAUTHENTICATED" || (isCheckedLate && status === "PERMISSION_DENIED");
 }
 
-function isStream(method: DescMethod | undefined): boolean {
-  return method !== undefined && method.methodKind !== "unary";
-}
-
 function unknownMethod(path: string): Refusal {
   const error = new BlixardError("UNIMPLEMENTED", `the node has no method ${JSON.stringify(path.slice(0, 128))}`, {
     hint: "Check that client and node have the same version. gRPC reflection lists the methods of the node.",
   });
   return { reason: "invalid", error };
 }
-
-const shuttingDown = (): BlixardError =>
-  new BlixardError("SHUTTING_DOWN", "the node is shutting down", { hint: "Try again when it is back." });
-
-const noLongerServer = (): BlixardError =>
-  new BlixardError("SHUTTING_DOWN", "the node is no longer a server", { hint: "Call another server." });

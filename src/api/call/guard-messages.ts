@@ -71,12 +71,8 @@ export async function* guardMessages(
 }
 
 /** Undefined if it cannot be decompressed within the limit. Connect then reports the same problem. */
-async function unpack(message: Buffer, maximumBytes: number): Promise<Buffer | undefined> {
-  try {
-    return await gunzip(message, { maxOutputLength: maximumBytes });
-  } catch {
-    return undefined;
-  }
+function unpack(message: Buffer, maximumBytes: number): Promise<Buffer | undefined> {
+  return gunzip(message, { maxOutputLength: maximumBytes }).catch(() => undefined);
 }
 
 interface ByteReader {

@@ -140,7 +140,9 @@ const wireTypes: ReadonlyMap<ScalarType | undefined, WireType> = new Map([
   [ScalarType.SFIXED32, 5],
 ]);
 
-const [QUOTE, BACKSLASH, COMMA] = [0x22, 0x5c, 0x2c];
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
+const COMMA = 0x2c;
 const OPENING: ReadonlySet<number> = new Set([0x5b, 0x7b]);
 const CLOSING: ReadonlySet<number> = new Set([0x5d, 0x7d]);
 
@@ -150,7 +152,9 @@ export function checkJsonMessage(bytes: Buffer): void {
     throw tooLarge(`as JSON it may have at most ${messageLimits.jsonBytes} bytes`);
   }
   const strings = createStringReader(bytes);
-  let [elements, depth, digits] = [0, 0, 0];
+  let elements = 0;
+  let depth = 0;
+  let digits = 0;
   for (let position = 0; position < bytes.length; position++) {
     const byte = bytes[position] ?? 0;
     digits = isDigit(byte) ? digits + 1 : 0;
@@ -180,7 +184,8 @@ function createStringReader(bytes: Buffer): { endOf(start: number): number } {
     const stride = messageLimits.jsonDigits / 2;
     for (let position = start + stride; position < end; position += stride) {
       if (!isDigit(bytes[position])) continue;
-      let [first, last] = [position, position];
+      let first = position;
+      let last = position;
       while (first > start && isDigit(bytes[first - 1])) first--;
       while (last < end && isDigit(bytes[last])) last++;
       if (last - first > messageLimits.jsonDigits) throw tooManyDigits();

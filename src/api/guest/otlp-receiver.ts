@@ -78,7 +78,8 @@ const IDLE_TIMEOUT_MS = 15 * 60_000;
 export function createOtlpReceiver({ inlet, bytesPerSecond, clock, tasks }: OtlpReceiverOptions): OtlpReceiver {
   const readRate = READ_FACTOR * bytesPerSecond;
   const reading = createTokenBucket(READ_BURST_SECONDS * readRate, readRate, () => clock.monotonicMs());
-  let [heldBytes, openRequests] = [0, 0];
+  let heldBytes = 0;
+  let openRequests = 0;
   const front = createHttpFront({
     limits: {
       maximumConnections: 16,

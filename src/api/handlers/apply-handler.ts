@@ -53,7 +53,9 @@ export function createApplyHandler(options: ApplyHandlerOptions): ServiceImpl<ty
       objects,
       deleteImage: (image, signal) => deleteImage({ ...image, operationId: "" }, signal),
     },
-    ...{ locks: applyLocks, cache, clock },
+    locks: applyLocks,
+    cache,
+    clock,
   });
 
   async function answer({ steps, problems, targets, unchanged, appliedFrom, prunedVmIds }: Plan, signal: AbortSignal) {
@@ -112,7 +114,8 @@ async function readInput(
   const wrongOrder = (): BlixardError =>
     invalid("header", "it must be the first message, and only that", "Send the header, then the declarations.");
   const declarations: Declaration[] = [];
-  let [first, bytes] = [undefined as DiffRequest | ApplyRequest | undefined, 0];
+  let first = undefined as DiffRequest | ApplyRequest | undefined;
+  let bytes = 0;
   for await (const request of requests) {
     const { message } = request;
     if (message.case !== (first === undefined ? "header" : "declarations")) throw wrongOrder();

@@ -48,28 +48,13 @@ const BYTES_PER_MESSAGE = 2 ** 20;
 const CONCURRENT_REPORTS = 8;
 const INSTANCE_ID = /^[\w-]{1,64}$/;
 
-export function createControlPlaneHandler({
-  controlPlaneFor,
-  telemetry,
-  clock,
-}: ControlPlaneHandlerOptions): ServiceImpl<typeof ControlPlaneService> {
-  /** After the loss of many nodes, thousands of reports arrive at once. */
-  const reportTurns = createTurnQueue(clock);
+export function createControlPlaneHandler(
+  options: ControlPlaneHandlerOptions,
+): ServiceImpl<typeof ControlPlaneService> {
+  const answerReport = createReportReceiver(options);
 
   function portOf(context: HandlerContext, instanceId = ""): ControlPlane {
-    return controlPlaneFor(callingNode(context.values), instanceId);
-  }
-
-  async function storeReport({ status: record, trace }: ReportStatusRequest, context: HandlerContext): Promise<void> {
-    recheckCaller(context);
-    if (record === undefined) throw invalid("status", "there is no status", "Send one.");
-    checkNode(context, record.status?.nodeId ?? "", "status.nodeId");
-    const { order, ...status } = vmStatusRecordFromMessage(record);
-    if (order === undefined) throw invalid("status.sequence", "the report has no number", "Number the reports.");
-    const report = { status, sequence: order.sequence };
-    await telemetry.tracing.run(traceContextFromMessage(trace), () =>
-      portOf(context, order.instanceId).reportStatus(report, context.signal),
-    );
+    return options.controlPlaneFor(callingNode(context.values), instanceId);
   }
 
   return {
@@ -109,20 +94,9 @@ export function createControlPlaneHandler({
       }
     },
     async *reportStatus(requests, context) {
-      const answer = async (request: ReportStatusRequest): Promise<ReportStatusResponse> => {
-        await reportTurns.enter();
-        try {
-          await storeReport(request, context);
-          return create(ReportStatusResponseSchema);
-        } catch (error) {
-          if (!(error instanceof BlixardError)) throw error;
-          // The call continues, because other reports have nothing to do with it.
-          const failure = toConnectError(error);
-          const [detail] = failure.findDetails(ErrorDetailSchema);
-          return create(ReportStatusResponseSchema, { error: detail, errorMessage: failure.rawMessage });
-        }
-      };
-      yield* Readable.from(requests).map(answer, { concurrency: CONCURRENT_REPORTS });
+      yield* Readable.from(requests).map((request) => answerReport(request, context), {
+        concurrency: CONCURRENT_REPORTS,
+      });
     },
     async endMigration({ vmId, epoch, failure, haltTime }, context) {
       const end =
@@ -170,6 +144,38 @@ export function createControlPlaneHandler({
   };
 }
 
+/** Returns a function that stores one status report in its turn, and answers it. */
+function createReportReceiver({ controlPlaneFor, telemetry, clock }: ControlPlaneHandlerOptions) {
+  /** After the loss of many nodes, thousands of reports arrive at once. */
+  const reportTurns = createTurnQueue(clock);
+
+  async function storeReport({ status: record, trace }: ReportStatusRequest, context: HandlerContext): Promise<void> {
+    recheckCaller(context);
+    if (record === undefined) throw invalid("status", "there is no status", "Send one.");
+    checkNode(context, record.status?.nodeId ?? "", "status.nodeId");
+    const { order, ...status } = vmStatusRecordFromMessage(record);
+    if (order === undefined) throw invalid("status.sequence", "the report has no number", "Number the reports.");
+    const report = { status, sequence: order.sequence };
+    await telemetry.tracing.run(traceContextFromMessage(trace), () =>
+      controlPlaneFor(callingNode(context.values), order.instanceId).reportStatus(report, context.signal),
+    );
+  }
+
+  return async (request: ReportStatusRequest, context: HandlerContext): Promise<ReportStatusResponse> => {
+    await reportTurns.enter();
+    try {
+      await storeReport(request, context);
+      return create(ReportStatusResponseSchema);
+    } catch (error) {
+      if (!(error instanceof BlixardError)) throw error;
+      // The call continues, because other reports have nothing to do with it.
+      const failure = toConnectError(error);
+      const [detail] = failure.findDetails(ErrorDetailSchema);
+      return create(ReportStatusResponseSchema, { error: detail, errorMessage: failure.rawMessage });
+    }
+  };
+}
+
 /** In a long call, the node's certificate may have expired since the last request. */
 function recheckCaller(context: HandlerContext): void {
   const refusal = context.values.get(callKey)?.recheck();
@@ -180,13 +186,8 @@ function recheckCaller(context: HandlerContext): void {
 function checkNode(context: HandlerContext, nodeId: string, field: string): void {
   const caller = callingNode(context.values);
   if (nodeId === caller) return;
-  throw new BlixardError(
-    "PERMISSION_DENIED",
-    `node ${caller} may not report for ${nodeId || "a node without a name"}`,
-    {
-      field,
-    },
-  );
+  const message = `node ${caller} may not report for ${nodeId || "a node without a name"}`;
+  throw new BlixardError("PERMISSION_DENIED", message, { field });
 }
 
 function* toParts(objects: readonly DeliveredObject[]): Generator<{ objects: DeliveredObject[]; complete: boolean }> {
@@ -195,7 +196,8 @@ function* toParts(objects: readonly DeliveredObject[]): Generator<{ objects: Del
   for (const object of objects) {
     if (part.length === RECORDS_PER_MESSAGE || bytes > BYTES_PER_MESSAGE) {
       yield { objects: part, complete: false };
-      [part, bytes] = [[], 0];
+      part = [];
+      bytes = 0;
     }
     part.push(object);
     bytes += object.value?.length ?? 0;

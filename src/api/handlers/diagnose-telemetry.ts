@@ -53,15 +53,5 @@ export function diagnosisToMessage(event: TelemetryDoctorEvent): DiagnoseTelemet
 }
 
 function checkToMessage(check: TelemetryCheck) {
-  const { target, signal = "", step, outcome, message, finding = "", fix = "" } = check;
-  return {
-    target,
-    signal,
-    step,
-    outcome: outcomes[outcome],
-    duration: durationToMessage(check.durationMs),
-    message,
-    finding,
-    fix,
-  };
+  return { ...check, outcome: outcomes[check.outcome], duration: durationToMessage(check.durationMs) };
 }

@@ -3,6 +3,8 @@ import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { Image, ImageService, ImportImageHeader, ImportImageRequest } from "#gen/api/blixard/v1/image_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import type { ImageHeaderInput } from "#image/image-header.ts";
+import type { ImageStore } from "#image/image-store.ts";
 import type { CatalogImage, ImageManifest } from "#model/image/image.ts";
 import { parseOrigin } from "#model/applied.ts";
 import { parseImageSource } from "#model/image/image-source.ts";
@@ -18,12 +20,11 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { diskFirmwareCodec, imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { imageToMessage } from "#wire/image-message.ts";
 import { principalOf } from "../call/call.ts";
-import type { ImageHeaderInput, ImageKeeper } from "../ports.ts";
 import { pageNameOf, parsePageRequest, selectPage } from "./pages.ts";
 import { registerImage, selectImages, showImage } from "./register-image.ts";
 
 export interface ImageHandlerOptions {
-  readonly images: ImageKeeper;
+  readonly images: Pick<ImageStore, "import" | "importTemplate" | "remove" | "readChunk" | "keptManifests">;
   readonly manifests: Pick<ImageRepository, "create" | "share" | "delete">;
   readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
   /** Read for each call, so that changes apply immediately. */

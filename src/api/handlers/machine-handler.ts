@@ -1,6 +1,7 @@
 /** MachineService: guests and traces of this node, for servers, and for nodes that share a VM or a volume with it. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
+import type { ImageStore } from "#image/image-store.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { parseSavedMachine, savedMachineToMessage } from "#wire/template-codec.ts";
 import { projectsFromMessage, spanToMessage, traceSummaryToMessage } from "#wire/span-message.ts";
@@ -18,16 +19,18 @@ import { taskToMessage } from "#wire/node-message.ts";
 import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
 import type { Machines } from "#agent/machines.ts";
 import type { NodeDiagnosis } from "#peer/node-doctor.ts";
-import type { ChunkReader, GuestReceiver, PeerRights, TraceReader } from "../ports.ts";
+import type { GuestReceiver, PeerRights, TraceReader } from "../ports.ts";
 import { callingNode, isCalledByServer } from "../call/call.ts";
 import { attachConsole } from "./attach-console.ts";
 
 export interface MachineHandlerOptions {
-  readonly machines: Machines & GuestReceiver;
+  /** The guests on this node. */
+  readonly localMachines: Machines & GuestReceiver;
   readonly traces: Omit<TraceReader, "ingest">;
-  readonly images: ChunkReader;
+  readonly images: Pick<ImageStore, "readChunk" | "keptManifests">;
   readonly peerRights: PeerRights;
-  readonly controlLoops: () => readonly LoopPass[];
+  /** An agent runs no control loops. */
+  readonly controlLoops?: () => readonly LoopPass[];
   /** Runs both doctors on this node. */
   readonly diagnose: (signal: AbortSignal) => Promise<NodeDiagnosis>;
   readonly tasks: Pick<Tasks, "failing">;
@@ -36,10 +39,10 @@ export interface MachineHandlerOptions {
 }
 
 export function createMachineHandler(options: MachineHandlerOptions): ServiceImpl<typeof MachineService> {
-  const { machines, traces, images, peerRights } = options;
+  const { localMachines: machines, traces, images, peerRights } = options;
   return {
     listFailingTasks: () => ({ tasks: options.tasks.failing().map(taskToMessage) }),
-    listControlLoops: () => ({ controlLoops: options.controlLoops().map(loopToMessage) }),
+    listControlLoops: () => ({ controlLoops: options.controlLoops?.().map(loopToMessage) ?? [] }),
     async *readLog({ vmId, follow, tailBytes, tailLines, after, earlier }, { signal }) {
       const request = {
         follow,

@@ -74,7 +74,8 @@ export function createObjectHandler(
       for (const id of everything || kind.status ? allIds() : (objectIds.get(kind.name) ?? [])) {
         const stored = cache.snapshot().objectById(kind, id);
         if (stored !== undefined && matches(stored)) {
-          const [value, earlier] = [present(stored), sent.get(id)];
+          const value = present(stored);
+          const earlier = sent.get(id);
           sent.set(id, value);
           if (earlier === undefined || !equals(kind.schema, earlier, value))
             yield { event: { case: "changed", value } };

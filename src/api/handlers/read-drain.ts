@@ -3,19 +3,20 @@ import { create } from "@bufbuild/protobuf";
 import { type SwitchOff, SwitchOffSchema } from "#gen/api/blixard/v1/node_pb.ts";
 import { judgeSwitchOff, stayingServers } from "#control/moves/judge-switch-off.ts";
 import { explainDrain, type RemainingVm } from "#control/moves/plan-drain.ts";
+import type { ImageStore } from "#image/image-store.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { hasRole, maySee, type Principal } from "#model/access/principal.ts";
 import { findNode } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { ChunkReader, ConsensusReader } from "../ports.ts";
+import type { ConsensusReader } from "../ports.ts";
 
 export interface DrainSource {
   readonly cache: Pick<WatchCache, "snapshot" | "outdatedSinceMs">;
   readonly consensus: ConsensusReader;
   readonly nodeId: string;
   readonly maximumVmsPerNode: number;
-  readonly images: Pick<ChunkReader, "keptManifests">;
+  readonly images: Pick<ImageStore, "keptManifests">;
   /** Digests of the images on the node with this API address. @throws if it does not answer */
   readonly imagesAt: (address: string, signal: AbortSignal) => Promise<readonly string[]>;
 }

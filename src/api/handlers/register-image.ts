@@ -1,12 +1,12 @@
 /** What images and templates have in common. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, errorCodes } from "#base/errors.ts";
+import type { ImportedImage } from "#image/image-importer.ts";
 import { type Principal, type ProjectSelection, selectProjects } from "#model/access/principal.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { qualifiedName, SHARED } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
-import type { ImportedImage } from "../ports.ts";
 
 /** Maximum time until a write with an unknown outcome is visible in the store. */
 const UNKNOWN_OUTCOME_MS = 60_000;

@@ -1,7 +1,6 @@
 /** TemplateService: saves guests as images from which others continue. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { Template, TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { imageOfVm } from "#model/image/image.ts";
 import { parseOrigin } from "#model/applied.ts";
@@ -11,22 +10,17 @@ import { qualifiedName, SHARED } from "#model/project.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import { checkImport } from "#store/cache/check-quota.ts";
 import { readBack } from "#store/cache/read-back.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { templateToMessage } from "#wire/template-codec.ts";
 import type { Machines } from "#agent/machines.ts";
 import { principalOf } from "../call/call.ts";
-import type { ImageKeeper } from "../ports.ts";
 import { findVm, lookUpImage } from "#store/cache/find.ts";
+import type { ImageHandlerOptions } from "./image-handler.ts";
 import { pageNameOf, parsePageRequest, selectPage } from "./pages.ts";
 import { registerImage, selectImages, showImage, type ShownImage } from "./register-image.ts";
 
-export interface TemplateHandlerOptions {
+export interface TemplateHandlerOptions extends Omit<ImageHandlerOptions, "manifests" | "listCatalog"> {
   readonly machines: Machines;
-  readonly images: ImageKeeper;
   readonly manifests: Pick<ImageRepository, "createTemplate" | "createdTemplate">;
-  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
-  readonly clock: Clock;
-  readonly newOperationId: () => string;
 }
 
 const REPEATED_IDS =
@@ -101,7 +95,8 @@ export function createTemplateHandler(options: TemplateHandlerOptions): ServiceI
       };
     },
     listTemplates(request, { values }) {
-      const [view, principal] = [cache.snapshot(), principalOf(values)];
+      const view = cache.snapshot();
+      const principal = principalOf(values);
       const page = selectPage(selectImages(view, principal, request), parsePageRequest(request), {
         nameOf: pageNameOf,
         matches: ({ guest }) => guest !== undefined,

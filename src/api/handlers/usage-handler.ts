@@ -117,34 +117,7 @@ export function createNodeUsageHandler({ usage, nodeId }: NodeUsageHandlerOption
 
 export function createUsageHandler(options: UsageHandlerOptions): ServiceImpl<typeof UsageService> {
   const { cache, clock } = options;
-  const local = createNodeUsageHandler(options);
-  const isAlive = (nodeId: string): boolean => nodeId === options.nodeId || cache.snapshot().heartbeats.has(nodeId);
-
-  function ask<T>(nodeId: string, signal: AbortSignal, call: (calls: UsageCalls, context: CallContext) => Promise<T>) {
-    const context = { signal, timeoutMs: NODE_TIMEOUT_MS };
-    return translateRpcErrors(() =>
-      call(nodeId === options.nodeId ? local : options.nodeClient(NodeUsageService, nodeId), context),
-    );
-  }
-
-  /** Resolves with the nodes that did not answer. */
-  async function askAll(
-    nodeIds: readonly string[],
-    signal: AbortSignal,
-    call: (calls: UsageCalls, context: CallContext, nodeId: string) => Promise<void>,
-  ): Promise<string[]> {
-    const endMs = clock.monotonicMs() + LIST_TIMEOUT_MS;
-    const silent = new Set(nodeIds);
-    await forEachConcurrently(nodeIds.filter(isAlive), CONCURRENT_CALLS, async (nodeId) => {
-      signal.throwIfAborted();
-      if (clock.monotonicMs() > endMs) return;
-      await ask(nodeId, signal, (calls, context) => call(calls, context, nodeId)).then(
-        () => silent.delete(nodeId),
-        () => undefined,
-      );
-    });
-    return [...silent].toSorted();
-  }
+  const { ask, askAll } = createNodeQueries(options);
 
   /** One point for each step. Of two points for the same step, the later one in the list counts. */
   function historyOf(request: HistoryRequest, points: readonly UsageMessage[], createTimeMs = 0) {
@@ -228,6 +201,41 @@ export function createUsageHandler(options: UsageHandlerOptions): ServiceImpl<ty
     if (!cache.snapshot().registrations.has(nodeId)) throw nodeNotFound(nodeId);
     return nodeId;
   }
+}
+
+/** Calls this node or others, each with a timeout. */
+function createNodeQueries(options: UsageHandlerOptions) {
+  const { cache, clock } = options;
+  const local = createNodeUsageHandler(options);
+  const isAlive = (nodeId: string): boolean => nodeId === options.nodeId || cache.snapshot().heartbeats.has(nodeId);
+
+  function ask<T>(nodeId: string, signal: AbortSignal, call: (calls: UsageCalls, context: CallContext) => Promise<T>) {
+    const context = { signal, timeoutMs: NODE_TIMEOUT_MS };
+    return translateRpcErrors(() =>
+      call(nodeId === options.nodeId ? local : options.nodeClient(NodeUsageService, nodeId), context),
+    );
+  }
+
+  /** Resolves with the nodes that did not answer. */
+  async function askAll(
+    nodeIds: readonly string[],
+    signal: AbortSignal,
+    call: (calls: UsageCalls, context: CallContext, nodeId: string) => Promise<void>,
+  ): Promise<string[]> {
+    const endMs = clock.monotonicMs() + LIST_TIMEOUT_MS;
+    const silent = new Set(nodeIds);
+    await forEachConcurrently(nodeIds.filter(isAlive), CONCURRENT_CALLS, async (nodeId) => {
+      signal.throwIfAborted();
+      if (clock.monotonicMs() > endMs) return;
+      await ask(nodeId, signal, (calls, context) => call(calls, context, nodeId)).then(
+        () => silent.delete(nodeId),
+        () => undefined,
+      );
+    });
+    return [...silent].toSorted();
+  }
+
+  return { ask, askAll };
 }
 
 /** Keeps the highest items. @throws BlixardError INVALID_ARGUMENT */

@@ -49,32 +49,10 @@ interface VmRequest {
   readonly project: string;
 }
 
-export function createVmHandler({
-  admission,
-  migrations,
-  olderDisks,
-  requestScrub,
-  orphans,
-  cache,
-  machines,
-  clock,
-  newOperationId,
-}: VmHandlerOptions): ServiceImpl<typeof VmService> {
-  const find = ({ vm, project }: VmRequest): Vm => findVm(cache.snapshot(), vm, project);
+type VmMethods = Partial<ServiceImpl<typeof VmService>>;
 
-  function readVms(filter: VmFilter, request: PageRequest): Page<Vm> {
-    const { nodeId, matches, isSelected } = filter;
-    const view = cache.snapshot();
-    const rules = { nameOf: ({ intent }: Vm) => pageNameOf(intent), matches, bytesOf: estimateVmBytes };
-    if (nodeId === undefined) return readPage(vmsInOrder(view, isSelected, request.after), request, rules);
-    return selectPage(candidatesOf(view, filter).filter(matches), request, rules);
-  }
-
-  function selectVms(request: Parameters<typeof parseVmFilter>[0], { values, signal }: HandlerContext): Candidates {
-    const view = cache.snapshot();
-    const filter = parseVmFilter(request, principalOf(values), view);
-    return { vms: candidatesOf(view, filter), matches: filter.matches, turns: createTurns(clock, signal) };
-  }
+export function createVmHandler(options: VmHandlerOptions): ServiceImpl<typeof VmService> {
+  const { admission, migrations, olderDisks, requestScrub } = options;
 
   const change =
     (kind: ChangeKind) =>
@@ -88,47 +66,13 @@ export function createVmHandler({
       return { vm: vmToMessage(await admission.changeVm(kind, input, context.signal)) };
     };
 
-  const withinQuota = createSnapshotQuota(cache, clock);
-  /** The node of the VM has its snapshots. */
-  const changeSnapshots =
-    (kind: SnapshotChange["kind"]) =>
-    async (
-      request: VmRequest & { readonly name: string; readonly operationId: string },
-      { signal }: HandlerContext,
-    ) => {
-      const name = parseSnapshotName(request.name);
-      const operationId = parseOperationId(request.operationId) ?? newOperationId();
-      const [{ intent }, wanted] = [find(request), { kind, name, operationId }];
-      const send = () => machines.changeSnapshots(intent.id, wanted);
-      return { snapshot: vmSnapshotToMessage(await withinQuota(intent, wanted, send, signal)) };
-    };
-
   return {
+    ...createVmReads(options),
+    ...createMachineCalls(options),
     async createVm(request, context) {
       const { name, spec, stopped, template } = request;
       const input = { name, spec: vmSpecInputFromMessage(spec), stopped, template, ...requestOf(request, context) };
       return { vm: vmToMessage(await admission.createVm(input, context.signal)) };
-    },
-    getVm(request) {
-      const vm = find(request);
-      return { vm: { ...vmToMessage(vm), backups: summarizeBackups(cache.snapshot().backups, vm.intent) } };
-    },
-    async listVms(request, { signal, values }) {
-      const principal = principalOf(values);
-      const page = readVms(parseVmFilter(request, principal, cache.snapshot()), parsePageRequest(request));
-      const orphanCount = orphans.list(principal).length;
-      const vms = await flatMapInTurns(page.items, createTurns(clock, signal), listedVmToMessage);
-      return { vms, nextPageToken: page.nextToken, orphanCount };
-    },
-    searchVms: (request, context) => searchVms(selectVms(request, context), request),
-    summarizeVms: ({ project }, context) => summarizeVms(selectVms({ project, allProjects: false }, context)),
-    async *watchVms(request, context) {
-      const { matches, onlyVmId } = planWatch(request, principalOf(context.values));
-      for await (const event of watchVms(cache, matches, context.signal)) {
-        yield { event: toWatchMessage(event, onlyVmId === undefined ? listedVmToMessage : vmToMessage) };
-        // IDs are never reused, so there will be no more changes.
-        if (onlyVmId !== undefined && cache.snapshot().vm(onlyVmId) === undefined) return;
-      }
     },
     startVm: change("start"),
     stopVm: change("stop"),
@@ -171,6 +115,82 @@ export function createVmHandler({
       };
     },
     deleteVm: change("delete"),
+  };
+}
+
+/** The cache answers these methods. */
+function createVmReads({ orphans, cache, clock }: VmHandlerOptions) {
+  const find = ({ vm, project }: VmRequest): Vm => findVm(cache.snapshot(), vm, project);
+
+  function readVms(filter: VmFilter, request: PageRequest): Page<Vm> {
+    const { nodeId, matches, isSelected } = filter;
+    const view = cache.snapshot();
+    const rules = { nameOf: ({ intent }: Vm) => pageNameOf(intent), matches, bytesOf: estimateVmBytes };
+    if (nodeId === undefined) return readPage(vmsInOrder(view, isSelected, request.after), request, rules);
+    return selectPage(candidatesOf(view, filter).filter(matches), request, rules);
+  }
+
+  function selectVms(request: Parameters<typeof parseVmFilter>[0], { values, signal }: HandlerContext): Candidates {
+    const view = cache.snapshot();
+    const filter = parseVmFilter(request, principalOf(values), view);
+    return { vms: candidatesOf(view, filter), matches: filter.matches, turns: createTurns(clock, signal) };
+  }
+
+  function planWatch(
+    request: WatchVmsRequest,
+    principal: Principal,
+  ): { matches: (vm: Vm) => boolean; onlyVmId: string | undefined } {
+    const filter = parseVmFilter(request, principal, cache.snapshot());
+    if (request.vm === undefined) return { matches: (vm) => filter.matches(vm), onlyVmId: undefined };
+    const onlyVmId = find({ ...request, vm: request.vm }).intent.id;
+    return { matches: (vm) => vm.intent.id === onlyVmId && filter.matches(vm), onlyVmId };
+  }
+
+  return {
+    getVm(request) {
+      const vm = find(request);
+      return { vm: { ...vmToMessage(vm), backups: summarizeBackups(cache.snapshot().backups, vm.intent) } };
+    },
+    async listVms(request, { signal, values }) {
+      const principal = principalOf(values);
+      const page = readVms(parseVmFilter(request, principal, cache.snapshot()), parsePageRequest(request));
+      const orphanCount = orphans.list(principal).length;
+      const vms = await flatMapInTurns(page.items, createTurns(clock, signal), listedVmToMessage);
+      return { vms, nextPageToken: page.nextToken, orphanCount };
+    },
+    searchVms: (request, context) => searchVms(selectVms(request, context), request),
+    summarizeVms: ({ project }, context) => summarizeVms(selectVms({ project, allProjects: false }, context)),
+    async *watchVms(request, context) {
+      const { matches, onlyVmId } = planWatch(request, principalOf(context.values));
+      for await (const event of watchVms(cache, matches, context.signal)) {
+        yield { event: toWatchMessage(event, onlyVmId === undefined ? listedVmToMessage : vmToMessage) };
+        // IDs are never reused, so there will be no more changes.
+        if (onlyVmId !== undefined && cache.snapshot().vm(onlyVmId) === undefined) return;
+      }
+    },
+  } satisfies VmMethods;
+}
+
+/** The node of the VM answers these methods, because it has the snapshots, the log and the console. */
+function createMachineCalls({ machines, cache, clock, newOperationId }: VmHandlerOptions) {
+  const find = ({ vm, project }: VmRequest): Vm => findVm(cache.snapshot(), vm, project);
+  const withinQuota = createSnapshotQuota(cache, clock);
+
+  const changeSnapshots =
+    (kind: SnapshotChange["kind"]) =>
+    async (
+      request: VmRequest & { readonly name: string; readonly operationId: string },
+      { signal }: HandlerContext,
+    ) => {
+      const name = parseSnapshotName(request.name);
+      const operationId = parseOperationId(request.operationId) ?? newOperationId();
+      const { intent } = find(request);
+      const wanted = { kind, name, operationId };
+      const send = () => machines.changeSnapshots(intent.id, wanted);
+      return { snapshot: vmSnapshotToMessage(await withinQuota(intent, wanted, send, signal)) };
+    };
+
+  return {
     createVmSnapshot: changeSnapshots("create"),
     restoreVmSnapshot: changeSnapshots("restore"),
     deleteVmSnapshot: changeSnapshots("delete"),
@@ -194,17 +214,7 @@ export function createVmHandler({
       ),
     connectVmSsh: (requests, context) =>
       attachConsole(requests, context.signal, (request, signal) => machines.openSsh(find(request).intent.id, signal)),
-  };
-
-  function planWatch(
-    request: WatchVmsRequest,
-    principal: Principal,
-  ): { matches: (vm: Vm) => boolean; onlyVmId: string | undefined } {
-    const filter = parseVmFilter(request, principal, cache.snapshot());
-    if (request.vm === undefined) return { matches: (vm) => filter.matches(vm), onlyVmId: undefined };
-    const onlyVmId = find({ ...request, vm: request.vm }).intent.id;
-    return { matches: (vm) => vm.intent.id === onlyVmId && filter.matches(vm), onlyVmId };
-  }
+  } satisfies VmMethods;
 }
 
 const MAXIMUM_TAIL_BYTES = BigInt(Number.MAX_SAFE_INTEGER);

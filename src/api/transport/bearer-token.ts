@@ -69,7 +69,8 @@ export function isAuthorized(authorization: string | undefined, token: Secret): 
   const given = /^Bearer +(\S+)$/i.exec(authorization ?? "")?.[1];
   // Nodes send none with their many calls.
   if (given === undefined) return false;
-  const [one, other] = [Buffer.from(given), Buffer.from(token.reveal())];
+  const one = Buffer.from(given);
+  const other = Buffer.from(token.reveal());
   // The length of a token is no secret.
   return one.length === other.length && timingSafeEqual(one, other);
 }

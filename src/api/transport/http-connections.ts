@@ -35,11 +35,11 @@ export interface HttpConnection<Certified> {
   /** The encrypted connection after a handshake. */
   socket: Duplex;
   /** Identity of the TLS client. Undefined without TLS. */
-  certified: Certified | undefined;
-  session: Http2Session | undefined;
+  certified?: Certified;
+  session?: Http2Session;
   isNode: boolean;
   activeCalls: number;
-  timer: NodeJS.Timeout | undefined;
+  timer?: NodeJS.Timeout;
 }
 
 export interface HttpConnections<Certified> {
@@ -72,13 +72,6 @@ export function createHttpConnections<Certified>(
   let nodeConnections = 0;
   let isDraining = false;
 
-  function arm(connection: Connection, timeoutMs: number): void {
-    clearTimeout(connection.timer);
-    if (connection.socket.destroyed) return;
-    connection.timer = setTimeout(() => connection.socket.destroy(), timeoutMs);
-    connection.timer.unref();
-  }
-
   function release(connection: Connection): void {
     clearTimeout(connection.timer);
     if (!connections.delete(connection)) return;
@@ -110,7 +103,7 @@ export function createHttpConnections<Certified>(
     if (connections.delete(connection)) connections.add(connection);
     const { socket, session } = connection;
     if (isDraining && session === undefined) socket.end(() => socket.destroy());
-    else arm(connection, limits.idleTimeoutMs);
+    else closeAfter(connection, limits.idleTimeoutMs);
   }
 
   return {
@@ -123,19 +116,11 @@ export function createHttpConnections<Certified>(
         refuse({ socket, address });
         return undefined;
       }
-      const connection: Connection = {
-        address,
-        holder: { kind: address === undefined ? "owner" : "stranger" },
-        socket,
-        certified: undefined,
-        session: undefined,
-        isNode: false,
-        activeCalls: 0,
-        timer: undefined,
-      };
+      const holder: ConnectionHolder = { kind: address === undefined ? "owner" : "stranger" };
+      const connection: Connection = { address, holder, socket, isNode: false, activeCalls: 0 };
       connections.add(connection);
       socket.once("close", () => release(connection));
-      arm(connection, limits.headerTimeoutMs);
+      closeAfter(connection, limits.headerTimeoutMs);
       return connection;
     },
     admitNode(connection) {
@@ -175,6 +160,13 @@ export function createHttpConnections<Certified>(
       return new Promise((resolve) => void emptied.push(resolve));
     },
   };
+}
+
+function closeAfter(connection: HttpConnection<unknown>, timeoutMs: number): void {
+  clearTimeout(connection.timer);
+  if (connection.socket.destroyed) return;
+  connection.timer = setTimeout(() => connection.socket.destroy(), timeoutMs);
+  connection.timer.unref();
 }
 
 /**

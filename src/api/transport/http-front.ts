@@ -43,9 +43,9 @@ export interface HttpFrontOptions<Certified> {
    * Replaces the host in requests. On a Unix socket, the host has no meaning and may be invalid: gRPC's C core sends
    * the percent-encoded path of the socket.
    */
-  readonly host?: string;
+  readonly host?: string | undefined;
   /** Absent: connections that begin with a TLS handshake are refused. */
-  readonly tls?: TlsFront<Certified>;
+  readonly tls?: TlsFront<Certified> | undefined;
   /** Whether the client is a node of the cluster. */
   readonly isNode?: (certified: Certified) => boolean;
   /** Must not throw. `certified`: identity of the TLS client. Undefined without TLS. Call `hold` when the caller is known. */
@@ -84,7 +84,7 @@ const RESET_BURST = 500;
 const MAXIMUM_HEADERS = 100;
 
 export function createHttpFront<Certified = never>(options: HttpFrontOptions<Certified>): HttpFront {
-  const { limits, host, tls, tunnels, onRequest, onOverload, isNode = () => false } = options;
+  const { limits, host, onRequest, onOverload } = options;
   const { http1, http2 } = createHttpServers(limits);
   const connections = createHttpConnections<Certified>(limits, onOverload);
   const bySocket = new WeakMap<Duplex, HttpConnection<Certified>>();
@@ -93,33 +93,6 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
   const resets = new Map<string, TokenBucket>();
   /** Node.js announces the session synchronously while it takes over the socket. */
   let takenOver: HttpConnection<Certified> | undefined;
-
-  function begin(connection: HttpConnection<Certified>): void {
-    const { socket } = connection;
-    readPreface(socket, (protocol) => {
-      if (protocol !== "tls" || tls === undefined || !(socket instanceof Socket)) return handOver(connection, protocol);
-      tls.secure(socket, (encrypted, certified) => beginSecured(connection, encrypted, socket, certified));
-    });
-  }
-
-  function beginSecured(
-    connection: HttpConnection<Certified>,
-    encrypted: TLSSocket,
-    raw: Socket,
-    certified: Certified,
-  ): void {
-    const acceptTunnel = tunnels?.get(encrypted.alpnProtocol || "");
-    if (acceptTunnel !== undefined) {
-      connections.release(connection);
-      acceptTunnel(encrypted, raw, certified);
-      return;
-    }
-    encrypted.on("error", () => undefined);
-    connection.socket = encrypted;
-    connection.certified = certified;
-    if (isNode(certified) && !connections.admitNode(connection)) return;
-    readPreface(encrypted, (protocol) => handOver(connection, protocol));
-  }
 
   /** The parser of HTTP/1.1 refuses everything that is not HTTP. */
   function handOver(connection: HttpConnection<Certified>, protocol: Protocol): void {
@@ -189,7 +162,7 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
       if (connection === undefined) return;
       // The close event reports a broken connection.
       socket.on("error", () => undefined);
-      begin(connection);
+      negotiate(options, connections, connection, (protocol) => handOver(connection, protocol));
     },
     drain: connections.drain,
     destroy: connections.destroy,
@@ -222,6 +195,32 @@ function createHttpServers(limits: HttpFrontLimits) {
 }
 
 type Protocol = "http1" | "http2" | "tls";
+
+/** Finds the protocol of a connection, after its TLS handshake if it has one. Tunnels leave the front here. */
+function negotiate<Certified>(
+  { tls, tunnels, isNode }: HttpFrontOptions<Certified>,
+  connections: HttpConnections<Certified>,
+  connection: HttpConnection<Certified>,
+  decided: (protocol: Protocol) => void,
+): void {
+  const { socket } = connection;
+  readPreface(socket, (protocol) => {
+    if (protocol !== "tls" || tls === undefined || !(socket instanceof Socket)) return decided(protocol);
+    tls.secure(socket, (encrypted, certified) => {
+      const acceptTunnel = tunnels?.get(encrypted.alpnProtocol || "");
+      if (acceptTunnel !== undefined) {
+        connections.release(connection);
+        acceptTunnel(encrypted, socket, certified);
+        return;
+      }
+      encrypted.on("error", () => undefined);
+      connection.socket = encrypted;
+      connection.certified = certified;
+      if (isNode?.(certified) === true && !connections.admitNode(connection)) return;
+      readPreface(encrypted, decided);
+    });
+  });
+}
 
 /** Calls back when the first bytes tell the protocol. The socket is paused then, and they are in it again. */
 function readPreface(socket: Duplex, decided: (protocol: Protocol) => void): void {

@@ -1,8 +1,9 @@
 /** Opens the two listeners. An address in use is an error; the socket of a dead daemon is replaced. */
 import { randomUUID } from "node:crypto";
+import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { chmod, lstat, mkdir, rename, rm } from "node:fs/promises";
-import { connect, createServer, type Server, type Socket } from "node:net";
+import { connect, createServer, type ListenOptions, type Server, type Socket } from "node:net";
 import { dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
@@ -57,7 +58,8 @@ export async function listenOnSocket(path: string, onConnection: (socket: Socket
     async close() {
       clearInterval(watch);
       await restoring;
-      if (await isSameFile(path, bound.inode)) await rm(path, { force: true });
+      const file = await lstat(path).catch(() => undefined);
+      if (file?.ino === bound.inode) await rm(path, { force: true });
       bound.server.close();
     },
   };
@@ -74,7 +76,7 @@ async function bindSocket(path: string, onConnection: (socket: Socket) => void):
   const server = createServer({ noDelay: true }, onConnection);
   try {
     await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-    await listening(server, () => server.listen({ path: temporary, backlog: BACKLOG }));
+    await listen(server, { path: temporary });
     await chmod(temporary, 0o600);
     await rename(temporary, path);
     return { server, inode: (await lstat(path)).ino };
@@ -96,7 +98,7 @@ export async function listenOnTcp(
   // Otherwise, the streams of a machine that has vanished would stay open, and count against its limit forever.
   const server = createServer({ noDelay: true }, (socket) => onConnection(socket.setKeepAlive(KEEP_ALIVE)));
   try {
-    await listening(server, () => server.listen({ host: address.host, port: address.port, backlog: BACKLOG }));
+    await listen(server, { host: address.host, port: address.port });
   } catch (error) {
     throw describeListenError(error, address);
   }
@@ -135,23 +137,8 @@ async function isAlive(path: string): Promise<boolean> {
   });
 }
 
-async function isSameFile(path: string, inode: number): Promise<boolean> {
-  try {
-    return (await lstat(path)).ino === inode;
-  } catch {
-    return false;
-  }
-}
-
-function listening(server: Server, listen: () => void): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once("error", reject);
-    server.once("listening", () => {
-      server.off("error", reject);
-      // Running out of file descriptors must not end the daemon. It accepts the next connection again.
-      server.on("error", () => undefined);
-      resolve();
-    });
-    listen();
-  });
+async function listen(server: Server, address: ListenOptions): Promise<void> {
+  await once(server.listen({ ...address, backlog: BACKLOG }), "listening");
+  // Running out of file descriptors must not end the daemon. It accepts the next connection again.
+  server.on("error", () => undefined);
 }

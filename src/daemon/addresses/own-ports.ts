@@ -6,7 +6,9 @@ import { peerBindOf } from "./peer-listener.ts";
 
 /** Without the ports that the kernel chooses at each start. The node has them open, so nobody else can take them. */
 export function planOwnPorts(config: Config): readonly OwnPorts[] {
-  const [copies, tunnels, { enabled, metrics }] = [copyPortsOf(config), tunnelPortsOf(config), config.observability];
+  const copies = copyPortsOf(config);
+  const tunnels = tunnelPortsOf(config);
+  const { enabled, metrics } = config.observability;
   const one = (port: number, purpose: string) => ({ protocol: "tcp", first: port, last: port, purpose }) as const;
   const all: readonly OwnPorts[] = [
     one(config.node.bind.port, "the API"),

@@ -1,9 +1,8 @@
 /** Listener of this node's consensus member for others, and its certificates. */
 import { lookup } from "node:dns/promises";
-import { join } from "node:path";
 import type { Config } from "#config/config.ts";
 import type { PeerListener } from "#store/etcd/member/peer-listener.ts";
-import { trustFilesIn } from "#trust/trust-material.ts";
+import { ownTrustFiles } from "../files/tls-files.ts";
 import { advertisedHostOf, type MachineAddresses } from "./advertised-address.ts";
 
 /** Undefined if the port changes with every start, because other members could not find it. */
@@ -20,7 +19,7 @@ export async function planPeerListener(
   const bind = peerBindOf({ node, store });
   if (bind === undefined) return undefined;
   const { host, port } = bind;
-  const { identityFile, authoritiesFile } = trustFilesIn(join(node.dataDir, "trust"), "peer");
+  const { identityFile, authoritiesFile } = ownTrustFiles(node.dataDir, "peer");
   // etcd can only listen on IP addresses. The API's listener reports a name that does not resolve.
   const listening = await lookup(host).catch(() => undefined);
   if (listening === undefined) return undefined;

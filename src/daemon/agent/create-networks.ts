@@ -30,7 +30,8 @@ export async function createNetworks(
     });
   }
   const directories = { dataDir: resolve(config.node.dataDir), runDir: resolve(environment.runDirectory) };
-  const [{ qemuBinary }, ownPorts] = [config.runtime, planOwnPorts(config)];
+  const { qemuBinary } = config.runtime;
+  const ownPorts = planOwnPorts(config);
   const edge = createEdge({
     runDir: directories.runDir,
     nodeId,

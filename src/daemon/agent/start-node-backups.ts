@@ -12,16 +12,10 @@ import type { AgentParts } from "./start-agent.ts";
 
 export function startNodeBackups(
   { identity, clock, telemetry }: StartEnvironment,
-  {
-    agent,
-    runtime,
-    images,
-    archive,
-    link,
-    objects,
-  }: AgentParts & { readonly agent: Agent; readonly objects: NodeObjects },
+  parts: AgentParts & { readonly agent: Agent; readonly objects: NodeObjects },
   lifecycle: Lifecycle,
 ): NodeBackups {
+  const { agent, runtime, images, archive, link, objects } = parts;
   const addresses = () => (objects.list(nodeAddressesKind).size === 0 ? undefined : deliveredAddresses(objects));
   const backups = createNodeBackups({
     ...identity,

@@ -30,7 +30,8 @@ export function createTrustFollower({ keeper, report, clock, tasks }: TrustFollo
   const warning = "this node could not take over the cluster's certificate authorities";
   const task = { name: "node_authorities", warning, clock, backoff: RETRY_MS, wake } as const;
   const { start, stop } = tasks.repeat(task, async (signal) => {
-    const [current, grant] = [keeper(), last];
+    const current = keeper();
+    const grant = last;
     if (current === undefined || grant?.trust === undefined) return Infinity;
     const held = (): HeldTrust => helds.getOrInsertComputed(current.material, heldTrust);
     if (!fulfils(held(), grant.trust)) await translateRpcErrors(() => current.recertify(signal));

@@ -19,13 +19,13 @@ import { recogniseCluster } from "#trust/recognise-cluster.ts";
 import {
   ensureRequestedKey,
   readIntactTrustMaterial,
-  trustFilesIn,
   type TrustMaterial,
   writeTrustMaterial,
 } from "#trust/trust-material.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import { JOINED_FILE, readServers, writeServers } from "../files/cluster-place.ts";
 import { ownAddresses } from "../addresses/advertised-address.ts";
+import { ownTrustFiles } from "../files/tls-files.ts";
 
 export interface JoinRequest {
   /** `TOKEN@HOST:PORT` */
@@ -52,7 +52,7 @@ export async function joinByInvitation(
 ): Promise<string> {
   const { dataDir } = config.node;
   const { address } = parseInvitation(invitation);
-  const files = trustFilesIn(join(dataDir, "trust"), "node");
+  const files = ownTrustFiles(dataDir, "node");
   try {
     const request = {
       invitation,
@@ -86,7 +86,7 @@ export async function joinAgain(config: Config, request: Required<JoinRequest>, 
   const { dataDir } = config.node;
   // Without other servers, this node signs its certificate itself.
   if ((await readServers(dataDir)).length === 0) return;
-  const material = await readIntactTrustMaterial(trustFilesIn(join(dataDir, "trust"), "node"));
+  const material = await readIntactTrustMaterial(ownTrustFiles(dataDir, "node"));
   if (material !== undefined && isValidNow(material, clock)) {
     const refused = isRefused({ ...request, material, now: () => clock.now() });
     if ((await atMost(clock, ANSWER_TIMEOUT_MS, refused)) !== true) return;
@@ -103,7 +103,7 @@ export async function requireOwnCluster({ node }: Config, invitation: string, cl
 
 /** False if the node was off for months, or has lost its certificate. @throws BlixardError DATA_DIRECTORY_UNUSABLE */
 export async function hasValidCertificate({ node }: Config, clock: Clock): Promise<boolean> {
-  const material = await readIntactTrustMaterial(trustFilesIn(join(node.dataDir, "trust"), "node"));
+  const material = await readIntactTrustMaterial(ownTrustFiles(node.dataDir, "node"));
   return material !== undefined && isValidNow(material, clock);
 }
 

@@ -1,12 +1,12 @@
 /** Keeps one of this node's certificates valid while the node runs, and shows when it expires. */
-import { join } from "node:path";
 import type { Telemetry } from "#telemetry/port.ts";
 import {
   type CertificateKeeper,
   type CertificateKeeperOptions,
   createCertificateKeeper,
 } from "#trust/certificate-keeper.ts";
-import { type TrustMaterial, trustFilesIn, writeTrustMaterial } from "#trust/trust-material.ts";
+import { type TrustMaterial, writeTrustMaterial } from "#trust/trust-material.ts";
+import { ownTrustFiles } from "../files/tls-files.ts";
 import { reportCertificates } from "../telemetry/certificate-expirations.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 
@@ -33,7 +33,7 @@ export function createKeeper(
     renew,
     onChanged,
     async save(next) {
-      await writeTrustMaterial(trustFilesIn(join(config.node.dataDir, "trust"), name), next);
+      await writeTrustMaterial(ownTrustFiles(config.node.dataDir, name), next);
       report(next);
     },
     onFailure: (error, expireTimeMs) =>

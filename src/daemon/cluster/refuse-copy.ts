@@ -7,29 +7,27 @@
  */
 import { once } from "node:events";
 import { X509Certificate } from "node:crypto";
-import { join } from "node:path";
 import { connect } from "node:tls";
-import type { Config } from "#config/config.ts";
 import type { Clock } from "#base/clock.ts";
 import { succeeds, withDeadline } from "#base/waiting.ts";
 import { nodeRunsElsewhere } from "#store/repositories/node-repository.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
-import { readIntactTrustMaterial, trustFilesIn, type TrustMaterial } from "#trust/trust-material.ts";
+import { readIntactTrustMaterial, type TrustMaterial } from "#trust/trust-material.ts";
 import type { NodeIdentity } from "../files/data-directory.ts";
 import { ownAddresses } from "../addresses/advertised-address.ts";
-
-export interface RefuseCopyOptions {
-  readonly config: Config;
-  readonly identity: NodeIdentity;
-  readonly clock: Clock;
-}
+import { ownTrustFiles } from "../files/tls-files.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
 
 const ANSWER_TIMEOUT_MS = 1_000;
 
 /** @throws BlixardError NODE_ID_TAKEN */
-export async function refuseCopy({ config, identity, clock }: RefuseCopyOptions): Promise<void> {
+export async function refuseCopy({
+  config,
+  identity,
+  clock,
+}: Pick<NodeEnvironment, "config" | "identity" | "clock">): Promise<void> {
   const { dataDir, bind } = config.node;
-  const material = await readIntactTrustMaterial(trustFilesIn(join(dataDir, "trust"), "node"));
+  const material = await readIntactTrustMaterial(ownTrustFiles(dataDir, "node"));
   const [ownAddress = ""] = await ownAddresses(config);
   const certificate = material === undefined ? undefined : new X509Certificate(material.certificatePem);
   if (material === undefined || certificate === undefined || certificate.checkIP(ownAddress) !== undefined) return;

@@ -6,6 +6,7 @@
 import type { Agent } from "#agent/agent.ts";
 import type { NodeBackups } from "#agent/backups.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
+import type { LocalServicesOptions } from "#api/api-services.ts";
 import type { PeerRights, TelemetryDoctor } from "#api/ports.ts";
 import type { ServedService } from "#api/routes.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -33,7 +34,7 @@ export interface OwnServer {
   readonly outdatedSinceMs: () => number | undefined;
   readonly renewCertificate: CertificateKeeperOptions["renew"];
   readonly reportTrust: TrustFollowerOptions["report"];
-  readonly services: (node: LocalNode) => readonly ServedService[];
+  readonly services: (local: LocalServicesOptions, ownAddress: () => string) => readonly ServedService[];
 }
 
 /** These parts start after the server parts, and the API's services need them. */

@@ -11,6 +11,8 @@
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
+import * as z from "zod/mini";
+import { matchJson } from "#base/json.ts";
 import type { Config } from "#config/config.ts";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
@@ -33,6 +35,9 @@ export async function readClusterPlace({ node, store }: Config, nowMs: number): 
   if (servers.length === 0 || membership === "member") return { kind: "server", servers };
   return { kind: membership === "joining" ? "joining" : "agent", servers };
 }
+
+const addressSchema = z.string().check(z.refine((text) => parseServerAddress(text) !== undefined));
+const serversSchema = z.object({ servers: z.array(addressSchema) });
 
 const fileIn = (dataDir: string): string => join(dataDir, "servers.json");
 
@@ -75,19 +80,9 @@ export async function readServers(dataDir: string): Promise<readonly string[]> {
     if (systemCodeOf(error) === "ENOENT") return [];
     throw error;
   }
-  const servers = parseServers(text);
+  const servers = matchJson(serversSchema, text)?.servers;
   if (servers !== undefined) return servers;
   throw new BlixardError("DATA_DIRECTORY_CORRUPT", `${fileIn(dataDir)} does not list servers`, {
     hint: 'Write {"schemaVersion": 1, "servers": ["HOST:PORT"]} with the address of a server of the cluster.',
   });
-}
-
-function parseServers(text: string): readonly string[] | undefined {
-  try {
-    const { servers } = JSON.parse(text) as { readonly servers?: unknown };
-    const isList = Array.isArray(servers) && servers.every((each) => parseServerAddress(String(each)) !== undefined);
-    return isList ? servers.map(String) : undefined;
-  } catch {
-    return undefined;
-  }
 }

@@ -3,6 +3,8 @@ import { randomUUID, X509Certificate } from "node:crypto";
 import { access, chmod, open, readFile, statfs } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
+import * as z from "zod/mini";
+import { matchJson } from "#base/json.ts";
 import { makeDirectories } from "#config/make-directories.ts";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
@@ -12,14 +14,17 @@ import { readIdentity } from "#process/identity.ts";
 import { acquireLock, type DirectoryLock } from "#process/lock-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { readSpiffeId } from "#trust/spiffe-id.ts";
-import { readTrustMaterial, trustFilesIn } from "#trust/trust-material.ts";
+import { readTrustMaterial } from "#trust/trust-material.ts";
 import { generateNodeId } from "./node-id.ts";
+import { ownTrustFiles } from "./tls-files.ts";
 
 export interface NodeIdentity {
   readonly nodeId: string;
   /** UUID of the cluster that the node created or joined. */
   readonly clusterId: string;
 }
+
+const identitySchema = z.object({ nodeId: z.string(), clusterId: z.guid().check(z.lowercase()) });
 
 /** A node cannot work reliably with less. etcd alone allocates 64 MB for its log. */
 const MINIMUM_FREE_BYTES = 192 * 1024 * 1024;
@@ -105,7 +110,7 @@ async function belongsToCluster(directory: string): Promise<boolean> {
 /** The node's certificate contains the same IDs. */
 async function readCertifiedIdentity(directory: string): Promise<NodeIdentity | undefined> {
   try {
-    const trust = await readTrustMaterial(trustFilesIn(join(directory, "trust"), "node"));
+    const trust = await readTrustMaterial(ownTrustFiles(directory, "node"));
     const name = trust === undefined ? undefined : readSpiffeId(new X509Certificate(trust.certificatePem));
     return name?.identity.kind === "node" ? { nodeId: name.identity.nodeId, clusterId: name.clusterId } : undefined;
   } catch {
@@ -116,19 +121,11 @@ async function readCertifiedIdentity(directory: string): Promise<NodeIdentity | 
 
 /** @throws BlixardError VERSION_UNSUPPORTED */
 function parseIdentity(text: string, directory: string): NodeIdentity | undefined {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-  if (typeof value !== "object" || value === null) return undefined;
-  const { schemaVersion, nodeId, clusterId } = value as Readonly<Record<string, unknown>>;
-  if (typeof schemaVersion === "number" && schemaVersion > 1) {
+  const schemaVersion = matchJson(z.object({ schemaVersion: z.number() }), text)?.schemaVersion ?? 0;
+  if (schemaVersion > 1) {
     throw new BlixardError("VERSION_UNSUPPORTED", `a newer release of Blixard has written ${directory}`, {
       hint: "Use that release. Nothing was changed, and no disk was touched.",
     });
   }
-  const isUuid = typeof clusterId === "string" && /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(clusterId);
-  return schemaVersion === 1 && typeof nodeId === "string" && isUuid ? { nodeId, clusterId } : undefined;
+  return schemaVersion === 1 ? matchJson(identitySchema, text) : undefined;
 }

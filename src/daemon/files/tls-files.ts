@@ -1,8 +1,15 @@
-/** Reads PEM files that the configuration names. */
+/** Finds the node's own certificates, and reads PEM files that the configuration names. */
 import { readFile } from "node:fs/promises";
+import { join } from "node:path";
 import type { ClientTls } from "#base/client-tls.ts";
 import { BlixardError } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
+import { type TrustFiles, trustFilesIn } from "#trust/trust-material.ts";
+
+/** @param name `node` for the API port, `peer` for etcd */
+export function ownTrustFiles(dataDir: string, name: "node" | "peer"): TrustFiles {
+  return trustFilesIn(join(dataDir, "trust"), name);
+}
 
 export interface ClientTlsFiles {
   readonly caFile: string | undefined;

@@ -1,12 +1,12 @@
 /** Prepares the consensus member that the cluster has added for this node. */
-import { join } from "node:path";
 import type { MemberInvitation } from "#model/cluster/consensus.ts";
 import { acceptInvitation } from "#store/etcd/member/membership.ts";
 import { requestCertificate } from "#trust/certificate-keeper.ts";
-import { trustFilesIn, writeTrustMaterial } from "#trust/trust-material.ts";
+import { writeTrustMaterial } from "#trust/trust-material.ts";
 import { ownAddresses } from "../addresses/advertised-address.ts";
 import { certifyMember } from "../cluster/certify-member.ts";
 import type { ClusterLink } from "../cluster/cluster-link.ts";
+import { ownTrustFiles } from "../files/tls-files.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 
 /** Stores its certificate and the invitation. It can be repeated. @throws BlixardError */
@@ -21,6 +21,6 @@ export async function joinConsensus(
   const material = await requestCertificate((certificateRequest) =>
     certifyMember(peers, [servers.current, ...servers.all], { certificateRequest, addresses }, signal),
   );
-  await writeTrustMaterial(trustFilesIn(join(dataDir, "trust"), "peer"), material);
+  await writeTrustMaterial(ownTrustFiles(dataDir, "peer"), material);
   await acceptInvitation(dataDir, invitation, clock.now());
 }

@@ -62,12 +62,7 @@ export async function keepRole(
   const { config, clock, telemetry } = environment;
   const { logger } = telemetry;
   const { dataDir } = config.node;
-  // Before anything else, because the node's role depends on its data.
-  const keptAt = await finishRecovery(dataDir, clock.now());
-  if (keptAt !== undefined) logger.warn(`now uses the recovered data; the old data is in ${keptAt}`);
-  const { kind, servers } = await readClusterPlace(config, clock.now());
-  const hasExternalStore = config.store.endpoints !== undefined;
-  if (kind !== "agent" && !hasExternalStore) await refuseCopy(environment);
+  const { kind, needsOwnStore } = await readFirstRole(environment);
 
   const stopping = new AbortController();
   const firstServing = Promise.withResolvers<void>();
@@ -137,7 +132,7 @@ export async function keepRole(
   lifecycle.started({ name: "server parts", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
 
   const serving = unlessAborted(Promise.race([firstServing.promise, first]), signal);
-  if (servers.length === 0 || hasExternalStore) await serving;
+  if (needsOwnStore) await serving;
   else if (kind === "server") await waitBriefly(environment, serving);
   // `run` reports its errors.
   else serving.catch(() => undefined);
@@ -153,6 +148,19 @@ export async function keepRole(
         starting.replaced.abort(new BlixardError("CANCELLED", "the cluster has replaced the member"));
     },
   };
+}
+
+/** Reads the role in which the node starts, and whether it has no other server to work through. */
+async function readFirstRole(environment: StartEnvironment) {
+  const { config, clock, telemetry } = environment;
+  // A recovery must end first, because the node's role depends on its data.
+  const oldDataPath = await finishRecovery(config.node.dataDir, clock.now());
+  if (oldDataPath !== undefined)
+    telemetry.logger.warn(`now uses the recovered data; the old data is in ${oldDataPath}`);
+  const { kind, servers } = await readClusterPlace(config, clock.now());
+  const hasExternalStore = config.store.endpoints !== undefined;
+  if (kind !== "agent" && !hasExternalStore) await refuseCopy(environment);
+  return { kind, needsOwnStore: servers.length === 0 || hasExternalStore };
 }
 
 /** For a server that knows others. @throws errors of `serving` that will not pass by themselves */

@@ -15,7 +15,7 @@ import type { NodeStore } from "./start-store.ts";
 
 export interface ConsensusReaderOptions extends Pick<
   NodeStore,
-  "kind" | "maintenance" | "members" | "consensus" | "choice" | "memberFailure"
+  "maintenance" | "members" | "consensus" | "choice" | "memberFailure"
 > {
   readonly nodeId: string;
   readonly view: () => StoreView;
@@ -23,7 +23,7 @@ export interface ConsensusReaderOptions extends Pick<
 }
 
 export function createConsensusReader(options: ConsensusReaderOptions): ConsensusReader {
-  const { kind, maintenance, members, consensus, choice, nodeId, view, clock } = options;
+  const { maintenance, members, consensus, choice, nodeId, view, clock } = options;
 
   /** An external etcd: it lists its members, and one of them returns its status. */
   async function listForeign(signal: AbortSignal) {
@@ -77,7 +77,7 @@ export function createConsensusReader(options: ConsensusReaderOptions): Consensu
   }
 
   return {
-    kind,
+    kind: consensus === undefined ? "external" : "embedded",
     async members(signal) {
       const [status, known] = await list(signal).catch((error: unknown) => {
         const failure = options.memberFailure();

@@ -32,13 +32,7 @@ const resources = [
   { resource: "diskBytes", name: "disk", usage: projectDiskUsage, limit: projectDiskLimit },
 ] as const;
 
-export function observeCluster({
-  cache,
-  telemetry,
-}: {
-  readonly cache: Pick<WatchCache, "snapshot">;
-  readonly telemetry: Telemetry;
-}): Disposable {
+export function observeCluster(cache: Pick<WatchCache, "snapshot">, telemetry: Telemetry): Disposable {
   return telemetry.metrics.observeGroup({
     name: "cluster",
     metrics: [
@@ -68,7 +62,8 @@ const holdings = [
 function observeProjects(observer: Observer, view: StoreView): void {
   for (const { metadata, spec } of view.objects(projectKind)) {
     const attributes = { "blixard.project.name": metadata.name };
-    const [used, quotas] = [view.usageOf(metadata.name), quotasOf(spec)];
+    const used = view.usageOf(metadata.name);
+    const quotas = quotasOf(spec);
     for (const { resource, name, usage, limit } of resources) {
       const quota = quotas[resource];
       observer.observe(usage, used[resource], attributes);

@@ -54,7 +54,9 @@ export async function runServer(environment: StartEnvironment, options: RunServe
   const { config, clock, telemetry } = environment;
   const { link, stopping } = options;
   const { logger } = telemetry;
-  const [member, clients, duties] = [new Lifecycle({ clock }), new Lifecycle({ clock }), new Lifecycle({ clock })];
+  const member = new Lifecycle({ clock });
+  const clients = new Lifecycle({ clock });
+  const duties = new Lifecycle({ clock });
   const memberEnded = new AbortController();
   const signal = AbortSignal.any([stopping, options.cancelStart, memberEnded.signal]);
   const supervisor = config.store.endpoints === undefined ? superviseMember(environment, memberEnded) : undefined;

@@ -2,7 +2,7 @@
  * The parts of a server above its store: the control loops, and the API services that use the store. They reach their
  * machine only through their parameters, so the simulator runs them, too.
  */
-import { type ApiServicesOptions, createApiServices } from "#api/api-services.ts";
+import { type ApiServicesOptions, createApiServices, type LocalServicesOptions } from "#api/api-services.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
@@ -56,7 +56,7 @@ import { diagnosePeer } from "#peer/node-doctor.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { LocalNode, OwnServer, ServerLink } from "../cluster/server-link.ts";
+import type { OwnServer, ServerLink } from "../cluster/server-link.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { followTraceRules } from "./follow-trace-rules.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -66,7 +66,6 @@ import { type BackupParts, type ServerBackups, startBackups } from "./start-back
 import { type Follower, startFollower } from "./start-follower.ts";
 import type { ServerAccess } from "./server-access.ts";
 import type { NodeStore } from "./start-store.ts";
-import { createCardinalityReader } from "../telemetry/telemetry-inspection.ts";
 import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 import { createScrubRequests } from "#control/disks/scrub-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
@@ -126,7 +125,7 @@ export async function startServer(
   });
   silence.start();
   duties.started({ name: "silent servers", stop: () => silence.stop(), stopTimeoutMs: 1_000 });
-  const figures = telemetry.tracing.run(undefined, () => observeCluster({ cache, telemetry }));
+  const figures = telemetry.tracing.run(undefined, () => observeCluster(cache, telemetry));
   duties.started({ name: "cluster metrics", stop: () => figures[Symbol.dispose](), stopTimeoutMs: 1_000 });
   const followers: readonly Follower[] = [
     { name: "servers", follow: (until) => followServers(cache, nodeId, link, until) },
@@ -144,7 +143,7 @@ export async function startServer(
     outdatedSinceMs: () => cache.outdatedSinceMs,
     renewCertificate: trust.renewCertificate,
     reportTrust: trust.reportTrust,
-    services: (node) => createServices(environment, parts, node),
+    services: (local, ownAddress) => createServices(environment, parts, local, ownAddress),
   };
 }
 
@@ -192,21 +191,20 @@ interface ServerParts extends ServerOptions {
 function createServices(
   { config, identity, telemetry, clock, version, newId }: StartEnvironment,
   { nodeStore, requestStore, withinQuota, ...parts }: ServerParts,
-  node: LocalNode,
+  local: LocalServicesOptions,
+  ownAddress: () => string,
 ): ReturnType<typeof createApiServices> {
   const { trust, link, images, view, controlPlaneFor, controlLoops, backups } = parts;
   const { store, cache } = nodeStore;
-  const { peers, mesh } = link;
   const { nodeId, clusterId } = identity;
-  const { agent, ownAddress } = node;
   const writing = { cache, clock, telemetry, newOperationId: newId };
   const writeVm = createVmWriter({ store, cache, clock, withinQuota });
-  const addressOf = (id: string): string | undefined => view().node(id)?.apiAddress;
   const clusterName = (): string => view().cluster?.name ?? config.cluster.name;
   const services: ApiServicesOptions = {
+    ...local,
+    ...createNodeCalls(parts, local),
     ...writing,
     ...trust,
-    nodeId,
     admission: createVmAdmission({
       ...writing,
       vms: createVmRepository(requestStore, writeVm),
@@ -228,7 +226,6 @@ function createServices(
     }),
     backups: backups.requests,
     nodeBackups: backups.nodes,
-    localBackups: node.backups,
     trash: createTrash({
       ...writing,
       repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),
@@ -248,50 +245,11 @@ function createServices(
       ownAddress,
       serverAddresses: () => [...new Set([ownAddress(), ...link.otherServers()])],
     },
-    nodeLinks: () => mesh.links,
-    imagesAt: (address, signal) => readKeptImages(peers, address, signal),
     maximumVmsPerNode: config.node.maxVms,
-    localMachines: agent,
-    guests: agent,
-    usage: agent.usage,
-    nodeClient(service, id, until) {
-      const address = addressOf(id);
-      if (address !== undefined) return peers.client(service, address, until);
-      throw new BlixardError("NODE_UNREACHABLE", `${id} has no address for other nodes`);
-    },
-    localPlane: node.networks,
-    peerRights: node.peerRights,
-    planes: createClusterNetworks({ nodeId, local: node.networks, peers, addressOf }),
-    machines: createClusterMachines({
-      local: agent,
-      peers,
-      locate(vmId) {
-        const placedOn = view().placements.get(vmId)?.value.nodeId;
-        if (placedOn === undefined) throw vmHasNoNode(view().intents.get(vmId)?.value.name ?? vmId);
-        return placedOn === nodeId ? undefined : addressOf(placedOn);
-      },
-    }),
     manifests: createImageRepository(store, withinQuota),
     images,
     listCatalog: parts.listCatalog,
-    traces: telemetry.traces,
-    otherTraces: createOtherTraces(peers, () =>
-      view()
-        .nodes()
-        .filter(({ id, alive }) => alive && id !== nodeId),
-    ),
-    logLevel: telemetry,
-    tasks: telemetry.tasks,
-    doctor: node.doctor,
-    diagnose: node.diagnose,
-    diagnoseNode: (asked, signal) => (asked.id === nodeId ? node.diagnose(signal) : diagnosePeer(peers, asked, signal)),
-    cardinality: createCardinalityReader(telemetry, () => agent.vms.length),
     controlLoops,
-    async leaderLoops(signal) {
-      const leaderId = view().leader(CONTROL_ROLE)?.nodeId;
-      if (leaderId === nodeId) return controlLoops().map(loopToMessage);
-      return leaderId === undefined ? [] : readLeaderLoops(peers, addressOf(leaderId), signal);
-    },
     consensus: nodeStore.members,
     servers: createServerAdmission({
       ...writing,
@@ -305,6 +263,47 @@ function createServices(
   };
   backups.connect(services);
   return createApiServices(services);
+}
+
+/** These ports find the node that has an answer, which may be this one. */
+function createNodeCalls(
+  { link, view, controlLoops }: Pick<ServerParts, "link" | "view" | "controlLoops">,
+  local: LocalServicesOptions,
+) {
+  const { peers, mesh } = link;
+  const { nodeId } = local;
+  const addressOf = (id: string): string | undefined => view().node(id)?.apiAddress;
+  return {
+    nodeLinks: () => mesh.links,
+    imagesAt: (address, signal) => readKeptImages(peers, address, signal),
+    nodeClient(service, id, until) {
+      const address = addressOf(id);
+      if (address !== undefined) return peers.client(service, address, until);
+      throw new BlixardError("NODE_UNREACHABLE", `${id} has no address for other nodes`);
+    },
+    planes: createClusterNetworks({ nodeId, local: local.localPlane, peers, addressOf }),
+    machines: createClusterMachines({
+      local: local.localMachines,
+      peers,
+      locate(vmId) {
+        const placedOn = view().placements.get(vmId)?.value.nodeId;
+        if (placedOn === undefined) throw vmHasNoNode(view().intents.get(vmId)?.value.name ?? vmId);
+        return placedOn === nodeId ? undefined : addressOf(placedOn);
+      },
+    }),
+    otherTraces: createOtherTraces(peers, () =>
+      view()
+        .nodes()
+        .filter(({ id, alive }) => alive && id !== nodeId),
+    ),
+    diagnoseNode: (asked, signal) =>
+      asked.id === nodeId ? local.diagnose(signal) : diagnosePeer(peers, asked, signal),
+    async leaderLoops(signal) {
+      const leaderId = view().leader(CONTROL_ROLE)?.nodeId;
+      if (leaderId === nodeId) return controlLoops().map(loopToMessage);
+      return leaderId === undefined ? [] : readLeaderLoops(peers, addressOf(leaderId), signal);
+    },
+  } satisfies Partial<ApiServicesOptions>;
 }
 
 /** Returns the last passes of the loops. Empty if another node is the leader. */

@@ -44,7 +44,6 @@ export interface NodeStore {
   readonly members: EtcdMembers;
   /** Undefined for an external store. */
   readonly consensus: Consensus | undefined;
-  readonly kind: "embedded" | "external";
   /**
    * For the election of the leader. With an embedded store, it uses only this node's own member, because a leader
    * changes the consensus through it.
@@ -133,9 +132,10 @@ export async function startStore(
   // It follows the store for as long as the node runs, so it does not belong to the trace of the start.
   await cache.start(signal);
   if (external) {
-    const [maintenance, members] = [createEtcdMaintenance(connection), createEtcdMembers(connection)];
+    const maintenance = createEtcdMaintenance(connection);
+    const members = createEtcdMembers(connection);
     const parts = { store, electionStore: store, heartbeatStore: store, cache, maintenance, members };
-    return { ...parts, consensus: undefined, choice: undefined, kind: "external", memberFailure: () => undefined };
+    return { ...parts, consensus: undefined, choice: undefined, memberFailure: () => undefined };
   }
   const ownConnection = createEtcdConnection({ ...common, endpoints: [supervisor.endpoint] });
   const electionStore = createEtcdKeyValueStore({ connection: ownConnection, clock, random });
@@ -167,17 +167,7 @@ export async function startStore(
     return "error" in state ? state.error : undefined;
   };
   const stores = { store, electionStore, heartbeatStore };
-  return {
-    ...stores,
-    cache,
-    maintenance,
-    members,
-    consensus,
-    choice,
-    kind: "embedded",
-    memberFailure,
-    reloadAuthorities,
-  };
+  return { ...stores, cache, maintenance, members, consensus, choice, memberFailure, reloadAuthorities };
 }
 
 interface OwnMember extends Pick<RaftMetricsSource, "members" | "socketPath" | "peerTls" | "nodeIdOf"> {

@@ -5,24 +5,20 @@
  *   <data>/trust/peer.pem, peer-authorities.pem   traffic between etcd members
  */
 import { X509Certificate } from "node:crypto";
-import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
-import { issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
+import { issuerFingerprintOf, type NodeSubject } from "#control/access/certificate-issuer.ts";
+import type { ClusterAuthorities } from "#model/access/authority.ts";
 import { type IssuedCertificate, requestCertificate } from "#trust/certificate-keeper.ts";
 import { bundleAuthorities } from "#trust/authority-rotation.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
 import { identifyPeer } from "#trust/identify-peer.ts";
-import {
-  readIntactTrustMaterial,
-  trustFilesIn,
-  type TrustMaterial,
-  writeTrustMaterial,
-} from "#trust/trust-material.ts";
+import { readIntactTrustMaterial, type TrustMaterial, writeTrustMaterial } from "#trust/trust-material.ts";
 import { ownAddresses } from "../addresses/advertised-address.ts";
 import { certifyMember } from "../cluster/certify-member.ts";
 import type { ClusterLink } from "../cluster/cluster-link.ts";
 import { createKeeper } from "../cluster/keep-certificate.ts";
+import { ownTrustFiles } from "../files/tls-files.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { forgetCertificates } from "../telemetry/certificate-expirations.ts";
@@ -44,7 +40,7 @@ export async function startTrust(
   lifecycle: Lifecycle,
 ): Promise<ServerTrust> {
   const { clock, config, telemetry } = environment;
-  const { clusterId, nodeId } = environment.identity;
+  const { nodeId } = environment.identity;
   const { access, membership, issuer, replacer } = createServerAccess(
     environment,
     { store, cache },
@@ -56,35 +52,7 @@ export async function startTrust(
   const node = { nodeId, addresses: await ownAddresses(config) };
 
   const authorities = await issuer.authorities();
-
-  /**
-   * Whether a certificate from an earlier start is still valid. The store may have been replaced or restored, and the
-   * machine may have another address since. There may also be new authorities.
-   */
-  const isOwn = (name: "node" | "peer", { certificatePem, authoritiesPem: trusted }: TrustMaterial): boolean => {
-    const certificate = new X509Certificate(certificatePem);
-    if (node.addresses.slice(0, 1).some((address) => certificate.checkIP(address) === undefined)) return false;
-    const authoritiesPem = bundleAuthorities(authorities[`${name}s`]);
-    // `followPeerAuthorities` updates those of the member.
-    if (name === "node" && trusted !== authoritiesPem) return false;
-    try {
-      const identity = identifyPeer(certificate, { clusterId, authoritiesPem, nowMs: clock.now() });
-      if (identity.kind !== "node" || identity.nodeId !== nodeId) return false;
-    } catch {
-      return false;
-    }
-    const keys = cache.snapshot().nodeKeys.get(nodeId)?.keys ?? [];
-    return name === "peer" || keys.some(({ fingerprint }) => fingerprint === fingerprintOf(certificate.publicKey));
-  };
-
-  async function ensure(name: "node" | "peer", renew: Renew): Promise<TrustMaterial> {
-    const files = trustFilesIn(join(config.node.dataDir, "trust"), name);
-    const stored = await readIntactTrustMaterial(files);
-    if (stored !== undefined && isOwn(name, stored)) return stored;
-    const material = await requestCertificate(renew);
-    await writeTrustMaterial(files, material);
-    return material;
-  }
+  const ensure = createCertificateLoader(environment, cache, node, authorities);
 
   const renewCertificate: Renew = (requestPem, signal) =>
     membership.certifyOwnNode({ ...node, requestPem }, { signal });
@@ -132,15 +100,52 @@ export async function startTrust(
   lifecycle.started({ name: "peer certificate", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
   keeper.start();
   following.start();
-  startFollower(environment, lifecycle, {
-    name: "authorities",
-    follow: (until) => followAccess(cache, () => wake.wake(), until),
-  });
+  function onAccessChanged(): void {
+    wake.wake();
+    link.callers.announceChange();
+  }
   startFollower(environment, lifecycle, {
     name: "access",
-    follow: (until) => followAccess(cache, link.callers.announceChange, until),
+    follow: (until) => followAccess(cache, onAccessChanged, until),
   });
   const reportTrust: ServerTrust["reportTrust"] = (held, signal) =>
     membership.reportTrust(nodeId, "trust", held, { signal });
   return { access, membership, replacer, renewCertificate, reportTrust };
+}
+
+/** Returns a function that reads a stored certificate, or gets and stores a new one. */
+function createCertificateLoader(
+  { identity: { clusterId, nodeId }, config, clock }: StartEnvironment,
+  cache: NodeStore["cache"],
+  node: NodeSubject,
+  authorities: ClusterAuthorities,
+) {
+  /**
+   * Whether a certificate from an earlier start is still valid. The store may have been replaced or restored, and the
+   * machine may have another address since. There may also be new authorities.
+   */
+  const isOwn = (name: "node" | "peer", { certificatePem, authoritiesPem: trusted }: TrustMaterial): boolean => {
+    const certificate = new X509Certificate(certificatePem);
+    if (node.addresses.slice(0, 1).some((address) => certificate.checkIP(address) === undefined)) return false;
+    const authoritiesPem = bundleAuthorities(authorities[`${name}s`]);
+    // `followPeerAuthorities` updates those of the member.
+    if (name === "node" && trusted !== authoritiesPem) return false;
+    try {
+      const identity = identifyPeer(certificate, { clusterId, authoritiesPem, nowMs: clock.now() });
+      if (identity.kind !== "node" || identity.nodeId !== nodeId) return false;
+    } catch {
+      return false;
+    }
+    const keys = cache.snapshot().nodeKeys.get(nodeId)?.keys ?? [];
+    return name === "peer" || keys.some(({ fingerprint }) => fingerprint === fingerprintOf(certificate.publicKey));
+  };
+
+  return async (name: "node" | "peer", renew: Renew): Promise<TrustMaterial> => {
+    const files = ownTrustFiles(config.node.dataDir, name);
+    const stored = await readIntactTrustMaterial(files);
+    if (stored !== undefined && isOwn(name, stored)) return stored;
+    const material = await requestCertificate(renew);
+    await writeTrustMaterial(files, material);
+    return material;
+  };
 }

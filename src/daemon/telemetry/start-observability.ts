@@ -1,29 +1,17 @@
 /** Telemetry and the metrics server: started first, stopped last. */
 import { nodeBuildInfo } from "#gen/telemetry/metrics.ts";
-import type { Config } from "#config/config.ts";
-import type { Clock } from "#base/clock.ts";
 import type { MetricsEndpoint } from "#model/cluster/node.ts";
 import { writesToJournal } from "#process/journal.ts";
 import { createTelemetry, type TelemetryRuntime } from "#telemetry/create-telemetry.ts";
 import type { Doctor } from "#telemetry/doctor/doctor.ts";
-import type { KnownNodes } from "#telemetry/http/prometheus-discovery.ts";
-import { readinessOf, type Readiness, type ReadinessCheck } from "#telemetry/http/readiness.ts";
 import { prometheusIdentity } from "#telemetry/resource/prometheus-identity.ts";
 import type { TelemetryOptions } from "#telemetry/telemetry-options.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
 import { reportCertificates } from "./certificate-expirations.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { NodeIdentity } from "../files/data-directory.ts";
-import { type MetricsListener, startMetricsListener } from "./metrics-listener.ts";
+import { type MetricsListener, type MetricsListenerOptions, startMetricsListener } from "./metrics-listener.ts";
 import { createNodeDoctor } from "./telemetry-inspection.ts";
 import { telemetryOptionsOf } from "./telemetry-options.ts";
-
-/** State for `/readyz` while the node starts, runs and stops. */
-export interface ReadinessBoard {
-  readonly readiness: () => Readiness;
-  /** What the node waits for. */
-  waitingFor(name: string, message: string): void;
-  done(name: string): void;
-}
 
 export interface Observability {
   readonly telemetry: TelemetryRuntime;
@@ -39,17 +27,10 @@ const SERVER_STOP_TIMEOUT_MS = 2_000;
 
 /** @throws BlixardError PORT_TAKEN, CONFIG_INVALID, CONFIG_UNREADABLE */
 export async function startObservability(
-  options: {
-    readonly config: Config;
-    readonly identity: NodeIdentity;
-    readonly version: string;
-    readonly clock: Clock;
-    readonly board: ReadinessBoard;
-    readonly knownNodes: () => KnownNodes | undefined;
-  },
+  options: NodeEnvironment & Pick<MetricsListenerOptions, "readiness" | "knownNodes">,
   lifecycle: Lifecycle,
 ): Promise<Observability> {
-  const { config, identity, board } = options;
+  const { config, identity } = options;
   const resource = {
     serviceVersion: options.version,
     clusterId: identity.clusterId,
@@ -88,7 +69,7 @@ export async function startObservability(
     allowedHosts: options.config.api.allowedHosts,
     telemetry,
     clock: options.clock,
-    readiness: board.readiness,
+    readiness: options.readiness,
     knownNodes: options.knownNodes,
   });
   lifecycle.started({ name: "metrics listener", stop: () => listener.close(), stopTimeoutMs: SERVER_STOP_TIMEOUT_MS });
@@ -99,16 +80,8 @@ function reportOtlpCertificates({ metrics }: TelemetryRuntime, options: Telemetr
   const tls = [options.tracing, options.metrics, options.logging].flatMap(({ destinations }) =>
     destinations.map((destination) => destination.tls),
   );
-  const [shown, trusted] = [tls.map((own) => own?.clientCertificate), tls.map((own) => own?.certificateAuthorities)];
+  const shown = tls.map((own) => own?.clientCertificate);
+  const trusted = tls.map((own) => own?.certificateAuthorities);
   reportCertificates(metrics, "otlp_client", shown);
   reportCertificates(metrics, "otlp_ca", trusted);
-}
-
-export function createReadinessBoard(): ReadinessBoard {
-  const checks = new Map<string, ReadinessCheck>();
-  return {
-    readiness: () => readinessOf([...checks.values()]),
-    waitingFor: (name, message) => void checks.set(name, { name, ready: false, message }),
-    done: (name) => void checks.set(name, { name, ready: true }),
-  };
 }

@@ -39,7 +39,8 @@ export async function* execCommand(
   signal: AbortSignal,
 ): AsyncGenerator<ExecResponse> {
   const { start, rest } = await readStart(requests);
-  const [command, timeoutMs] = [parseCommand(start), parseTimeout(start)];
+  const command = parseCommand(start);
+  const timeoutMs = parseTimeout(start);
   const ended = new AbortController();
   const { signal: until } = ended;
   // A caller that leaves causes several kinds of errors. They become one, which the command's span can recognize.

@@ -134,7 +134,8 @@ function parseEntry({ path, kind, mode = 0 }: FileEntry): string {
 }
 
 async function followLinks(files: GuestFiles, first: string, signal: AbortSignal): Promise<GuestFileInfo> {
-  for (let [path, links] = [first, 0]; links <= MAXIMUM_LINKS && path.length <= MAXIMUM_GUEST_PATH_BYTES; links++) {
+  let path = first;
+  for (let links = 0; links <= MAXIMUM_LINKS && path.length <= MAXIMUM_GUEST_PATH_BYTES; links++) {
     const info = await files.stat(path, signal);
     if (info.kind !== "link" || info.target === undefined) return info;
     // Not `join`, which would remove ".." without knowing the links before it.
