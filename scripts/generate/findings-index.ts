@@ -20,30 +20,26 @@ A new script belongs to Blixard's field: hypervisors, disks and images, the set-
 
 /** A script belongs to the first topic that has a word of its name. */
 const TOPICS: Readonly<Record<string, string>> = {
-  "Hypervisors and virtual disks": "qemu libqcow firecracker govmomi sushy fdt fdtget pydevicetree",
-  "Set-up of guests": "cloud systemd systemdunitparser modprobe lsinitramfs getos passwd augeas",
+  "Hypervisors and virtual disks": "qemu libqcow firecracker govmomi fdt",
+  "Set-up of guests": "cloud systemd systemdunitparser modprobe lsinitramfs augeas",
   "File systems, partitions and archives":
     "dd debugfs mke2fs mkfs mksquashfs rdsquashfs squashfs sload jffs2reader fsxfsinfo ext4 pyfatfs diskfs iso9660 " +
-    "xorriso sfdisk gpt pymdstat cpio libarchive tar nanotar fflate unpacked",
-  Containers: "container containerregistry docker dockerfile composerize decomposerize umoci kubernetes",
+    "xorriso sfdisk gpt pymdstat cpio libarchive tar nanotar unpacked",
+  "Container images": "containerregistry docker umoci",
   "Consensus and key-value stores": "etcd etcd3 etcd3gw etcdctl nats",
   "OpenTelemetry and Prometheus": "opentelemetry prometheus aioprometheus promql promotel grafanalib",
   "Other metrics and logs":
     "metrics statsd pyformance influxdb whisper nagiosplugin pprof procfs syslog nsyslog glossy logger loggers logfmt " +
-    "logrotate journalctl graylog pycef clf haproxy",
+    "logrotate journalctl graylog",
   Networks:
     "ip ipset iptables ebtables nft nftables tc netplan network debinterface dhcp dhcpd dhcppython dns dnslib dnsmasq " +
-    "zone hosts hostparty jc wireguard netflow dpkt proxy ntp",
-  "SSH and certificates": "ssh ssh2 sshpk sshpubkeys paramiko x509 cert certificates selfsigned authlib",
-  "gRPC and protobuf": "grpc protobuf protocol betterproto google",
-  "Node.js": "v8 26 execve",
+    "wireguard netflow proxy",
 };
-const OTHER_TOPIC = "Other fields";
 
 export function generateFindingsIndex(root: string): GeneratedFiles {
   const folder = join(root, "findings");
   const byTopic = Map.groupBy(globSync("*.sh", { cwd: folder }).toSorted(), topicOf);
-  const sections = [...Object.keys(TOPICS), OTHER_TOPIC].map((topic) => {
+  const sections = Object.keys(TOPICS).map((topic) => {
     const lines = (byTopic.get(topic) ?? []).map(
       (name) => `- [${name}](${name}): ${summaryOf(name, readFileSync(join(folder, name), "utf8"))}\n`,
     );
@@ -55,7 +51,8 @@ export function generateFindingsIndex(root: string): GeneratedFiles {
 function topicOf(name: string): string {
   const words = name.split(/[-.]/);
   const found = Object.entries(TOPICS).find(([, ofTopic]) => ofTopic.split(" ").some((word) => words.includes(word)));
-  return found?.[0] ?? OTHER_TOPIC;
+  if (found === undefined) throw new Error(`findings/${name} has no word of a topic in its name`);
+  return found[0];
 }
 
 function summaryOf(name: string, script: string): string {

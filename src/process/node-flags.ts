@@ -1,4 +1,4 @@
-/** Without it, Node.js 25 and 26 compute wrong results in some long loops (`findings/node-26-counter-in-closure.sh`). */
+/** Without it, Node.js 25 and 26 compute wrong results in some long loops (`scripts/check-node-optimizer.sh`). */
 export const COMPILER_GUARD = "--no-maglev-optimistic-peeled-loops";
 
 /** Flags of every Node.js process of Blixard. `bin/blixard` has the same list. The young generation grows up to this many MiB. */
