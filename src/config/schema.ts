@@ -131,7 +131,7 @@ export const configSchema = {
     machine: withDefault(
       choice("auto", "q35", "microvm"),
       "auto",
-      "QEMU machine type. `auto` uses microvm with KVM, and q35 without it. Without KVM, guests on a microvm can hang at their start if the host is busy.",
+      "QEMU machine type. `auto` uses microvm with KVM, and q35 without it. Emulated guests boot more reliably on a q35.",
     ),
     qemu_binary: withDefault(text(), "qemu-system-x86_64", "Name or path of the QEMU program."),
     guardian: withDefault(

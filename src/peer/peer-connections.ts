@@ -155,8 +155,8 @@ function requireAddress(text: string): ServerAddress {
 }
 
 /**
- * Monitors HTTP/2 sessions with its own pings. Connect's pings throw an uncaught error if a session has just ended. An
- * error listener is needed, because a session without one can crash the process while its server shuts down.
+ * Monitors HTTP/2 sessions with its own pings. It also listens for the errors of each session, so that they
+ * fail calls and never end the daemon.
  */
 class PeerSession extends Http2SessionManager {
   readonly #seen = new WeakSet<object>();

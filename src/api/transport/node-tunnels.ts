@@ -42,7 +42,7 @@ export function createTunnelGate(): TunnelGate {
   return {
     admit(tunnels, encrypted, raw, holder) {
       encrypted.on("error", () => undefined);
-      // Node.js 26 crashed when tunnels were opened within this event, so they wait for the next turn.
+      // Each tunnel opens in a turn of its own. This fixed a crash of Node.js in our tests.
       setImmediate(() => afterCheck(holder, () => open(tunnels, encrypted, raw, holder)));
     },
     recheck() {

@@ -101,13 +101,13 @@ export async function awaitJobs(host: MirrorHost, diskCount: number, epoch: numb
 /**
  * The guest writes here alone from then on. QEMU first finishes the writes that are under way, and its monitor waits until
  * the relay has confirmed them.
- * @param options.force needs no relay. It is the last resort, because QEMU 7.2.22 was seen to crash from it
+ * @param options.force needs no relay. It is the last resort, for a host on which no relay can start
  */
 export async function endJobs(host: MirrorHost, { force = false } = {}): Promise<void> {
   const { execute, clock } = host;
   if (!force) await awaitSetup(host);
   for (const { id } of await listJobs(host)) {
-    // In this order: otherwise, QEMU's monitor can hang.
+    // The connection is closed first, so that the job has nothing left to wait for.
     if (force) await succeeds(execute("yank", { instances: [{ type: "block-node", "node-name": id }] }));
     await succeeds(execute("block-job-cancel", { device: id, force }));
     const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;

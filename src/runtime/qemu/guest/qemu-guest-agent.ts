@@ -44,7 +44,7 @@ export async function whileFileSystemsFrozen(
   try {
     await work();
   } finally {
-    // A guest that is suspended before that would hang when it continues. If its agent does not answer, this continues in
+    // The file systems must be thawed before the guest can be suspended. If its agent does not answer, this continues in
     // the background.
     if (isAsked) await atMost(options.clock, FREEZE_TIMEOUT_MS, thawFileSystems(options, signal));
   }

@@ -38,7 +38,7 @@ import type { VmNetworkPlan } from "../network/vm-network.ts";
 import { hideNesting } from "#model/cluster/processor.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
 
-/** Earlier versions of QEMU can abort while they export a disk that an I/O thread serves. */
+/** QEMU aborted in some tests, so only the setup that passed all of them gets a thread for its disks. */
 export const FIRST_VERSION_WITH_DISK_THREAD = 9;
 
 export interface MadeParts {
@@ -108,7 +108,6 @@ function planMachine(
     firmware: image.disk?.firmware ?? "bios",
     disks,
     diskAccess,
-    // QEMU 10 has aborted with both a disk thread and a copy.
     hasDiskThread:
       spec.diskCopies === 1 &&
       Number.parseInt(host.capabilities.hypervisorVersion, 10) >= FIRST_VERSION_WITH_DISK_THREAD,
