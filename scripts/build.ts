@@ -1,7 +1,7 @@
 // Bundles src/ into dist/, for a fast start and for the npm package. Lazy imports stay lazy, so short commands never
 // load the daemon.
 
-import { mkdir, readFile, rename, rm, utimes, writeFile } from "node:fs/promises";
+import { mkdir, rename, rm, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { isBuiltin } from "node:module";
 import { type InputOptions, rolldown, type Plugin, type RolldownOutput } from "rolldown";
@@ -52,7 +52,6 @@ const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", external, 
  *
  *   main.js        the program, with its parts in chunks/
  *   guardian.js, network-program.js, backup-worker.js, copy-relay.js    separate programs
- *   sdk.js, sdk.d.ts    the client for programs
  *   web/           pages of the web console
  */
 export async function buildBundle(outDir: string): Promise<BundleFile[]> {
@@ -66,7 +65,6 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
     ...(await bundleAlone("src/network/edge/main.ts", join(partialDir, "network-program.js"))),
     ...(await bundleAlone("src/backup/main.ts", join(partialDir, "backup-worker.js"))),
     ...(await bundleAlone("src/runtime/qemu/copy/relay-main.ts", join(partialDir, "copy-relay.js"))),
-    ...(await bundleSdk(partialDir)),
   ];
   await mkdir(join(partialDir, "web"));
   for (const [name, content] of await bundlePages()) await writeFile(join(partialDir, "web", name), content);
@@ -99,23 +97,6 @@ async function bundleProgram(dir: string): Promise<BundleFile[]> {
 async function bundleAlone(input: string, file: string): Promise<BundleFile[]> {
   await using bundle = await rolldown({ ...OPTIONS, input });
   return toFiles(await bundle.write({ file, codeSplitting: false }));
-}
-
-/** It runs on its user's Node.js, not on the pinned one. */
-export async function bundleSdk(dir: string): Promise<BundleFile[]> {
-  const declarations = [
-    '/// <reference lib="esnext.disposable" />',
-    await readFile(join(repositoryDir, "src/sdk/types.ts"), "utf8"),
-    ...["connect", "BlixardError"].map((name) => `export declare const ${name}: Exports["${name}"];`),
-  ];
-  await writeFile(join(dir, "sdk.d.ts"), `${declarations.join("\n")}\n`);
-  await using bundle = await rolldown({
-    ...OPTIONS,
-    plugins: [],
-    input: "src/sdk/main.ts",
-    transform: { target: "node20" },
-  });
-  return toFiles(await bundle.write({ file: join(dir, "sdk.js"), codeSplitting: false }));
 }
 
 async function sourcesLoadedAtOnce(...input: string[]): Promise<Set<string>> {

@@ -33,6 +33,7 @@ jobs:
         run: |
           npm run package -- --out=release
           npm pack --pack-destination release
+          npm run package:client -- --out=release
           cd release && sha256sum -- *.deb *.tgz > SHA256SUMS
       - name: Check the Debian package, and install it as users do
         run: |

@@ -78,6 +78,12 @@ export const SUITES: readonly Suite[] = [
   { ...PROCESSES, files: filesIn("test/e2e", "cli-process"), level: "ci", needs: ["shells"] },
   { ...GUESTS, files: filesIn("test/e2e", "demo"), level: "ci", reads: [...PROGRAM, "scripts/demo{.ts,/**}"] },
   { ...GUESTS, files: filesIn("test/e2e", "vm-ssh"), level: "ci", needs: ["ssh-guest"] },
+  {
+    ...PROCESSES,
+    files: filesIn("test/e2e", "sdk"),
+    level: "ci",
+    reads: [...PROGRAM, "scripts/package{-client.ts,/copyright.ts}"],
+  },
   { ...PROCESSES, files: filesIn("test/e2e", "guest-calls"), level: "ci" },
   {
     ...GUESTS,

@@ -52,7 +52,8 @@ export async function replaceDurableFile(path: string, text: string): Promise<vo
   const temporary = `${path}.${randomUUID()}.new`;
   const write = (file: FileHandle): Promise<void> => file.writeFile(text);
   await writeBeside({ path, temporary, mode: PRIVATE_FILE_MODE, open, write });
-  await syncDirectory(dirname(path));
+  // The client for programs also stores its login on Windows, which cannot sync a directory.
+  if (process.platform !== "win32") await syncDirectory(dirname(path));
 }
 
 interface WriteBeside {

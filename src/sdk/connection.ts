@@ -2,20 +2,18 @@
  * The client's connections, by gRPC. A program may run for weeks, so after a broken call, the next one finds the node
  * again: it may have restarted, or another server may answer.
  */
-import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
-import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
-import { createClient, type Interceptor, type Transport } from "@connectrpc/connect";
+import { createGrpcTransport } from "@connectrpc/connect-node";
+import { createClient, type Transport } from "@connectrpc/connect";
 import { BlixardError, isPassing } from "#base/errors.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
-import { avoidServer, connectToCluster } from "#cli/client/cluster-socket.ts";
-import { findNode, type NodeAddress } from "#cli/client/find-node.ts";
+import { findNode } from "#cli/client/find-node.ts";
 import { renewLogin } from "#cli/client/renew-login.ts";
 import type { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
-import { type CallPool, createCallPool } from "#peer/call-pool.ts";
 import { fillProject } from "#view/project-field.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { traceHeaders } from "./caller-trace.ts";
+import { createRoutes, readLoginAgain } from "./routes.ts";
 import type { CallOptions, ConnectOptions } from "./types.ts";
 
 export interface Connection {
@@ -45,54 +43,19 @@ export interface Call {
   end(): void;
 }
 
-interface Route {
-  readonly baseUrl: string;
-  readonly pool: CallPool;
-  /** They sign the calls of a login. */
-  readonly signers?: readonly Interceptor[];
-}
-
-/** Less than a node allows, so that no call begins on a connection that is just being closed. */
-const IDLE_TIMEOUT_MS = 60_000;
 const MAXIMUM_MESSAGE_BYTES = 64 * 2 ** 20;
-const WINDOW_BYTES = 2 ** 20;
 const MAXIMUM_ATTEMPTS = 7;
 const RENEWAL_INTERVAL_MS = 3_600_000;
 const RETRY = { initialMs: 200, maximumMs: 5000 };
 
 export async function openConnection(settings: ConnectOptions): Promise<Connection> {
-  const { endpoint, dataDir, tokenFile, context, project } = settings;
   // Fixed now, so that a later `blixard context use` or `chdir` does not lead the program to another cluster.
   const host = { environment: { ...process.env }, workingDirectory: process.cwd() };
-  const first = await findNode({ endpoint, dataDir, tokenFile, context, project }, host);
+  const first = await findNode(settings, host);
   const closed = new AbortController();
   const calls = new Set<AbortController>();
-  let route: Promise<Route> | undefined;
+  const routes = createRoutes(first, host, closed.signal);
   let renewalTimeMs = 0;
-  /** Servers of a login, as `host:port`. */
-  let connected: string | undefined;
-  let avoided: string | undefined;
-
-  async function findRoute(): Promise<Route> {
-    if (first.kind === "unix") return routeTo("http://localhost", () => connect(first.path));
-    if (first.kind === "tcp") {
-      const { hostname, port } = new URL(first.url);
-      const open = (): Socket =>
-        connect({ host: hostname.replace(/^\[|\]$/g, ""), port: Number(port || 80), noDelay: true });
-      return routeTo(first.url, open);
-    }
-    const cluster = avoidServer(await findAgain(first), avoided);
-    const { baseUrl, server, socket, open, signers } = await connectToCluster(cluster, Date.now, closed.signal);
-    connected = server;
-    socket.destroy();
-    return { ...routeTo(baseUrl, () => open("h2").setNoDelay()), signers };
-  }
-
-  /** The CLI may have renewed the certificate, or learned of other servers. */
-  async function findAgain(cluster: NodeAddress & { readonly kind: "cluster" }): Promise<typeof cluster> {
-    const now = await findNode({ endpoint, dataDir, tokenFile, context: cluster.context }, host);
-    return now.kind === "cluster" && now.clusterId === cluster.clusterId ? now : cluster;
-  }
 
   /** A program may be the only user of its login. Never rejects: a login that fails shows in the call itself. */
   async function renewIfDue(): Promise<void> {
@@ -100,13 +63,13 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
     renewalTimeMs = Date.now() + RENEWAL_INTERVAL_MS;
     const renew = async ({ transport }: Call): Promise<void> => {
       const node = { client: async (service: typeof AccessService) => createClient(service, transport) };
-      const isRenewed = await renewLogin(node, await findAgain(first), {
+      const isRenewed = await renewLogin(node, await readLoginAgain(first, host), {
         ...host,
         now: Date.now,
         warn: async () => {},
       });
       // The next connection has the new certificate.
-      if (isRenewed) route = undefined;
+      if (isRenewed) routes.forget();
     };
     await succeeds(once({}, renew));
   }
@@ -115,9 +78,7 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
     const headers = traceHeaders(traceparent, host.environment);
     if (first.kind === "tcp" && first.token !== undefined) headers["authorization"] = `Bearer ${first.token.reveal()}`;
     await unlessAborted(renewIfDue(), signal);
-    const used = (route ??= findRoute());
-    const forget = (): void => void (route === used && (route = undefined));
-    used.catch(forget);
+    const used = routes.current();
     const { baseUrl, pool, signers = [] } = await unlessAborted(used, signal);
     for (const each of [signal, closed.signal]) each?.throwIfAborted();
     const ended = new AbortController();
@@ -133,7 +94,7 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
       if (cause !== undefined) return cause.reason;
       if (ended.signal.aborted) return new BlixardError("CANCELLED", "the call was ended");
       const failure = fromRpcError(error);
-      if (isPassing(failure) || failure.code === "CERTIFICATE_INVALID") forget();
+      if (isPassing(failure) || failure.code === "CERTIFICATE_INVALID") routes.forget(used);
       return failure;
     }
     const transport = createGrpcTransport({
@@ -172,25 +133,11 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
         }
       }
     },
-    changeServer() {
-      avoided = connected;
-      route = undefined;
-    },
+    changeServer: routes.changeServer,
     close() {
       closed.abort(new BlixardError("CANCELLED", "the client was closed", { hint: "Call `connect` again." }));
       for (const call of calls) call.abort();
-      void route?.then(
-        ({ pool }) => pool.close(),
-        () => undefined,
-      );
+      routes.close();
     },
   };
-}
-
-function routeTo(baseUrl: string, createConnection: () => Socket): Route {
-  const http2 = { createConnection, settings: { initialWindowSize: WINDOW_BYTES } };
-  const pool = createCallPool(
-    () => new Http2SessionManager(baseUrl, { idleConnectionTimeoutMs: IDLE_TIMEOUT_MS }, http2),
-  );
-  return { baseUrl, pool };
 }

@@ -1,5 +1,5 @@
 /**
- * The client for programs: `import { connect } from "blixard"`. `types.ts` describes it.
+ * The client for programs: `import { connect } from "blixard-client"`. `types.ts` describes it.
  *
  * It runs inside other people's programs, on Node.js 20 and later. So this folder, and all that it imports, uses no newer
  * library functions, changes nothing global, and writes to no stream. test/e2e/sdk.test.ts runs it on the machine's own version.

@@ -1,6 +1,6 @@
 /**
- * The types of `import { connect } from "blixard"`. The package ships this file as its declarations (scripts/build.ts),
- * so it contains only types, and imports nothing.
+ * The types of the package `blixard-client`. The package ships this file as its declarations, so it contains only
+ * types, and imports nothing.
  */
 
 /** Without options, the client finds its node as the CLI does, also by its variables and its current context. */

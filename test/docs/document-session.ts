@@ -7,6 +7,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdir, symlink, writeFile } from "node:fs/promises";
 import { basename, join, resolve } from "node:path";
+import { buildClient } from "../../scripts/package-client.ts";
 import { findCacheDir, toolFolders } from "../../scripts/setup/cache-dir.mjs";
 import { unlessAborted } from "#base/waiting.ts";
 import { createMachineNetwork, type MachineNetwork } from "#test/cluster/support/machine-network.ts";
@@ -52,11 +53,15 @@ export class DocumentSession implements AsyncDisposable {
       },
     });
     // A checkout with the files that documents use. The others are links to ours.
-    await mkdir(join(node.directory, "bin"));
-    for (const name of ["bin/blixard", "images", "node_modules", "package.json", "dist"]) {
+    for (const name of ["bin", "node_modules"]) await mkdir(join(node.directory, name));
+    for (const name of ["bin/blixard", "images", "node_modules/.bin", "package.json", "dist"]) {
       await symlink(join(repositoryDir, name), join(node.directory, name));
     }
     return new DocumentSession(node, receiver, isIsolated ? 8080 : await freePort(), network);
+  }
+
+  async installClient(): Promise<void> {
+    await buildClient(join(this.#node.directory, "node_modules/blixard-client"));
   }
 
   async write(name: string, text: string): Promise<void> {

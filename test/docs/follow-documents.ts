@@ -3,7 +3,7 @@
  *
  *   toml config[=FILE]  a configuration: it loads; with FILE, the document's node uses it
  *   toml objects[=FILE] a file for `apply`: it parses, and follows the JSON Schema; with FILE, later commands find it
- *   ts program=FILE     a program that imports "blixard": later commands find it
+ *   ts program=FILE     a program that imports "blixard-client": later commands find it
  *   sh start            starts the document's own node (again); documents without it share one
  *   sh node             runs against the document's node, a real one with real guests
  *   sh cloud            the same, with a small guest as the cloud image debian-13
@@ -107,6 +107,7 @@ export async function follow({ info, text }: Snippet, session: DocumentSession |
       if (file !== undefined) await session?.write(file, text);
       return;
     case "ts program":
+      await session?.installClient();
       await session?.write(file ?? assert.fail("the program has no name"), text);
       return;
     case "sh start":

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
-import { copyFile, mkdir, writeFile } from "node:fs/promises";
+import { copyFile, mkdir, readdir, readFile, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { promisify } from "node:util";
@@ -11,7 +11,7 @@ import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { runCli, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { bundleSdk } from "../../scripts/build.ts";
+import { packClient } from "../../scripts/package-client.ts";
 
 const run = promisify(execFile);
 const repositoryDir = join(import.meta.dirname, "../..");
@@ -22,9 +22,11 @@ const ownNode = (process.env["PATH"] ?? "")
   .find((path) => !path.includes("node_modules") && existsSync(path));
 
 let node: TestNode;
+let archive: string;
 
 before(async () => {
   node = await TestNode.start({ toml: clusterNodeToml("node-1", `127.0.0.1:${await freePort()}`) });
+  archive = await packClient(node.directory);
   await node.json(["project", "create", "lab"]);
   await node.importDisk("demo");
   await node.json(["image", "share", "demo"]);
@@ -37,19 +39,36 @@ async function isEmpty(project: string): Promise<boolean> {
 }
 
 /** Returns the folder of a project that has nothing but the package. */
-async function installPackage(): Promise<string> {
-  const [source, project] = [join(node.directory, "package"), join(node.directory, "project")];
-  const installed = join(project, "node_modules", "blixard");
-  for (const folder of [join(source, "dist"), installed]) await mkdir(folder, { recursive: true });
-  await copyFile(join(repositoryDir, "package.json"), join(source, "package.json"));
-  await bundleSdk(join(source, "dist"));
-  const { stdout } = await run("npm", ["pack", "--ignore-scripts", "--silent"], { cwd: source });
-  await run("tar", ["-xzf", join(source, stdout.trim()), "--strip-components=1", "-C", installed]);
+async function installPackage(system: NodeJS.Platform): Promise<string> {
+  const project = join(node.directory, `project-${system}`);
+  await mkdir(project);
+  await writeFile(join(project, "package.json"), "{}");
+  const cache = join(node.directory, "npm-cache");
+  await run("npm", ["install", "--offline", "--no-audit", `--cache=${cache}`, `--os=${system}`, archive], {
+    cwd: project,
+  });
   return project;
 }
 
+test("the package is small, asks for no system, and brings nothing but the client and its documents", async () => {
+  const installed = join(await installPackage("darwin"), "node_modules/blixard-client");
+  const manifest = JSON.parse(await readFile(join(installed, "package.json"), "utf8")) as object;
+  for (const key of ["os", "cpu", "bin", "scripts", "dependencies", "optionalDependencies"])
+    assert.ok(!(key in manifest), key);
+  assert.deepEqual((await readdir(installed)).toSorted(), [
+    "LICENSE",
+    "README.md",
+    "THIRD-PARTY-LICENSES",
+    "client.d.ts",
+    "client.js",
+    "package.json",
+  ]);
+  assert.match(await readFile(join(installed, "THIRD-PARTY-LICENSES"), "utf8"), /^npm package @bufbuild\/protobuf /m);
+  assert.ok((await stat(archive)).size < 256 * 1024);
+});
+
 test("a program with a login compiles against the package, uses a sandbox, leaves nothing behind, and ends", async (context) => {
-  const project = await installPackage();
+  const project = await installPackage("linux");
   await copyFile(join(repositoryDir, "test/support/sdk-program.ts.txt"), join(project, "program.mts"));
   const compilerOptions = { strict: true, module: "nodenext", target: "es2022", types: [] };
   await writeFile(join(project, "tsconfig.json"), JSON.stringify({ compilerOptions }));

@@ -46,11 +46,11 @@ const TOKEN = /^[\x21-\x7e]+$/;
 /** Options of the command line. */
 export interface NodeTarget {
   /** `unix:PATH` or `http://host:port`. */
-  readonly endpoint: string | undefined;
-  readonly dataDir: string | undefined;
+  readonly endpoint?: string | undefined;
+  readonly dataDir?: string | undefined;
   /** File with the token for calls over TCP. */
-  readonly tokenFile: string | undefined;
-  readonly context: string | undefined;
+  readonly tokenFile?: string | undefined;
+  readonly context?: string | undefined;
   readonly project?: string | undefined;
 }
 
