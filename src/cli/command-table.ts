@@ -258,7 +258,7 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
   },
 };
 
-/** By kind: commands that it has besides or instead of the usual ones. */
+/** The commands that a kind has besides or instead of the usual ones. */
 export const kindVerbs: Readonly<Record<string, NounEntry["verbs"]>> = {
   volume: {
     attach: {

@@ -33,12 +33,12 @@ export interface ArgumentDefinition {
 
 export interface OptionDefinition<T = unknown> {
   readonly description: string;
-  /** One letter. */
+  /** The letter of the short form. */
   readonly short?: string;
   /** Placeholder for the value in the help. Undefined for a flag. */
   readonly placeholder: string | undefined;
   readonly repeatable: boolean;
-  /** Only where another tool gives an empty value a meaning that users know. */
+  /** An empty value is allowed only where users know its meaning from another tool. */
   readonly mayBeEmpty?: boolean;
   readonly values?: readonly string[];
   readonly complete?: CompletionKind;
@@ -159,7 +159,6 @@ export function choiceOption<const V extends string>(
   return option(placeholder ?? values.join("|"), described, parse, { ...others, values });
 }
 
-/** Accepts any text. */
 export function anyText(text: string): string {
   return text;
 }

@@ -1,4 +1,4 @@
-/** Available to every command. */
+/** Every command gets this context. */
 import type { NodeConnection } from "./client/node-connection.ts";
 import type { CliIo } from "./io.ts";
 import type { Printer } from "./output/printer.ts";

@@ -25,7 +25,7 @@ export class WaitTimeoutError extends BlixardError {
   }
 }
 
-/** Ctrl-C. */
+/** The user has pressed Ctrl-C. */
 export class InterruptedError extends Error {}
 
 /** The reader of the output has ended (`| head`). */
@@ -47,7 +47,7 @@ export function exitCodeOf(thrown: unknown): number {
   return fault === "operator" ? exitCodes.usage : exitCodes.ourFault;
 }
 
-/** For humans: message and code, each cause once, and the hint. */
+/** Renders the message and the code, each cause once, and the hint. */
 export function renderFailure(error: unknown, style: Style): readonly string[] {
   const { code, hint, message } = describe(error);
   const [first = "", ...more] = message.split("\n");
@@ -60,7 +60,6 @@ export function renderFailure(error: unknown, style: Style): readonly string[] {
   ];
 }
 
-/** For programs: one line of JSON. */
 export function failureAsJson(error: unknown, exitCode = exitCodeOf(error)): string {
   const { code, hint, field, fault, message } = describe(error);
   const causes = causeChain(error).slice(1);

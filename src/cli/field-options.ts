@@ -71,7 +71,7 @@ export async function readSecretFile(
   return /^([ -~]+)(?:\r?\n)?$/.exec(content.toString("latin1"))?.[1] ?? `base64:${content.toString("base64")}`;
 }
 
-/** For commands that change something, where an absent option keeps the value. */
+/** Removes the default from the help, because an update keeps the value of an absent option. */
 export function withoutDefault<T>(definition: OptionDefinition<T>): OptionDefinition<T> {
   return { ...definition, description: definition.description.replace(/ \(default: .*\)\.$/, ".") };
 }
@@ -90,7 +90,7 @@ function within(limits: Limits, parse: (text: string) => number, format: (value:
   return (text: string): number => requireWithin(limits, parse(text), text, format);
 }
 
-/** Checked here, too, because the API takes 0 for a value that was not given. */
+/** The limits are checked here, too, because the API takes 0 for a value that was not given. */
 export function requireWithin(
   { minimum, maximum, multipleOf = 1 }: Limits,
   value: number,

@@ -7,7 +7,7 @@ import { exitCodes, OutputClosedError } from "./failure.ts";
 
 /** A program that replaces this process when the command is done, with its terminal, pipes, signals and exit code. */
 export interface Successor {
-  /** Found on the PATH. */
+  /** The program is looked up on the PATH. */
   readonly program: string;
   readonly args: readonly string[];
 }
@@ -70,7 +70,7 @@ export function createProcessIo(): CliIo & { readonly exit: (code: number) => vo
   let isListening = false;
   let stderr: OutputStream | undefined;
   let stdin: InputStream | undefined;
-  // Not `performance`, which Node.js loads when it is used.
+  // `performance` would be simpler, but Node.js takes time to load it.
   const startTimeMs = Date.now() - process.uptime() * 1000;
   const onSignal = (signal: NodeJS.Signals): void => {
     if (interrupt.signal.aborted) endBySignal(signal);
@@ -91,7 +91,7 @@ export function createProcessIo(): CliIo & { readonly exit: (code: number) => vo
     },
     processId: process.pid,
     get interrupted() {
-      // The handlers stay for the life of the process: removing one would lose a signal that waits for it.
+      // The handlers stay until the process ends: removing one would lose a signal that waits for it.
       if (!isListening) process.on("SIGINT", onSignal).on("SIGTERM", onSignal);
       isListening = true;
       return interrupt.signal;

@@ -36,7 +36,6 @@ export const connectionOptions = {
   }),
 };
 
-/** For lists and watches. */
 export const allProjectsOption = flag("Show those of all projects that you may see.", { short: "A" });
 
 export const outputOption = choiceOption(outputFormats, "Output format (default: table).", { short: "o" });
@@ -46,7 +45,6 @@ export const nodeOptions = {
   ...connectionOptions,
 };
 
-/** For all commands that change something. */
 export const operationIdOption = option(
   "ID",
   "Idempotency key: for one week, repeating a request with the same ID has no further effect.",

@@ -78,7 +78,7 @@ export function renderOverview(
   parser.configureHelp({ helpWidth: columns }).helpCommand(false).helpOption("-h, --help", "show this help");
   if (name === "blixard") parser.option("--version", "print the version");
   for (const entry of entries) {
-    // Not `parser.command(name)`, which would take the second word of `token create` for an argument.
+    // `parser.command(name)` would take the second word of `token create` for an argument.
     parser.addCommand(new Parser(entry.name).summary(entry.summary).helpOption(false));
   }
   return helpPage(parser, examples);

@@ -19,7 +19,6 @@ type OptionValues = Readonly<Record<string, unknown>>;
 
 interface Outcome {
   readonly exitCode: number;
-  /** To run in place of this process. */
   readonly successor?: Successor;
   readonly failure?: unknown;
 }
@@ -49,10 +48,10 @@ export async function runCommand(
   isDone = true;
   const { exitCode, successor, failure } = outcome;
   if (trace.hasCalls) {
-    const { handInSpans } = await import("./client/hand-in-spans.ts");
+    const { sendSpans } = await import("./client/send-spans.ts");
     const error = failure instanceof BlixardError ? { error: failure } : {};
     const spans = trace.finish({ exitCode, processId: io.processId, ...error });
-    await handInSpans(node, spans, trace.context.sampled, failure);
+    await sendSpans(node, spans, trace.context.sampled, failure);
   }
   if (failure === undefined && node.address?.kind === "cluster") {
     const { renewLogin } = await import("./client/renew-login.ts");

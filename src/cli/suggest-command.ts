@@ -21,7 +21,7 @@ export function suggestVerb(word: string, verbs: readonly string[]): string | un
   return verbs.find((verb) => OTHER_WORDS[verb]?.includes(word)) ?? suggest(word, verbs);
 }
 
-/** For the first word of a command line: a verb without its noun, most likely one of `vm`, or a mistyped noun. */
+/** The first word of a command line may be a verb without its noun, most likely one of `vm`, or a mistyped noun. */
 export function suggestCommand(
   word: string,
   nouns: Readonly<Record<string, NounEntry>>,

@@ -12,7 +12,7 @@ import { WaitTimeoutError } from "./failure.ts";
 import { createProgress, type Progress } from "./output/progress.ts";
 import { durationMs } from "./values.ts";
 
-/** Longer than a guest may take to boot without KVM, so that the VM's own limit ends the wait, with its reason. */
+/** A VM's boot timeout is shorter, even without KVM, so that ends the wait first, with its reason. */
 export const VM_TIMEOUT_MS = 900_000;
 /** A request may be what ends the node. */
 const MAXIMUM_BROKEN_REQUESTS = 3;
@@ -32,12 +32,12 @@ type WaitContext = Pick<CommandContext, "io" | "node" | "signal">;
 /** Several waits of a command can share one. */
 export interface TimeLimit {
   readonly timeoutMs: number;
-  /** On the monotonic clock. */
+  /** The deadline on the monotonic clock. */
   readonly endMs: number;
 }
 
 export interface Work<S> {
-  /** As in "web is not running". */
+  /** The name and the goal form messages such as "web is not running". */
   readonly name: string;
   readonly goal: string;
   /** Begins the lines of progress. Default: the name. */
@@ -51,19 +51,18 @@ export interface Work<S> {
 }
 
 export interface Unfinished {
-  /** One word. */
+  /** The state in one word. */
   readonly state: string;
   readonly detail: string;
   /** Lines that stay on the screen. Each is shown once. */
   readonly notes?: readonly string[];
-  /** For the error at the timeout. */
+  /** The error at the timeout gives this reason. */
   readonly reason: string;
   readonly hint?: string | undefined;
 }
 
 const clock = createSystemClock({ keepsAlive: true });
 
-/** It begins now. */
 export function startLimit(timeoutMs = Infinity): TimeLimit {
   return { timeoutMs, endMs: clock.monotonicMs() + timeoutMs };
 }

@@ -21,7 +21,7 @@ export interface Connection {
   begin(options: CallOptions): Promise<Call>;
   /** Runs `work` as one call. @throws BlixardError; the signal's reason */
   once<T>(options: CallOptions, work: (call: Call) => Promise<T>): Promise<T>;
-  /** The same for work that can be repeated, while a node restarts or the servers choose a leader. */
+  /** Runs `work` as `once` does, and repeats it while a node restarts or the servers choose a leader. */
   repeating<T>(options: CallOptions, work: (call: Call) => Promise<T>): Promise<T>;
   /** The next call begins on a new connection, to another server if the login has one that answers. */
   changeServer(): void;
@@ -30,13 +30,13 @@ export interface Connection {
 
 export interface VmConnection {
   readonly connection: Connection;
-  /** Its ID. */
+  /** The ID of the VM. */
   readonly vm: string;
 }
 
 export interface Call {
   readonly transport: Transport;
-  /** For Connect. The signal is aborted when the call has ended. */
+  /** The options for Connect. The signal is aborted when the call has ended. */
   readonly options: { readonly signal: AbortSignal; readonly headers: Record<string, string> };
   /** What to throw for an error of this call. */
   explain(error: unknown): unknown;
@@ -49,7 +49,7 @@ const RENEWAL_INTERVAL_MS = 3_600_000;
 const RETRY = { initialMs: 200, maximumMs: 5000 };
 
 export async function openConnection(settings: ConnectOptions): Promise<Connection> {
-  // Fixed now, so that a later `blixard context use` or `chdir` does not lead the program to another cluster.
+  // The host is read once, so that a later `blixard context use` or `chdir` does not select another cluster.
   const host = { environment: { ...process.env }, workingDirectory: process.cwd() };
   const first = await findNode(settings, host);
   const closed = new AbortController();

@@ -23,7 +23,7 @@ export async function createSandbox(connection: Connection, options: SandboxOpti
   const { name = `sandbox-${randomBytes(6).toString("hex")}`, template = "", traceparent } = options;
   const request = { name, template, spec: specOf(options), operationId: randomUUID() };
   options.signal?.throwIfAborted();
-  // Without the signal: an aborted request may still create the VM, and nobody would delete it.
+  // The call ignores the signal: an aborted request may still create the VM, and nobody would delete it.
   const created = await connection.repeating({ traceparent }, async (call) =>
     vmOf(
       await createClient(VmService, call.transport).createVm(request, { ...call.options, timeoutMs: UNARY_TIMEOUT_MS }),

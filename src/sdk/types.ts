@@ -96,7 +96,7 @@ export interface CommandOptions extends CallOptions {
 
 export interface RunOptions extends CommandOptions {
   readonly stdin?: Content | undefined;
-  /** For each of the two outputs. Default: 16 MiB. */
+  /** The limit for each of the two outputs. Default: 16 MiB. */
   readonly maximumOutputBytes?: number | undefined;
 }
 
@@ -111,9 +111,9 @@ export interface TerminalSize {
 }
 
 export interface CommandExit {
-  /** As a shell reports it: 128 plus the number of the signal, if one has ended the command. */
+  /** If a signal has ended the command, the code is 128 plus its number, as in a shell. */
   readonly exitCode: number;
-  /** Such as `SIGKILL`. */
+  /** The signal that has ended the command, such as `SIGKILL`. */
   readonly signal: string | undefined;
 }
 
@@ -144,7 +144,7 @@ export interface CommandOutput {
 }
 
 export interface FileOptions extends CallOptions {
-  /** As for a command. */
+  /** The user who accesses the file, with the same form and default as for a command. */
   readonly user?: string | undefined;
 }
 
@@ -167,7 +167,7 @@ export interface FileInfo {
 }
 
 export interface BlixardError extends Error {
-  /** Such as `VM_NOT_FOUND` or `GUEST_FILE_NOT_FOUND`. */
+  /** A stable code, such as `VM_NOT_FOUND` or `GUEST_FILE_NOT_FOUND`. */
   readonly code: string;
   /** What to do next. */
   readonly hint: string | undefined;
@@ -177,6 +177,6 @@ export interface BlixardError extends Error {
 export interface Exports {
   /** Rejects if no node is found. The first call opens the connection. */
   connect(this: void, options?: ConnectOptions): Promise<Blixard>;
-  /** For `instanceof`. */
+  /** The class of errors, for use with `instanceof`. */
   readonly BlixardError: abstract new (...parameters: never[]) => BlixardError;
 }

@@ -1,4 +1,4 @@
-/** What a reader is told about output that a VM's serial log lacks. */
+/** Describes output that a VM's serial log lacks. */
 import type { ReadVmLogResponse } from "#gen/api/blixard/v1/vm_pb.ts";
 
 /** A line that belongs before the response's data. Empty if nothing is missing there. */

@@ -34,7 +34,7 @@ export interface MapLink {
   readonly kind: "allowed" | "refused" | "member";
   readonly ports: readonly string[];
   readonly bytes: number;
-  /** From left to right, one place in each column. */
+  /** The line passes one place in each column, from left to right. */
   readonly way: readonly MapPlace[];
   /** The target is on the left. */
   readonly isBackwards: boolean;
@@ -87,7 +87,7 @@ export function planNetworkMap(subjects: MapSubjects): NetworkMap {
   const columns: Set<string>[] = [];
   const put = (column: number, stop: string): void => void (columns[column] ??= new Set()).add(stop);
   for (const { firstColumn, stops } of ways) for (const [step, stop] of stops.entries()) put(firstColumn + step, stop);
-  // Those without connections fill the shortest columns.
+  // Ends without connections fill the shortest columns.
   for (const name of names) {
     if (columns.some((column) => column.has(name))) continue;
     const sizes = Array.from({ length: Math.max(3, columns.length) }, (_, column) => columns[column]?.size ?? 0);
@@ -177,7 +177,7 @@ function assignRows(
     return rows.length === 0 ? rowCount + (isConnected ? 0 : 1) : rows.reduce((sum, row) => sum + row) / rows.length;
   };
   for (const [column, stops] of columns.entries()) {
-    // By name among equals, so that the map does not change with the order of the flows.
+    // Names break ties, so that the map does not change with the order of the flows.
     const sorted = [...stops].toSorted().toSorted((left, right) => meanRowBefore(left) - meanRowBefore(right));
     for (const [index, stop] of sorted.entries())
       places.set(stop, { column, row: index + (rowCount - stops.size) / 2 });

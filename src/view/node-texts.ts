@@ -11,7 +11,6 @@ export function isUp({ state }: Node): boolean {
   return state === NodeState.READY;
 }
 
-/** As a colour shows it. */
 export function healthOf(node: Node): "good" | "limited" | "lost" {
   if (node.state === NodeState.DOWN) return "lost";
   return isUp(node) && node.schedulable && !node.lacksKvm ? "good" : "limited";
@@ -46,7 +45,7 @@ export function clockText({ clockOffset }: Node): string {
   return `${offsetMs < 0 ? "-" : "+"}${shortDuration(Math.abs(offsetMs))}`;
 }
 
-/** With fractions: nodes in one LAN are less than a millisecond apart. */
+/** The result has fractions, because nodes in one LAN are less than a millisecond apart. */
 function milliseconds(duration: Duration | undefined): number {
   return timestampMs(duration) ?? 0;
 }

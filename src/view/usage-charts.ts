@@ -16,7 +16,7 @@ export interface Chart {
 
 /** Events that are too close to be marked one by one share a mark. */
 export interface ChartMark {
-  /** From 1, in the order of time. */
+  /** Marks are numbered from 1, in the order of time. */
   readonly number: number;
   readonly timeMs: number;
   readonly entries: readonly TimelineEntry[];
@@ -26,7 +26,7 @@ export interface Charts {
   readonly startMs: number;
   readonly endMs: number;
   readonly timesMs: readonly number[];
-  /** Only those that have a figure. */
+  /** Charts without any figure are left out. */
   readonly charts: readonly Chart[];
   readonly marks: readonly ChartMark[];
 }

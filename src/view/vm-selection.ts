@@ -3,7 +3,7 @@ import type { MessageInitShape } from "@bufbuild/protobuf";
 import { type SearchVmsRequest, type SearchVmsRequestSchema, VmOrder, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { stateName } from "./vm-texts.ts";
 
-/** In place of a state: the VMs that the overview lists as problems. */
+/** This value stands in place of a state, and selects the VMs that the overview lists as problems. */
 export const WITH_PROBLEMS = "problems";
 
 /** The API has 32 bits for it. */
@@ -15,13 +15,13 @@ export type SortKey = (typeof sortKeys)[number];
 export interface VmSelection {
   /** Part of the name, the image, an ID or a label `key=value`. */
   readonly text: string;
-  /** Such as `running`, or `WITH_PROBLEMS`. Empty: all. */
+  /** A state such as `running`, or `WITH_PROBLEMS`. An empty one selects all VMs. */
   readonly state: string;
-  /** ID. Empty: all. */
+  /** The ID of a node. An empty one selects all nodes. */
   readonly node: string;
   readonly sort: SortKey;
   readonly descending: boolean;
-  /** From 0. */
+  /** Pages count from 0. */
   readonly page: number;
 }
 

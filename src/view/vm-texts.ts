@@ -37,7 +37,6 @@ export function vmSentence(vm: Vm): string {
   return `${vm.name} is ${stateName(status?.state)}${where}${why === "" ? "" : ` (${why})`}${ports === "" ? "" : `, ports ${ports}`}`;
 }
 
-/** For a table: why a VM is not just running. */
 export function whyNotRunning({ status }: Vm): string {
   if (status === undefined) return "";
   if (status.state === VmState.RUNNING || status.state === VmState.STOPPED) return "";

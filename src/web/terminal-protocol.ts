@@ -9,7 +9,7 @@
 export const TERMINAL_PATH = "/terminal";
 /** The first subprotocol. The second is the session's key, because a page cannot set headers for a WebSocket. */
 export const TERMINAL_PROTOCOL = "blixard-terminal";
-/** Of one message. Calls to the node take no more. */
+/** The limit for one message. Calls to the node take no more. */
 export const MAXIMUM_INPUT_BYTES = 32 * 1024;
 
 export type TerminalKind = "shell" | "serial";

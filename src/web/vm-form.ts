@@ -4,14 +4,14 @@
  */
 import type { JsonValue } from "@bufbuild/protobuf";
 
-/** Below the path of calls. Takes `FormValues`, and answers with a `FormReading`. */
+/** This path is below that of calls. It takes `FormValues`, and answers with a `FormReading`. */
 export const VM_FORM_PATH = "/vm-form";
 
 /** Texts by the name of their input. A flag is "yes" or empty. */
 export type FormValues = Readonly<Record<string, string>>;
 
 export interface FormInput {
-  /** That of its option, in camelCase. */
+  /** The name of its option, in camelCase. */
   readonly name: string;
   readonly title: string;
   readonly description: string;
@@ -25,7 +25,7 @@ export interface FormInput {
 export interface FormReading {
   readonly inputs: readonly FormInput[];
   readonly command: string;
-  /** By the name of the input. Problems of several inputs together have the name "". */
+  /** The problems by the name of their input. Those of several inputs together have the name "". */
   readonly problems: Readonly<Record<string, string>>;
   /** A `CreateVmRequest`. Absent if there are problems. */
   readonly request?: JsonValue;

@@ -36,21 +36,21 @@ const NEXT_SERVER_MS = 1_000;
 export async function connectToCluster(cluster: ClusterServers, now: () => number, signal: AbortSignal) {
   if ("certificatePem" in cluster.trust) checkOwnCertificate(cluster.trust.certificatePem, now());
   const first = await tryServers(cluster, now, signal);
-  // Also if another server was accepted, because that may be the one for which the authority was replaced.
-  const moved = await moveAt(first.strangers, cluster, now, signal);
+  // The login moves even if another server was accepted, because that one may be why the authority was replaced.
+  const moved = await moveAt(first.untrusted, cluster, now, signal);
   if (moved !== undefined) {
     first.opened?.socket.destroy();
     await cluster.saveTrust?.(moved);
   }
   const trust = moved ?? cluster.trust;
-  const { opened, failures, strangers } =
+  const { opened, failures, untrusted } =
     moved === undefined ? first : await tryServers({ ...cluster, trust }, now, signal);
   if (opened !== undefined) return { ...opened, trust };
   signal.throwIfAborted();
   throw new BlixardError("NODE_UNREACHABLE", "no server of the cluster answers", {
     cause: new Error(failures.join("; ")),
     hint:
-      strangers.length === 0
+      untrusted.length === 0
         ? "Check the network. To log in at another server: `blixard login TOKEN@HOST:PORT`."
         : "A server has an unknown certificate authority, and this login could not move to it. Try again. If that fails too, log in again: `blixard login TOKEN@HOST:PORT`.",
   });
@@ -76,7 +76,7 @@ async function tryServers(cluster: ClusterServers, now: () => number, signal: Ab
   const options: ConnectionOptions = clientTlsOptions(cluster.trust, { ...cluster, now });
   const failures: string[] = [];
   /** Servers whose certificate is from an unknown authority. */
-  const strangers: ServerAddress[] = [];
+  const untrusted: ServerAddress[] = [];
   const connected = new AbortController();
   const until = AbortSignal.any([signal, connected.signal]);
 
@@ -98,7 +98,7 @@ async function tryServers(cluster: ClusterServers, now: () => number, signal: Ab
         signers: signersFor(socket, cluster, now),
       };
     } catch (error) {
-      if (isUnknownAuthority(error)) strangers.push(address);
+      if (isUnknownAuthority(error)) untrusted.push(address);
       failures.push(`${server}: ${error instanceof Error ? error.message : String(error)}`);
       return undefined;
     }
@@ -109,7 +109,7 @@ async function tryServers(cluster: ClusterServers, now: () => number, signal: Ab
     attempts.push(attempt(server));
     await Promise.race([attempts.at(-1), delay(NEXT_SERVER_MS, undefined, { ref: false })]);
   }
-  return { opened: (await Promise.all(attempts)).find((opened) => opened !== undefined), failures, strangers };
+  return { opened: (await Promise.all(attempts)).find((opened) => opened !== undefined), failures, untrusted };
 }
 
 /** The node may not be a server, or cease to be one. It then needs the user's signature to pass a call on. */
@@ -119,7 +119,7 @@ function signersFor(socket: TLSSocket, { trust }: ClusterServers, now: () => num
   return node?.kind === "node" && "privateKeyPem" in trust ? [signCalls(trust.privateKeyPem, node.nodeId, now)] : [];
 }
 
-/** The same cluster, with this server as the last one to try. In a fixed circle, so that each one gets its turn. */
+/** Makes this server the last one to try. The servers form a fixed circle, so that each one gets its turn. */
 export function avoidServer<C extends ClusterServers>(cluster: C, avoided: string | undefined): C {
   if (avoided === undefined) return cluster;
   const servers = cluster.servers.toSorted().toSorted((a, b) => Number(a <= avoided) - Number(b <= avoided));
@@ -128,7 +128,7 @@ export function avoidServer<C extends ClusterServers>(cluster: C, avoided: strin
 
 /** Neither a lost server nor a laptop that was asleep may leave a command waiting. */
 function limited(socket: TLSSocket): TLSSocket {
-  // Like the kernel's own timeout, so that the caller tries another server.
+  // The error looks like the kernel's own timeout, so that the caller tries another server.
   const systemError = { code: "ETIMEDOUT", syscall: "connect" };
   const timeout = Object.assign(new Error(`no answer within ${CONNECT_TIMEOUT_MS / 1000} s`), systemError);
   const timer = setTimeout(() => socket.destroy(timeout), CONNECT_TIMEOUT_MS);

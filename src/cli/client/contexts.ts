@@ -67,7 +67,7 @@ export interface ContextFiles {
   useProject(name: string, project: string | undefined): Promise<void>;
 }
 
-/** More than the files of a context have together. */
+/** The files of a context together are smaller than this. */
 const CONTEXT_BYTES = 64 * 1024;
 
 const NAME = /^[a-z0-9][a-z0-9._-]{0,62}$/;
@@ -189,7 +189,7 @@ function isTextList(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((each) => typeof each === "string");
 }
 
-/** Not by `node:fs/promises`, because every command reads a context, and loading it takes time. */
+/** Reads synchronously, because every command reads a context, and `node:fs/promises` is slow to load. */
 function readOptional(path: string): string | undefined {
   try {
     return readFileSync(path, "utf8");

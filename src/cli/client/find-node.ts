@@ -24,7 +24,7 @@ import { LOCAL_CONTEXT, openContextFiles } from "./contexts.ts";
 import { findOverride } from "./selected-context.ts";
 
 export type NodeAddress = Endpoint & {
-  /** For requests that name none. Absent: the node chooses the caller's default. */
+  /** The project of requests that name none. Without it, the node chooses the caller's default. */
   readonly project?: string;
 };
 
@@ -188,7 +188,7 @@ async function findByDataDirectory(target: NodeTarget, host: FindNodeHost): Prom
       : resolve(workingDirectory, given);
   let socket = findSocket(dataDirectory, environment, userId);
   if (socket === undefined && given === undefined) {
-    // Not before, because reading the configuration takes time.
+    // The configuration is read only now, because that takes time.
     const { readConfiguredDirectories } = await import("./configured-directories.ts");
     const { dataDir = dataDirectory, runDir } = await readConfiguredDirectories(environment, userId);
     dataDirectory = dataDir;

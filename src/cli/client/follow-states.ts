@@ -18,7 +18,7 @@ import { usageError } from "../usage-error.ts";
 /** A daemon restarts in seconds, and an election takes less than 12 s. Both fit several times on a busy machine. */
 const DEFAULT_SILENCE_LIMIT_MS = 60_000;
 const MINIMUM_SILENCE_LIMIT_MS = 1_000;
-/** For the first answer of a call, and between two answers. */
+/** The longest wait for the first answer of a call, and between two answers. */
 const ANSWER_LIMIT_MS = 10_000;
 const DEFAULT_INTERVAL_MS = 250;
 
@@ -28,7 +28,7 @@ export type ReadStates<S> = (call: CallOptions & { readonly signal: AbortSignal 
 export interface FollowOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal | undefined;
-  /** From now. May be `Infinity`. */
+  /** The timeout counts from now, and may be `Infinity`. */
   readonly timeoutMs: number;
   readonly silenceLimitMs: number;
   /** Pause between the end of a call and the next one. */

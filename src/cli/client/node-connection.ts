@@ -17,7 +17,7 @@ export class NodeConnection implements AsyncDisposable {
   /**
    * @param find where the node is; asked once, before the first call
    * @param interrupted aborted when nobody waits for the connection any longer; asked once, after the modules are loaded
-   * @param onOutdated told when an answer shows the cluster as it was at an earlier time
+   * @param onOutdated called when an answer shows the cluster as it was at an earlier time
    */
   constructor(
     find: () => Promise<NodeAddress>,

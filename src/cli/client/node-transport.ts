@@ -21,7 +21,6 @@ export interface NodeTransportOptions {
 
 const MAXIMUM_MESSAGE_BYTES = 64 * 1024 * 1024;
 
-/** Protocol of its calls. */
 export function systemOf({ methodKind }: DescMethod): "grpc" | "connectrpc" {
   return methodKind === "unary" || methodKind === "server_streaming" ? "connectrpc" : "grpc";
 }

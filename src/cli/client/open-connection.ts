@@ -44,7 +44,7 @@ export async function openConnection(
   onOutdated: (timeMs: number) => void,
   interrupted: AbortSignal,
 ): Promise<OpenConnection> {
-  // Before Connect creates the first one.
+  // This must happen before Connect creates its first headers.
   globalThis.Headers = LightHeaders;
   const connections = new DisposableStack();
   const closing = new AbortController();
@@ -77,7 +77,7 @@ export async function openConnection(
     connected = opened.listedAs;
     if (address.kind === "cluster" && opened.trust !== undefined) address = { ...address, trust: opened.trust };
     const interceptors = [
-      newsInterceptor(onOutdated, (header) => followServers(server, header)),
+      clusterHeadersInterceptor(onOutdated, (header) => followServers(server, header)),
       tracingInterceptor(trace, server),
       ...(project === undefined ? [] : [fillProject(project)]),
       ...(address.kind === "tcp" && address.token !== undefined ? [tokenInterceptor(address.token.reveal())] : []),
@@ -115,7 +115,7 @@ export async function openConnection(
 }
 
 /** Reads what the headers of responses say about the cluster. */
-function newsInterceptor(
+function clusterHeadersInterceptor(
   onOutdated: (timeMs: number) => void,
   onServers: (header: Headers) => Promise<void>,
 ): Interceptor {
@@ -138,11 +138,11 @@ function tokenInterceptor(token: string): Interceptor {
 interface OpenAddress {
   readonly baseUrl: string;
   readonly server: CalledServer;
-  /** Its entry among the servers of a login. */
+  /** The server's entry in the list of a login. */
   readonly listedAs?: string;
-  /** Of a login. It has changed if the cluster has replaced its authority. */
+  /** The certificates of a login. They have changed if the cluster has replaced its authority. */
   readonly trust?: ClusterServers["trust"];
-  /** Open already, for the first call. Undefined if nobody has tried whether the node answers. */
+  /** An open connection for the first call. It is undefined if nobody has tried whether the node answers. */
   readonly socket: Socket | undefined;
   /** They sign the calls of a login. */
   readonly signers?: readonly Interceptor[];

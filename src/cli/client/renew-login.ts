@@ -15,7 +15,7 @@ export interface RenewLoginHost {
   readonly warn: (message: string) => Promise<void>;
 }
 
-/** Somebody waits for it. */
+/** The timeout is short, because the user waits for the renewal. */
 const TIMEOUT_MS = 3_000;
 const DAY_MS = 86_400_000;
 const WARN_BEFORE_DAYS = 30;
@@ -27,7 +27,7 @@ export async function renewLogin(
   host: RenewLoginHost,
 ): Promise<boolean> {
   if (address.kind !== "cluster" || address.context === undefined || !("certificatePem" in address.trust)) return false;
-  // Not `validToDate`: the client for programs also runs on Node.js 20.
+  // The client for programs also runs on Node.js 20, which lacks `validToDate`.
   const expireTimeMs = Date.parse(new X509Certificate(address.trust.certificatePem).validTo);
   if (planRenewal({ holder: "user", expireTimeMs }, 0, host.now()) > 0) return false;
   try {

@@ -8,7 +8,7 @@ import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { toRepeatableRequest } from "#wire/repeatable-request.ts";
 import { deferRefusals, isInterrupted } from "#wire/rpc-error.ts";
 
-/** Enough for a node that starts again, and for the election of a leader behind it. */
+/** These attempts outlast the restart of a node, and the election of a leader after it. */
 const MAXIMUM_ATTEMPTS = 5;
 
 export interface Reconnectable {
@@ -30,7 +30,7 @@ export function createRepeatingTransport(
   { defaultTimeoutMs, closed }: RepeatingOptions,
 ): Transport & { abandon(): void } {
   let current = first;
-  /** Its last stream broke, or it was abandoned. */
+  /** The connection whose last stream broke, or that was abandoned. */
   let broken: Reconnectable | undefined;
   async function replaceBroken(signal: AbortSignal | undefined, timeoutMs = defaultTimeoutMs): Promise<void> {
     if (broken === current) current = (await current.reconnect(endOfRepetitions(signal, timeoutMs, closed))) ?? current;

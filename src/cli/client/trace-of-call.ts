@@ -1,5 +1,5 @@
 import { createContextKey } from "@connectrpc/connect";
 import type { CommandTrace } from "../trace/command-trace.ts";
 
-/** For a call that does not belong to the trace of the whole command. */
+/** Gives a call another trace than that of the whole command. */
 export const traceOfCall = createContextKey<CommandTrace | undefined>(undefined);

@@ -8,7 +8,7 @@ import { usageError } from "../usage-error.ts";
 import { wholeNumber } from "../values.ts";
 import { withKnownImage } from "./vm/create.ts";
 
-/** The same every time, so that bookmarks work. */
+/** The port is fixed, so that bookmarks work. */
 const DEFAULT_PORT = 7_099;
 
 export const ui = defineCommand({

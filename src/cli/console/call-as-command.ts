@@ -10,7 +10,7 @@ import { traceOfCall } from "../client/trace-of-call.ts";
 import { exitCodeOf, exitCodes } from "../failure.ts";
 import type { CommandContext } from "../context.ts";
 import { CommandTrace } from "../trace/command-trace.ts";
-import { handInSpans } from "../client/hand-in-spans.ts";
+import { sendSpans } from "../client/send-spans.ts";
 
 /** A method of any client. The console has checked that it exists. */
 type Call<R> = (request: Message | AsyncIterable<object>, options: CallOptions) => R;
@@ -39,7 +39,7 @@ export function callAsCommand(context: CommandContext, withImage: WithImage): Ca
     const trace = new CommandTrace("ui", sources, true);
     const finish = (outcome: { readonly exitCode: number; readonly error?: BlixardError }): void => {
       const spans = trace.finish({ ...outcome, processId: io.processId });
-      const sent = handInSpans(node, spans, trace.context.sampled, outcome.error).finally(() => unsent.delete(sent));
+      const sent = sendSpans(node, spans, trace.context.sampled, outcome.error).finally(() => unsent.delete(sent));
       unsent.add(sent);
     };
     try {

@@ -32,7 +32,7 @@ const ownDefinitions: Readonly<Record<string, OptionDefinition>> = {
   stopped: flag("Create the VM without starting it."),
 };
 
-/** Of options that are not a whole field. */
+/** The titles of options that are not a whole field. */
 const titles: Readonly<Record<string, string>> = {
   name: "Name",
   template: "Template",

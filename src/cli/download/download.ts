@@ -23,7 +23,7 @@ export interface DownloadOptions {
   readonly onProgress: (receivedBytes: number, totalBytes: number | undefined) => void;
   /** Delay before the second attempt, doubled for each further one. Default 1 s. */
   readonly retryDelayMs?: number;
-  /** For content that never changes, and has its own way to be requested. */
+  /** The content never changes, and has its own way to be requested. */
   readonly unchanging?: {
     readonly sizeBytes: number;
     readonly get: (headers: Readonly<Record<string, string>>) => Promise<IncomingMessage>;
@@ -53,7 +53,7 @@ export async function download(url: URL, options: DownloadOptions): Promise<Down
       }
     }
   } catch (error) {
-    // Whoever frees space does not expect that the most of it is here.
+    // A user who frees space would not look for it in the cache.
     if (isDiskFull(error)) await partial.restart(undefined).catch(() => undefined);
     throw error;
   } finally {

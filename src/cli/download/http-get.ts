@@ -18,7 +18,7 @@ export interface HttpGetOptions {
   readonly authorization?: string | undefined;
   /** Statuses from 400 on that are returned instead of thrown. */
   readonly accepts?: readonly number[];
-  /** Sent by POST. */
+  /** With a form, the request is a POST. */
   readonly form?: URLSearchParams;
 }
 
@@ -44,7 +44,7 @@ export async function httpGet(url: URL, options: HttpGetOptions): Promise<Incomi
   throw refused(`${displayUrl(url)} redirects more than ${MAXIMUM_REDIRECTS} times`);
 }
 
-/** For humans, without credentials and signatures. */
+/** Leaves out credentials and signatures, so that the address can be shown. */
 export function displayUrl({ protocol, host, pathname }: URL): string {
   return `${protocol}//${host}${pathname}`;
 }
@@ -66,14 +66,14 @@ async function requestPatiently(url: URL, options: HttpGetOptions): Promise<Inco
   }
 }
 
-/** Seconds, or a date. */
+/** The header has a number of seconds, or a date. */
 function parseRetryAfterMs(value: string | undefined): number | undefined {
   if (value === undefined) return undefined;
   const waitMs = /^\d+$/.test(value) ? Number(value) * 1000 : Date.parse(value) - Date.now();
   return Number.isNaN(waitMs) ? undefined : Math.max(0, waitMs);
 }
 
-/** Of an address, without the brackets of IPv6. */
+/** Returns the host without the brackets of IPv6. */
 export function hostOf({ hostname }: URL): string {
   return hostname.replace(/^\[|\]$/g, "");
 }

@@ -23,7 +23,7 @@ export interface PartialDownload {
   remove(): Promise<void>;
 }
 
-const KEPT_MS = 7 * 24 * 3600_000;
+const RETENTION_MS = 7 * 24 * 3600_000;
 
 /** @param directory for all downloads of this user */
 export async function openPartialDownload(
@@ -39,7 +39,7 @@ export async function openPartialDownload(
     const path = join(directory, name);
     if (Number(pid) !== processId && isRunning(Number(pid))) continue;
     if (ofId === id) await rename(path, own).catch(() => undefined);
-    else if (nowMs - ((await stat(path, { throwIfNoEntry: false }))?.mtimeMs ?? nowMs) > KEPT_MS)
+    else if (nowMs - ((await stat(path, { throwIfNoEntry: false }))?.mtimeMs ?? nowMs) > RETENTION_MS)
       await rm(path, { recursive: true, force: true });
   }
   await mkdir(own, { recursive: true, mode: 0o700 });
@@ -61,7 +61,7 @@ async function openContent(directory: string): Promise<PartialDownload> {
       return size;
     },
     async restart(next) {
-      // In this order, so that new content never has an old validator.
+      // The validator is removed first, so that new content never has an old one.
       await rm(validatorPath, { force: true });
       await file.truncate(0);
       [size, validator] = [0, next];

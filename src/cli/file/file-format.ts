@@ -20,7 +20,7 @@ import * as keys from "./file-keys.ts";
 import { anyText, type FileKey, fileKey, flagValue } from "./file-keys.ts";
 import { MAXIMUM_EGRESS_RANGES } from "#model/vm/egress-ranges.ts";
 
-/** By the names of the keys. Absent and undefined: not given. */
+/** The values of a table by key. A value that was not given is absent or undefined. */
 export type TableValues = Readonly<Record<string, unknown>>;
 type Content = NonNullable<MessageInitShape<typeof DeclarationSchema>["content"]>;
 

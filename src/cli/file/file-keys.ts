@@ -16,12 +16,11 @@ import type { VmField } from "#model/vm/vm-fields.ts";
 export interface FileValue {
   readonly kind: ValueKind<unknown, string>;
   readonly schema: JsonObject;
-  /** As TOML. Reading it gives the same value. */
+  /** Writes the value as TOML. Reading that gives the same value. */
   write(value: never): string;
 }
 
 export interface FileKey extends FileValue {
-  /** In the file. */
   readonly name: string;
   /** The field of requests that it belongs to, for example `memoryBytes`. */
   readonly field: string;

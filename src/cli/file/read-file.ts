@@ -35,7 +35,7 @@ export interface ParsedFile {
 }
 
 export interface LoadedFiles {
-  /** As the user wrote it. */
+  /** The path as the user wrote it. */
   readonly path: string;
   readonly isFolder: boolean;
   readonly files: readonly ParsedFile[];
@@ -78,7 +78,7 @@ export function fileError(path: string, problems: readonly Problem[]): ConfigErr
   return new ConfigError(path, problems, "Fix the problems above. Nothing was changed.");
 }
 
-/** Without hidden files, which editors leave behind. */
+/** Skips hidden files, which editors leave behind. */
 async function listFolder(path: string): Promise<readonly string[]> {
   const names = (await readdir(path)).filter((name) => name.endsWith(".toml") && !name.startsWith("."));
   if (names.length > MAXIMUM_FILES) usageError(`${path} has ${names.length} files`, `Use at most ${MAXIMUM_FILES}.`);
@@ -155,7 +155,7 @@ export function keyOf({ format, node }: Pick<Table, "format" | "node">, field: s
   return given.find((key) => key.name === "publish" && field.includes(".ports")) ?? given[0];
 }
 
-/** Of that key, otherwise of the table. */
+/** Returns the place of the field's key, or else that of the table. */
 export function placeOf(table: Pick<Table, "file" | "format" | "node">, field: string): Place {
   const { file, node } = table;
   return at(file, node.entries.get(keyOf(table, field)?.name ?? "")?.keyAt ?? node.at);
@@ -165,7 +165,7 @@ function at(file: string, position: Position): Place {
   return { kind: "file", file, ...position };
 }
 
-/** Only whole references, because text around them may be a secret too. */
+/** Returns only values that are one whole reference, because text around a reference may be a secret too. */
 function secretReferencesOf({ entries }: TomlTable): Record<string, string> {
   const written = (node: TomlNode | undefined): string => (node?.kind === "string" ? node.value : "");
   const environment = entries.get("environment")?.node;

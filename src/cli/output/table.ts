@@ -20,7 +20,7 @@ export interface TableLayout {
 }
 
 const GAP = "  ";
-/** Of sentences and lists. */
+/** Sentences and lists are never truncated to less than this. */
 const LEAST_TEXT_WIDTH = 20;
 
 /** Puts the project first, for lists of all projects. */
@@ -64,7 +64,7 @@ export function renderTable<Row>(columns: readonly Column<Row>[], rows: readonly
   ];
 }
 
-/** Not `Math.max(...)`, which fails if there are more than a hundred thousand rows. */
+/** `Math.max(...)` would fail with more than a hundred thousand rows. */
 function widest(cells: readonly string[], widthOf: (cell: string) => number): number {
   return cells.reduce((most, cell) => Math.max(most, widthOf(cell)), 0);
 }

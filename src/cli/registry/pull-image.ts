@@ -25,7 +25,7 @@ import { openRegistry, type RegistryClient, type RegistryOptions } from "./regis
 export type PullOptions = DownloadOptions & Pick<RegistryOptions, "authFile" | "plainHttp">;
 
 export interface PulledImage extends ContainerArchive {
-  /** As the registry names it. */
+  /** The digest by which the registry knows the image. */
   readonly digest: string;
   /** Deletes the downloaded files. */
   remove(): Promise<void>;

@@ -56,7 +56,7 @@ export async function openRegistry(image: ContainerImageName, options: RegistryO
   };
 }
 
-/** Like Docker: a registry on this machine usually has no certificate. */
+/** Allows HTTP for a registry on this machine, as Docker does, because it usually has no certificate. */
 async function chooseScheme(host: string, options: RegistryOptions): Promise<"http" | "https"> {
   if (options.plainHttp) return "http";
   const url = new URL(`https://${host}/v2/`);

@@ -40,7 +40,7 @@ export interface FinishedSpan {
 /** Address of the node, as the user gave it. */
 export interface CalledServer {
   readonly transport: "unix" | "tcp";
-  /** For a Unix socket, its path. */
+  /** The host, or the path of a Unix socket. */
   readonly address: string;
   readonly port?: number;
 }

@@ -42,7 +42,7 @@ export function sendFolder(paths: CopyPaths, options: readonly string[]): Succes
   return { program: "sh", args: ["-c", SEND, "sh", guestCommand(guest), vm, source, target, ...options] };
 }
 
-/** The user's shell in the guest may be any. */
+/** The user's shell in the guest may not understand these lines, so `sh` runs them. */
 export function guestCommand(lines: readonly string[]): string {
   return `exec sh -c ${quoteForShell(lines.join("; "))}`;
 }
@@ -53,7 +53,7 @@ export function nameOfCopy(path: string): string {
   return ["", "..", "~"].includes(name) ? "." : name;
 }
 
-/** Relative to the home folder, where the guest's shell starts. */
+/** The path is relative to the home folder, where the guest's shell starts. */
 export function guestPath({ path }: Pick<CopyPaths, "path">): string {
   const relative = path.replace(/^~(?:\/+|$)/, "");
   return quoteForShell(relative === "" ? "." : relative.startsWith("-") ? `./${relative}` : relative);

@@ -16,7 +16,7 @@ import { ForeignFolder } from "#process/foreign-folder.ts";
 export interface Download {
   /** The user has chosen it, so it may be a link or a device. */
   readonly target: string;
-  /** Of the copy, if the target is a folder. An earlier copy may have put anything there. */
+  /** The name of the copy, if the target is a folder. An earlier copy may have put anything there. */
   readonly name: string;
   /** Called for each entry that cannot be stored. */
   readonly onFailure: (path: string, message: string) => Promise<void>;

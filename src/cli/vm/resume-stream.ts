@@ -5,7 +5,7 @@ import { BlixardError, isPassing } from "#base/errors.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../context.ts";
 
-/** Enough for the restart of the only server. */
+/** These attempts outlast the restart of the only server. */
 const ATTEMPTS = 30;
 const RETRY_MS = 1_000;
 

@@ -11,9 +11,9 @@ import { FileKind, type GuestService, type WriteFilesRequestSchema } from "#gen/
 export interface Upload {
   readonly vm: string;
   readonly user: string;
-  /** On this machine. If it is a link, the link is followed. */
+  /** A path on this machine. If it is a link, the link is followed. */
   readonly source: string;
-  /** In the guest. */
+  /** A path in the guest. */
   readonly target: string;
   /** A file that is replaced keeps its permissions, as with cp. */
   readonly keepsMode: boolean;
@@ -24,7 +24,7 @@ export interface Upload {
 
 type Request = MessageInitShape<typeof WriteFilesRequestSchema>;
 
-/** Below the size at which `bin/blixard` lets the C library map each buffer by itself. */
+/** Pieces stay below the size at which `bin/blixard` lets the C library map each buffer by itself. */
 const PIECE_BYTES = 120 * 1024;
 const PERMISSIONS = 0o777;
 

@@ -69,7 +69,6 @@ export const fieldOptions: readonly (readonly [VmFieldName, FieldOptions])[] = v
 
 export const vmSpecOptions: Options = Object.assign({}, ...fieldOptions.map(([, { options }]) => options));
 
-/** Those that can change after the creation. */
 export const changeableSpecOptions: Options = Object.fromEntries(
   fieldOptions
     .filter(([name]) => isChangeable(name))

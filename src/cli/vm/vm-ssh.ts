@@ -28,7 +28,6 @@ export const sshOptions = {
   ...connectionOptions,
 };
 
-/** For commands that prefer the guest's agent. */
 export const agentOrSshOptions = {
   ssh: flag("Use SSH even if the guest has Blixard's agent."),
   ...sshOptions,
@@ -55,7 +54,7 @@ export interface GuestLogin {
 /** The guest's shell gets the command as one argument, and Linux limits those (MAX_ARG_STRLEN). */
 const MAXIMUM_COMMAND_BYTES = 131_071;
 
-// In ssh's order of preference.
+// ssh prefers the types in this order.
 const HOST_KEY_TYPES = ["ssh-ed25519", "ecdsa-sha2-nistp256", "ecdsa-sha2-nistp384", "ecdsa-sha2-nistp521", "ssh-rsa"];
 const USER = /^[A-Za-z_][A-Za-z0-9_.-]{0,31}$/;
 const KEY = /^[A-Za-z0-9+/]{32,8192}={0,3}$/;

@@ -20,7 +20,7 @@ import { bridgeTerminal } from "./terminal-bridge.ts";
 export interface ConsoleOptions {
   /** 0: a free port. */
   readonly port: number;
-  /** By path. `/` is the page for all paths without a file. */
+  /** The files by path. `/` is the page for all paths without a file. */
   readonly files: ReadonlyMap<string, PageFile>;
   readonly node: CalledNode;
   readonly readVmForm: (values: FormValues) => FormReading;

@@ -29,7 +29,7 @@ export interface CalledNode {
   stream(method: DescMethod, request: Message | AsyncIterable<object>, signal: AbortSignal): AsyncIterable<Message>;
 }
 
-/** Enough for a VM with user data and variables. */
+/** A VM with user data and variables fits into this. */
 export const MAXIMUM_REQUEST_BYTES = 256 * 1024;
 const STALL_TIMEOUT_MS = 60_000;
 
@@ -120,7 +120,7 @@ function addCalls(router: ConnectRouter, node: CalledNode): void {
   }
 }
 
-/** With the message, hint and code that the CLI would show, also if the node does not answer. */
+/** Gives the error the message, hint and code that the CLI would show, also if the node does not answer. */
 function explained(error: unknown): Error {
   return toConnectError(fromRpcError(error));
 }

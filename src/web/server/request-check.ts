@@ -36,7 +36,7 @@ export function refuseRequest({ method, url = "", headers }: CheckedRequest, ses
   return noSession;
 }
 
-/** The same for a WebSocket, which browsers let any site open. */
+/** Checks the request for a WebSocket, which browsers let any site open. */
 export function refuseTerminal({ url, headers }: CheckedRequest, sessions: Sessions): Refusal | undefined {
   const { host = "", origin } = headers;
   if (!OWN_HOST.test(host)) return wrongHost;

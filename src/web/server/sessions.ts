@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 
-/** A working day. */
+/** A session lasts a working day. */
 const SESSION_MS = 12 * 60 * 60_000;
 /** A stream or a terminal that only shows output sends nothing for which its session would be checked. */
 export const SESSION_CHECK_MS = 60_000;
@@ -28,7 +28,6 @@ export class Sessions {
     this.#linkKey = sources.randomHex(KEY_BYTES);
   }
 
-  /** For the next link. */
   get linkKey(): string {
     return this.#linkKey;
   }

@@ -53,7 +53,7 @@ export function remainingText(expireTime: Timestamp | undefined, nowMs: number):
   return timeMs === undefined ? "" : shortDuration(Math.max(0, timeMs - nowMs));
 }
 
-/** Written to stderr, so that stdout contains only the token. */
+/** Writes to stderr, so that stdout contains only the token. */
 export async function explainToken(
   { token, secret }: { readonly token?: Token | undefined; readonly secret: string },
   io: CliIo,

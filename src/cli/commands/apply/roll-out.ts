@@ -11,7 +11,7 @@ export interface RollOut {
   readonly wait: boolean;
   readonly restart: boolean;
   readonly timeoutMs: number;
-  /** Its name, for the history of the VMs. */
+  /** The name of the file, which the history of the VMs records. */
   readonly file: string;
 }
 
@@ -19,7 +19,7 @@ export interface RollOut {
 export async function rollOut(context: CommandContext, vms: readonly Vm[], options: RollOut): Promise<Vm[]> {
   const { wait, restart, file, timeoutMs } = options;
   const isRunning = ({ status }: Vm): boolean => status?.state === VmState.RUNNING;
-  // Those that are down come first, because their restart costs nothing.
+  // VMs that are down come first, because their restart costs nothing.
   const outdated = restart
     ? vms.filter(needsRestart).toSorted((a, b) => Number(isRunning(a)) - Number(isRunning(b)))
     : [];

@@ -46,7 +46,7 @@ export const clusterSnapshot = defineCommand({
         throw new BlixardError("FILE_UNUSABLE", `${file} cannot be written`, { cause, hint });
       });
       for await (const { data } of cluster.saveSnapshot({}, { signal, timeoutMs: 0 })) {
-        // Not `write`, which may write less without an error when the disk is nearly full.
+        // `write` could write less without an error when the disk is nearly full.
         await output.appendFile(data);
         bytes += data.length;
         if (io.stderr.isTerminal) progress.update("saving", approximateSize(bytes));

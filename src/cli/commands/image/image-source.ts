@@ -23,7 +23,7 @@ interface FoundFile {
   readonly isContainerImage: boolean;
   /** The image that the node takes from an archive with several. */
   readonly containerImage?: string | undefined;
-  /** Only for a container image from a registry. */
+  /** Only a container image from a registry has a digest. */
   readonly digest?: string;
   /** Deletes a download that is no longer needed. */
   readonly remove?: () => Promise<void>;
@@ -44,7 +44,7 @@ export interface SourceOptions {
   readonly sha256: string | undefined;
   readonly sha512: string | undefined;
   readonly disk: string | undefined;
-  /** Of the disk; undefined: what it needs. */
+  /** The firmware that starts the disk. By default, the node detects it. */
   readonly firmware: DiskFirmware | undefined;
 }
 

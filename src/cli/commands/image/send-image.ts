@@ -33,7 +33,7 @@ export interface ImageToImport {
   readonly image: ImageToSend;
   /** Default: the usual credentials, and HTTPS. */
   readonly registry?: Pick<RegistryOptions, "authFile" | "plainHttp">;
-  /** Of the source. Other content is refused before it is sent. */
+  /** The expected digest of the source. Other content is refused before it is sent. */
   readonly digest?: string;
   readonly appliedFrom?: string;
 }

@@ -68,7 +68,7 @@ function judgeDrain(
   const { safe, obstacles } = switchOffOf(drain);
   if (safe) return undefined;
   const messages = obstacles.map(({ message }) => message);
-  // A second look, because a server may not have seen the latest change yet.
+  // Two answers must agree, because a server may not have seen the latest change yet.
   if (previous !== undefined && [previous, drain].every((one) => needsOperator(switchOffOf(one)))) {
     const hint = [...new Set(obstacles.map((obstacle) => obstacle.hint))].join(" ");
     const message = [`${node} cannot be switched off:`, ...messages].join(messages.length === 1 ? " " : "\n  ");

@@ -1,2 +1,1 @@
-/** Of every command about one node. */
 export const nodeArgument = { description: "ID of the node.", complete: "node" } as const;

@@ -26,7 +26,7 @@ export const nodeRun = defineCommand({
   ],
   runsUntilSignal: true,
   run: async ({ io }, _arguments, options) => {
-    // First, because loading takes long, and a signal must end it at once.
+    // The daemon is loaded first, because loading takes long, and a signal must end it at once.
     const { runNode } = await import("#daemon/run-node.ts");
     io.interruptOnHangup();
     const { config, warnings, entries } = await loadNodeConfig(options, io);

@@ -15,7 +15,7 @@ import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm/vm
 import { waitForAnswer } from "../../wait.ts";
 import { bootText } from "#view/image-texts.ts";
 
-/** Of `vm create`: what matters for a VM that only exists until it is saved. */
+/** These options of `vm create` matter for a VM that only exists until it is saved. */
 const sourceOptions = pick(vmSpecOptions, [
   "renewCommand",
   ...["image", "vcpus", "memory", "machine", "diskSize", "sshKey", "userData", "cmdline", "network", "egress"],

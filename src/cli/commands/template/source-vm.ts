@@ -15,7 +15,7 @@ import { hasImage } from "../image/has-image.ts";
 import { withKnownImage } from "../vm/create.ts";
 
 interface SourceVm {
-  /** Of the template. */
+  /** The name of the template. */
   readonly name: string;
   /** Undefined: a new one. Repeating it finds the same VM, and the template that was made from it. */
   readonly operationId: string | undefined;
@@ -64,7 +64,7 @@ export async function withSourceVm<T>(
   }
 }
 
-/** Also after an interrupt. A failure must not hide what happened before. */
+/** Deletes the VM even after an interrupt. A failure is only a warning, so that it hides no earlier error. */
 async function removeSource({ node, io }: CommandContext, name: string): Promise<void> {
   try {
     const vms = await node.client(VmService);
@@ -90,7 +90,7 @@ function explainFailure(error: unknown): void {
   throw error;
 }
 
-/** Before a boot that may take minutes. */
+/** Checks the name first, because the boot may take minutes. */
 async function refuseTakenName(context: CommandContext, name: string): Promise<void> {
   if (!(await hasImage(context, name))) return;
   throw new BlixardError("IMAGE_NAME_TAKEN", `an image or a template named ${name} already exists`, {

@@ -83,7 +83,7 @@ export const vmCreate = defineCommand({
     const chosenName = name ?? file?.name;
     if (chosenName === undefined)
       usageError("the VM needs a name", "Write `blixard vm create NAME …`, or `name = …` in the file.");
-    // Before the demo image is imported.
+    // A wrong name must fail before the demo image is imported.
     parseVmName(chosenName);
     const operationId = options.operationId ?? io.randomHex(16);
     trace.setAttribute("blixard.vm.name", chosenName);

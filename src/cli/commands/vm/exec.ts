@@ -9,7 +9,7 @@ import { execInGuest } from "../../vm/vm-exec.ts";
 import { agentOrSshOptions, connectSshTo } from "../../vm/vm-ssh.ts";
 import { vmArgument } from "./vm-operation.ts";
 
-/** Those of timeout(1) and of ssh, because commands use the small numbers themselves. */
+/** These are the exit codes of timeout(1) and of ssh, because commands use the small numbers themselves. */
 const TIMED_OUT = 124;
 const CONNECTION_LOST = 255;
 

@@ -38,7 +38,7 @@ export const vmWatch = defineCommand({
     const isFiltered = !equals(VmFilterSchema, filter, create(VmFilterSchema));
     const request = create(WatchVmsRequestSchema, { filter, allProjects, ...(vm !== undefined && { vm }) });
     const known = new Map<string, Vm>();
-    const open = (isResumed: boolean) => onlyNews(vms.watchVms(request, { signal, timeoutMs: 0 }), known, isResumed);
+    const open = (isResumed: boolean) => onlyChanges(vms.watchVms(request, { signal, timeoutMs: 0 }), known, isResumed);
     for await (const message of resumeStream(context, open, "Only the result of changes until then is shown.")) {
       const { event } = message;
       if (event.case === "changed") names.set(event.value.id, nameOf(event.value));
@@ -56,7 +56,7 @@ export const vmWatch = defineCommand({
 });
 
 /** Every watch begins with all VMs. A resumed one passes on only how they differ from `known`, which this keeps up. */
-async function* onlyNews(
+async function* onlyChanges(
   messages: AsyncIterable<WatchVmsResponse>,
   known: Map<string, Vm>,
   isResumed: boolean,

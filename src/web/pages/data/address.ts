@@ -5,7 +5,7 @@ import { quoteWordsForShell } from "#base/shell-words.ts";
 export interface Address {
   /** The decoded parts of the path. */
   readonly parts: readonly string[];
-  /** Such as `?state=failed`. */
+  /** The query, such as `?state=failed`. */
   readonly search: string;
   readonly project: string;
 }

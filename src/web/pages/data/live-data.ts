@@ -11,7 +11,7 @@ const LONGEST_REST_MS = 15_000;
 const SETTLE_MS = 250;
 const LEAST_RETRY_DELAY_MS = 500;
 const MAXIMUM_RETRY_DELAY_MS = 8_000;
-/** After a stream that the node has ended. */
+/** The pause after a stream that the node has ended. */
 const REPEAT_DELAY_MS = 2_000;
 
 export interface Loading<T> {

@@ -26,7 +26,7 @@ export type NodeCalls = ReturnType<typeof createNodeCalls>;
 
 export const Calls = createContext<NodeCalls | undefined>(undefined);
 
-/** For the project of the address. */
+/** The calls use the project of the address. */
 export function useCalls(): NodeCalls {
   const calls = useContext(Calls);
   if (calls === undefined) throw new Error("this part is outside the frame");
@@ -71,7 +71,7 @@ export function createNodeCalls(project: string, onSessionEnd: () => void) {
   };
 }
 
-/** With the message, hint and code that the CLI shows. */
+/** Gives the error the message, hint and code that the CLI shows. */
 export function toFailure(error: unknown): BlixardError {
   // What `fetch` throws if nobody listens.
   if (ConnectError.from(error).cause instanceof TypeError) {

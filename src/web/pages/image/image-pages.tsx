@@ -65,7 +65,7 @@ interface SourcesProps<T> {
   readonly noun: "image" | "template";
   readonly list: Polled<Listed<T>>;
   readonly columns: readonly Column<T>[];
-  /** In place of an empty list. */
+  /** The children are shown in place of an empty list. */
   readonly children: ComponentChildren;
 }
 

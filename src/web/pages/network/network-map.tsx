@@ -8,7 +8,7 @@ const BOX = { width: 136, height: 42 };
 const STEP = { x: 290, y: 64 };
 const MARGIN = 12;
 const LONGEST_NAME = 15;
-/** Between lines that connect the same two ends. */
+/** The gap between lines that connect the same two ends. */
 const LINE_GAP = 16;
 const kindNames = { vm: "VM", service: "service", outside: "clients", address: "address" };
 

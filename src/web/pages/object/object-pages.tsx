@@ -89,7 +89,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
     command: () => commandOf(kind, "delete", metadata.name),
     answer: "Delete",
     isDangerous: true,
-    // By its ID, in case another one has got the name meanwhile.
+    // The request has the ID, because another object may have got the name meanwhile.
     run: ({ objects }, { operationId }) => objects(kind).delete({ name: metadata.id, operationId }, {}),
   });
   const isDeletable = object !== undefined && object.metadata.name !== kind.builtIn;

@@ -10,7 +10,7 @@ export interface Change {
   readonly title: string;
   /** Undefined if nothing can be lost: then nobody is asked. */
   readonly consequence: string | undefined;
-  /** The same in the terminal. */
+  /** Returns the command that does the same in a terminal. */
   readonly command: (name: string) => string;
   /** The word on the button. */
   readonly answer: string;

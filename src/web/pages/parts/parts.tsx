@@ -195,7 +195,7 @@ function Waiting() {
 interface TitledProps {
   readonly title: string;
   readonly children?: ComponentChildren;
-  /** Beside the title. */
+  /** This is shown beside the title. */
   readonly aside?: ComponentChildren;
 }
 
@@ -224,7 +224,6 @@ export function Section({ title, children, aside }: TitledProps) {
   );
 }
 
-/** In place of a list or a page. */
 export function Empty({ children }: { readonly children: ComponentChildren }) {
   return <div class="empty">{children}</div>;
 }

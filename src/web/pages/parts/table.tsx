@@ -11,7 +11,7 @@ export interface Column<T> {
   readonly kind?: "name" | "prose" | "number" | "controls";
   /** Default: at every width. */
   readonly shownFrom?: "medium" | "wide" | undefined;
-  /** In place of the title. */
+  /** The heading is shown in place of the title. */
   readonly heading?: ComponentChildren;
   readonly order?: "ascending" | "descending" | undefined;
 }
@@ -26,7 +26,7 @@ interface TableProps<T> {
 }
 
 interface Paging {
-  /** From 0. Beyond the end, it is the last one. */
+  /** Pages count from 0. A page beyond the end shows the last one. */
   readonly page: number;
   readonly setPage: (page: number) => void;
   /** Rows on all pages. */
@@ -92,7 +92,7 @@ export function Table<T>({ label, columns, rows, keyOf, paging }: TableProps<T>)
   );
 }
 
-/** For a list that `listAll` has not read to its end. */
+/** Says that `listAll` has not read a list to its end. */
 export function Incomplete({ count, command }: { readonly count: number; readonly command: string }) {
   return (
     <p class="muted">

@@ -20,7 +20,7 @@ const ranges = [
 interface UsageSectionProps<T> {
   readonly load: (calls: NodeCalls, history: { seconds: bigint }, call: { readonly signal: AbortSignal }) => Promise<T>;
   readonly entries: readonly TimelineEntry[] | undefined;
-  /** Below the charts. */
+  /** The note is shown below the charts. */
   readonly note?: string;
   /** The present figures, above the charts. */
   readonly children: (usage: T) => ComponentChildren;

@@ -22,7 +22,7 @@ interface Progress {
   readonly total: number;
   readonly acceptedCount: number;
   readonly failedCount: number;
-  /** The first ones. */
+  /** Only the first failures are listed. */
   readonly failures: readonly string[];
   readonly isOver: boolean;
 }
@@ -37,16 +37,16 @@ export function changeVm(
 }
 
 interface SeveralVmsProps {
-  /** On this page. */
+  /** The VMs that are ticked on this page. */
   readonly ticked: readonly Vm[];
-  /** Those that match the filter: how to find them, their number on all pages, and those on this one. */
+  /** The VMs that match the filter: how to find them, their number on all pages, and those on this one. */
   readonly all: { readonly request: VmSearch; readonly count: number; readonly shown: readonly Vm[] };
   readonly onTick: (vms: readonly Vm[]) => void;
   readonly onChanged: () => void;
 }
 
 export function SeveralVms({ ticked, all, onTick, onChanged }: SeveralVmsProps) {
-  // Those of all pages count until the filter or a tick changes.
+  // A choice across all pages lasts until the filter or a tick changes.
   const [ofAllPages, setOfAllPages] = useState<{ readonly search: string; readonly vms: readonly Vm[] }>();
   const search = JSON.stringify(all.request);
   const isBeyondPage = ofAllPages?.search === search && ticked.length === all.shown.length;

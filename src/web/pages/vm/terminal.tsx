@@ -96,7 +96,7 @@ export function VmTerminal({ vm }: { readonly vm: Vm }) {
 function Ending({ end }: { readonly end: TerminalEnd }) {
   const box = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
-    // Not on a button, which the next keys of somebody who is still typing would press.
+    // The focus avoids the buttons, which the next keys of somebody who is still typing would press.
     if (document.activeElement instanceof HTMLIFrameElement) box.current?.focus();
   }, []);
   return (
@@ -124,7 +124,7 @@ interface ScreenProps {
 
 function Screen(props: ScreenProps) {
   const frame = useRef<HTMLIFrameElement>(null);
-  // One connection for the life of the frame, whatever happens to the VM meanwhile.
+  // The frame keeps its one connection, whatever happens to the VM meanwhile.
   const first = useRef(props);
   useLayoutEffect(() => {
     const closed = new AbortController();

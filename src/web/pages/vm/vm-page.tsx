@@ -90,7 +90,7 @@ function VmHeader({ vm }: { readonly vm: Vm }) {
     isDangerous: action.name === "delete",
     run: (calls, { operationId }) => changeVm(calls, action, vm, operationId),
   });
-  // By position: the focus stays on the first button when "Stop" becomes "Start".
+  // The key is the position, so that the focus stays on the first button when "Stop" becomes "Start".
   const buttons = vmActions(vm).map((action, index) => (
     <ChangeButton key={index} changes={changes} change={changeOf(action)} />
   ));

@@ -112,7 +112,7 @@ function goToActions(event: KeyboardEvent): void {
   document.querySelector<HTMLElement>(".several .actions button")?.focus();
 }
 
-/** Only for the rows on the screen. Without an answer, the cells show what is reserved. */
+/** Asks only for the rows on the screen. Without an answer, the cells show what is reserved. */
 function useUsage(vms: readonly Vm[]): (vm: Vm) => VmUsage | undefined {
   const ids = useSettled(vms.map(({ id }) => id).join());
   const request = { vmIds: ids.split(","), limit: vms.length, allProjects: true };

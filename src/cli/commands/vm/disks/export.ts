@@ -73,7 +73,7 @@ export const vmExport = defineCommand({
       if (message.case === "disk") await begin(message.value.name, Number(message.value.sizeBytes));
       const output = outputs.at(-1);
       if (message.case !== "data" || output === undefined) continue;
-      // Not `write`, which may write less without an error when the disk is nearly full.
+      // `write` could write less without an error when the disk is nearly full.
       await output.handle.appendFile(message.value);
       output.writtenBytes += message.value.length;
       const percent = `${Math.floor((100 * output.writtenBytes) / output.sizeBytes)}% of `;

@@ -1,4 +1,4 @@
-/** Sends a command's finished spans to the node, so that its trace begins with the command. Best effort. */
+/** Sends a command's finished spans to the node, so that its trace begins with the command. A failure is ignored. */
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { basename } from "node:path";
@@ -19,7 +19,7 @@ import type { FinishedSpan } from "../trace/command-trace.ts";
 
 /** A busy node needs this time. It drops a call whose caller has left, and the trace would have no root. */
 const TIMEOUT_MS = 3000;
-/** For a node that has not answered, and for a user who has pressed Ctrl-C. */
+/** This timeout applies if the node has not answered, or if the user has pressed Ctrl-C. */
 const SHORT_TIMEOUT_MS = 200;
 const SILENCE_CODES: ReadonlySet<string> = new Set(["NODE_UNREACHABLE", "DEADLINE_EXCEEDED"]);
 const SERVICE_NAME = "blixard-cli";
@@ -28,7 +28,7 @@ const SERVICE_NAME = "blixard-cli";
  * Never fails, and takes at most three seconds.
  * @param failure the error with which the command has ended
  */
-export async function handInSpans(
+export async function sendSpans(
   node: NodeConnection,
   spans: readonly FinishedSpan[],
   sampled: boolean,
