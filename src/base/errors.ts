@@ -234,7 +234,7 @@ export function causeChain(error: unknown): string[] {
   return chain;
 }
 
-function messageOf(error: unknown): string {
+export function messageOf(error: unknown): string {
   if (error instanceof Error) return error.message === "" ? error.name : error.message;
   if (typeof error === "string") return error;
   try {

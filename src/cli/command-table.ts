@@ -132,7 +132,7 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
       },
       uncordon: {
         summary: "Allows new VMs on a node again.",
-        load: async () => (await import("./commands/node/uncordon.ts")).nodeUncordon,
+        load: async () => (await import("./commands/node/cordon.ts")).nodeUncordon,
       },
     },
   },
@@ -162,7 +162,7 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
       },
       readmit: {
         summary: "Allows a removed node to be a server again.",
-        load: async () => (await import("./commands/cluster/readmit.ts")).clusterReadmit,
+        load: async () => (await import("./commands/cluster/remove.ts")).clusterReadmit,
       },
       snapshot: {
         summary: "Saves the cluster's state to a file.",
@@ -182,15 +182,15 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
       },
       "token create": {
         summary: "Creates a token for a new user or node.",
-        load: async () => (await import("./commands/cluster/token-create.ts")).clusterTokenCreate,
+        load: async () => (await import("./commands/cluster/token.ts")).clusterTokenCreate,
       },
       "token list": {
         summary: "Lists tokens that have not expired.",
-        load: async () => (await import("./commands/cluster/token-list.ts")).clusterTokenList,
+        load: async () => (await import("./commands/cluster/token.ts")).clusterTokenList,
       },
       "token revoke": {
         summary: "Revokes a token.",
-        load: async () => (await import("./commands/cluster/token-revoke.ts")).clusterTokenRevoke,
+        load: async () => (await import("./commands/cluster/token.ts")).clusterTokenRevoke,
       },
     },
   },

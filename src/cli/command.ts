@@ -86,15 +86,13 @@ export interface Command<A extends Arguments = Arguments, O extends Options = Op
 }
 
 /** Connects the types of arguments and options with `run`. */
-export function defineCommand<const A extends Arguments, O extends Options>(command: Command<A, O>): Command<A, O> {
-  return command;
+export function defineCommand<O extends Options, const A extends Arguments = Arguments>(
+  command: Omit<Command<A, O>, "arguments"> & { readonly arguments?: A },
+): Command<A, O> {
+  return { arguments: {} as A, ...command };
 }
 
-interface ValueHints {
-  readonly short?: string;
-  readonly values?: readonly string[];
-  readonly complete?: CompletionKind;
-}
+type ValueHints = Pick<OptionDefinition, "short" | "values" | "complete">;
 
 /** `--follow` */
 export function flag(description: string, hints: { readonly short?: string } = {}): OptionDefinition<boolean> {

@@ -1,7 +1,7 @@
 /** Loads the configuration for `node run` and `config show` from file, environment and common flags. */
 import { type LoadedConfig, loadConfig } from "#config/config.ts";
 import { currentUserId, findConfigFile } from "#config/paths.ts";
-import { anyText, choiceOption, option } from "./command.ts";
+import { anyText, choiceOption, option, type OptionValues } from "./command.ts";
 import type { CliIo } from "./io.ts";
 
 export const configOptions = {
@@ -20,13 +20,7 @@ export const configOptions = {
   logFormat: choiceOption(["human", "json"], "Format of log lines (observability.logging.format)."),
 };
 
-export interface ConfigFlags {
-  readonly config: string | undefined;
-  readonly dataDir?: string | undefined;
-  readonly bind?: string | undefined;
-  readonly logLevel?: string | undefined;
-  readonly logFormat?: string | undefined;
-}
+export type ConfigFlags = Partial<OptionValues<typeof configOptions>>;
 
 /** @throws BlixardError CONFIG_UNREADABLE, ConfigError */
 export function loadNodeConfig(

@@ -8,17 +8,13 @@ export const connectionOptions = {
     "NAME",
     "Context of the cluster to call; `blixard context list` shows them (default: the current one).",
     anyText,
-    {
-      complete: "context",
-    },
+    { complete: "context" },
   ),
   project: option(
     "NAME",
     "Project to use (default: BLIXARD_PROJECT, that of the context, or your only one).",
     anyText,
-    {
-      complete: { kind: "project" },
-    },
+    { complete: { kind: "project" } },
   ),
   endpoint: option(
     "ADDRESS",

@@ -68,7 +68,7 @@ function splitAtDashes(command: Command, argv: readonly string[]) {
 export function renderOverview(
   name: string,
   description: string,
-  entries: readonly { readonly name: string; readonly summary: string }[],
+  entries: Iterable<readonly [words: string, { readonly summary: string }]>,
   examples: readonly Example[],
   columns: number,
 ): string {
@@ -77,9 +77,9 @@ export function renderOverview(
     .usage(name === "blixard" ? "<noun> <verb> [options]" : "<verb> [options]");
   parser.configureHelp({ helpWidth: columns }).helpCommand(false).helpOption("-h, --help", "show this help");
   if (name === "blixard") parser.option("--version", "print the version");
-  for (const entry of entries) {
+  for (const [words, { summary }] of entries) {
     // `parser.command(name)` would take the second word of `token create` for an argument.
-    parser.addCommand(new Parser(entry.name).summary(entry.summary).helpOption(false));
+    parser.addCommand(new Parser(words).summary(summary).helpOption(false));
   }
   return helpPage(parser, examples);
 }

@@ -96,31 +96,23 @@ async function printTopHelp(words: readonly string[], io: CliIo): Promise<number
   const command = words.filter((word) => !word.startsWith("-")).slice(0, 3);
   if (command.length > 0) return dispatch([...command, "--help"], io);
   const { topExamples, topDescription } = await import("./overview.ts");
-  const entries = Object.entries({ ...(await loadAllNouns()), ...plainCommands }).map(([name, { summary }]) => ({
-    name,
-    summary,
-  }));
+  const entries = Object.entries({ ...(await loadAllNouns()), ...plainCommands });
   await io.stdout.write(renderOverview("blixard", topDescription, entries, topExamples, io.stdout.columns));
   return exitCodes.done;
 }
 
 async function nounHelp(name: string, noun: NounEntry, io: CliIo): Promise<string> {
   const { nounExamples } = await import("./overview.ts");
-  const entries = Object.entries(noun.verbs).map(([verb, { summary }]) => ({ name: verb, summary }));
-  return renderOverview(
-    `blixard ${name}`,
-    `Commands for ${noun.summary}.`,
-    entries,
-    own(nounExamples, name) ?? [],
-    io.stdout.columns,
-  );
+  const entries = Object.entries(noun.verbs);
+  const examples = own(nounExamples, name) ?? [];
+  return renderOverview(`blixard ${name}`, `Commands for ${noun.summary}.`, entries, examples, io.stdout.columns);
 }
 
 /** @param group the first word of several verbs, such as `token` */
 function groupHelp(name: string, noun: NounEntry, group: string, io: CliIo): string {
   const entries = Object.entries(noun.verbs)
     .filter(([verb]) => verb.startsWith(`${group} `))
-    .map(([verb, { summary }]) => ({ name: verb.slice(group.length + 1), summary }));
+    .map(([verb, entry]) => [verb.slice(group.length + 1), entry] as const);
   return renderOverview(`blixard ${name}`, `Commands for ${noun.summary}.`, entries, [], io.stdout.columns);
 }
 
@@ -131,8 +123,9 @@ async function printVersion(io: CliIo): Promise<number> {
 }
 
 async function printCompletions(words: readonly string[], io: CliIo): Promise<number> {
-  const { completeLine } = await import("./completion/complete.ts");
-  const candidates = await completeLine(words, io);
+  const { completeWords } = await import("./completion/complete.ts");
+  const { createNameLookup } = await import("./completion/name-lookup.ts");
+  const candidates = await completeWords(words, createNameLookup(io));
   if (candidates.length > 0) await io.stdout.write(`${candidates.join("\n")}\n`);
   return exitCodes.done;
 }

@@ -70,7 +70,10 @@ async function execute(
 ): Promise<Outcome> {
   const printer = new Printer(outputFormats.find((format) => format === options["output"]) ?? "table", io);
   const context = {
-    ...{ io, printer, node, trace },
+    io,
+    printer,
+    node,
+    trace,
     get signal() {
       return io.interrupted;
     },
@@ -78,7 +81,8 @@ async function execute(
   try {
     // A wrong value must end the command before its request is stored.
     if (options["wait"] === true) readSilenceLimitMs(io.environment);
-    const result = await command.run(context, requireArguments(argumentValues), options);
+    // The parser has checked the required arguments. Optional ones may be undefined.
+    const result = await command.run(context, argumentValues as Readonly<Record<string, string>>, options);
     // It may have taken the signal for the end of its input.
     if (command.runsUntilSignal !== true) io.interrupted.throwIfAborted();
     return typeof result === "object"
@@ -119,11 +123,6 @@ function warnOnceOfOldData(io: CliIo, warn: (message: string) => Promise<void>):
     // Nobody may read the warning.
     warn(`the node cannot reach a majority of the servers: its data is ${age} old. ${advice}`).catch(() => undefined);
   };
-}
-
-/** The parser has checked required arguments. Optional ones may be undefined. */
-function requireArguments(values: ArgumentValues): Readonly<Record<string, string>> {
-  return values as Readonly<Record<string, string>>;
 }
 
 /** Adds the node's details to the error of a failed call. */

@@ -30,3 +30,7 @@ export function keyValue(text: string): KeyValue {
   if (equals <= 0) return usageError(`"${text}" is not KEY=VALUE`);
   return { key: text.slice(0, equals), value: text.slice(equals + 1) };
 }
+
+export function recordOf(pairs: readonly KeyValue[]): Record<string, string> {
+  return Object.fromEntries(pairs.map(({ key, value }) => [key, value]));
+}

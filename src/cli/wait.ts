@@ -122,11 +122,7 @@ export async function waitForAnswer<T>(
   const answering = new Set<AbortSignal>();
 
   /** Yields undefined for each health check that is answered, and then the settled request. */
-  async function* read({
-    signal,
-  }: {
-    readonly signal: AbortSignal;
-  }): AsyncGenerator<{ answer: Promise<T> } | undefined, void, void> {
+  async function* read({ signal }: { readonly signal: AbortSignal }) {
     const answer = request({ signal, timeoutMs: 0 });
     const ended = answer.then(
       () => ({ answer }),
@@ -137,7 +133,10 @@ export async function waitForAnswer<T>(
     );
     for (;;) {
       const end = await atMost(clock, options.silenceLimitMs / 30, ended);
-      if (end !== undefined) return yield end;
+      if (end !== undefined) {
+        yield end;
+        return;
+      }
       // A refusal is an answer, too.
       const check = health.check({}, { signal }).catch((error: unknown) => (isInterrupted(error) ? ended : undefined));
       await Promise.race([check, ended]);

@@ -54,20 +54,18 @@ export function writeFile(target: VmConnection, path: string, content: Content, 
     for await (const value of piecesOf(content)) yield { message: { case: "data", value } };
     yield { message: { case: "endOfFile", value: true } };
   }
-  return write(target, { path, kind: FileKind.FILE, rest: rest() }, options);
+  return write(target, path, FileKind.FILE, rest(), options);
 }
 
 export function makeDirectory(target: VmConnection, path: string, options: WriteOptions): Promise<void> {
-  return write(target, { path, kind: FileKind.DIRECTORY, rest: [] }, options);
+  return write(target, path, FileKind.DIRECTORY, [], options);
 }
 
 async function write(
   { connection, vm }: VmConnection,
-  {
-    path,
-    kind,
-    rest,
-  }: { readonly path: string; readonly kind: FileKind; readonly rest: AsyncIterable<Request> | Request[] },
+  path: string,
+  kind: FileKind,
+  rest: AsyncIterable<Request> | Request[],
   options: WriteOptions,
 ): Promise<void> {
   const { user = "", mode } = options;

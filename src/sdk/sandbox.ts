@@ -2,11 +2,11 @@
 import { randomBytes, randomUUID } from "node:crypto";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
-import { type CallOptions as RpcOptions, createClient } from "@connectrpc/connect";
+import { type CallOptions as RpcOptions, type Client, createClient } from "@connectrpc/connect";
 import { BlixardError } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { followStates, readSilenceLimitMs } from "#cli/client/follow-states.ts";
-import { readVmStates } from "#cli/client/read-vm-states.ts";
+import { readVmStates, requireVm } from "#cli/client/read-vm-states.ts";
 import { judgeState } from "#cli/vm/judge-state.ts";
 import { type Vm as VmMessage, VmService, type VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -24,11 +24,8 @@ export async function createSandbox(connection: Connection, options: SandboxOpti
   const request = { name, template, spec: specOf(options), operationId: randomUUID() };
   options.signal?.throwIfAborted();
   // The call ignores the signal: an aborted request may still create the VM, and nobody would delete it.
-  const created = await connection.repeating({ traceparent }, async (call) =>
-    vmOf(
-      await createClient(VmService, call.transport).createVm(request, { ...call.options, timeoutMs: UNARY_TIMEOUT_MS }),
-    ),
-  );
+  const response = await callVms(connection, { traceparent }, (vms, call) => vms.createVm(request, call));
+  const created = requireVm(response);
   const vm = toVm(connection, created);
   try {
     await waitUntilRunning(connection, created, options);
@@ -41,10 +38,18 @@ export async function createSandbox(connection: Connection, options: SandboxOpti
 }
 
 export async function getVm(connection: Connection, vm: string, options: CallOptions): Promise<Vm> {
-  const response = await connection.repeating(options, (call) =>
-    createClient(VmService, call.transport).getVm({ vm }, { ...call.options, timeoutMs: UNARY_TIMEOUT_MS }),
+  const response = await callVms(connection, options, (vms, call) => vms.getVm({ vm }, call));
+  return toVm(connection, requireVm(response));
+}
+
+function callVms<T>(
+  connection: Connection,
+  options: CallOptions,
+  request: (vms: Client<typeof VmService>, call: RpcOptions) => Promise<T>,
+): Promise<T> {
+  return connection.repeating(options, (call) =>
+    request(createClient(VmService, call.transport), { ...call.options, timeoutMs: UNARY_TIMEOUT_MS }),
   );
-  return toVm(connection, vmOf(response));
 }
 
 function specOf(options: SandboxOptions): MessageInitShape<typeof VmSpecSchema> {
@@ -108,17 +113,10 @@ function toVm(connection: Connection, { id, name }: VmMessage): Vm {
     async delete(options = {}) {
       const request = { vm: id, force: true, purge: true, operationId: randomUUID() };
       try {
-        await connection.repeating(options, (call) =>
-          createClient(VmService, call.transport).deleteVm(request, { ...call.options, timeoutMs: UNARY_TIMEOUT_MS }),
-        );
+        await callVms(connection, options, (vms, call) => vms.deleteVm(request, call));
       } catch (error) {
         if (!(error instanceof BlixardError) || error.code !== "VM_NOT_FOUND") throw error;
       }
     },
   };
-}
-
-function vmOf({ vm }: { readonly vm?: VmMessage | undefined }): VmMessage {
-  if (vm === undefined) throw new BlixardError("INTERNAL", "the node's response has no VM");
-  return vm;
 }

@@ -50,12 +50,6 @@ function milliseconds(duration: Duration | undefined): number {
   return timestampMs(duration) ?? 0;
 }
 
-export function labelsText({ labels }: Node): string {
-  return Object.entries(labels)
-    .map(([key, value]) => `${key}=${value}`)
-    .join(" ");
-}
-
 export function heldByStopped({ stoppedVmCount, allocatedToStopped: held }: Node): string {
   if (stoppedVmCount === 0 || held === undefined) return "";
   const disk = held.diskBytes === 0n ? "" : `, ${approximateSize(Number(held.diskBytes))} of disk`;

@@ -3,10 +3,15 @@ import { formatDuration, formatSize } from "#base/quantity.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { type Kind, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
 import { isSet, readField } from "#kinds/spec.ts";
+import { labelsText } from "./labels-text.ts";
 import { changeText } from "./time.ts";
 
 /** Titles with values, some of which are empty: the metadata, every field, and the kind's other columns. */
-export function objectProperties(kind: Kind, object: ObjectOf): readonly (readonly [string, string])[] {
+export function objectProperties(
+  kind: Kind,
+  object: ObjectOf,
+  warnings: readonly string[] = [],
+): readonly (readonly [string, string])[] {
   const { id, name, project, labels, generation, created, updated, appliedFrom } = object.metadata;
   // A column replaces the field with the same title, because it may add what the server chose.
   const values = new Map(kind.fields.map((field) => [field.field.title, fieldText(object, field)]));
@@ -17,18 +22,13 @@ export function objectProperties(kind: Kind, object: ObjectOf): readonly (readon
     ["Project", kind.isProject || project === DEFAULT_PROJECT ? "" : project],
     ...values,
     ...(kind.details?.(object) ?? []),
-    ...(kind.warnings?.(object) ?? []).map((text) => ["Warning", text] as const),
+    ...warnings.map((text) => ["Warning", text] as const),
     ["Labels", labelsText(labels)],
     ["Generation", String(generation)],
     ["Created", changeText(created)],
     ["Changed", generation > 1 ? changeText(updated) : ""],
     ["Applied from", appliedFrom],
   ];
-}
-
-export function labelsText(labels: Readonly<Record<string, string>>): string {
-  const pairs = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
-  return pairs.toSorted().join(" ");
 }
 
 function fieldText({ spec }: ObjectOf, specField: SpecField): string {

@@ -1,5 +1,9 @@
 /** Formats times for humans. */
+import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
+
+/** A timestamp and a duration have the same fields. */
+type Time = Pick<Timestamp, "seconds" | "nanos">;
 
 /** A short duration in seconds or larger: `340ms`, `2.31s`, `4m10s`, `3h5m`, `12d`. */
 export function shortDuration(durationMs: number): string {
@@ -9,11 +13,9 @@ export function shortDuration(durationMs: number): string {
   const seconds = durationMs / 1000;
   if (seconds < 59.95) return `${seconds < 9.995 ? seconds.toFixed(2) : seconds.toFixed(1)}s`;
   const wholeSeconds = Math.round(seconds);
-  const [days, hours, minutes] = [
-    Math.floor(wholeSeconds / 86_400),
-    Math.floor(wholeSeconds / 3600) % 24,
-    Math.floor(wholeSeconds / 60) % 60,
-  ];
+  const days = Math.floor(wholeSeconds / 86_400);
+  const hours = Math.floor(wholeSeconds / 3600) % 24;
+  const minutes = Math.floor(wholeSeconds / 60) % 60;
   if (days > 9) return `${days}d`;
   if (days > 0) return `${days}d${hours > 0 ? `${hours}h` : ""}`;
   if (hours > 0) return `${hours}h${minutes > 0 ? `${minutes}m` : ""}`;
@@ -21,28 +23,23 @@ export function shortDuration(durationMs: number): string {
 }
 
 /** `2026-11-22T20:53:01.123Z`. Empty if there is no time. */
-export function timestampText(timestamp: { readonly seconds: bigint; readonly nanos: number } | undefined): string {
+export function timestampText(timestamp: Time | undefined): string {
   const timeMs = timestampMs(timestamp);
   if (timeMs === undefined || Math.abs(timeMs) > 8.64e15) return "";
   return new Date(timeMs).toISOString();
 }
 
 /** `2026-11-22T20:53:01Z`. Empty if there is no time. */
-export function secondText(timestamp: Parameters<typeof timestampText>[0]): string {
+export function secondText(timestamp: Time | undefined): string {
   return timestampText(timestamp).replace(/\.\d+Z$/, "Z");
 }
 
-export function timestampMs(
-  timestamp: { readonly seconds: bigint; readonly nanos: number } | undefined,
-): number | undefined {
+export function timestampMs(timestamp: Time | undefined): number | undefined {
   return timestamp === undefined ? undefined : Number(timestamp.seconds) * 1000 + timestamp.nanos / 1e6;
 }
 
 /** Time since then, for a table. Empty if there is no time. */
-export function ageText(
-  timestamp: { readonly seconds: bigint; readonly nanos: number } | undefined,
-  nowMs: number,
-): string {
+export function ageText(timestamp: Time | undefined, nowMs: number): string {
   const timeMs = timestampMs(timestamp);
   if (timeMs === undefined) return "";
   const age = shortDuration(Math.max(0, nowMs - timeMs));
@@ -53,4 +50,9 @@ export function ageText(
 export function changeText(change: Change | undefined): string {
   if (change === undefined) return "";
   return change.caller === "" ? timestampText(change.time) : `${timestampText(change.time)} by ${change.caller}`;
+}
+
+export function remainingText(expireTime: Timestamp | undefined, nowMs: number): string {
+  const timeMs = timestampMs(expireTime);
+  return timeMs === undefined ? "" : shortDuration(Math.max(0, timeMs - nowMs));
 }

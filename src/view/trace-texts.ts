@@ -62,7 +62,8 @@ export interface Axis {
 }
 
 export function timeAxis(spans: readonly WaterfallSpan[]): Axis {
-  let [start, end] = [spans[0]?.startUnixNano ?? 0n, spans[0]?.endUnixNano ?? 0n];
+  let start = spans[0]?.startUnixNano ?? 0n;
+  let end = spans[0]?.endUnixNano ?? 0n;
   for (const span of spans) {
     if (span.startUnixNano < start) start = span.startUnixNano;
     if (span.endUnixNano > end) end = span.endUnixNano;

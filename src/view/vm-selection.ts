@@ -32,7 +32,8 @@ export type VmSearch = Exclude<MessageInitShape<typeof SearchVmsRequestSchema>, 
 /** What it does not know gets its default. */
 export function parseSelection(search: string): VmSelection {
   const given = new URLSearchParams(search);
-  const [sort, state] = [given.get("sort") ?? "", given.get("state") ?? ""];
+  const sort = given.get("sort") ?? "";
+  const state = given.get("state") ?? "";
   return {
     text: given.get("q") ?? "",
     state: state === WITH_PROBLEMS || stateOf(state) !== undefined ? state : "",

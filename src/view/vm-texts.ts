@@ -20,6 +20,7 @@ import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import { enumText } from "./enum-text.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { ownDisksOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { labelsText } from "./labels-text.ts";
 import { secondText, shortDuration, timestampMs, timestampText } from "./time.ts";
 
 /** `running` */
@@ -31,8 +32,7 @@ export function stateName(state: VmState | undefined): string {
 export function vmSentence(vm: Vm): string {
   const { status } = vm;
   const where = status === undefined || status.nodeId === "" ? "" : ` on ${status.nodeId}`;
-  const why =
-    status?.state === VmState.RUNNING ? readinessText(status.readiness) : status?.message || status?.reason || "";
+  const why = stateReason(vm);
   const ports = portsText(boundPorts(vm));
   return `${vm.name} is ${stateName(status?.state)}${where}${why === "" ? "" : ` (${why})`}${ports === "" ? "" : `, ports ${ports}`}`;
 }
@@ -43,21 +43,17 @@ export function whyNotRunning({ status }: Vm): string {
   return status.message || status.reason || status.errorCode;
 }
 
-export function readinessText(readiness: ReadinessSource): string {
-  switch (readiness) {
-    case ReadinessSource.GUEST:
-      return "the guest reported that it is ready";
-    case ReadinessSource.SSH:
-      return "the guest's SSH server can be reached";
-    case ReadinessSource.QEMU_AGENT:
-      return "the QEMU guest agent answers";
-    case ReadinessSource.PORT:
-      return "the guest accepts connections on its ready port";
-    case ReadinessSource.HYPERVISOR:
-      return "the hypervisor runs the guest, which has not reported";
-    default:
-      return "";
-  }
+const readinessTexts: Readonly<Partial<Record<ReadinessSource, string>>> = {
+  [ReadinessSource.GUEST]: "the guest reported that it is ready",
+  [ReadinessSource.SSH]: "the guest's SSH server can be reached",
+  [ReadinessSource.QEMU_AGENT]: "the QEMU guest agent answers",
+  [ReadinessSource.PORT]: "the guest accepts connections on its ready port",
+  [ReadinessSource.HYPERVISOR]: "the hypervisor runs the guest, which has not reported",
+};
+
+export function stateReason({ status }: Vm): string {
+  if (status?.state === VmState.RUNNING) return readinessTexts[status.readiness] ?? "";
+  return status?.message || status?.reason || "";
 }
 
 const moveCauses: Readonly<Record<string, string>> = {
@@ -148,7 +144,8 @@ export function pendingText({ name: vm, pending }: Vm): string {
 function appliedTexts({ imageDiskBytes, status, createTime }: Vm, spec: VmSpec): Partial<Record<VmFieldName, string>> {
   const guest = { spec, imageDiskBytes: Number(imageDiskBytes) };
   const defaultText = (timeoutOf: typeof stopTimeoutOf): string => {
-    const [usual, emulated] = [formatDuration(timeoutOf(guest, "kvm")), formatDuration(timeoutOf(guest, "tcg"))];
+    const usual = formatDuration(timeoutOf(guest, "kvm"));
+    const emulated = formatDuration(timeoutOf(guest, "tcg"));
     // Before a node has reported, both are possible.
     if (!status?.accelerator && usual !== emulated) return `${usual}, or ${emulated} without KVM (default)`;
     return `${status?.accelerator === "tcg" ? emulated : usual} (default)`;
@@ -175,7 +172,8 @@ function cpuText(wanted: string, given: string): string {
 }
 
 function fieldText(name: VmFieldName, spec: VmSpec): string {
-  const [value, field] = [spec[name], vmFields[name]];
+  const value = spec[name];
+  const field = vmFields[name];
   if (name === "volumes") return volumeDisksOf(spec).map(diskText).join(", ");
   switch (field.kind) {
     case "integer":
@@ -192,9 +190,7 @@ function fieldText(name: VmFieldName, spec: VmSpec): string {
     case "flag":
       return value === undefined ? "" : value === true ? "yes" : "no";
     case "labels":
-      return Object.entries(spec.labels)
-        .map(([key, label]) => `${key}=${label}`)
-        .join(" ");
+      return labelsText(spec.labels);
     // Responses omit the environment.
     case "words":
       return Array.isArray(value) ? value.map(quoteForShell).join(" ") : "";
@@ -298,8 +294,14 @@ function rangeText([first, last]: readonly [PublishedPort, PublishedPort]): stri
   return `${first.hostAddress === "" ? "127.0.0.1" : first.hostAddress}:${hostPorts}->${guestPorts}`;
 }
 
-export function exitText(exit: { readonly exitCode?: number | undefined; readonly signal: string }): string {
-  return joined(exit.exitCode === undefined ? "" : `exit code ${exit.exitCode}`, exit.signal);
+export function lastExitText({ status }: Vm): string {
+  if (status?.lastExit === undefined) return "";
+  const { cause, exitCode, signal, time } = status.lastExit;
+  return joined(cause, exitCode === undefined ? "" : `exit code ${exitCode}`, signal, timestampText(time));
+}
+
+export function hypervisorText({ status }: Vm): string {
+  return status === undefined ? "" : joined(status.driver, status.accelerator === "none" ? "" : status.accelerator);
 }
 
 export function joined(...parts: readonly string[]): string {

@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import type { Interceptor } from "@connectrpc/connect";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, messageOf } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
 import { signCalls } from "#trust/call-proof.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
@@ -99,7 +99,7 @@ async function tryServers(cluster: ClusterServers, now: () => number, signal: Ab
       };
     } catch (error) {
       if (isUnknownAuthority(error)) untrusted.push(address);
-      failures.push(`${server}: ${error instanceof Error ? error.message : String(error)}`);
+      failures.push(`${server}: ${messageOf(error)}`);
       return undefined;
     }
   }

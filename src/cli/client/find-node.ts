@@ -12,7 +12,7 @@ import { chmod, readFile, stat } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { currentUserId, defaultDataDirectory, ENDPOINTS_FILE, runDirectoryCandidates } from "#config/paths.ts";
 import { checkRunDirectory, checkRuntimeBase } from "#config/run-directory.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, messageOf } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
 import { MAXIMUM_SOCKET_PATH_BYTES } from "#base/socket-path.ts";
 import { systemCodeOf } from "#base/system-error.ts";
@@ -124,13 +124,7 @@ async function parseEndpoint(endpoint: string, token: Secret | undefined): Promi
   const unixPath = /^unix:(?:\/\/)?(.+)$/.exec(endpoint)?.[1];
   if (unixPath !== undefined) return { kind: "unix", path: requireSocketPath(resolve(unixPath)) };
   const url = URL.canParse(endpoint) ? new URL(endpoint) : undefined;
-  if (
-    url !== undefined &&
-    url.protocol === "http:" &&
-    url.username === "" &&
-    url.pathname === "/" &&
-    url.search === ""
-  ) {
+  if (url?.protocol === "http:" && url.username === "" && url.pathname === "/" && url.search === "") {
     return { kind: "tcp", url: url.origin, token };
   }
   return usageError(
@@ -160,7 +154,7 @@ async function readToken(target: NodeTarget, host: FindNodeHost, warn: Warn | un
     }
   } catch (error) {
     return usageError(
-      `the token file ${file} cannot be used: ${error instanceof Error ? error.message : String(error)}`,
+      `the token file ${file} cannot be used: ${messageOf(error)}`,
       `Only its owner may have access: \`chmod 600 ${file}\`.`,
     );
   }

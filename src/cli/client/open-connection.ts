@@ -15,7 +15,7 @@ import {
   type UnaryResponse,
 } from "@connectrpc/connect";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, messageOf } from "#base/errors.ts";
 import { NOT_NEEDED } from "#base/waiting.ts";
 import { formatServerAddress } from "#trust/invitation.ts";
 import { fillProject } from "#view/project-field.ts";
@@ -60,7 +60,8 @@ export async function openConnection(
 
   /** The server that answers comes first, so that later commands do not wait for a lost one. */
   async function followServers(called: CalledServer, header: Headers): Promise<void> {
-    const [present, keys] = [readServersHeader(header), readRefusedKeysHeader(header)];
+    const present = readServersHeader(header);
+    const keys = readRefusedKeysHeader(header);
     if (address.kind !== "cluster" || address.saveServers === undefined || present.length === 0) return;
     const answering = formatServerAddress({ host: called.address, port: called.port ?? 0 });
     const list = [...new Set([answering, ...present.toSorted()])];
@@ -163,18 +164,16 @@ async function openAddress(address: NodeAddress, signal: AbortSignal, avoided?: 
       };
     }
     case "tcp": {
-      const server = serverOf(address.url);
+      const { hostname, port } = new URL(address.url);
+      const server = { transport: "tcp", address: hostname.replace(/^\[|\]$/g, ""), port: Number(port || 80) } as const;
       const open = (): Socket => connect(server.port, server.address);
       return { baseUrl: address.url, server, socket: undefined, open };
     }
     case "cluster": {
       const { avoidServer, connectToCluster } = await import("./cluster-socket.ts");
-      const {
-        address: server,
-        server: listedAs,
-        ...opened
-      } = await connectToCluster(avoidServer(address, avoided), Date.now, signal);
-      return { server: { transport: "tcp", address: server.host, port: server.port }, listedAs, ...opened };
+      const opened = await connectToCluster(avoidServer(address, avoided), Date.now, signal);
+      const { host, port } = opened.address;
+      return { ...opened, server: { transport: "tcp", address: host, port }, listedAs: opened.server };
     }
   }
 }
@@ -201,16 +200,6 @@ function firstOr({ socket, open }: OpenAddress): (protocol: HttpProtocol) => Soc
     const connection = first;
     first = undefined;
     return connection;
-  };
-}
-
-function serverOf(url: string) {
-  const { hostname, port, protocol } = new URL(url);
-  const defaultPort = protocol === "https:" ? 443 : 80;
-  return {
-    transport: "tcp" as const,
-    address: hostname.replace(/^\[(.*)\]$/, "$1"),
-    port: port === "" ? defaultPort : Number(port),
   };
 }
 
@@ -257,7 +246,7 @@ function endedWithStream(
 function endWithError(span: CallSpan, error: unknown): void {
   span.end({
     status: statusName(Code[ConnectError.from(error).code]),
-    errorMessage: error instanceof Error ? error.message : String(error),
+    errorMessage: messageOf(error),
   });
 }
 

@@ -1,6 +1,7 @@
 /** Reads `TOKEN@HOST:PORT` from an argument, or from `@FILE`, because other users of this machine can see arguments. */
 import { open } from "node:fs/promises";
 import { resolve } from "node:path";
+import { messageOf } from "#base/errors.ts";
 import { usageError } from "../usage-error.ts";
 
 const MAXIMUM_BYTES = 4096;
@@ -15,7 +16,7 @@ export async function readInvitation(argument: string, workingDirectory: string)
     return buffer.toString("utf8", 0, bytesRead).trim();
   } catch (error) {
     return usageError(
-      `the token file ${path} cannot be read: ${error instanceof Error ? error.message : String(error)}`,
+      `the token file ${path} cannot be read: ${messageOf(error)}`,
       "Give a file that contains TOKEN@HOST:PORT, as it was printed.",
     );
   }

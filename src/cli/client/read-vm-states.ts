@@ -1,5 +1,6 @@
 /** Reads one VM for `followStates`. The client for programs uses it too, so it runs on Node.js 20. */
 import type { CallOptions, Client } from "@connectrpc/connect";
+import { BlixardError } from "#base/errors.ts";
 import type { Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 
@@ -21,4 +22,9 @@ export async function* readVmStates(
     if (fromRpcError(error).code !== "VM_NOT_FOUND") throw error;
     yield undefined;
   }
+}
+
+export function requireVm({ vm }: { readonly vm?: Vm | undefined }): Vm {
+  if (vm === undefined) throw new BlixardError("INTERNAL", "the node's response has no VM");
+  return vm;
 }

@@ -58,12 +58,12 @@ export function createRepeatingTransport(
     async stream(method, signal, ...call) {
       await replaceBroken(signal);
       const used = current;
-      const noteEnd = (error: unknown): never => {
+      const markIfBroken = (error: unknown): never => {
         if (isInterrupted(error)) broken = used;
         throw error;
       };
-      const response = await used.transport.stream(method, signal, ...call).catch(noteEnd);
-      return { ...response, message: noteErrors(response.message, noteEnd) };
+      const response = await used.transport.stream(method, signal, ...call).catch(markIfBroken);
+      return { ...response, message: catching(response.message, markIfBroken) };
     },
   };
   return {
@@ -74,11 +74,11 @@ export function createRepeatingTransport(
   };
 }
 
-async function* noteErrors<T>(messages: AsyncIterable<T>, note: (error: unknown) => never): AsyncGenerator<T> {
+async function* catching<T>(messages: AsyncIterable<T>, onError: (error: unknown) => never): AsyncGenerator<T> {
   try {
     yield* messages;
   } catch (error) {
-    note(error);
+    onError(error);
   }
 }
 

@@ -6,7 +6,6 @@ import { create } from "@bufbuild/protobuf";
 import { BlixardError } from "#base/errors.ts";
 import {
   AttributeValueSchema,
-  RecordSpansRequestSchema,
   SpanKind,
   SpanSchema,
   type Span,
@@ -38,10 +37,10 @@ export async function sendSpans(
     failure instanceof InterruptedError || (failure instanceof BlixardError && SILENCE_CODES.has(failure.code));
   try {
     const client = await node.client(TelemetryService);
-    const request = create(RecordSpansRequestSchema, {
+    const request = {
       spans: spans.map((span) => toWire(span, sampled)),
       resource: toWireAttributes(resourceOfThisProcess()),
-    });
+    };
     await client.recordSpans(request, { timeoutMs: isHurried ? SHORT_TIMEOUT_MS : TIMEOUT_MS });
   } catch {
     // Errors here must not affect the command's result.

@@ -7,7 +7,8 @@ import { type Kind, nameOf, nounOf, type ObjectOf, type SpecField } from "#kinds
 import { callsOf, type ObjectCalls } from "#kinds/object-calls.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import { buildSpec, type FieldValue } from "#kinds/spec.ts";
-import { labelsText, objectProperties } from "#view/object-texts.ts";
+import { labelsText } from "#view/labels-text.ts";
+import { objectProperties } from "#view/object-texts.ts";
 import { ageText } from "#view/time.ts";
 import { pagesOf } from "../client/node-connection.ts";
 import {
@@ -23,11 +24,11 @@ import {
 import type { CommandContext } from "../context.ts";
 import { fieldOption, readSecretFile, withoutDefault } from "../field-options.ts";
 import { allProjectsOption, nodeOptions, operationIdOption } from "../node-options.ts";
-import { type Column, renderProperties, renderTable } from "../output/table.ts";
+import { type Column, renderProperties } from "../output/table.ts";
 import { printable } from "../output/text.ts";
 import { timelineLines } from "../output/timeline.ts";
 import { usageError } from "../usage-error.ts";
-import { type KeyValue, keyValue } from "../values.ts";
+import { keyValue, recordOf } from "../values.ts";
 
 export const objectCommands = {
   create: createCommand,
@@ -64,13 +65,16 @@ function createCommand(kind: Kind): Command {
       const { label, operationId = "" } = options;
       const typed = await specOf(context, kind, given);
       const spec = kind.fromEnvironment?.(typed, context.io.environment) ?? typed;
-      const request = { name: words.name, labels: labelsOf(label), spec, operationId };
-      await report(context, kind, "is created", (calls) => calls.create(request, { signal: context.signal }));
+      const request = { name: words.name, labels: recordOf(label), spec, operationId };
+      const calls = await connect(context, kind);
+      const object = await calls.create(request, { signal: context.signal });
+      await report(context, kind, object, "is created");
     },
   });
 }
 
 function updateCommand(kind: Kind): Command {
+  const noun = nounOf(kind.name);
   const changeable = kind.fields.filter(({ isChangeable }) => isChangeable);
   const resettable = new Map(
     changeable.filter(({ isRequired }) => !isRequired).map((field) => [optionName(propertyOf(field)), field.name]),
@@ -94,12 +98,7 @@ function updateCommand(kind: Kind): Command {
       removeLabel: repeated("KEY", "Label to remove.", anyText),
       ...changeOptions,
     },
-    examples: [
-      {
-        command: `blixard ${nounOf(kind.name)} update ${kind.example[0]} --label team=web`,
-        explanation: "Add a label",
-      },
-    ],
+    examples: [{ command: `blixard ${noun} update ${kind.example[0]} --label team=web`, explanation: "Add a label" }],
     async run(context, { name }, options) {
       const given: Readonly<Record<string, unknown>> = options;
       const { label, removeLabel: removedLabels, operationId = "" } = options;
@@ -107,66 +106,64 @@ function updateCommand(kind: Kind): Command {
       if (given["unprotect"] === true) resetFields.push("protect");
       const hasSetting = changeable.some((field) => given[propertyOf(field)] !== undefined);
       if (!hasSetting && label.length + removedLabels.length + resetFields.length === 0)
-        usageError("there is nothing to change", `\`blixard ${nounOf(kind.name)} update --help\` shows the settings.`);
+        usageError("there is nothing to change", `\`blixard ${noun} update --help\` shows the settings.`);
       const spec = await specOf(context, kind, options);
-      const changes = { labels: labelsOf(label), spec, resetFields, removedLabels };
+      const changes = { labels: recordOf(label), spec, resetFields, removedLabels };
       const request = { name, ...changes, operationId };
-      await report(context, kind, "is updated", (calls) => calls.update(request, { signal: context.signal }));
+      const calls = await connect(context, kind);
+      const object = await calls.update(request, { signal: context.signal });
+      await report(context, kind, object, "is updated");
     },
   });
 }
 
 function deleteCommand(kind: Kind): Command {
+  const noun = nounOf(kind.name);
   return defineCommand({
     arguments: { name: nameArgument(kind) },
     options: changeOptions,
-    examples: [
-      {
-        command: `blixard ${nounOf(kind.name)} delete ${kind.example[0]}`,
-        explanation: `Delete a ${nounOf(kind.name)}`,
-      },
-    ],
-    run: (context, { name }, { operationId = "" }) =>
-      report(context, kind, "is deleted", (calls) => calls.delete({ name, operationId }, { signal: context.signal })),
+    examples: [{ command: `blixard ${noun} delete ${kind.example[0]}`, explanation: `Delete a ${noun}` }],
+    async run(context, { name }, { operationId = "" }) {
+      const calls = await connect(context, kind);
+      const object = await calls.delete({ name, operationId }, { signal: context.signal });
+      await context.printer.outcome(kind.schema, object, `${describeObject(nameOf(kind, object))} is deleted`);
+    },
   });
 }
 
 function getCommand(kind: Kind): Command {
+  const noun = nounOf(kind.name);
   return defineCommand({
     arguments: { name: nameArgument(kind) },
     options: nodeOptions,
-    examples: [
-      { command: `blixard ${nounOf(kind.name)} get ${kind.example[0]}`, explanation: `Show a ${nounOf(kind.name)}` },
-    ],
+    examples: [{ command: `blixard ${noun} get ${kind.example[0]}`, explanation: `Show a ${noun}` }],
     readOnly: true,
     async run(context, { name }) {
       const object = await (await connect(context, kind)).get({ name }, { signal: context.signal });
       await context.printer.message(kind.schema, object, (layout) =>
-        renderProperties(objectProperties(kind, object), layout),
+        renderProperties(objectProperties(kind, object, kind.warnings?.(object)), layout),
       );
     },
   });
 }
 
 function listCommand(kind: Kind): Command {
+  const noun = nounOf(kind.name);
   return defineCommand({
-    arguments: {},
     options: {
       label: labelOption(
-        `Show only ${nounOf(kind.plural)} with this label. With several labels, a ${nounOf(kind.name)} must have all.`,
+        `Show only ${nounOf(kind.plural)} with this label. With several labels, a ${noun} must have all.`,
       ),
-      ...(!kind.isProject && {
-        allProjects: allProjectsOption,
-      }),
+      ...(!kind.isProject && { allProjects: allProjectsOption }),
       quiet: flag("Print only the names, one per line.", { short: "q" }),
       ...nodeOptions,
     },
-    examples: [{ command: `blixard ${nounOf(kind.name)} list`, explanation: `List all ${nounOf(kind.plural)}` }],
+    examples: [{ command: `blixard ${noun} list`, explanation: `List all ${nounOf(kind.plural)}` }],
     readOnly: true,
     async run(context, _arguments, options) {
       const { io, printer, signal } = context;
       const calls = await connect(context, kind);
-      const filter = { labels: labelsOf(options.label), allProjects: options.allProjects === true };
+      const filter = { labels: recordOf(options.label), allProjects: options.allProjects === true };
       const pages = await Array.fromAsync(pagesOf((pageToken) => calls.list({ ...filter, pageToken }, { signal })));
       const items = pages.flatMap((page) => page.items);
       if (options.quiet) return printer.lines(items.map(({ metadata }) => printable(metadata.name)));
@@ -178,11 +175,8 @@ function listCommand(kind: Kind): Command {
         { title: "AGE", align: "right", value: ({ metadata }) => ageText(metadata.created?.time, io.now()) },
       ];
       const { output } = kind.methods.list;
-      const none =
-        options.label.length > 0 ? `No ${nounOf(kind.name)} matches.` : `There are no ${nounOf(kind.plural)}.`;
-      await printer.message(output, create(output, { items }), (layout) =>
-        items.length > 0 ? renderTable(columns, items, layout) : [none],
-      );
+      const whenEmpty = options.label.length > 0 ? `No ${noun} matches.` : `There are no ${nounOf(kind.plural)}.`;
+      await printer.list(output, create(output, { items }), { rows: items, columns, whenEmpty });
     },
   });
 }
@@ -221,17 +215,9 @@ async function connect({ node }: CommandContext, kind: Kind): Promise<ObjectCall
   return callsOf(kind, await node.client(kind.service));
 }
 
-async function report(
-  context: CommandContext,
-  kind: Kind,
-  outcome: string,
-  call: (calls: ObjectCalls) => Promise<ObjectOf>,
-): Promise<void> {
-  const object = await call(await connect(context, kind));
-  const line = printable(`${describeObject(nameOf(kind, object))} ${outcome}`);
-  await context.printer.message(kind.schema, object, () => [line]);
-  const warnings = outcome === "is deleted" ? [] : (kind.warnings?.(object) ?? []);
-  for (const warning of warnings) await context.io.stderr.write(`warning: ${printable(warning)}\n`);
+async function report({ printer }: CommandContext, kind: Kind, object: ObjectOf, outcome: string): Promise<void> {
+  await printer.outcome(kind.schema, object, `${describeObject(nameOf(kind, object))} ${outcome}`);
+  await printer.warn(...(kind.warnings?.(object) ?? []));
 }
 
 function nameArgument(kind: Kind) {
@@ -240,10 +226,6 @@ function nameArgument(kind: Kind) {
 
 function labelOption(description: string) {
   return repeatedByKey("KEY=VALUE", description, keyValue, { short: "l" });
-}
-
-function labelsOf(pairs: readonly KeyValue[]): Record<string, string> {
-  return Object.fromEntries(pairs.map(({ key, value }) => [key, value]));
 }
 
 /** Name of the field's option in camelCase. */

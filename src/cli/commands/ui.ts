@@ -2,7 +2,11 @@
 import { once } from "node:events";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { toBlixardError } from "#base/errors.ts";
+import { startConsoleServer } from "#web/server/console-server.ts";
 import { defineCommand, option } from "../command.ts";
+import { callAsCommand } from "../console/call-as-command.ts";
+import { readPages } from "../console/read-pages.ts";
+import { readVmForm } from "../console/read-vm-form.ts";
 import { connectionOptions } from "../node-options.ts";
 import { usageError } from "../usage-error.ts";
 import { wholeNumber } from "../values.ts";
@@ -14,7 +18,6 @@ const DEFAULT_PORT = 7_099;
 export const ui = defineCommand({
   description:
     "Serves the web console to browsers on this machine until Ctrl-C. It calls the cluster as you do in the terminal, with your role, and opens no port on any node. The link works once; then the command prints another one. From another machine, forward the port: `ssh -L 7099:127.0.0.1:7099 HOST`.",
-  arguments: {},
   options: {
     port: option("PORT", `Port on 127.0.0.1 (default: ${DEFAULT_PORT}, or a free one if it is in use).`, portNumber),
     ...connectionOptions,
@@ -27,12 +30,6 @@ export const ui = defineCommand({
   runsUntilSignal: true,
   run: async (context, _arguments, { port }) => {
     const { node, io, signal } = context;
-    const [{ startConsoleServer }, { readPages }, { callAsCommand }, { readVmForm }] = await Promise.all([
-      import("#web/server/console-server.ts"),
-      import("../console/read-pages.ts"),
-      import("../console/call-as-command.ts"),
-      import("../console/read-vm-form.ts"),
-    ]);
     // Fails now if there is no node, or if the user may not call it.
     await (await node.client(ProjectService)).listProjects({ pageSize: 1 }, { signal });
     const project = node.address?.project;

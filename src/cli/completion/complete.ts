@@ -3,10 +3,9 @@
  * typed. Names of VMs, images and nodes come from the node, with a short timeout.
  */
 import type { NameLookup } from "./name-lookup.ts";
-import { type CompletionKind, type OptionDefinition, optionName, type NounEntry, type Command } from "../command.ts";
+import { type OptionDefinition, optionName, type NounEntry, type Command } from "../command.ts";
 import { allNouns } from "../all-nouns.ts";
 import { plainCommands } from "../command-table.ts";
-import type { CliIo } from "../io.ts";
 import { moveLeadingOptions } from "../leading-options.ts";
 
 /** Tells the shell to complete files or directories. */
@@ -14,11 +13,6 @@ export const FILES = ":files";
 export const DIRECTORIES = ":directories";
 
 /** Returns candidates that begin with the last word, or `FILES` or `DIRECTORIES`. Never fails. */
-export async function completeLine(words: readonly string[], io: CliIo): Promise<readonly string[]> {
-  const { createNameLookup } = await import("./name-lookup.ts");
-  return completeWords(words, createNameLookup(io));
-}
-
 export async function completeWords(words: readonly string[], lookUp: NameLookup): Promise<readonly string[]> {
   const typed = words.at(-1) ?? "";
   const before = moveLeadingOptions(words.slice(words[0] === "help" ? 1 : 0, -1));
@@ -78,13 +72,8 @@ function countArguments(command: Command, given: readonly string[]): number {
   }).length;
 }
 
-interface Completable {
-  readonly values?: readonly string[];
-  readonly complete?: CompletionKind;
-}
-
 async function completeValue(
-  { values, complete }: Completable,
+  { values, complete }: Pick<OptionDefinition, "values" | "complete">,
   typed: string,
   given: readonly string[],
   lookUp: NameLookup,

@@ -5,13 +5,14 @@ import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { findNode } from "../client/find-node.ts";
 import { NodeConnection } from "../client/node-connection.ts";
+import type { CompletionKind } from "../command.ts";
 import type { CliIo } from "../io.ts";
 import { CommandTrace } from "../trace/command-trace.ts";
 import { LOCAL_CONTEXT, openContextFiles } from "../client/contexts.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { callsOf } from "#kinds/object-calls.ts";
 
-export type NameKind = "vm" | "image" | "template" | "node" | "context" | { readonly kind: string };
+export type NameKind = Exclude<CompletionKind, "file" | "directory">;
 export type NameLookup = (kind: NameKind, words: readonly string[]) => Promise<readonly string[]>;
 
 const TIMEOUT_MS = 1_000;

@@ -134,11 +134,15 @@ function commandOf(given: ReadonlyMap<string, readonly string[]>, project = ""):
       return text.startsWith("-") ? [`${word}=${text}`] : [word, text];
     });
   });
-  const [[name = "NAME"] = [], command = [], [userData] = []] = ["name", "command", "userData"].map((key) =>
-    given.get(key),
-  );
+  const [name = "NAME"] = given.get("name") ?? [];
+  const command = given.get("command") ?? [];
+  const [userData] = given.get("userData") ?? [];
   const line = quoteWordsForShell([
-    ...["blixard", "vm", "create", name, ...options],
+    "blixard",
+    "vm",
+    "create",
+    name,
+    ...options,
     ...(project === "" ? [] : ["--project", project]),
     ...(command.length === 0 ? [] : ["--", ...command]),
   ]);

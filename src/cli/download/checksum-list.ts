@@ -18,6 +18,7 @@ export function findChecksum(list: string, name: string, algorithm: "sha256" | "
 function parseLine(line: string): { readonly file: string; readonly hex: string } {
   const plain = /^([0-9a-f]+)(?:\s+\*?(.+?))?\s*$/i.exec(line);
   const tagged = /^[a-z0-9]+\s*\((.+)\)\s*=\s*([0-9a-f]+)\s*$/i.exec(line);
-  const [file = "", hex = ""] = plain === null ? [tagged?.[1], tagged?.[2]] : [plain[2], plain[1]];
+  const file = plain?.[2] ?? tagged?.[1] ?? "";
+  const hex = plain?.[1] ?? tagged?.[2] ?? "";
   return { file: file.replace(/^.*\//, ""), hex };
 }

@@ -4,8 +4,7 @@
  * only one process can do.
  */
 import { createHash } from "node:crypto";
-import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
-import type { FileHandle } from "node:fs/promises";
+import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 import { isRunning } from "../is-running.ts";
 
@@ -64,7 +63,8 @@ async function openContent(directory: string): Promise<PartialDownload> {
       // The validator is removed first, so that new content never has an old one.
       await rm(validatorPath, { force: true });
       await file.truncate(0);
-      [size, validator] = [0, next];
+      size = 0;
+      validator = next;
       if (next !== undefined) await writeFile(validatorPath, next, { mode: 0o600 });
     },
     async append(piece) {

@@ -89,21 +89,18 @@ const keysOfFields = vmFieldEntries.map(([name, field]) => ({
       : [keys.keyOfField(requestFieldName(name), field, secretFields.includes(name))],
 }));
 
+interface NetworkValues {
+  readonly network?: string;
+  readonly publish?: readonly string[];
+  readonly egress?: boolean;
+  readonly egress_ranges?: readonly string[];
+  readonly mac_address?: string;
+}
+
 /** The values are those that the keys of a VM have read. @throws BlixardError USAGE */
 export function vmDraftOf(values: TableValues): VmDraft {
-  const {
-    network,
-    publish,
-    egress,
-    egress_ranges: egressRanges,
-    mac_address: macAddress,
-  } = values as {
-    network?: string;
-    publish?: readonly string[];
-    egress?: boolean;
-    egress_ranges?: readonly string[];
-    mac_address?: string;
-  };
+  const given: NetworkValues = values;
+  const { network, publish, egress, egress_ranges: egressRanges, mac_address: macAddress } = given;
   const ports = publish?.flatMap((port) => parsePublishedPorts(port) ?? []);
   const plain = keysOfFields.map(({ name, own: [key] }) => [name, values[key?.name ?? ""]] as const);
   const named = network === undefined ? {} : networkOf(network);
@@ -117,7 +114,8 @@ function vmContentOf(values: TableValues) {
 }
 
 function vmValuesOf({ spec = vmSpecToMessage({}), template, stopped, count }: VmDeclaration): TableValues {
-  const [given, complete] = [vmSpecInputFromMessage(spec), vmSpecFromMessage(spec)];
+  const given = vmSpecInputFromMessage(spec);
+  const complete = vmSpecFromMessage(spec);
   const plain = keysOfFields.filter(({ name }) => name !== "network" && !isAbsent(given, name));
   return {
     ...Object.fromEntries(plain.map(({ name, own: [key] }) => [key?.name ?? "", complete[name]])),

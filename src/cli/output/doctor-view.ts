@@ -8,6 +8,7 @@ import {
   type TelemetryCheck,
   type TelemetryDiagnosis,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { countText } from "#view/counts.ts";
 import type { Printer } from "./printer.ts";
 import { plainStyle, type Style, type StyleName } from "./style.ts";
 import type { TableLayout } from "./table.ts";
@@ -98,12 +99,7 @@ export class DoctorView {
 
   diagnosis({ ok, warnings, failed, skipped, outcome, traceId }: TelemetryDiagnosis): readonly string[] {
     const [word, colour] = words[outcome] ?? unknownWord;
-    const counts = [
-      `${ok} ok`,
-      `${warnings} ${warnings === 1 ? "warning" : "warnings"}`,
-      `${failed} failed`,
-      `${skipped} skipped`,
-    ].join(", ");
+    const counts = [`${ok} ok`, countText(warnings, "warning"), `${failed} failed`, `${skipped} skipped`].join(", ");
     const trace = this.#sent ? ` The canaries' trace is ${printable(traceId)}.` : "";
     return ["", `${this.#style(colour, word)}: ${counts}.${trace}`];
   }

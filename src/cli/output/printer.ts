@@ -2,10 +2,18 @@
 import type { DescMessage, JsonValue, MessageShape } from "@bufbuild/protobuf";
 import type { CliIo } from "../io.ts";
 import { chooseStyle, type Style } from "./style.ts";
-import type { TableLayout } from "./table.ts";
+import { type Column, renderTable, type TableLayout } from "./table.ts";
+import { printable } from "./text.ts";
 
 export const outputFormats = ["table", "json", "yaml"] as const;
 export type OutputFormat = (typeof outputFormats)[number];
+
+interface List<Row> {
+  readonly columns: readonly Column<Row>[];
+  readonly rows: readonly Row[];
+  /** This sentence is printed in place of a table without rows. */
+  readonly whenEmpty: string;
+}
 
 export class Printer {
   readonly format: OutputFormat;
@@ -30,6 +38,24 @@ export class Printer {
   ): Promise<void> {
     if (this.format === "table") await this.lines(forPeople(this.layout));
     else await this.json(await toPlainJson(schema, message));
+  }
+
+  /** Prints the response to a change. People get the sentences. */
+  outcome<D extends DescMessage>(schema: D, message: MessageShape<D>, ...sentences: string[]): Promise<void> {
+    return this.message(schema, message, () => sentences.map(printable));
+  }
+
+  /** Prints a response with a list. People get a table. */
+  list<D extends DescMessage, Row>(schema: D, message: MessageShape<D>, list: List<Row>): Promise<void> {
+    const { columns, rows, whenEmpty } = list;
+    return this.message(schema, message, (layout) =>
+      rows.length === 0 ? [whenEmpty] : renderTable(columns, rows, layout),
+    );
+  }
+
+  /** Warnings go to stderr in every format. */
+  async warn(...warnings: string[]): Promise<void> {
+    for (const warning of warnings) await this.#io.stderr.write(`warning: ${printable(warning)}\n`);
   }
 
   /** Prints one message of a stream: JSON on one line, a YAML document, or lines for humans. */

@@ -39,7 +39,9 @@ function createSpinner(io: CliIo, subject: string): Progress {
   const style = chooseStyle(io.stderr, io.environment);
   const frames = supportsUnicode(io.environment) ? FRAMES.unicode : FRAMES.ascii;
   const startTimeMs = io.now();
-  let [state, detail, frame] = ["", "", 0];
+  let state = "";
+  let detail = "";
+  let frame = 0;
   const draw = (): void => {
     const elapsed = shortDuration(Math.round((io.now() - startTimeMs) / 100) * 100);
     const text = truncate(`${stateLine(subject, state, detail)}  ${elapsed}`, io.stderr.columns - 3);
@@ -48,7 +50,8 @@ function createSpinner(io: CliIo, subject: string): Progress {
   const timer = setInterval(draw, REDRAW_INTERVAL_MS);
   return {
     update: (nextState, nextDetail) => {
-      [state, detail] = [nextState, nextDetail];
+      state = nextState;
+      detail = nextDetail;
       draw();
     },
     note: (text) => {

@@ -44,24 +44,17 @@ export function renderTable<Row>(columns: readonly Column<Row>[], rows: readonly
     })),
     layout.width,
   );
-  const line = (cell: (index: number) => string): string =>
-    shown
-      .map((_, index) => cell(index))
-      .join(GAP)
-      .trimEnd();
-  const header = line((index) => fit(shown[index]?.column.title ?? "", widths[index] ?? 0, shown[index]?.column.align));
-  return [
-    style("bold", header),
-    ...rows.map((row, rowIndex) =>
-      line((index) => {
-        const entry = shown[index];
-        if (entry === undefined) return "";
-        const text = fit(entry.cells[rowIndex] ?? "", widths[index] ?? 0, entry.column.align);
-        const name = entry.column.style?.(row);
-        return name === undefined ? text : style(name, text);
-      }),
-    ),
-  ];
+  const fitted = shown.map((entry, index) => ({ ...entry, width: widths[index] ?? 0 }));
+  const titles = fitted.map(({ column, width }) => fit(column.title, width, column.align));
+  const lines = rows.map((row, rowIndex) => {
+    const texts = fitted.map(({ column, cells, width }) => {
+      const text = fit(cells[rowIndex] ?? "", width, column.align);
+      const name = column.style?.(row);
+      return name === undefined ? text : style(name, text);
+    });
+    return texts.join(GAP).trimEnd();
+  });
+  return [style("bold", titles.join(GAP).trimEnd()), ...lines];
 }
 
 /** `Math.max(...)` would fail with more than a hundred thousand rows. */

@@ -2,8 +2,9 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { type Usage, UsageOrder } from "#gen/api/blixard/v1/usage_pb.ts";
 import { recentUsage } from "#model/usage.ts";
+import { someNames } from "#view/counts.ts";
 import { cpuText, latencyText, loadText, rateText } from "#view/usage-texts.ts";
-import { choiceOption, flag, option } from "../command.ts";
+import { choiceOption, flag, option, type OptionValues } from "../command.ts";
 import type { CommandContext } from "../context.ts";
 import { wholeNumber } from "../values.ts";
 import type { Column } from "./table.ts";
@@ -27,10 +28,7 @@ export const topOptions = {
   watch: flag("Show new figures every 10 seconds, until Ctrl-C.", { short: "w" }),
 };
 
-export function topRequest(options: {
-  readonly sort: keyof typeof orders | undefined;
-  readonly limit: number | undefined;
-}) {
+export function topRequest(options: OptionValues<typeof topOptions>) {
   return { order: orders[options.sort ?? "cpu"], limit: options.limit ?? 0 };
 }
 
@@ -73,10 +71,7 @@ export async function showTop(context: CommandContext, watch: boolean, read: () 
     if (watch && isTable && io.stdout.isTerminal) await io.stdout.write(CLEAR_SCREEN);
     await screen.print();
     if (isTable && total > shown) await io.stderr.write(`${total - shown} more use less; --limit shows more.\n`);
-    if (silent.length > 0) {
-      const more = silent.length > LISTED_NODES ? ` and ${silent.length - LISTED_NODES} more` : "";
-      await io.stderr.write(`warning: there are no figures from ${silent.slice(0, LISTED_NODES).join(", ")}${more}\n`);
-    }
+    if (silent.length > 0) await printer.warn(`there are no figures from ${someNames(silent, LISTED_NODES)}`);
     if (!watch) return;
     await delay(recentUsage.stepMs, undefined, { signal });
   }

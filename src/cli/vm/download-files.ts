@@ -8,7 +8,7 @@ import { type Stats, statSync } from "node:fs";
 import { type FileHandle, lstat, open, realpath, rename, rm, stat, symlink } from "node:fs/promises";
 import { basename, dirname, join, posix } from "node:path";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, messageOf } from "#base/errors.ts";
 import { type FileEntry, FileKind, type ReadFilesResponse } from "#gen/api/blixard/v1/guest_pb.ts";
 import { isPathBelow } from "#model/vm/guest-command.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
@@ -53,7 +53,8 @@ export async function downloadFiles(
   const top = isInto ? name : basename(real);
   const failAll = (cause: unknown) => Promise.reject(cannotWrite(isInto ? join(target, name) : target, cause));
   await using root = await ForeignFolder.open(isInto ? target : dirname(real)).catch(failAll);
-  const [folders, files] = [new Set<string>(), new Set<string>()];
+  const folders = new Set<string>();
+  const files = new Set<string>();
   let file: ArrivingFile | undefined;
 
   async function store(entry: FileEntry): Promise<ArrivingFile | undefined> {
@@ -90,7 +91,7 @@ export async function downloadFiles(
       return await work;
     } catch (cause) {
       if (path === "") return failAll(cause);
-      await onFailure(path, cause instanceof Error ? cause.message : String(cause));
+      await onFailure(path, messageOf(cause));
       return undefined;
     }
   }

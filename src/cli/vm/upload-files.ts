@@ -5,6 +5,7 @@ import { basename, join } from "node:path";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { Client } from "@connectrpc/connect";
+import { messageOf } from "#base/errors.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
 import { FileKind, type GuestService, type WriteFilesRequestSchema } from "#gen/api/blixard/v1/guest_pb.ts";
 
@@ -34,7 +35,7 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
   /** Undefined if it fails. */
   function attempt<T>(path: string, work: Promise<T>): Promise<T | undefined> {
     return work.catch(async (error: unknown) => {
-      await onFailure(join(source, path), error instanceof Error ? error.message : String(error));
+      await onFailure(join(source, path), messageOf(error));
       return undefined;
     });
   }
@@ -52,14 +53,8 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
       if (folder === undefined) return;
       for (const entry of (await attempt(path, folder.list())) ?? []) {
         const child = join(path, entry);
-        yield* send(
-          child,
-          await attempt(
-            child,
-            folder.at(entry, (each) => lstat(each)),
-          ),
-          folder,
-        );
+        const childFacts = folder.at(entry, (each) => lstat(each));
+        yield* send(child, await attempt(child, childFacts), folder);
       }
     } else if (facts.isSymbolicLink() && parent !== undefined) {
       const linkTarget = await parent.at(name, (each) => readlink(each));

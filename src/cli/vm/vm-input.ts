@@ -1,6 +1,7 @@
 /** Text formats for parts of a VM's spec, on the command line and in VM files. */
 import { isUtf8 } from "node:buffer";
 import { isIPv4 } from "node:net";
+import { messageOf } from "#base/errors.ts";
 import { MAXIMUM_CONFIG_BYTES, readInput } from "#config/text-files.ts";
 import { looksLikeSshKey } from "#model/vm/cloud-init.ts";
 import { parseSize } from "#base/quantity.ts";
@@ -20,7 +21,8 @@ export function parsePublishedPorts(text: string): readonly PublishedPort[] | un
   const match = PORTS.exec(text);
   if (match === null) return undefined;
   const [, hostAddress = "127.0.0.1", host = "0", lastHost = host, guest = "0", lastGuest = guest, protocol] = match;
-  const [hostPort, guestPort] = [Number(host), Number(guest)];
+  const hostPort = Number(host);
+  const guestPort = Number(guest);
   const count = Number(lastGuest) - guestPort + 1;
   const isSameLength = hostPort === 0 ? lastHost === host : Number(lastHost) - hostPort + 1 === count;
   const isValid = guestPort >= 1 && Math.max(hostPort, guestPort) + count - 1 <= 65_535;
@@ -65,17 +67,12 @@ export function readSshKeys(text: string): readonly string[] {
   return usageError(`${text} has no public keys of OpenSSH`, "Give the file that ends in .pub.");
 }
 
-/** @throws BlixardError USAGE */
-export function readUserData(path: string): string {
-  return readInputFile(path);
-}
-
 /** As in other tools, `-` is the standard input. @throws BlixardError USAGE */
-function readInputFile(path: string): string {
+export function readInputFile(path: string): string {
   try {
     return readInput(path);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     const isReadable = error instanceof Error && !("syscall" in error);
     const hint = isReadable ? "Give a text file of at most 64 KiB." : "Check the path and its permissions.";
     return usageError(`${path} cannot be read: ${reason}`, hint);

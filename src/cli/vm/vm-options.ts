@@ -7,9 +7,9 @@ import { MAXIMUM_PUBLISHED_PORTS } from "#model/vm/vm-network.ts";
 import { isChangeable } from "#model/vm/vm-update.ts";
 import { anyText, flag, option, type Options, repeated, repeatedByKey } from "../command.ts";
 import { usageError } from "../usage-error.ts";
-import { type KeyValue, keyValue } from "../values.ts";
+import { type KeyValue, keyValue, recordOf } from "../values.ts";
 import type { NetworkDraft, VmDraft } from "./vm-draft.ts";
-import { parseDisk, parsePublishedPorts, readSshKeys, readUserData } from "./vm-input.ts";
+import { parseDisk, parsePublishedPorts, readSshKeys, readInputFile } from "./vm-input.ts";
 import { fieldOption, requireWithin, withoutDefault } from "../field-options.ts";
 import { parseEgressRanges } from "#model/vm/egress-ranges.ts";
 
@@ -112,8 +112,7 @@ function optionsOf(name: VmFieldName, field: Exclude<VmField, { readonly kind: "
     case "labels":
       return {
         ...single(repeatedByKey("KEY=VALUE", description, keyValue, { short: "l" })),
-        read: (values) =>
-          Object.fromEntries(((values[property] ?? []) as readonly KeyValue[]).map(({ key, value }) => [key, value])),
+        read: (values) => recordOf((values[property] ?? []) as readonly KeyValue[]),
       };
     case "keys":
       return {
@@ -121,7 +120,7 @@ function optionsOf(name: VmFieldName, field: Exclude<VmField, { readonly kind: "
         read: (values) => nonEmpty(((values[property] ?? []) as readonly (readonly string[])[]).flat()),
       };
     case "document":
-      return single(option(placeholder ?? "FILE", description, readUserData, { complete: "file" }));
+      return single(option(placeholder ?? "FILE", description, readInputFile, { complete: "file" }));
     case "disks":
       return {
         ...single(repeated("SPEC", `${description} Write name=NAME,size=SIZE[,persistent][,path=PATH].`, diskOf)),

@@ -12,7 +12,7 @@ import { create } from "@bufbuild/protobuf";
 import { type ConnectVmSshRequest, ConnectVmSshRequestSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { quoteForShell } from "#base/shell-words.ts";
-import { anyText, flag, option } from "../command.ts";
+import { anyText, flag, option, optionName } from "../command.ts";
 import { usageError } from "../usage-error.ts";
 import type { CommandContext } from "../context.ts";
 import { connectionOptions } from "../node-options.ts";
@@ -35,9 +35,7 @@ export const agentOrSshOptions = {
     "NAME",
     "User in the guest (default: that of a container image, or else that of `blixard vm ssh`).",
     anyText,
-    {
-      short: "u",
-    },
+    { short: "u" },
   ),
 };
 
@@ -136,7 +134,7 @@ export function planSshOptions(vm: string, options: SshOptionValues, { login, se
   const { user = login.user, identity } = options;
   const forwarded = (["context", "project", "endpoint", "dataDir", "tokenFile"] as const).flatMap((name) => {
     const value = options[name];
-    return value === undefined ? [] : [`--${PROXY_OPTION_NAMES[name]}=${value}`];
+    return value === undefined ? [] : [`--${optionName(name)}=${value}`];
   });
   const proxy = [...self, "vm", "ssh-proxy", vm, ...forwarded].map(quoteForShell).join(" ");
   const settings = [
@@ -159,14 +157,6 @@ export function planSshOptions(vm: string, options: SshOptionValues, { login, se
   ];
   return [...(identity === undefined ? [] : ["-i", identity]), ...settings.flatMap((setting) => ["-o", setting])];
 }
-
-const PROXY_OPTION_NAMES = {
-  context: "context",
-  project: "project",
-  endpoint: "endpoint",
-  dataDir: "data-dir",
-  tokenFile: "token-file",
-} as const;
 
 /** ssh replaces `%h` and similar in a ProxyCommand. */
 function escapeTokens(text: string): string {

@@ -19,18 +19,9 @@ export interface WaterfallOptions {
   readonly unicode?: boolean;
 }
 
-interface Characters {
-  readonly branch: string;
-  readonly last: string;
-  readonly pass: string;
-  readonly gap: string;
-  readonly orphan: string;
-  readonly bar: string;
-  readonly instant: string;
-  readonly failed: string;
-}
+type Characters = typeof UNICODE;
 
-const UNICODE: Characters = {
+const UNICODE = {
   branch: "├─ ",
   last: "└─ ",
   pass: "│  ",

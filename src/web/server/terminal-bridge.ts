@@ -38,7 +38,9 @@ export function bridgeTerminal(socket: WebSocket, node: CalledNode, isSessionOpe
   const ended = new AbortController();
   const inputs = new Readable({ objectMode: true, read: () => undefined });
   const progress = new EventTarget();
-  let [isOpen, waitingBytes, unshownBytes] = [false, 0, 0];
+  let isOpen = false;
+  let waitingBytes = 0;
+  let unshownBytes = 0;
 
   function end(message?: TerminalEnd): void {
     if (ended.signal.aborted) return;
@@ -88,12 +90,8 @@ export function bridgeTerminal(socket: WebSocket, node: CalledNode, isSessionOpe
 
   async function relay(opening: Opening): Promise<void> {
     const { signal } = ended;
-    for await (const output of (opening.kind === "shell" ? runShell : attachSerial)(
-      node,
-      opening,
-      takeInputs(),
-      signal,
-    )) {
+    const connect = opening.kind === "shell" ? runShell : attachSerial;
+    for await (const output of connect(node, opening, takeInputs(), signal)) {
       if (typeof output === "number") return end({ type: "ended", exitCode: output });
       unshownBytes += output.length;
       socket.send(output);

@@ -1,11 +1,10 @@
 /** `blixard access create` */
-import { create } from "@bufbuild/protobuf";
-import { AccessService, CreateUserRequestSchema, CreateUserResponseSchema } from "#gen/api/blixard/v1/access_pb.ts";
+import { AccessService, CreateUserResponseSchema } from "#gen/api/blixard/v1/access_pb.ts";
 import { userRoles } from "#model/access/principal.ts";
 import { choiceOption, defineCommand } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { explainToken, lifetimeOption, roleToWire, scopeOptions, warnOfLastAdmin } from "./token-view.ts";
+import { explainToken, lifetimeOption, roleToWire, scopeOptions, lastAdminWarning } from "./token-view.ts";
 
 export const accessCreate = defineCommand({
   description:
@@ -29,11 +28,8 @@ export const accessCreate = defineCommand({
       explanation: "Let Eve run the VMs of one project, and publish their ports",
     },
   ],
-  run: async (
-    { node, printer, io, signal },
-    { name },
-    { role, project: projects, allow: rights, lifetime, operationId = "" },
-  ) => {
+  run: async ({ node, printer, io, signal }, { name }, options) => {
+    const { role, project: projects, allow: rights, lifetime, operationId = "" } = options;
     if (role === undefined) return usageError("--role is missing", `Use one of ${userRoles.join(", ")}.`);
     const access = await node.client(AccessService);
     const user = {
@@ -44,10 +40,9 @@ export const accessCreate = defineCommand({
       tokenLifetime: lifetime,
       operationId,
     };
-    const request = create(CreateUserRequestSchema, user);
-    const response = await access.createUser(request, { signal });
+    const response = await access.createUser(user, { signal });
     await printer.message(CreateUserResponseSchema, response, () => [response.secret]);
     if (printer.format === "table") await explainToken(response, io);
-    if (response.wasLastAdmin) await warnOfLastAdmin(name, io);
+    if (response.wasLastAdmin) await printer.warn(lastAdminWarning(name));
   },
 });

@@ -1,10 +1,8 @@
 /** `blixard access revoke` */
-import { create } from "@bufbuild/protobuf";
-import { AccessService, RevokeUserRequestSchema, RevokeUserResponseSchema } from "#gen/api/blixard/v1/access_pb.ts";
+import { AccessService, RevokeUserResponseSchema } from "#gen/api/blixard/v1/access_pb.ts";
 import { anyText, defineCommand, repeated } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
-import { warnOfLastAdmin } from "./token-view.ts";
+import { lastAdminWarning } from "./token-view.ts";
 
 export const accessRevoke = defineCommand({
   description: "The cluster refuses all certificates of the user from the next call on. Their VMs keep running.",
@@ -17,15 +15,14 @@ export const accessRevoke = defineCommand({
     }),
   },
   examples: [{ command: "blixard access revoke ada-laptop", explanation: "Lock out a lost laptop" }],
-  run: async ({ node, printer, io, signal }, { name }, { project, operationId = "" }) => {
+  run: async ({ node, printer, signal }, { name }, { project, operationId = "" }) => {
     const access = await node.client(AccessService);
-    const response = await access.revokeUser(
-      create(RevokeUserRequestSchema, { name, projects: [...project], operationId }),
-      { signal },
+    const response = await access.revokeUser({ name, projects: [...project], operationId }, { signal });
+    await printer.outcome(
+      RevokeUserResponseSchema,
+      response,
+      `access of ${name}${project.length === 0 ? "" : ` to ${project.join(", ")}`} is revoked`,
     );
-    await printer.message(RevokeUserResponseSchema, response, () => [
-      printable(`access of ${name}${project.length === 0 ? "" : ` to ${project.join(", ")}`} is revoked`),
-    ]);
-    if (response.wasLastAdmin) await warnOfLastAdmin(name, io);
+    if (response.wasLastAdmin) await printer.warn(lastAdminWarning(name));
   },
 });

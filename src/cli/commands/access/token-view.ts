@@ -1,5 +1,5 @@
 /** Shared by the commands about tokens and users. */
-import { durationFromMs, type Timestamp } from "@bufbuild/protobuf/wkt";
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import type { Token, User } from "#gen/api/blixard/v1/access_pb.ts";
 import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import type { TokenRole } from "#model/access/access.ts";
@@ -7,9 +7,8 @@ import { allRights, describeGrants } from "#model/access/principal.ts";
 import { grantsFromMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
 import { anyText, option, repeated } from "../../command.ts";
 import type { CliIo } from "../../io.ts";
-import { enumText } from "#view/enum-text.ts";
 import { printable } from "../../output/text.ts";
-import { shortDuration, timestampMs } from "#view/time.ts";
+import { remainingText } from "#view/time.ts";
 import { durationMs } from "../../values.ts";
 
 export const lifetimeOption = option(
@@ -23,9 +22,7 @@ export const scopeOptions = {
   project: repeated("NAME", "Give the role only in this project (default: in the whole cluster).", anyText, {
     complete: { kind: "project" },
   }),
-  allow: repeated("RIGHT", `Give one of these rights: ${allRights.join(", ")}.`, anyText, {
-    values: allRights,
-  }),
+  allow: repeated("RIGHT", `Give one of these rights: ${allRights.join(", ")}.`, anyText, { values: allRights }),
 };
 
 /** `admin`, or `operator in shop, viewer in blog; rights: host-ports`. */
@@ -35,22 +32,13 @@ export function rolesText(user: Pick<User, "role" | "projects" | "rights">): str
 }
 
 export function tokenRolesText({ role, projects, rights, neverServer }: Token): string {
-  if (role === CallerRole.NODE) return `${roleText(role)}${neverServer ? ", never a server" : ""}`;
+  if (role === CallerRole.NODE) return `node${neverServer ? ", never a server" : ""}`;
   const roles = Object.fromEntries(projects.map((project) => [project, role]));
   return rolesText({ role: projects.length === 0 ? role : CallerRole.UNSPECIFIED, projects: roles, rights });
 }
 
 export function roleToWire(role: TokenRole): CallerRole {
   return tokenRoleCodec.toWire(role);
-}
-
-function roleText(role: CallerRole | undefined): string {
-  return enumText(CallerRole, role);
-}
-
-export function remainingText(expireTime: Timestamp | undefined, nowMs: number): string {
-  const timeMs = timestampMs(expireTime);
-  return timeMs === undefined ? "" : shortDuration(Math.max(0, timeMs - nowMs));
 }
 
 /** Writes to stderr, so that stdout contains only the token. */
@@ -73,12 +61,10 @@ export async function explainToken(
   await io.stderr.write(`${lines.map(printable).join("\n")}\n`);
 }
 
-/** It is allowed, because commands on a server's own machine need no user. */
-export async function warnOfLastAdmin(name: string, io: CliIo): Promise<void> {
+/** The last admin may be removed, because commands on a server's own machine need no user. */
+export function lastAdminWarning(name: string): string {
   const advice = `To get one back, run this on a server: \`blixard access create ${name} --role admin\`.`;
-  await io.stderr.write(
-    `${printable(`warning: ${name} was the only admin, so no user can manage the cluster now. ${advice}`)}\n`,
-  );
+  return `${name} was the only admin, so no user can manage the cluster now. ${advice}`;
 }
 
 function isOwnAddress(address: string): boolean {

@@ -20,6 +20,7 @@ import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
 import { VM_TIMEOUT_MS, waitForAnswer, waitOptions } from "../../wait.ts";
 import { changeLines, pendingLines, subjectOf, summaryLine } from "./plan-view.ts";
+import { awaitDeletions, rollOut } from "./roll-out.ts";
 import { type FileRequest, fileOptions, messagesOf, readRequest, throwProblems } from "./send-files.ts";
 
 const AGAIN = "Run the same command again: it does only what is left.";
@@ -27,7 +28,6 @@ const AGAIN = "Run the same command again: it does only what is left.";
 export const apply = defineCommand({
   description:
     "Everything is validated before anything is written. Missing images are imported. Most changes of a running VM are pending until its next start. With --wait, the command waits until all VMs of the file are ready, and prunes only then. If the command ends early, run it again: it does only what is left.",
-  arguments: {},
   options: {
     ...waitOptions,
     restart: flag(
@@ -67,22 +67,13 @@ export const apply = defineCommand({
       }
     }
     if ((wait || restart) && plan.unsettledVms.length > 0) {
-      const { rollOut } = await import("./roll-out.ts");
-      plan = {
-        ...plan,
-        unsettledVms: await rollOut(context, plan.unsettledVms, {
-          wait,
-          restart,
-          timeoutMs: timeout,
-          file: header.name,
-        }),
-      };
+      const steps = { wait, restart, timeoutMs: timeout, file: header.name };
+      plan = { ...plan, unsettledVms: await rollOut(context, plan.unsettledVms, steps) };
     }
     const pruning = { ...header, deferPruning: false };
     if (header.deferPruning && isUnfinished(plan)) plan = await run.apply(pruning);
     if (header.prune && (wait || isUnfinished(plan))) {
       // What they use can only be deleted when they are gone.
-      const { awaitDeletions } = await import("./roll-out.ts");
       if ((await awaitDeletions(context, plan.unsettledVms, timeout)) && isUnfinished(plan))
         plan = await run.apply(pruning);
     }

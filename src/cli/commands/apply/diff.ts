@@ -10,7 +10,6 @@ const DIFFERENT = 1;
 export const diff = defineCommand({
   description:
     "The node compares the objects after their defaults. Each changed field says when it has an effect. Secrets are never shown. The exit code is 0 without a difference, 1 with one, and 2 or more after an error.",
-  arguments: {},
   options: fileOptions,
   examples: [
     { command: "blixard diff -f shop.toml", explanation: "Show what `blixard apply` would change" },

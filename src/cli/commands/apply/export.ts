@@ -7,7 +7,6 @@ import { connectionOptions } from "../../node-options.ts";
 export const exportCommand = defineCommand({
   description:
     "The file has the images, templates, VMs and all other objects, without their defaults and without the data on disks. In place of secrets, it has references to variables and files, which must exist when it is applied.",
-  arguments: {},
   options: {
     allProjects: flag("Write all projects in which you are an operator.", { short: "A" }),
     ...connectionOptions,

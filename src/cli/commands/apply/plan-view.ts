@@ -1,6 +1,7 @@
 /** Shows what an apply changes, and what each change costs. Pure. */
 import type { ApplyPlan, FieldChange, PlannedChange } from "#gen/api/blixard/v1/apply_pb.ts";
 import { qualifiedName } from "#model/project.ts";
+import { someNames } from "#view/counts.ts";
 import { writeValues } from "../../file/file-format.ts";
 import type { Style } from "../../output/style.ts";
 import { printable } from "../../output/text.ts";
@@ -34,11 +35,13 @@ export function changeLines(change: PlannedChange, style: Style): readonly strin
 
 /** A field of the request may have several keys in the file. */
 function fieldTexts(change: PlannedChange, { name, secret, variables }: FieldChange): readonly string[] {
-  const [before, after] = [writeValues(change.before), writeValues(change.after)];
+  const before = writeValues(change.before);
+  const after = writeValues(change.after);
   const keys = after?.format.keys.filter(({ field }) => field === name).map((key) => key.name) ?? [];
   if (secret) return [`${keys[0] ?? name}: ${[...variables, "changed"].join(" ")}, not shown`];
   const texts = keys.flatMap((key) => {
-    const [old = "not set", next = "not set"] = [before?.texts.get(key), after?.texts.get(key)];
+    const old = before?.texts.get(key) ?? "not set";
+    const next = after?.texts.get(key) ?? "not set";
     return old === next ? [] : `${key}: ${old} → ${next}`;
   });
   return texts.length === 0 ? [`${name}: changed`] : texts;
@@ -58,8 +61,7 @@ const NAMED_VMS = 10;
 export function pendingLines({ unsettledVms }: ApplyPlan): readonly string[] {
   const names = unsettledVms.filter(({ pending }) => pending !== undefined).map(({ name }) => name);
   if (names.length === 0) return [];
-  const more = names.length > NAMED_VMS ? ` and ${names.length - NAMED_VMS} more` : "";
-  const list = `${names.slice(0, NAMED_VMS).join(", ")}${more}`;
+  const list = someNames(names, NAMED_VMS);
   return [
     printable(
       `Changes are pending until the next start of ${list}. \`blixard apply --restart\` restarts running VMs one at a time.`,

@@ -8,7 +8,7 @@ import type { CommandContext } from "../../context.ts";
 import { vmDraftOf } from "../../file/file-format.ts";
 import type { LoadedFiles } from "../../file/read-file.ts";
 import { usageError } from "../../usage-error.ts";
-import { type ImageToSend, requireImportable, requireSources } from "../image/image-source.ts";
+import { hasSource, type ImageToSend, requireImportable, requireSources } from "../image/image-source.ts";
 import { findKnownImage } from "../image/known-image.ts";
 import { waitForAnswer } from "../../wait.ts";
 import { sendImage } from "../image/send-image.ts";
@@ -69,27 +69,21 @@ function inFile(files: LoadedFiles, declaration: number | undefined, error: unkn
 }
 
 async function findSource(context: CommandContext, name: string, source: ImageSource): Promise<ImageToSend> {
-  const [disk, kernel, initrd, cmdline] = [source.disk, source.kernel, source.initrd, source.commandLine].map(
-    (text) => text || undefined,
-  );
-  if ((disk ?? kernel ?? initrd) === undefined) {
+  const image = {
+    disk: source.disk || undefined,
+    kernel: source.kernel || undefined,
+    initrd: source.initrd || undefined,
+    cmdline: source.commandLine || undefined,
+    firmware: (["bios", "uefi"] as const).find((each) => each === source.firmware),
+    guestAgent: source.guestAgent,
+  };
+  if (!hasSource(image)) {
     const known = await findKnownImage(context, name);
     return (
       known ??
       usageError("the image is missing, and has no source", "Add `source`, or import it with `blixard image import`.")
     );
   }
-  const firmware = (["bios", "uefi"] as const).find((each) => each === source.firmware);
-  const image = {
-    disk,
-    kernel,
-    initrd,
-    cmdline,
-    firmware,
-    guestAgent: source.guestAgent,
-    sha256: undefined,
-    sha512: undefined,
-  };
   requireImportable(image);
   return image;
 }

@@ -1,7 +1,7 @@
 /** `blixard apply --wait` and `--restart` */
 import { DesiredVmState, type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError } from "#base/errors.ts";
 import { SilenceError } from "../../client/follow-states.ts";
+import { requireVm } from "../../client/read-vm-states.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
 import { judgeVm, waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
@@ -28,11 +28,8 @@ export async function rollOut(context: CommandContext, vms: readonly Vm[], optio
   let restarted = 0;
   try {
     // One of them may be the VM at which an earlier command stopped.
-    await awaitAll(
-      context,
-      others.filter((vm) => goalOf(vm) !== "deleted"),
-      timeoutMs,
-    );
+    const staying = others.filter((vm) => goalOf(vm) !== "deleted");
+    await awaitAll(context, staying, timeoutMs);
     for (const vm of outdated) {
       await restartVm(context, vm, file, timeoutMs);
       restarted++;
@@ -86,11 +83,7 @@ async function restartVm(context: CommandContext, { id, name }: Vm, file: string
   const vms = await context.node.client(VmService);
   const ask = async (method: "getVm" | "restartVm" | "stopVm" | "startVm"): Promise<Vm> => {
     const request = { vm: id, file, operationId: context.io.randomHex(16) };
-    const { vm } = await waitForAnswer<{ readonly vm?: Vm | undefined }>(context, name, (call) =>
-      vms[method](request, call),
-    );
-    if (vm === undefined) throw new BlixardError("INTERNAL", "the node's response has no VM");
-    return vm;
+    return waitForAnswer(context, name, async (call) => requireVm(await vms[method](request, call)));
   };
   const reach = (goal: WaitGoal, vm: Vm): Promise<Vm> => waitForVm(context, startLimit(timeoutMs), goal, vm);
   const current = await ask("getVm");

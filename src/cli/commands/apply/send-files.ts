@@ -13,6 +13,7 @@ import {
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import { formatPlace, MAXIMUM_SHOWN_PROBLEMS } from "#config/problem.ts";
+import { countText } from "#view/counts.ts";
 import { anyText, flag, option, type OptionValues } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import {
@@ -85,12 +86,14 @@ export async function readRequest(
 export async function* messagesOf({ tables }: LoadedFiles, header: ApplyHeader) {
   yield { message: { case: "header", value: header } } as const;
   const batchOf = (items: Declaration[]) => ({ message: { case: "declarations", value: { items } } }) as const;
-  let [items, bytes] = [[] as Declaration[], 0];
+  let items: Declaration[] = [];
+  let bytes = 0;
   for (const { declaration } of tables) {
     const { length } = toBinary(DeclarationSchema, declaration);
     if (bytes + length > BATCH_BYTES && items.length > 0) {
       yield batchOf(items);
-      [items, bytes] = [[], 0];
+      items = [];
+      bytes = 0;
     }
     items.push(declaration);
     bytes += length;
@@ -102,7 +105,7 @@ export async function* messagesOf({ tables }: LoadedFiles, header: ApplyHeader) 
 export function throwProblems(files: LoadedFiles, { problems }: ApplyPlan, hint: string): void {
   const [first] = problems;
   if (first === undefined) return;
-  const count = problems.length === 1 ? "1 problem" : `${problems.length} problems`;
+  const count = countText(problems.length, "problem");
   const lines = problems.slice(0, MAXIMUM_SHOWN_PROBLEMS).map((problem) => `  ${problemText(files, problem)}`);
   const more = problems.length > lines.length ? ["  … and more"] : [];
   const code = Object.hasOwn(errorCodes, first.code) ? (first.code as ErrorCode) : "INVALID_ARGUMENT";
@@ -112,13 +115,9 @@ export function throwProblems(files: LoadedFiles, { problems }: ApplyPlan, hint:
 /** `shop.toml:12:1: vm web: memory: …` */
 export function problemText(
   { path, tables }: LoadedFiles,
-  {
-    declaration,
-    field,
-    message,
-    hint,
-  }: Pick<ApplyProblem, "declaration" | "field" | "message"> & { readonly hint?: string },
+  problem: Pick<ApplyProblem, "declaration" | "field" | "message"> & { readonly hint?: string },
 ): string {
+  const { declaration, field, message, hint } = problem;
   const table = tables[declaration ?? -1];
   const text = withHint(field === "" ? message : message.replace(`${field}: `, ""), hint);
   if (table === undefined) return `${path}: ${text}`;

@@ -5,6 +5,7 @@ import {
   GetAuthoritiesResponseSchema,
 } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { removedServersText } from "#view/cluster-texts.ts";
+import { someNames } from "#view/counts.ts";
 import { ageText } from "#view/time.ts";
 import { defineCommand, flag } from "../../command.ts";
 import { confirm } from "../../confirm.ts";
@@ -19,8 +20,7 @@ const MAXIMUM_NAMES = 20;
 export const clusterAuthorities = defineCommand({
   description:
     "While the authorities are being replaced, it shows the step and the nodes for which that waits. It also names the nodes that have missed a replacement, and the users with a device that still trusts an old authority.",
-  arguments: {},
-  options: { ...nodeOptions },
+  options: nodeOptions,
   examples: [{ command: "blixard cluster authorities", explanation: "Show how far a replacement is" }],
   readOnly: true,
   run: async (context) => {
@@ -32,7 +32,6 @@ export const clusterAuthorities = defineCommand({
 export const clusterReplaceAuthorities = defineCommand({
   description:
     "Use this after you have removed a server whose disk somebody else may have. Afterwards, the cluster accepts nothing that an old authority has signed. Guests keep running, and logins move to the new authority by themselves. All servers must run, or be removed first. See docs/how-to/stolen-machine.md.",
-  arguments: {},
   options: { yes: flag("Do not ask.", { short: "y" }), ...waitOptions, operationId: operationIdOption, ...nodeOptions },
   examples: [{ command: "blixard cluster replace-authorities --wait", explanation: "Lock out a stolen server" }],
   run: async (context, _arguments, { yes, wait, timeout = VM_TIMEOUT_MS, operationId = "" }) => {
@@ -87,8 +86,7 @@ function lines(state: GetAuthoritiesResponse, nowMs: number, layout: TableLayout
     pendingUsers.length > 0 && "A user's device trusts the old authority until its next command.",
     step === 0 && removedServers.length > 0 && removedServersText(removedServers),
   ].flatMap((note) => (note === false ? [] : [printable(note)]));
-  const shown = properties.filter(([, value]) => value !== "");
-  return [...renderProperties(shown, layout), ...(notes.length === 0 ? [] : ["", ...notes])];
+  return [...renderProperties(properties, layout), ...(notes.length === 0 ? [] : ["", ...notes])];
 }
 
 function stepText({ step, stepCount, stepDescription }: GetAuthoritiesResponse): string {
@@ -96,6 +94,5 @@ function stepText({ step, stepCount, stepDescription }: GetAuthoritiesResponse):
 }
 
 function names(all: readonly string[]): string {
-  const rest = all.length > MAXIMUM_NAMES ? ` and ${all.length - MAXIMUM_NAMES} more` : "";
-  return all.slice(0, MAXIMUM_NAMES).join(", ") + rest;
+  return someNames(all, MAXIMUM_NAMES);
 }

@@ -8,8 +8,7 @@ import { memberTable } from "./member-table.ts";
 export const clusterMembers = defineCommand({
   description:
     "Every server runs one consensus member. The status of this node's member is current; the last column shows the age of the other members' reports.",
-  arguments: {},
-  options: { ...nodeOptions },
+  options: nodeOptions,
   examples: [{ command: "blixard cluster members", explanation: "See which servers vote, and their health" }],
   readOnly: true,
   run: async ({ node, io, printer, signal }) => {

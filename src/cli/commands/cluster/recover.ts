@@ -1,4 +1,5 @@
 /** `blixard cluster recover` */
+import { countText } from "#view/counts.ts";
 import { anyText, defineCommand, flag, option } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import { configOptions, loadNodeConfig } from "../../config-sources.ts";
@@ -7,7 +8,6 @@ import { printable } from "../../output/text.ts";
 export const clusterRecover = defineCommand({
   description:
     "Use this when most servers are lost for good. The cluster starts again with this node as its only server. Stop the node first, and choose the server with the most recent data: changes that only the lost servers had are gone. Keep the other servers stopped meanwhile; they start empty when they return. The old data is kept next to the new data.",
-  arguments: {},
   options: {
     snapshot: option("FILE", "Restore this snapshot instead of using the node's own data.", anyText, {
       complete: "file",
@@ -44,7 +44,7 @@ export const clusterRecover = defineCommand({
     };
     const { name, vmCount, keptAt } = await recoverCluster({ config, snapshotFile, signal, onMessage });
     await say(
-      `Cluster ${name} is recovered in ${dataDir}, with ${vmCount} ${vmCount === 1 ? "VM" : "VMs"}. Start this node now, then the others.`,
+      `Cluster ${name} is recovered in ${dataDir}, with ${countText(vmCount, "VM")}. Start this node now, then the others.`,
     );
     if (keptAt !== undefined) await say(`The data from before is in ${keptAt}.`);
   },

@@ -1,8 +1,11 @@
-/** `blixard cluster remove` */
-import { ClusterService, RemoveServerResponseSchema } from "#gen/api/blixard/v1/cluster_pb.ts";
+/** `blixard cluster remove` and `blixard cluster readmit` */
+import {
+  ClusterService,
+  RemoveServerResponseSchema,
+  ReadmitServerResponseSchema,
+} from "#gen/api/blixard/v1/cluster_pb.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 import { nodeArgument } from "../node/node-argument.ts";
 
 export const clusterRemove = defineCommand({
@@ -14,10 +17,25 @@ export const clusterRemove = defineCommand({
   run: async ({ node: connection, printer, signal }, { node }, { operationId = "" }) => {
     const cluster = await connection.client(ClusterService);
     const response = await cluster.removeServer({ node, operationId }, { signal });
-    await printer.message(RemoveServerResponseSchema, response, () => [
-      printable(
-        `${node} is leaving the consensus; \`blixard cluster status\` shows how many losses the cluster tolerates without it`,
-      ),
-    ]);
+    await printer.outcome(
+      RemoveServerResponseSchema,
+      response,
+      `${node} is leaving the consensus; \`blixard cluster status\` shows how many losses the cluster tolerates without it`,
+    );
+  },
+});
+
+export const clusterReadmit = defineCommand({
+  arguments: { node: nodeArgument },
+  options: { operationId: operationIdOption, ...nodeOptions },
+  examples: [{ command: "blixard cluster readmit node-2", explanation: "Undo `cluster remove node-2`" }],
+  run: async ({ node: connection, printer, signal }, { node }, { operationId = "" }) => {
+    const cluster = await connection.client(ClusterService);
+    const response = await cluster.readmitServer({ node, operationId }, { signal });
+    await printer.outcome(
+      ReadmitServerResponseSchema,
+      response,
+      `${node} may become a server again when one is needed`,
+    );
   },
 });

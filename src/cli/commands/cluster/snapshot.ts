@@ -19,7 +19,7 @@ export const clusterSnapshot = defineCommand({
   arguments: {
     file: { description: "File to write, or `-` for standard output. An existing file is replaced.", complete: "file" },
   },
-  options: { ...nodeOptions },
+  options: nodeOptions,
   examples: [
     {
       command: "blixard cluster snapshot blixard.snapshot",

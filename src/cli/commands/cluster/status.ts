@@ -16,8 +16,7 @@ import { ageText, shortDuration, timestampMs } from "#view/time.ts";
 export const clusterStatus = defineCommand({
   description:
     "The last table shows the control loops of the leader: when each ran last, how long it took, what it did, and how it failed last.",
-  arguments: {},
-  options: { ...nodeOptions },
+  options: nodeOptions,
   examples: [{ command: "blixard cluster status", explanation: "Show nodes, the leader and the store's health" }],
   readOnly: true,
   run: async ({ node, io, printer, signal }) => {

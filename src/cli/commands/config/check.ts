@@ -16,7 +16,7 @@ export const configCheck = defineCommand({
       await printer.json({ file, valid: true, warnings: [...warnings] });
       return;
     }
-    for (const warning of warnings) await io.stderr.write(`warning: ${warning}\n`);
+    await printer.warn(...warnings);
     await printer.lines([printable(`${file} is valid`)]);
   },
 });

@@ -10,7 +10,6 @@ import { outputFormats } from "../../output/printer.ts";
 export const configShow = defineCommand({
   description:
     "Shows the configuration that `blixard node run` would use with the same flags and environment. The output is valid TOML, with the source of each value in a comment. Secrets are redacted.",
-  arguments: {},
   options: {
     ...configOptions,
     output: choiceOption(outputFormats, "Output format (default: table, which prints TOML).", { short: "o" }),
@@ -27,26 +26,20 @@ export const configShow = defineCommand({
   ],
   run: async ({ io, printer }, _arguments, options) => {
     const { entries, fileDestinations, warnings } = await loadNodeConfig(options, io);
-    for (const warning of warnings) await io.stderr.write(`warning: ${warning}\n`);
+    await printer.warn(...warnings);
     if (printer.format === "table") {
       await io.stdout.write(renderConfig(entries, fileDestinations));
       return;
     }
-    const shown = entries.filter((entry) => entry.shown !== undefined);
-    await printer.json(
-      Object.fromEntries([
-        ...shown.map(
-          ({ path, shown: text = "", origin }) =>
-            [path, { value: parseTomlValue(text) as JsonValue, origin: formatOrigin(origin) }] as const,
-        ),
-        ...fileDestinations.map(
-          (placed, index) =>
-            [
-              `destinations.${index}`,
-              { value: `${placed.signal} to ${describeDestination(placed)}`, origin: formatPlace(placed.place) },
-            ] as const,
-        ),
-      ]),
-    );
+    const values: Record<string, JsonValue> = {};
+    for (const { path, shown, origin } of entries) {
+      if (shown !== undefined)
+        values[path] = { value: parseTomlValue(shown) as JsonValue, origin: formatOrigin(origin) };
+    }
+    for (const [index, placed] of fileDestinations.entries()) {
+      const value = `${placed.signal} to ${describeDestination(placed)}`;
+      values[`destinations.${index}`] = { value, origin: formatPlace(placed.place) };
+    }
+    await printer.json(values);
   },
 });

@@ -7,7 +7,6 @@ import { renderTable } from "../../output/table.ts";
 
 export const contextList = defineCommand({
   description: "A star marks the context that commands call by default. `local` is the node on this machine.",
-  arguments: {},
   options: { output: outputOption },
   examples: [{ command: "blixard context list", explanation: "See which cluster commands call" }],
   readOnly: true,

@@ -5,7 +5,6 @@ import { defineCommand } from "../../command.ts";
 export const guardianRun = defineCommand({
   description:
     'The guardian is the parent process of all guests of a node. It runs until SIGTERM, which ends all guests. Run it as a service, with `runtime.guardian = "service"` in the configuration, to restart the node without its guests. It reads the node\'s configuration file, but uses only the directories.',
-  arguments: {},
   options: { config: configOptions.config, dataDir: configOptions.dataDir },
   examples: [
     {

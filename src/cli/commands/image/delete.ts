@@ -1,9 +1,7 @@
 /** `blixard image delete` */
-import { create } from "@bufbuild/protobuf";
-import { DeleteImageRequestSchema, DeleteImageResponseSchema, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { DeleteImageResponseSchema, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 
 export const imageDelete = defineCommand({
   description: "The command is refused while a VM uses the image.",
@@ -13,9 +11,7 @@ export const imageDelete = defineCommand({
   run: async ({ node, printer, signal, trace }, { image }, { operationId = "" }) => {
     trace.setAttribute("blixard.image.name", image);
     const images = await node.client(ImageService);
-    const response = await images.deleteImage(create(DeleteImageRequestSchema, { name: image, operationId }), {
-      signal,
-    });
-    await printer.message(DeleteImageResponseSchema, response, () => [printable(`${image} is deleted`)]);
+    const response = await images.deleteImage({ name: image, operationId }, { signal });
+    await printer.outcome(DeleteImageResponseSchema, response, `${image} is deleted`);
   },
 });

@@ -38,18 +38,18 @@ export interface ImportFile extends FoundFile {
 }
 
 export interface SourceOptions {
-  readonly kernel: string | undefined;
-  readonly initrd: string | undefined;
+  readonly kernel?: string | undefined;
+  readonly initrd?: string | undefined;
   /** Checksum of the disk in hexadecimal, or the address of a list. */
-  readonly sha256: string | undefined;
-  readonly sha512: string | undefined;
-  readonly disk: string | undefined;
+  readonly sha256?: string | undefined;
+  readonly sha512?: string | undefined;
+  readonly disk?: string | undefined;
   /** The firmware that starts the disk. By default, the node detects it. */
-  readonly firmware: DiskFirmware | undefined;
+  readonly firmware?: DiskFirmware | undefined;
 }
 
 export interface ImageToSend extends SourceOptions {
-  readonly cmdline: string | undefined;
+  readonly cmdline?: string | undefined;
   readonly guestAgent: boolean;
   /** Its files are part of Blixard, so an export names no source. */
   readonly isBuiltIn?: boolean;

@@ -4,7 +4,6 @@ import { approximateSize } from "#base/quantity.ts";
 import { anyText, choiceOption, defineCommand, flag, option } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 import { hasSource, requireImportable } from "./image-source.ts";
 import { findKnownImage } from "./known-image.ts";
 import { sendImage } from "./send-image.ts";
@@ -29,9 +28,7 @@ export const imageImport = defineCommand({
       "FILE",
       "Credentials for registries (default: those of `docker login` or `podman login`).",
       anyText,
-      {
-        complete: "file",
-      },
+      { complete: "file" },
     ),
     plainHttp: flag("Use HTTP instead of HTTPS for the registry. Others on the network can then change the image."),
     operationId: operationIdOption,
@@ -80,10 +77,8 @@ export const imageImport = defineCommand({
       operationId: options.operationId ?? io.randomHex(16),
       registry: { authFile: options.authfile, plainHttp: options.plainHttp },
     });
-    await printer.message(ImportImageResponseSchema, response, () => [
-      printable(
-        `${name} is imported: ${approximateSize(Number(response.image?.sizeBytes ?? 0n))}, ${response.image?.digest ?? ""}`,
-      ),
-    ]);
+    const { sizeBytes = 0n, digest = "" } = response.image ?? {};
+    const size = approximateSize(Number(sizeBytes));
+    await printer.outcome(ImportImageResponseSchema, response, `${name} is imported: ${size}, ${digest}`);
   },
 });

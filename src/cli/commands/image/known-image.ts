@@ -1,8 +1,7 @@
 /** Images that can be imported by name: the demo image, which is part of Blixard, and those in the site's catalog. */
 import { existsSync, readFileSync } from "node:fs";
-import { create } from "@bufbuild/protobuf";
 import { packagePath } from "#config/paths.ts";
-import { ImageService, ListCatalogImagesRequestSchema } from "#gen/api/blixard/v1/image_pb.ts";
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
 import type { CommandContext } from "../../context.ts";
@@ -16,17 +15,13 @@ export async function findKnownImage(
 ): Promise<ImageToSend | undefined> {
   if (name === DEMO_IMAGE) return findDemoImage();
   const images = await node.client(ImageService);
-  const catalog = await images.listCatalogImages(create(ListCatalogImagesRequestSchema), { signal });
+  const catalog = await images.listCatalogImages({}, { signal });
   const found = catalog.images.find((image) => image.name === name);
   if (found === undefined) return undefined;
   return {
-    kernel: undefined,
-    initrd: undefined,
     disk: found.disk,
     sha256: found.sha256 || undefined,
     sha512: found.sha512 || undefined,
-    firmware: undefined,
-    cmdline: undefined,
     guestAgent: false,
   };
 }
@@ -41,21 +36,16 @@ export function withContainerKernel(image: ImageToSend): ImageToSend {
 
 /** @throws BlixardError TOOL_MISSING in a checkout without setup */
 export function findDemoImage(): ImageToSend {
-  const [kernel, initrd, cmdline] = ["vmlinux", "initrd.cpio.gz", "cmdline"].map((file) =>
-    packagePath(`images/demo/built/${file}`),
-  ) as [string, string, string];
+  const folder = packagePath("images/demo/built");
+  const cmdline = `${folder}/cmdline`;
   if (!existsSync(cmdline)) {
     throw new BlixardError("TOOL_MISSING", "the demo image has not been built", {
       hint: "Run `npm run setup` in the directory of Blixard.",
     });
   }
   return {
-    kernel,
-    initrd,
-    disk: undefined,
-    sha256: undefined,
-    sha512: undefined,
-    firmware: undefined,
+    kernel: `${folder}/vmlinux`,
+    initrd: `${folder}/initrd.cpio.gz`,
     cmdline: readFileSync(cmdline, "utf8").trim(),
     guestAgent: true,
     isBuiltIn: true,

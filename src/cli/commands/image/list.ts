@@ -6,11 +6,10 @@ import { approximateSize } from "#base/quantity.ts";
 import { defineCommand } from "../../command.ts";
 import { allProjectsOption, nodeOptions } from "../../node-options.ts";
 import { digestText, filesText } from "#view/image-texts.ts";
-import { renderTable, type TableLayout, withProjectColumn } from "../../output/table.ts";
+import { type Column, withProjectColumn } from "../../output/table.ts";
 import { ageText } from "#view/time.ts";
 
 export const imageList = defineCommand({
-  arguments: {},
   options: { allProjects: allProjectsOption, ...nodeOptions },
   examples: [{ command: "blixard image list", explanation: "List all images" }],
   readOnly: true,
@@ -19,34 +18,20 @@ export const imageList = defineCommand({
     const all = create(ListImagesResponseSchema);
     const pages = pagesOf((pageToken) => images.listImages({ allProjects, pageToken }, { signal }));
     for await (const page of pages) all.images.push(...page.images);
-    await printer.message(ListImagesResponseSchema, all, (layout) =>
-      imageTable(all.images, io.now(), layout, allProjects),
-    );
+    const columns: readonly Column<Image>[] = [
+      { title: "NAME", value: (image) => image.name },
+      { title: "DIGEST", value: digestText },
+      { title: "FILES", value: filesText },
+      { title: "SIZE", align: "right", value: (image) => approximateSize(Number(image.sizeBytes)) },
+      { title: "AGENT", value: (image) => (image.guestAgent ? "yes" : "no") },
+      { title: "SHARED", value: ({ shared }) => (shared ? "yes" : "") },
+      { title: "USED BY", value: (image) => image.usedBy.join(" ") },
+      { title: "AGE", align: "right", value: (image) => ageText(image.createTime, io.now()) },
+    ];
+    await printer.list(ListImagesResponseSchema, all, {
+      rows: all.images,
+      columns: withProjectColumn(columns, allProjects),
+      whenEmpty: "There are no images. `blixard image catalog` lists some that you can import.",
+    });
   },
 });
-
-function imageTable(
-  images: readonly Image[],
-  nowMs: number,
-  layout: TableLayout,
-  allProjects: boolean,
-): readonly string[] {
-  if (images.length === 0) return ["There are no images. `blixard image catalog` lists some that you can import."];
-  return renderTable(
-    withProjectColumn<Image>(
-      [
-        { title: "NAME", value: (image) => image.name },
-        { title: "DIGEST", value: digestText },
-        { title: "FILES", value: filesText },
-        { title: "SIZE", align: "right", value: (image) => approximateSize(Number(image.sizeBytes)) },
-        { title: "AGENT", value: (image) => (image.guestAgent ? "yes" : "no") },
-        { title: "SHARED", value: ({ shared }) => (shared ? "yes" : "") },
-        { title: "USED BY", value: (image) => image.usedBy.join(" ") },
-        { title: "AGE", align: "right", value: (image) => ageText(image.createTime, nowMs) },
-      ],
-      allProjects,
-    ),
-    images,
-    layout,
-  );
-}

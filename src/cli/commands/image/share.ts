@@ -2,7 +2,6 @@
 import { ImageService, ShareImageResponseSchema, UnshareImageResponseSchema } from "#gen/api/blixard/v1/image_pb.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 
 const shape = {
   arguments: { image: { description: "Name of the image or template.", complete: "image" } },
@@ -16,7 +15,7 @@ export const imageShare = defineCommand({
   examples: [{ command: "blixard image share debian-13", explanation: "Let all projects use an image" }],
   run: async ({ node, printer, signal }, { image: name }, { operationId = "" }) => {
     const response = await (await node.client(ImageService)).shareImage({ name, operationId }, { signal });
-    await printer.message(ShareImageResponseSchema, response, () => [printable(`${name} is shared with all projects`)]);
+    await printer.outcome(ShareImageResponseSchema, response, `${name} is shared with all projects`);
   },
 });
 
@@ -26,6 +25,6 @@ export const imageUnshare = defineCommand({
   examples: [{ command: "blixard image unshare debian-13", explanation: "Delete the shared copy of an image" }],
   run: async ({ node, printer, signal }, { image: name }, { operationId = "" }) => {
     const response = await (await node.client(ImageService)).unshareImage({ name, operationId }, { signal });
-    await printer.message(UnshareImageResponseSchema, response, () => [printable(`${name} is no longer shared`)]);
+    await printer.outcome(UnshareImageResponseSchema, response, `${name} is no longer shared`);
   },
 });

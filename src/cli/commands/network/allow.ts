@@ -9,7 +9,6 @@ import { anyText, defineCommand, option } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { fieldOption } from "../../field-options.ts";
 import { nodeOptions } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 import { pagesOf } from "../../client/node-connection.ts";
 import { networkArgument } from "./network-argument.ts";
 
@@ -48,12 +47,8 @@ export const networkAllow = defineCommand({
     const rules = await node.client(RuleService);
     const rule = known ?? (await rules.createRule({ name, spec }, { signal }));
     const verb = known === undefined ? "allows" : "already allows";
-    await printer.message(RuleSchema, rule, () => [
-      printable(`rule ${rule.metadata?.name} ${verb} connections ${ruleText(spec)}`),
-    ]);
-    for (const warning of ruleKind.warnings?.(rule as ObjectOf<Rule>) ?? []) {
-      await context.io.stderr.write(`warning: ${printable(warning)}\n`);
-    }
+    await printer.outcome(RuleSchema, rule, `rule ${rule.metadata?.name} ${verb} connections ${ruleText(spec)}`);
+    await printer.warn(...(ruleKind.warnings?.(rule as ObjectOf<Rule>) ?? []));
   },
 });
 
@@ -80,7 +75,7 @@ export const networkRevoke = defineCommand({
     const rules = await node.client(RuleService);
     for (const { metadata } of equal) {
       const rule = await rules.deleteRule({ name: metadata?.id ?? "" }, { signal });
-      await printer.message(RuleSchema, rule, () => [printable(`rule ${metadata?.name} is deleted`)]);
+      await printer.outcome(RuleSchema, rule, `rule ${metadata?.name} is deleted`);
     }
   },
 });

@@ -4,12 +4,10 @@ import { configOptions, loadNodeConfig } from "../../config-sources.ts";
 import { exitCodes } from "../../failure.ts";
 import { outputOption } from "../../node-options.ts";
 import { DoctorView, showDiagnosis } from "../../output/doctor-view.ts";
-import { printable } from "../../output/text.ts";
 
 export const nodeDoctor = defineCommand({
   description:
     "Checks this machine for a node with this configuration and this user: programs and their versions, KVM with a test guest, kernel modules, control groups, AppArmor, the clock, ports, the disk, and what private networks need. It needs no node, and does not disturb one that runs.\n\nExit codes: 0 a node can run guests (there may be warnings), 1 it cannot, and the fix is shown. With -o json, the command prints one object per line.",
-  arguments: {},
   options: { config: configOptions.config, dataDir: configOptions.dataDir, output: outputOption },
   examples: [
     { command: "blixard node doctor", explanation: "Check this machine before the first VM" },
@@ -21,7 +19,7 @@ export const nodeDoctor = defineCommand({
   readOnly: true,
   run: async ({ io, printer, signal }, _arguments, options) => {
     const { config, warnings } = await loadNodeConfig(options, io);
-    for (const warning of warnings) await io.stderr.write(`warning: ${printable(warning)}\n`);
+    await printer.warn(...warnings);
     const { checkHost } = await import("#daemon/doctor/check-host.ts");
     const view = new DoctorView(printer.layout, { stepWidth: "qemu-storage-daemon".length, hasSignals: false });
     const failures = await showDiagnosis(await checkHost(config, io.environment, signal), view, printer);

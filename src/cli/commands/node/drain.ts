@@ -1,7 +1,6 @@
 /** `blixard node drain` */
 import { create } from "@bufbuild/protobuf";
 import {
-  DrainNodeRequestSchema,
   DrainNodeResponseSchema,
   type GetDrainResponse,
   GetDrainResponseSchema,
@@ -14,7 +13,6 @@ import { obstacleText } from "#view/node-texts.ts";
 import { defineCommand } from "../../command.ts";
 import { WaitTimeoutError } from "../../failure.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 import { startLimit, type Unfinished, waitFor, waitOptions } from "../../wait.ts";
 import { nodeArgument } from "./node-argument.ts";
 import { switchOffLines } from "./node-view.ts";
@@ -29,11 +27,10 @@ export const nodeDrain = defineCommand({
   examples: [{ command: "blixard node drain node-1 --wait", explanation: "Prepare for maintenance" }],
   run: async (context, { node }, { wait, timeout, operationId = "" }) => {
     const nodes = await context.node.client(NodeService);
-    const request = create(DrainNodeRequestSchema, { node, operationId });
-    const response = await nodes.drainNode(request, { signal: context.signal });
+    const response = await nodes.drainNode({ node, operationId }, { signal: context.signal });
     if (!wait) {
       const sentence = `${node} is being drained: \`blixard explain node ${node}\` shows when it can be switched off`;
-      return context.printer.message(DrainNodeResponseSchema, response, () => [printable(sentence)]);
+      return context.printer.outcome(DrainNodeResponseSchema, response, sentence);
     }
     let last: GetDrainResponse | undefined;
     const drain = await waitFor(context, startLimit(timeout), {

@@ -9,7 +9,7 @@ export const nodeGet = defineCommand({
   description:
     "Also lists the background tasks that are failing, and the processor models that the node can give to guests, the best first. With `-o json`, it shows the features of its processor, and what it lacks for other models.",
   arguments: { node: nodeArgument },
-  options: { ...nodeOptions },
+  options: nodeOptions,
   examples: [{ command: "blixard node get node-1", explanation: "Show a node and the values for `--cpu`" }],
   readOnly: true,
   run: async ({ node, io, printer, signal }, { node: nodeId }) => {

@@ -7,8 +7,7 @@ import { nodeTable } from "./node-view.ts";
 export const nodeList = defineCommand({
   description:
     "VCPUS, MEMORY and DISK show what is allocated to VMs and what is available in total. A stopped VM keeps its resources until it is deleted; `blixard vm list --state stopped` lists these VMs. RTT is the time of a call from the answering server to the node and back, CLOCK how far the node's clock is ahead of the others.",
-  arguments: {},
-  options: { ...nodeOptions },
+  options: nodeOptions,
   examples: [{ command: "blixard node list", explanation: "List all nodes and their free resources" }],
   readOnly: true,
   run: async ({ node, io, printer, signal }) => {

@@ -1,12 +1,12 @@
 /** Formats nodes for humans. */
 import type { FailingTask, GetNodeResponse, Node, ProcessorModel, SwitchOff } from "#gen/api/blixard/v1/node_pb.ts";
+import { labelsText } from "#view/labels-text.ts";
 import {
   clockText,
   hasWrongClock,
   heldByStopped,
   healthOf,
   isUp,
-  labelsText,
   nodeState,
   roundTripText,
   runsUnder,
@@ -46,7 +46,7 @@ export function nodeTable(nodes: readonly Node[], nowMs: number, layout: TableLa
         style: (node) => (hasWrongClock(node) ? "red" : undefined),
       },
       { title: "HELD BY STOPPED VMS", value: heldByStopped },
-      { title: "LABELS", value: labelsText },
+      { title: "LABELS", value: (node) => labelsText(node.labels) },
       { title: "RUNS UNDER", value: runsUnder, style: (node) => (node.lacksKvm ? "red" : undefined) },
       { title: "VERSION", value: (node) => node.version },
       { title: "UP", align: "right", value: (node) => (isUp(node) ? ageText(node.startTime, nowMs) : "") },
@@ -76,7 +76,7 @@ export function nodeDetails(
     ["vCPUs", `${allocated?.vcpus ?? 0}/${capacity?.vcpus ?? 0}`],
     ["Memory", share(allocated?.memoryBytes, capacity?.memoryBytes)],
     ["Disk", share(allocated?.diskBytes, capacity?.diskBytes)],
-    ["Labels", labelsText(node)],
+    ["Labels", labelsText(node.labels)],
     ["Version", node.version],
     ["Up", isUp(node) ? ageText(node.startTime, nowMs) : ""],
     ["Failing tasks", tasksUnknown ? "unknown, because the node does not answer" : String(failingTasks.length)],

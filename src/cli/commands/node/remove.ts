@@ -1,6 +1,5 @@
 /** `blixard node remove` */
-import { create } from "@bufbuild/protobuf";
-import { NodeService, RemoveNodeRequestSchema, RemoveNodeResponseSchema } from "#gen/api/blixard/v1/node_pb.ts";
+import { NodeService, RemoveNodeResponseSchema } from "#gen/api/blixard/v1/node_pb.ts";
 import { removedServersText } from "#view/cluster-texts.ts";
 import { defineCommand, flag } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
@@ -14,9 +13,7 @@ export const nodeRemove = defineCommand({
   options: {
     force: flag(
       "Remove the node even if it has VMs, or disks that they may need. Make sure that the machine is off: otherwise its VMs can run twice.",
-      {
-        short: "f",
-      },
+      { short: "f" },
     ),
     revoke: flag(
       "Remove the node even if it still answers, as a stolen machine does. It loses its access at once, and the command waits until its lease has expired.",
@@ -30,8 +27,7 @@ export const nodeRemove = defineCommand({
   ],
   run: async ({ node: connection, printer, signal }, { node }, { force, revoke, operationId = "" }) => {
     const nodes = await connection.client(NodeService);
-    const request = create(RemoveNodeRequestSchema, { node, operationId, force, revoke });
-    const response = await nodes.removeNode(request, { signal });
+    const response = await nodes.removeNode({ node, operationId, force, revoke }, { signal });
     await printer.message(RemoveNodeResponseSchema, response, () => [
       printable(`${node} is being removed: the cluster forgets it when no VM is left there`),
       ...(response.wasServer ? [printable(removedServersText([node]))] : []),

@@ -7,7 +7,6 @@ import { configOptions, loadNodeConfig } from "../../config-sources.ts";
 export const nodeRun = defineCommand({
   description:
     "The node runs until SIGTERM or Ctrl-C. Its guests keep running, and the next start finds them again. In a cluster, start the node again within a minute: later, VMs that may start on another node do so. The node prints one line when it is ready. Settings take precedence in this order: flags, OTEL_* variables, BLIXARD_* variables, the configuration file.",
-  arguments: {},
   options: {
     ...configOptions,
     join: option(

@@ -19,7 +19,6 @@ const columns: readonly Column<NodeUsage>[] = [
 export const nodeTop = defineCommand({
   description:
     "It shows what is used; `blixard node list` shows what is reserved. CPU, LOAD and MEMORY are those of the whole host, and 100% is one CPU. The other figures are those of its VMs together, as in `blixard vm top`.",
-  arguments: {},
   options: { ...topOptions, ...nodeOptions },
   examples: [{ command: "blixard node top --sort wait", explanation: "Show where VMs wait longest for a CPU" }],
   readOnly: true,

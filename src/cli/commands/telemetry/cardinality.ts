@@ -1,7 +1,5 @@
 /** `blixard telemetry cardinality` */
-import { create } from "@bufbuild/protobuf";
 import {
-  GetCardinalityRequestSchema,
   GetCardinalityResponseSchema,
   TelemetryService,
   type GetCardinalityResponse,
@@ -11,7 +9,6 @@ import { choiceOption, defineCommand, option } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { renderTable, type TableLayout } from "../../output/table.ts";
-import { printable } from "../../output/text.ts";
 import { wholeNumber } from "../../values.ts";
 
 const DEFAULT_VMS = 1_000;
@@ -29,7 +26,6 @@ interface Forecasted {
 export const telemetryCardinality = defineCommand({
   description:
     "For each metric of the node, shows its series, its lines on the metrics page, its limit, and a forecast for more VMs or one more attribute. A metric that reaches its limit merges further series into one; raise the limit with cardinality_limit in [observability.metrics].",
-  arguments: {},
   options: {
     vms: option("COUNT", `Number of additional VMs in the forecast (default: ${DEFAULT_VMS}).`, positiveNumber),
     attributeValues: option(
@@ -55,20 +51,17 @@ export const telemetryCardinality = defineCommand({
     },
   ],
   readOnly: true,
-  run: async ({ node, io, printer, signal }, _arguments, options) => {
+  run: async ({ node, printer, signal }, _arguments, options) => {
     const forecasted = {
       vms: options.vms ?? DEFAULT_VMS,
       attributeValues: options.attributeValues ?? DEFAULT_ATTRIBUTE_VALUES,
     };
     const telemetry = await node.client(TelemetryService);
-    const request = create(GetCardinalityRequestSchema, {
-      additionalVms: forecasted.vms,
-      additionalAttributeValues: forecasted.attributeValues,
-    });
+    const request = { additionalVms: forecasted.vms, additionalAttributeValues: forecasted.attributeValues };
     const response = await telemetry.getCardinality(request, { signal });
     response.metrics.sort(comparisons[options.sort ?? "series"]);
     await printer.message(GetCardinalityResponseSchema, response, (layout) => table(response, forecasted, layout));
-    for (const warning of warningsOf(response, forecasted)) await io.stderr.write(`warning: ${printable(warning)}\n`);
+    await printer.warn(...warningsOf(response, forecasted));
   },
 });
 

@@ -1,17 +1,12 @@
 /** `blixard telemetry doctor` */
-import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
-import {
-  DiagnoseTelemetryRequestSchema,
-  TelemetryService,
-  type DiagnoseTelemetryResponse,
-} from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { Code, ConnectError } from "@connectrpc/connect";
+import { TelemetryService, type DiagnoseTelemetryResponse } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { anyText, defineCommand, option } from "../../command.ts";
 import { type ConfigFlags, loadNodeConfig } from "../../config-sources.ts";
 import type { CommandContext } from "../../context.ts";
 import { exitCodes, WaitTimeoutError } from "../../failure.ts";
 import { nodeOptions } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 import { durationMs } from "../../values.ts";
 import { version } from "../../version.ts";
 import { DoctorView, showDiagnosis } from "../../output/doctor-view.ts";
@@ -25,7 +20,6 @@ const OUR_FAULTS: ReadonlySet<string> = new Set(["page_invalid"]);
 export const telemetryDoctor = defineCommand({
   description:
     "The node sends a test span, metric and log record to each destination, and reports every step: name resolution, connection, TLS, credentials and acknowledgement. If [observability.doctor] names a Prometheus, Jaeger or Tempo server, the node also reads the data back. Then it checks its metrics page, clock, queues, spool, losses and cardinality.\n\nExit codes: 0 no problem (there may be warnings), 1 a problem was found and its fix is shown, 3 internal error or node unreachable, 4 timed out. With -o json, the command prints one object per line.",
-  arguments: {},
   options: {
     config: option(
       "FILE",
@@ -63,9 +57,8 @@ async function* diagnoseOnNode(
   { node, signal }: CommandContext,
   timeoutMs: number,
 ): AsyncGenerator<DiagnoseTelemetryResponse, void, void> {
-  const { Code, ConnectError } = await import("@connectrpc/connect");
   const telemetry = await node.client(TelemetryService);
-  const request = create(DiagnoseTelemetryRequestSchema, { timeout: durationFromMs(timeoutMs) });
+  const request = { timeout: durationFromMs(timeoutMs) };
   try {
     yield* telemetry.diagnoseTelemetry(request, { signal, timeoutMs: timeoutMs + MARGIN_MS });
   } catch (error) {
@@ -76,12 +69,12 @@ async function* diagnoseOnNode(
 
 /** @throws BlixardError CONFIG_UNREADABLE, ConfigError */
 async function diagnoseHere(
-  { io, signal }: CommandContext,
+  { io, printer, signal }: CommandContext,
   { config: file, dataDir }: ConfigFlags,
   timeoutMs: number,
 ): Promise<AsyncIterable<DiagnoseTelemetryResponse>> {
   const { config, warnings } = await loadNodeConfig({ config: file, dataDir }, io);
-  for (const warning of warnings) await io.stderr.write(`warning: ${printable(warning)}\n`);
+  await printer.warn(...warnings);
   const { diagnoseConfig } = await import("#daemon/telemetry/telemetry-inspection.ts");
   return diagnoseConfig(config, { version, timeoutMs, signal });
 }

@@ -1,10 +1,7 @@
 /** `blixard telemetry log-level` */
-import { create } from "@bufbuild/protobuf";
 import {
-  GetLogLevelRequestSchema,
   GetLogLevelResponseSchema,
   LogLevel,
-  SetLogLevelRequestSchema,
   SetLogLevelResponseSchema,
   TelemetryService,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
@@ -39,11 +36,11 @@ export const telemetryLogLevel = defineCommand({
   run: async ({ node, printer, signal }, { level }, { operationId = "" }) => {
     const telemetry = await node.client(TelemetryService);
     if (level === undefined) {
-      const response = await telemetry.getLogLevel(create(GetLogLevelRequestSchema), { signal });
+      const response = await telemetry.getLogLevel({}, { signal });
       await printer.message(GetLogLevelResponseSchema, response, () => [enumText(LogLevel, response.level)]);
       return;
     }
-    const request = create(SetLogLevelRequestSchema, { level: levels[level as Level], operationId });
+    const request = { level: levels[level as Level], operationId };
     const response = await telemetry.setLogLevel(request, { signal });
     const before = enumText(LogLevel, response.previousLevel);
     await printer.message(SetLogLevelResponseSchema, response, () => [

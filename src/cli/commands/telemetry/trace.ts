@@ -1,12 +1,8 @@
 /** `blixard telemetry trace` */
-import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import {
-  CreateTraceRuleRequestSchema,
   CreateTraceRuleResponseSchema,
-  DeleteTraceRuleRequestSchema,
   DeleteTraceRuleResponseSchema,
-  ListTraceRulesRequestSchema,
   ListTraceRulesResponseSchema,
   TelemetryService,
   type TraceRule,
@@ -14,9 +10,8 @@ import {
 import { anyText, defineCommand, flag, option } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { renderTable, type TableLayout } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
-import { shortDuration, timestampMs, timestampText } from "#view/time.ts";
+import { remainingText, timestampText } from "#view/time.ts";
 import { durationMs } from "../../values.ts";
 
 const DEFAULT_DURATION_MS = 600_000;
@@ -25,7 +20,6 @@ export const telemetryTrace = defineCommand({
   description:
     "All nodes export every trace that involves the VM, at any sampling ratio, until the time is over. " +
     "Your tracing backend then shows these traces. `blixard vm trace` shows traces even if they are not exported.",
-  arguments: {},
   options: {
     vm: option("VM", "Name or ID of the VM.", anyText, { complete: "vm" }),
     for: option("DURATION", "Duration, from 1s to 24h (default: 10m).", durationMs),
@@ -50,19 +44,23 @@ export const telemetryTrace = defineCommand({
     checkChoice(options);
     const telemetry = await node.client(TelemetryService);
     if (list) {
-      const response = await telemetry.listTraceRules(create(ListTraceRulesRequestSchema), { signal });
-      await printer.message(ListTraceRulesResponseSchema, response, (layout) =>
-        ruleTable(response.rules, io.now(), layout),
-      );
+      const response = await telemetry.listTraceRules({}, { signal });
+      await printer.list(ListTraceRulesResponseSchema, response, {
+        rows: response.rules,
+        columns: [
+          { title: "VM", value: (rule) => rule.vmName },
+          { title: "ENDS IN", align: "right", value: (rule) => remainingText(rule.expireTime, io.now()) },
+          { title: "RULE ID", value: (rule) => rule.ruleId },
+        ],
+        whenEmpty: "There are no rules. `blixard telemetry trace --vm NAME --for 10m` adds one.",
+      });
     } else if (stop !== undefined) {
-      const request = create(DeleteTraceRuleRequestSchema, { ruleId: stop, operationId });
-      const response = await telemetry.deleteTraceRule(request, { signal });
-      await printer.message(DeleteTraceRuleResponseSchema, response, () => [printable(`rule ${stop} has ended`)]);
+      const response = await telemetry.deleteTraceRule({ ruleId: stop, operationId }, { signal });
+      await printer.outcome(DeleteTraceRuleResponseSchema, response, `rule ${stop} has ended`);
     } else if (vm !== undefined) {
       trace.setAttribute("blixard.vm.name", vm);
       const duration = durationFromMs(options.for ?? DEFAULT_DURATION_MS);
-      const request = create(CreateTraceRuleRequestSchema, { vm, duration, operationId });
-      const response = await telemetry.createTraceRule(request, { signal });
+      const response = await telemetry.createTraceRule({ vm, duration, operationId }, { signal });
       await printer.message(CreateTraceRuleResponseSchema, response, () => [describeRule(response.rule)]);
     }
   },
@@ -78,21 +76,4 @@ function checkChoice(options: { vm: string | undefined; for: number | undefined;
 function describeRule(rule: TraceRule | undefined): string {
   const until = timestampText(rule?.expireTime);
   return printable(`traces of ${rule?.vmName ?? ""} are exported until ${until} (rule ${rule?.ruleId ?? ""})`);
-}
-
-function ruleTable(rules: readonly TraceRule[], nowMs: number, layout: TableLayout): readonly string[] {
-  if (rules.length === 0) return ["There are no rules. `blixard telemetry trace --vm NAME --for 10m` adds one."];
-  return renderTable(
-    [
-      { title: "VM", value: (rule) => rule.vmName },
-      {
-        title: "ENDS IN",
-        align: "right",
-        value: (rule) => shortDuration(Math.max(0, (timestampMs(rule.expireTime) ?? nowMs) - nowMs)),
-      },
-      { title: "RULE ID", value: (rule) => rule.ruleId },
-    ],
-    rules,
-    layout,
-  );
 }

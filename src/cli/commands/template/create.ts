@@ -1,10 +1,5 @@
 /** `blixard template create` */
-import { create } from "@bufbuild/protobuf";
-import {
-  CreateTemplateRequestSchema,
-  CreateTemplateResponseSchema,
-  TemplateService,
-} from "#gen/api/blixard/v1/template_pb.ts";
+import { CreateTemplateResponseSchema, TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { anyText, defineCommand, option, type Options } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
@@ -14,12 +9,26 @@ import { durationMs } from "../../values.ts";
 import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm/vm-options.ts";
 import { waitForAnswer } from "../../wait.ts";
 import { bootText } from "#view/image-texts.ts";
+import { withSourceVm } from "./source-vm.ts";
 
 /** These options of `vm create` matter for a VM that only exists until it is saved. */
 const sourceOptions = pick(vmSpecOptions, [
   "renewCommand",
-  ...["image", "vcpus", "memory", "machine", "diskSize", "sshKey", "userData", "cmdline", "network", "egress"],
-  ...["egressRange", "env", "user", "constraint", "guestTelemetry"],
+  "image",
+  "vcpus",
+  "memory",
+  "machine",
+  "diskSize",
+  "sshKey",
+  "userData",
+  "cmdline",
+  "network",
+  "egress",
+  "egressRange",
+  "env",
+  "user",
+  "constraint",
+  "guestTelemetry",
 ]);
 
 export const templateCreate = defineCommand({
@@ -61,22 +70,15 @@ export const templateCreate = defineCommand({
     trace.setAttribute("blixard.image.name", name);
     const templates = await node.client(TemplateService);
     const save = async (source: string, operationId: string) => {
-      const request = create(CreateTemplateRequestSchema, {
-        name,
-        vm: source,
-        operationId,
-        fromImage: vm === undefined,
-      });
+      const request = { name, vm: source, operationId, fromImage: vm === undefined };
       return waitForAnswer(context, name, (call) => templates.createTemplate(request, call));
     };
     const { operationId } = options;
     const response =
       vm === undefined
-        ? await (
-            await import("./source-vm.ts")
-          ).withSourceVm(context, { name, operationId, draft, after, timeoutMs: timeout }, save)
+        ? await withSourceVm(context, { name, operationId, draft, after, timeoutMs: timeout }, save)
         : await save(vm, operationId ?? io.randomHex(16));
-    for (const warning of response.warnings) await io.stderr.write(`warning: ${printable(warning)}\n`);
+    await printer.warn(...response.warnings);
     await printer.message(CreateTemplateResponseSchema, response, () => {
       const { template } = response;
       if (template === undefined) return [];

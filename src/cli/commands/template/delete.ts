@@ -1,10 +1,8 @@
 /** `blixard template delete` */
-import { create } from "@bufbuild/protobuf";
-import { DeleteImageRequestSchema, DeleteImageResponseSchema, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { DeleteImageResponseSchema, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 
 export const templateDelete = defineCommand({
   description: "The command is refused while a VM uses the template.",
@@ -16,7 +14,7 @@ export const templateDelete = defineCommand({
     // A template is an image. An image that is no template is not deleted by mistake; a retry finds neither.
     if (operationId === "") await (await node.client(TemplateService)).getTemplate({ name }, { signal });
     const images = await node.client(ImageService);
-    const response = await images.deleteImage(create(DeleteImageRequestSchema, { name, operationId }), { signal });
-    await printer.message(DeleteImageResponseSchema, response, () => [printable(`${name} is deleted`)]);
+    const response = await images.deleteImage({ name, operationId }, { signal });
+    await printer.outcome(DeleteImageResponseSchema, response, `${name} is deleted`);
   },
 });

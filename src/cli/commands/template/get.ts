@@ -11,7 +11,7 @@ export const templateGet = defineCommand({
   description:
     "Machine and processor are what a node needs to continue the saved guest. On other nodes, VMs from the template boot from its disk.",
   arguments: { template: { description: "Name of the template.", complete: "template" } },
-  options: { ...nodeOptions },
+  options: nodeOptions,
   examples: [{ command: "blixard template get web-ready", explanation: "Show a template" }],
   readOnly: true,
   run: async ({ node, printer, signal }, { template: name }) => {

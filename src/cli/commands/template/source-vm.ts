@@ -5,9 +5,9 @@ import { CreateVmRequestSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { requireVm } from "../../client/read-vm-states.ts";
 import type { CommandContext } from "../../context.ts";
 import { WaitTimeoutError } from "../../failure.ts";
-import { printable } from "../../output/text.ts";
 import { mergeVmDrafts, type VmDraft, withoutAbsent } from "../../vm/vm-draft.ts";
 import { waitForVm } from "../../vm/wait-for-vm.ts";
 import { startLimit } from "../../wait.ts";
@@ -48,14 +48,14 @@ export async function withSourceVm<T>(
     spec: vmSpecToMessage(mergeVmDrafts({ ...settings, ...fixed }, {})),
   });
   const remove = (): Promise<void> => removeSource(context, request.name);
-  const { vm } = await withKnownImage(context, draft.image ?? "", () => vms.createVm(request, { signal })).catch(
+  const response = await withKnownImage(context, draft.image ?? "", () => vms.createVm(request, { signal })).catch(
     async (error: unknown) => {
       // The node may have stored the request.
       if (signal.aborted) await remove();
       throw error;
     },
   );
-  if (vm === undefined) throw new BlixardError("INTERNAL", "the node's response has no VM");
+  const vm = requireVm(response);
   try {
     await waitForVm(context, startLimit(timeoutMs), "running", vm).catch(explainFailure);
     return await save(vm.id, operationId);
@@ -65,16 +65,14 @@ export async function withSourceVm<T>(
 }
 
 /** Deletes the VM even after an interrupt. A failure is only a warning, so that it hides no earlier error. */
-async function removeSource({ node, io }: CommandContext, name: string): Promise<void> {
+async function removeSource({ node, printer }: CommandContext, name: string): Promise<void> {
   try {
     const vms = await node.client(VmService);
     await vms.deleteVm({ vm: name, force: true }, { timeoutMs: DELETION_TIMEOUT_MS });
   } catch (error) {
     const { code, message } = fromRpcError(error);
     if (code === "VM_NOT_FOUND") return;
-    await io.stderr.write(
-      `warning: VM ${name} still exists (${printable(message)}). Delete it with \`blixard vm delete ${name}\`.\n`,
-    );
+    await printer.warn(`VM ${name} still exists (${message}). Delete it with \`blixard vm delete ${name}\`.`);
   }
 }
 

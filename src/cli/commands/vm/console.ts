@@ -3,7 +3,7 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { defineCommand } from "../../command.ts";
 import type { CliIo } from "../../io.ts";
 import { connectionOptions } from "../../node-options.ts";
-import { channelRequests } from "../../vm/vm-channel.ts";
+import { connectChannel } from "../../vm/vm-channel.ts";
 import { vmArgument } from "./vm-operation.ts";
 
 /** Ctrl-] */
@@ -18,25 +18,21 @@ export const vmConsole = defineCommand({
     { command: "blixard vm console web", explanation: "Attach to the guest's console; press Ctrl-] to leave" },
     { command: "echo uname -a | blixard vm console web", explanation: "Send one line" },
   ],
-  run: async ({ node, io, signal }, { vm }) => {
-    const vms = await node.client(VmService);
-    const leaving = new AbortController();
-    const attached = AbortSignal.any([signal, leaving.signal]);
+  run: async (context, { vm }) => {
+    const { node, io } = context;
+    // Ctrl-C must still work while the command connects.
+    await node.client(VmService);
     if (io.stdin.isTerminal) await io.stderr.write(`Attached to ${vm}. Ctrl-] leaves.\r\n`);
     using _raw = io.stdin.rawMode();
     try {
-      const requests = channelRequests(vm, readKeys(io, leaving));
-      const options = { signal: attached, timeoutMs: 0 };
-      for await (const { output } of vms.attachVmConsole(requests, options)) await io.stdout.write(output);
-    } catch (error) {
-      if (!leaving.signal.aborted) throw error;
+      await connectChannel(context, "attachVmConsole", vm, (leave) => readKeys(io, leave));
     } finally {
       if (io.stdin.isTerminal) await io.stderr.write("\r\nDetached.\r\n");
     }
   },
 });
 
-async function* readKeys({ stdin }: CliIo, leaving: AbortController): AsyncGenerator<Uint8Array> {
+async function* readKeys({ stdin }: CliIo, leave: () => void): AsyncGenerator<Uint8Array> {
   for await (const data of stdin.read()) {
     const end = stdin.isTerminal ? data.indexOf(LEAVE) : -1;
     if (end === -1) {
@@ -44,7 +40,7 @@ async function* readKeys({ stdin }: CliIo, leaving: AbortController): AsyncGener
       continue;
     }
     yield data.subarray(0, end);
-    leaving.abort();
+    leave();
     return;
   }
 }

@@ -33,7 +33,8 @@ export const vmCp = defineCommand({
   ],
   run: async (context, { paths }, options) => {
     const given = paths.map(parseCopyPath);
-    const [sources, target] = [given.slice(0, -1), given.at(-1)];
+    const sources = given.slice(0, -1);
+    const target = given.at(-1);
     if (target === undefined || sources.length === 0)
       return usageError("there is nothing to copy, or no place for it", "Write what to copy, and then where to.");
     const vm = chooseVm(sources, target);

@@ -49,7 +49,7 @@ export async function createMany(context: CommandContext, many: CreateMany): Pro
         answered++;
         return response;
       },
-      describe: (vm) => resultSentence({ goal, verb: "created", wait: options.wait }, vm),
+      describe: (vm) => resultSentence({ goal, verb: "created", options }, vm),
     });
   } catch (error) {
     // Without this ID, the names of those that exist would be taken.

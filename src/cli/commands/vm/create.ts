@@ -18,7 +18,7 @@ import { mergeVmDrafts } from "../../vm/vm-draft.ts";
 import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm/vm-options.ts";
 import { hasImage } from "../image/has-image.ts";
 import { createMany, parseCount } from "./create-many.ts";
-import { operationOptions, runVmOperation } from "./vm-operation.ts";
+import { operationOptions, finishVmOperation } from "./vm-operation.ts";
 
 const createOptions = {
   file: option(
@@ -107,13 +107,8 @@ export const vmCreate = defineCommand({
       await createMany(context, { count, request, options, createVm });
       return;
     }
-    await runVmOperation(context, {
-      goal: stopped ? "stopped" : "running",
-      verb: "created",
-      schema: CreateVmResponseSchema,
-      options,
-      call: () => createVm(request),
-    });
+    const operation = { goal: stopped ? "stopped" : "running", verb: "created", options } as const;
+    await finishVmOperation(context, operation, CreateVmResponseSchema, await createVm(request));
   },
 });
 

@@ -1,6 +1,5 @@
 /** `blixard vm delete` */
-import { create } from "@bufbuild/protobuf";
-import { DeleteVmRequestSchema, DeleteVmResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { defineCommand } from "../../command.ts";
 import { changeVms, forceOption, operationOptions, vmsArgument } from "./vm-operation.ts";
 import { ownDisksOf } from "#model/vm/vm-volumes.ts";
@@ -25,14 +24,7 @@ export const vmDelete = defineCommand({
   ],
   run: async (context, { vm: references }, { force, purge, yes, ...options }) => {
     if (!yes && context.io.stdin.isTerminal) await askForDisks(context, references, purge);
-    await changeVms(context, references, {
-      goal: "deleted",
-      verb: "deleted",
-      schema: DeleteVmResponseSchema,
-      options,
-      call: (vms, request, signal) =>
-        vms.deleteVm(create(DeleteVmRequestSchema, { ...request, force, purge }), { signal }),
-    });
+    await changeVms(context, references, { method: "deleteVm", fields: { force, purge }, goal: "deleted", options });
   },
 });
 

@@ -4,7 +4,7 @@ import { quoteWordsForShell } from "#base/shell-words.ts";
 import { anyText, defineCommand, flag, option, repeatedByKey } from "../../command.ts";
 import { reportFailure } from "../../run-command.ts";
 import { usageError } from "../../usage-error.ts";
-import { durationMs, keyValue } from "../../values.ts";
+import { durationMs, keyValue, recordOf } from "../../values.ts";
 import { execInGuest } from "../../vm/vm-exec.ts";
 import { agentOrSshOptions, connectSshTo } from "../../vm/vm-ssh.ts";
 import { vmArgument } from "./vm-operation.ts";
@@ -27,9 +27,7 @@ export const vmExec = defineCommand({
       "DIRECTORY",
       "Working directory (default: that of a container image, or the user's home).",
       anyText,
-      {
-        short: "w",
-      },
+      { short: "w" },
     ),
     timeout: option("DURATION", "Kill the command after this time (default: no limit).", durationMs),
     ...agentOrSshOptions,
@@ -44,7 +42,7 @@ export const vmExec = defineCommand({
     if (!ssh) {
       const wanted = {
         arguments: [...command],
-        environment: Object.fromEntries(env.map(({ key, value }) => [key, value])),
+        environment: recordOf(env),
         user: options.user ?? "",
         directory: workdir ?? "",
         ...(timeout ? { timeout: durationFromMs(timeout) } : {}),

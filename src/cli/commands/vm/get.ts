@@ -1,9 +1,8 @@
 /** `blixard vm get` */
-import { create } from "@bufbuild/protobuf";
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
-import { GetVmRequestSchema, GetVmResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError } from "#base/errors.ts";
+import { GetVmResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { usageProperties } from "#view/usage-texts.ts";
+import { requireVm } from "../../client/read-vm-states.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { vmArgument } from "./vm-operation.ts";
@@ -13,7 +12,7 @@ export const vmGet = defineCommand({
   description:
     "For a running VM, shows what it uses; `blixard vm top -o json` has these figures for programs. For a pending VM, shows why each node was rejected. After an exit, shows the cause and the last output of the hypervisor.",
   arguments: { vm: vmArgument },
-  options: { ...nodeOptions },
+  options: nodeOptions,
   examples: [
     { command: "blixard vm get web", explanation: "Show all details of a VM" },
     { command: "blixard vm get web -o yaml", explanation: "Show the API's response as YAML" },
@@ -21,9 +20,8 @@ export const vmGet = defineCommand({
   readOnly: true,
   run: async ({ node, io, printer, signal }, { vm: name }) => {
     const vms = await node.client(VmService);
-    const response = await vms.getVm(create(GetVmRequestSchema, { vm: name }), { signal });
-    const { vm } = response;
-    if (vm === undefined) throw new BlixardError("INTERNAL", "the node's response has no VM");
+    const response = await vms.getVm({ vm: name }, { signal });
+    const vm = requireVm(response);
     const hasUsage = printer.format === "table" && vm.status?.startTime !== undefined;
     // The details matter most when something is wrong, so they do not depend on the figures.
     const usage = hasUsage

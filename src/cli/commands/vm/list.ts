@@ -4,13 +4,13 @@ import { create, equals } from "@bufbuild/protobuf";
 import { ListVmsResponseSchema, VmFilterSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { defineCommand, flag } from "../../command.ts";
 import { allProjectsOption, nodeOptions } from "../../node-options.ts";
+import { withProjectColumn } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
 import { createFilter, filterOptions } from "./vm-filter.ts";
-import { vmTable } from "./vm-view.ts";
+import { vmColumns } from "./vm-view.ts";
 
 export const vmList = defineCommand({
   description: "With -o json, the command prints all VMs as one ListVmsResponse.",
-  arguments: {},
   options: {
     ...filterOptions,
     allProjects: allProjectsOption,
@@ -38,11 +38,11 @@ export const vmList = defineCommand({
       await printer.lines(all.vms.map(({ id, name }) => printable(allProjects ? id : name)));
       return;
     }
-    await printer.message(ListVmsResponseSchema, all, (layout) =>
-      all.vms.length > 0
-        ? vmTable(all.vms, io.now(), layout, allProjects)
-        : [equals(VmFilterSchema, filter, create(VmFilterSchema)) ? "There are no VMs." : "No VM matches."],
-    );
+    await printer.list(ListVmsResponseSchema, all, {
+      rows: all.vms,
+      columns: withProjectColumn(vmColumns(io.now()), allProjects),
+      whenEmpty: equals(VmFilterSchema, filter, create(VmFilterSchema)) ? "There are no VMs." : "No VM matches.",
+    });
     if (all.vms.length === 0 && !allProjects) {
       const elsewhere = await vms.listVms({ filter, allProjects: true, pageSize: 1 }, { signal });
       if (elsewhere.vms.length > 0)

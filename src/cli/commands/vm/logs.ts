@@ -1,6 +1,5 @@
 /** `blixard vm logs` */
-import { create } from "@bufbuild/protobuf";
-import { ReadVmLogRequestSchema, ReadVmLogResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { ReadVmLogResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { defineCommand, flag, option } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { describeLogGap } from "#view/log-gap.ts";
@@ -29,7 +28,7 @@ export const vmLogs = defineCommand({
   run: async (context, { vm }, { follow, tail, raw }) => {
     const { node, io, printer, signal } = context;
     const vms = await node.client(VmService);
-    const request = create(ReadVmLogRequestSchema, { vm, follow, ...tail });
+    const request = { vm, follow, ...tail };
     const filter = io.stdout.isTerminal && !raw ? createTerminalFilter() : undefined;
     const open = (isResumed: boolean) =>
       vms.readVmLog(isResumed ? { vm, follow, tailLines: 0 } : request, { signal, timeoutMs: 0 });

@@ -1,10 +1,4 @@
 /** `blixard vm migrate` */
-import { create } from "@bufbuild/protobuf";
-import {
-  CancelVmMigrationResponseSchema,
-  MigrateVmRequestSchema,
-  MigrateVmResponseSchema,
-} from "#gen/api/blixard/v1/vm_pb.ts";
 import { anyText, defineCommand, flag, option } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import { changeVms, operationOptions, vmsArgument } from "./vm-operation.ts";
@@ -18,9 +12,7 @@ export const vmMigrate = defineCommand({
       "NODE",
       "ID of the new node (default: the node of its disk copy, or the one on which the VM fits best).",
       anyText,
-      {
-        complete: "node",
-      },
+      { complete: "node" },
     ),
     cancel: flag("End a move that is under way. The guest runs on where it was."),
     ...operationOptions,
@@ -34,19 +26,12 @@ export const vmMigrate = defineCommand({
     if (cancel && node !== "") usageError("--cancel and --to cannot be used together", "A VM has only one move.");
     if (cancel) {
       return changeVms(context, references, {
+        method: "cancelVmMigration",
         goal: "running",
         verb: "kept on its node",
-        schema: CancelVmMigrationResponseSchema,
         options,
-        call: (vms, request, signal) => vms.cancelVmMigration(request, { signal }),
       });
     }
-    return changeVms(context, references, {
-      goal: "migrated",
-      verb: "migrated",
-      schema: MigrateVmResponseSchema,
-      options,
-      call: (vms, request, signal) => vms.migrateVm(create(MigrateVmRequestSchema, { ...request, node }), { signal }),
-    });
+    return changeVms(context, references, { method: "migrateVm", fields: { node }, goal: "migrated", options });
   },
 });

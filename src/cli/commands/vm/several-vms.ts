@@ -5,6 +5,7 @@ import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { SilenceError } from "../../client/follow-states.ts";
+import { requireVm } from "../../client/read-vm-states.ts";
 import type { CommandContext } from "../../context.ts";
 import { InterruptedError, WaitTimeoutError } from "../../failure.ts";
 import { printable } from "../../output/text.ts";
@@ -28,7 +29,7 @@ export async function changeSeveralVms(context: CommandContext, several: Several
   const results: (Vm | BlixardError)[] = [];
   const limit = startLimit(options.timeout ?? VM_TIMEOUT_MS);
   await forEachConcurrently(references.entries(), CONCURRENT_CALLS, async ([index, reference]) => {
-    results[index] = await resultOf(context, async () => (await call(reference, index)).vm);
+    results[index] = await resultOf(context, async () => requireVm(await call(reference, index)));
   });
   for (const [index, vm] of results.entries()) {
     if (!options.wait || vm instanceof BlixardError) continue;
@@ -41,9 +42,9 @@ export async function changeSeveralVms(context: CommandContext, several: Several
   throwFailures(references, results);
 }
 
-async function resultOf(context: CommandContext, run: () => Promise<Vm | undefined>): Promise<Vm | BlixardError> {
+async function resultOf(context: CommandContext, run: () => Promise<Vm>): Promise<Vm | BlixardError> {
   try {
-    return (await run()) ?? new BlixardError("INTERNAL", "the node's response has no VM");
+    return await run();
   } catch (error) {
     if (context.signal.aborted) throw new InterruptedError();
     // Otherwise, each of the other VMs would take the same time.

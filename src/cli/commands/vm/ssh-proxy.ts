@@ -1,9 +1,7 @@
 /** `blixard vm ssh-proxy` */
-import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { defineCommand } from "../../command.ts";
-import type { CliIo } from "../../io.ts";
 import { connectionOptions } from "../../node-options.ts";
-import { channelRequests } from "../../vm/vm-channel.ts";
+import { connectChannel } from "../../vm/vm-channel.ts";
 import { vmArgument } from "./vm-operation.ts";
 
 export const vmSshProxy = defineCommand({
@@ -17,22 +15,10 @@ export const vmSshProxy = defineCommand({
       explanation: "Log in with ssh's own options",
     },
   ],
-  run: async ({ node, io, signal }, { vm }) => {
-    const vms = await node.client(VmService);
-    // ssh closes our input when it is done, possibly before the guest notices.
-    const done = new AbortController();
-    const connected = AbortSignal.any([signal, done.signal]);
-    try {
-      const requests = channelRequests(vm, readUntilDone(io, done));
-      const options = { signal: connected, timeoutMs: 0 };
-      for await (const { output } of vms.connectVmSsh(requests, options)) await io.stdout.write(output);
-    } catch (error) {
-      if (!done.signal.aborted) throw error;
-    }
-  },
+  run: (context, { vm }) =>
+    connectChannel(context, "connectVmSsh", vm, async function* (leave) {
+      yield* context.io.stdin.read();
+      // ssh closes our input when it is done, possibly before the guest notices.
+      leave();
+    }),
 });
-
-async function* readUntilDone({ stdin }: CliIo, done: AbortController): AsyncGenerator<Uint8Array> {
-  yield* stdin.read();
-  done.abort();
-}

@@ -18,7 +18,6 @@ const columns: readonly Column<VmUsage>[] = [
 export const vmTop = defineCommand({
   description:
     "The figures are averages over the last 10 seconds. For CPU, 100% is one CPU of the host. WAIT is the time in which the VM waited for one, and THROTTLED the time in which its --cpu-limit held it back. MEMORY is what it takes of the host; LOAD and IN GUEST come from the guest's agent. READ, WRITE and LATENCY are those of its disks.",
-  arguments: {},
   options: {
     ...topOptions,
     node: option("NODE", "Show only the VMs on this node.", anyText, { complete: "node" }),

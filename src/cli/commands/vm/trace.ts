@@ -1,7 +1,5 @@
 /** `blixard vm trace` */
-import { create } from "@bufbuild/protobuf";
 import {
-  GetTraceRequestSchema,
   type GetTraceResponse,
   GetTraceResponseSchema,
   SearchTracesResponseSchema,
@@ -32,9 +30,7 @@ export const vmTrace = defineCommand({
       "create|latest|move|backup|ID",
       "Operation to show (default: create). `move` is the last move to another node, and `backup` the last backup. `blixard vm get` lists the IDs of operations.",
       anyText,
-      {
-        values: ["create", "latest", "move", "backup"],
-      },
+      { values: ["create", "latest", "move", "backup"] },
     ),
     list: flag("List the latest traces of the VM and of its application."),
     id: option("TRACE", "Trace to show, by its ID from --list.", anyText),
@@ -68,8 +64,7 @@ export const vmTrace = defineCommand({
       ]);
     }
     const subject = id === undefined ? ({ case: "vm", value: vm } as const) : ({ case: "traceId", value: id } as const);
-    const request = create(GetTraceRequestSchema, { subject, operation: operation ?? "" });
-    const response = await telemetry.getTrace(request, { signal });
+    const response = await telemetry.getTrace({ subject, operation: operation ?? "" }, { signal });
     await printer.message(GetTraceResponseSchema, response, (layout) => traceLines(response, shown, layout, io));
   },
 });
@@ -112,11 +107,10 @@ function traceLines(
     trace.droppedSpans === 0n
       ? []
       : [`${trace.droppedSpans} older spans of this trace are no longer in the node's memory.`];
-  const silent = silentLines(trace.silentNodes);
   return [
     traceSentence(trace),
     ...lost,
-    ...silent,
+    ...silentLines(trace.silentNodes),
     ...waterfall,
     ...(folded === "" ? [] : [`Not shown: ${folded} (--all).`]),
   ];

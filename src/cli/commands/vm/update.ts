@@ -1,7 +1,6 @@
 /** `blixard vm update` */
-import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
-import { UpdateVmRequestSchema, UpdateVmResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { UpdateVmResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { vmSpecFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { pendingText } from "#view/vm-texts.ts";
 import { anyText, defineCommand, flag, repeated } from "../../command.ts";
@@ -59,7 +58,7 @@ export const vmUpdate = defineCommand({
     // Elsewhere, a VM without a lifetime has no such field.
     if (others.lifetimeMs === 0) spec.lifetime = durationFromMs(0);
     const removedLabels = [...removeLabel];
-    const request = create(UpdateVmRequestSchema, {
+    const request = {
       vm,
       spec,
       removedLabels,
@@ -67,7 +66,7 @@ export const vmUpdate = defineCommand({
       expectedNetwork,
       operationId,
       replaceRootDisk,
-    });
+    };
     const vms = await context.node.client(VmService);
     const response = await vms.updateVm(request, { signal: context.signal });
     await context.printer.message(UpdateVmResponseSchema, response, () => {

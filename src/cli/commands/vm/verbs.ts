@@ -17,23 +17,23 @@ export const vmNoun: NounEntry = {
       summary: "Shows the VMs that use the most.",
       load: async () => (await import("./top.ts")).vmTop,
     },
-    start: { summary: "Starts a VM.", load: async () => (await import("./start.ts")).vmStart },
+    start: { summary: "Starts a VM.", load: async () => (await import("./change-state.ts")).vmStart },
     stop: {
       summary: "Stops a VM gracefully, or by force after a timeout.",
-      load: async () => (await import("./stop.ts")).vmStop,
+      load: async () => (await import("./change-state.ts")).vmStop,
     },
-    restart: { summary: "Restarts a VM.", load: async () => (await import("./restart.ts")).vmRestart },
+    restart: { summary: "Restarts a VM.", load: async () => (await import("./change-state.ts")).vmRestart },
     pause: {
       summary: "Pauses a VM's virtual CPUs.",
-      load: async () => (await import("./pause.ts")).vmPause,
+      load: async () => (await import("./change-state.ts")).vmPause,
     },
     resume: {
       summary: "Resumes a paused or suspended VM.",
-      load: async () => (await import("./resume.ts")).vmResume,
+      load: async () => (await import("./change-state.ts")).vmResume,
     },
     suspend: {
       summary: "Saves a VM's memory on disk and stops it.",
-      load: async () => (await import("./suspend.ts")).vmSuspend,
+      load: async () => (await import("./change-state.ts")).vmSuspend,
     },
     update: {
       summary: "Changes the settings of a VM.",
@@ -45,19 +45,19 @@ export const vmNoun: NounEntry = {
     },
     "snapshot create": {
       summary: "Saves the disks of a VM as they are now.",
-      load: async () => (await import("./disks/snapshot-create.ts")).vmSnapshotCreate,
+      load: async () => (await import("./disks/snapshot.ts")).vmSnapshotCreate,
     },
     "snapshot list": {
       summary: "Lists the snapshots of a VM.",
-      load: async () => (await import("./disks/snapshot-list.ts")).vmSnapshotList,
+      load: async () => (await import("./disks/snapshot.ts")).vmSnapshotList,
     },
     "snapshot restore": {
       summary: "Brings the disks of a VM back to a snapshot.",
-      load: async () => (await import("./disks/snapshot-restore.ts")).vmSnapshotRestore,
+      load: async () => (await import("./disks/snapshot.ts")).vmSnapshotRestore,
     },
     "snapshot delete": {
       summary: "Deletes a snapshot.",
-      load: async () => (await import("./disks/snapshot-delete.ts")).vmSnapshotDelete,
+      load: async () => (await import("./disks/snapshot.ts")).vmSnapshotDelete,
     },
     scrub: {
       summary: "Compares both copies of a VM's disks, or repairs them.",

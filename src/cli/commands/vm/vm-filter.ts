@@ -1,10 +1,10 @@
 /** Options that select VMs, and the filter for the API. */
-import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import { create } from "@bufbuild/protobuf";
 import { type VmFilter, VmFilterSchema, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { vmStates } from "#model/vm/vm.ts";
-import { anyText, option, repeated, repeatedByKey } from "../../command.ts";
+import { anyText, option, type OptionValues, repeated, repeatedByKey } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
-import { keyValue, type KeyValue } from "../../values.ts";
+import { keyValue, recordOf } from "../../values.ts";
 
 export const filterOptions = {
   label: repeatedByKey(
@@ -23,15 +23,10 @@ function stateOf(text: string): VmState {
   return VmState[state.toUpperCase() as Uppercase<typeof state>];
 }
 
-export function createFilter(options: {
-  readonly label: readonly KeyValue[];
-  readonly state: readonly VmState[];
-  readonly node: string | undefined;
-}): VmFilter {
-  const init: MessageInitShape<typeof VmFilterSchema> = {
-    labels: Object.fromEntries(options.label.map(({ key, value }) => [key, value])),
+export function createFilter(options: OptionValues<typeof filterOptions>): VmFilter {
+  return create(VmFilterSchema, {
+    labels: recordOf(options.label),
     states: [...options.state],
     ...(options.node !== undefined && { nodeId: options.node }),
-  };
-  return create(VmFilterSchema, init);
+  });
 }

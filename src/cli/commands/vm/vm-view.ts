@@ -10,34 +10,27 @@ import {
   boundPorts,
   checksText,
   diskCopyText,
-  exitText,
+  hypervisorText,
   joined,
+  lastExitText,
   migrationText,
   moveText,
   olderDisksText,
   portsOf,
   portsOfNodeOnly,
   portsText,
-  readinessText,
   specProperties,
   stateName,
+  stateReason,
   whyNotRunning,
 } from "#view/vm-texts.ts";
-import { type Column, renderProperties, renderTable, type TableLayout, withProjectColumn } from "../../output/table.ts";
+import { type Column, renderProperties, renderTable, type TableLayout } from "../../output/table.ts";
 import type { StyleName } from "../../output/style.ts";
 
-function stateStyle(state: VmState | undefined): StyleName | undefined {
-  switch (state) {
-    case VmState.RUNNING:
-      return "green";
-    case VmState.FAILED:
-    case VmState.LOST:
-      return "red";
-    case VmState.STOPPED:
-      return "dim";
-    default:
-      return "yellow";
-  }
+function stateStyle(state: VmState | undefined): StyleName {
+  if (state === VmState.RUNNING) return "green";
+  if (state === VmState.FAILED || state === VmState.LOST) return "red";
+  return state === VmState.STOPPED ? "dim" : "yellow";
 }
 
 export function vmColumns(nowMs: number): readonly Column<Vm>[] {
@@ -56,15 +49,6 @@ export function vmColumns(nowMs: number): readonly Column<Vm>[] {
   ];
 }
 
-export function vmTable(
-  vms: readonly Vm[],
-  nowMs: number,
-  layout: TableLayout,
-  allProjects = false,
-): readonly string[] {
-  return renderTable(withProjectColumn(vmColumns(nowMs), allProjects), vms, layout);
-}
-
 export function vmDetails(
   vm: Vm,
   nowMs: number,
@@ -78,16 +62,13 @@ export function vmDetails(
     ["Project", vm.project === DEFAULT_PROJECT ? "" : vm.project],
     ["Id", vm.id],
     ["State", joined(stateName(status?.state), ageSuffix(status?.stateTime, nowMs))],
-    [
-      "Why",
-      joined(status?.message ?? "", status?.reason === "" || status?.reason === undefined ? "" : `(${status.reason})`),
-    ],
+    ["Why", joined(status?.message ?? "", status?.reason ? `(${status.reason})` : "")],
     ["Error", status?.errorCode ?? ""],
     ...(status?.warnings ?? []).map((warning) => ["Warning", warning] as const),
     ["Wanted", enumText(DesiredVmState, vm.desiredState)],
-    ["Ready by", status?.state === VmState.RUNNING ? readinessText(status.readiness) : ""],
+    ["Ready by", status?.state === VmState.RUNNING ? stateReason(vm) : ""],
     ["Node", status?.nodeId ?? ""],
-    ["Runs under", joined(status?.driver ?? "", status?.accelerator === "none" ? "" : (status?.accelerator ?? ""))],
+    ["Runs under", hypervisorText(vm)],
     ...specProperties(vm),
     ...usage,
     ["Address", vm.address],
@@ -103,7 +84,7 @@ export function vmDetails(
     ["Restarts", String(status?.restarts ?? 0)],
     ["Reboots", String(status?.reboots ?? 0)],
     ["Next restart", timestampText(status?.nextRestartTime)],
-    ["Last exit", exit === undefined ? "" : joined(exit.cause, exitText(exit), timestampText(exit.time))],
+    ["Last exit", lastExitText(vm)],
     ["Exit details", exit?.detail ?? ""],
     ["Created", changeText(vm.metadata?.created) || timestampText(vm.createTime)],
     ["Changed", vm.operations.length > 1 ? changeText(vm.metadata?.updated) : ""],

@@ -3,7 +3,6 @@ import { create, equals } from "@bufbuild/protobuf";
 import {
   VmFilterSchema,
   VmService,
-  WatchVmsRequestSchema,
   WatchVmsResponseSchema,
   VmSchema,
   type Vm,
@@ -36,7 +35,7 @@ export const vmWatch = defineCommand({
     const filter = createFilter(options);
     // The node also reports VMs as deleted that have another state, label or node now.
     const isFiltered = !equals(VmFilterSchema, filter, create(VmFilterSchema));
-    const request = create(WatchVmsRequestSchema, { filter, allProjects, ...(vm !== undefined && { vm }) });
+    const request = { filter, allProjects, ...(vm !== undefined && { vm }) };
     const known = new Map<string, Vm>();
     const open = (isResumed: boolean) => onlyChanges(vms.watchVms(request, { signal, timeoutMs: 0 }), known, isResumed);
     for await (const message of resumeStream(context, open, "Only the result of changes until then is shown.")) {
@@ -44,7 +43,8 @@ export const vmWatch = defineCommand({
       if (event.case === "changed") names.set(event.value.id, nameOf(event.value));
       const time = new Date(io.now()).toISOString().slice(11);
       await printer.streamed(WatchVmsResponseSchema, message, () => {
-        if (event.case === "changed") return [`${time}  ${changeText({ ...event.value, name: nameOf(event.value) })}`];
+        if (event.case === "changed")
+          return [`${time}  ${printable(vmSentence({ ...event.value, name: nameOf(event.value) }))}`];
         if (event.case === "deleted")
           return [`${time}  ${names.get(event.value) ?? event.value} ${isFiltered ? "no longer matches" : "is gone"}`];
         return names.size === 0 ? [`${time}  ${isFiltered ? "no VM matches yet" : "there are no VMs yet"}`] : [];
@@ -77,8 +77,4 @@ async function* onlyChanges(
     }
     yield message;
   }
-}
-
-function changeText(vm: Vm): string {
-  return printable(vmSentence(vm));
 }

@@ -3,6 +3,7 @@ import { useEffect } from "preact/hooks";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { type Address, keepProject, navigate, setSearch } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
+import { Select } from "../parts/parts.tsx";
 
 const INTERVAL_MS = 10_000;
 
@@ -17,13 +18,6 @@ export function ProjectSwitcher({ address: { project, parts } }: { readonly addr
   if (project === "" || (!isNeeded && project === DEFAULT_PROJECT)) return null;
   // A name in the address means something else in another project.
   const choose = (chosen: string): void => navigate(keepProject(`/${encodeURIComponent(parts[0] ?? "")}`, chosen));
-  return (
-    <select aria-label="Project" value={project} onChange={({ currentTarget }) => choose(currentTarget.value)}>
-      {[...new Set([...names, project])].map((name) => (
-        <option key={name} value={name}>
-          {name}
-        </option>
-      ))}
-    </select>
-  );
+  const choices = [...new Set([...names, project])].map((name) => [name, name] as const);
+  return <Select label="Project" choices={choices} chosen={project} onChoose={choose} />;
 }

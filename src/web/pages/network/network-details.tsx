@@ -10,7 +10,7 @@ import { countText } from "#view/counts.ts";
 import { flowPortText, kindOf, MAXIMUM_ENDS, planNetworkMap } from "#view/network-map.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
-import { Loaded, Section, Sentence, StateMark } from "../parts/parts.tsx";
+import { Loaded, Paragraph, Section, Sentence, StateMark } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { MapPicture } from "./network-map.tsx";
 
@@ -82,9 +82,7 @@ function Details({ report: { flows, nodes, truncated }, services, vms, vmCount }
       {nodes.flatMap(({ nodeId, problems }) =>
         problems.map((problem) => (
           <div key={`${nodeId} ${problem}`} class="notice" data-kind="failure">
-            <p>
-              <Sentence text={`${nodeId}: ${problem}`} />
-            </p>
+            <Paragraph text={`${nodeId}: ${problem}`} />
           </div>
         )),
       )}
@@ -94,7 +92,10 @@ function Details({ report: { flows, nodes, truncated }, services, vms, vmCount }
           <p class="muted">{countText(map.hiddenCount, "more name")} did not fit on the map.</p>
         )}
       </Section>
-      <Section title="Flows" aside={<p>Of the last minutes{truncated ? ", as many as the nodes keep" : ""}.</p>}>
+      <Section
+        title="Flows"
+        aside={<p>These are the flows of the last minutes{truncated ? ", as many as the nodes keep" : ""}.</p>}
+      >
         <div role="status">{asked === undefined ? null : <Explanation key={keyOf(asked)} flow={asked} />}</div>
         {flows.length === 0 ? (
           <p class="muted">There were no connections.</p>
@@ -120,9 +121,7 @@ function Explanation({ flow: { source, target, port, protocol } }: { readonly fl
             <Sentence text={summary} />
           </strong>
           {steps.map(({ message, hint }, index) => (
-            <p key={index}>
-              <Sentence text={hint === "" ? message : `${message}. ${hint}`} />
-            </p>
+            <Paragraph key={index} text={hint === "" ? message : `${message}. ${hint}`} />
           ))}
         </div>
       )}

@@ -70,7 +70,8 @@ function Line({ link, offset, labelAt, isFaint }: LineProps) {
     const from = way[index] ?? to;
     return { x1: leftOf(from) + BOX.width, y1: middleOf(from) + offset, x2: leftOf(to), y2: middleOf(to) + offset };
   });
-  const [first, last] = [curves[0], curves.at(-1)];
+  const first = curves[0];
+  const last = curves.at(-1);
   if (first === undefined || last === undefined) return null;
   const path = curves.map(({ x1, y1, x2, y2 }, index) => {
     const middle = (x1 + x2) / 2;
@@ -94,7 +95,8 @@ function Line({ link, offset, labelAt, isFaint }: LineProps) {
 
 function Box({ end, onPoint }: { readonly end: MapEnd; readonly onPoint: (isOn: boolean) => void }) {
   const { name, kind } = end;
-  const [on, off] = [() => onPoint(true), () => onPoint(false)];
+  const on = () => onPoint(true);
+  const off = () => onPoint(false);
   const picture = (
     <g
       class="end"

@@ -8,7 +8,7 @@ import { enumText } from "#view/enum-text.ts";
 import { setSearch } from "../data/address.ts";
 import { type Loading, usePolled } from "../data/live-data.ts";
 import { toFailure, useCalls } from "../data/node-calls.ts";
-import { Failure, Loaded, PageHeader, Section, Sentence, StateMark } from "../parts/parts.tsx";
+import { Failure, Loaded, PageHeader, Paragraph, Section, Select, Sentence, StateMark } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 
 const CONCURRENT_NODES = 3;
@@ -50,16 +50,11 @@ export function DoctorPage({ search }: { readonly search: string }) {
       <Loaded of={all}>
         {({ nodes }) => {
           const ids = nodes.filter(({ removed }) => !removed).map(({ id }) => id);
+          const choices = [...new Set(["", ...ids, chosen])].map((id) => [id, id || "All nodes"] as const);
           const choose = (id: string): void => setSearch(id && `?node=${encodeURIComponent(id)}`);
           return (
             <div class="filters">
-              <select aria-label="Node" value={chosen} onChange={({ currentTarget }) => choose(currentTarget.value)}>
-                {[...new Set(["", ...ids, chosen])].map((id) => (
-                  <option key={id} value={id}>
-                    {id || "All nodes"}
-                  </option>
-                ))}
-              </select>
+              <Select label="Node" choices={choices} chosen={chosen} onChoose={choose} />
               <button type="button" class="primary" onClick={() => run(chosen === "" ? ids : [chosen])}>
                 Run the checks
               </button>
@@ -112,9 +107,7 @@ function Findings({ id, checks }: { readonly id: string; readonly checks: readon
                 <Sentence text={message} />
               </h3>
               <code>{finding}</code>
-              <p>
-                <Sentence text={fix} />
-              </p>
+              <Paragraph text={fix} />
             </li>
           ))}
         </ul>

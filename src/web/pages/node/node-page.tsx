@@ -1,10 +1,10 @@
 /** One node: its state and why, what it uses, its VMs, and what happened to it. */
 import { type Node, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
+import { labelsText } from "#view/labels-text.ts";
 import {
   clockText,
   heldByStopped,
   isUp,
-  labelsText,
   roundTripText,
   switchOffDetails,
   switchOffTitle,
@@ -18,6 +18,7 @@ import {
   Failure,
   Loaded,
   PageHeader,
+  Paragraph,
   Properties,
   type Property,
   Section,
@@ -51,15 +52,12 @@ export function NodePage({ id, search }: { readonly id: string; readonly search:
   );
 }
 
-function NodeDetails({
-  node,
-  search,
-  onChange,
-}: {
+interface NodeProps {
   readonly node: Node;
-  readonly search: string;
   readonly onChange: () => void;
-}) {
+}
+
+function NodeDetails({ node, search, onChange }: NodeProps & { readonly search: string }) {
   const { id } = node;
   const explained = usePolled(({ explain }, call) => explain.explainNode({ node: id }, call), {
     revision: `${node.state}/${node.schedulable}/${node.draining}`,
@@ -114,15 +112,7 @@ const resources = [
   ["diskBytes", "Disk"],
 ] as const;
 
-function NodeHeader({
-  node,
-  summary,
-  onChange,
-}: {
-  readonly node: Node;
-  readonly summary: string;
-  readonly onChange: () => void;
-}) {
+function NodeHeader({ node, summary, onChange }: NodeProps & { readonly summary: string }) {
   const changes = useChanges(onChange);
   const { id, draining, removed, schedulable } = node;
   const changeOf = (verb: "cordon" | "uncordon" | "drain", answer: string, consequence?: string): Change => ({
@@ -176,9 +166,7 @@ function Drain({ id }: { readonly id: string }) {
   return (
     <Section title={switchOffTitle(id, value.switchOff)}>
       {switchOffDetails(value.switchOff).map((text) => (
-        <p class="muted" key={text}>
-          <Sentence text={text} />
-        </p>
+        <Paragraph class="muted" key={text} text={text} />
       ))}
     </Section>
   );
@@ -190,7 +178,7 @@ function Settings({ node }: { readonly node: Node }) {
     ["Runs under", `${node.driver} ${node.accelerator === "none" ? "" : node.accelerator}`.trim()],
     ["Why", isUp(node) ? whyInState(node) : ""],
     ["Hypervisor", node.hypervisorVersion],
-    ["Labels", labelsText(node)],
+    ["Labels", labelsText(node.labels)],
     ["Round trip", roundTripText(node)],
     ["Clock", clockText(node)],
     ["Version", node.version],

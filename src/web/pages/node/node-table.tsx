@@ -43,9 +43,7 @@ export function NodesPage() {
 export function NodeTable({ nodes, cluster }: ClusterState) {
   const { value: measured } = usePolled(
     ({ usage }, call) => usage.listNodeUsage({ limit: MAXIMUM_MEASURED_NODES }, call),
-    {
-      intervalMs: USAGE_INTERVAL_MS,
-    },
+    { intervalMs: USAGE_INTERVAL_MS },
   );
   const usageOf = ({ id }: Node) => measured?.nodes.find(({ nodeId }) => nodeId === id);
   const columns: readonly Column<Node>[] = [
@@ -94,14 +92,11 @@ export function NodeMark({ node }: { readonly node: Node }) {
   return <StateMark state={nodeState(node)} kind={kind} />;
 }
 
-export function Reserved({
-  node,
-  resource,
-}: {
-  readonly node: Node;
-  readonly resource: "vcpus" | "memoryBytes" | "diskBytes";
-}) {
-  const [amount, total] = [Number(node.allocated?.[resource] ?? 0), Number(node.capacity?.[resource] ?? 0)];
+type Resource = "vcpus" | "memoryBytes" | "diskBytes";
+
+export function Reserved({ node, resource }: { readonly node: Node; readonly resource: Resource }) {
+  const amount = Number(node.allocated?.[resource] ?? 0);
+  const total = Number(node.capacity?.[resource] ?? 0);
   const text =
     resource === "vcpus" ? `${amount} of ${total} vCPUs` : `${approximateSize(amount)} of ${approximateSize(total)}`;
   return <Bar amount={amount} total={total} text={text} meaning="reserved" />;

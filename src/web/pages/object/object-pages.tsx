@@ -1,13 +1,24 @@
 /** The pages of every kind: the list of its objects, and one object. */
 import type { ComponentChildren } from "preact";
 import { type Kind, nounOf, type ObjectOf } from "#kinds/kind.ts";
-import { kindTitle, labelsText, objectProperties } from "#view/object-texts.ts";
+import { labelsText } from "#view/labels-text.ts";
+import { kindTitle, objectProperties } from "#view/object-texts.ts";
 import { objectPath } from "#view/paths.ts";
 import { commandInProject, navigate } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
-import { CommandLine, Empty, Loaded, PageHeader, Properties, Section, Sentence, Time } from "../parts/parts.tsx";
+import {
+  CommandLine,
+  Empty,
+  Loaded,
+  PageHeader,
+  Paragraph,
+  Properties,
+  Section,
+  Sentence,
+  Time,
+} from "../parts/parts.tsx";
 import { type Column, Incomplete, Table } from "../parts/table.tsx";
 
 const INTERVAL_MS = 2_000;
@@ -108,14 +119,12 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
           <>
             {kind.warnings?.(known).map((text) => (
               <div key={text} class="notice">
-                <p>
-                  <Sentence text={text} />
-                </p>
+                <Paragraph text={text} />
               </div>
             ))}
             {details}
             <Section title={`Settings of the ${noun}`}>
-              <Properties of={objectProperties(kind, known).filter(([title]) => title !== "Warning")} />
+              <Properties of={objectProperties(kind, known)} />
             </Section>
           </>
         )}

@@ -12,7 +12,7 @@ import { usePolled } from "../data/live-data.ts";
 import { useVmSummary } from "../data/vm-search.ts";
 import { type ClusterState, NodeTable, useCluster } from "../node/node-table.tsx";
 import { NodeLink } from "../parts/node-link.tsx";
-import { Loaded, PageHeader, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
+import { Loaded, PageHeader, Paragraph, Section, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { BytesUsed, CpuUsed } from "../usage/usage-bars.tsx";
 import { USAGE_INTERVAL_MS } from "../usage/usage-section.tsx";
@@ -57,14 +57,7 @@ function Overview({ vms: { states, troubles }, state, isCurrent }: OverviewProps
       {problems.length === 0 && isCurrent ? <NoProblems knowsNodes={state !== undefined} /> : null}
       {states.length === 0 ? <NoVms /> : <StateCounts states={states} />}
       {state && (
-        <Section
-          title="Nodes"
-          aside={
-            <p>
-              <Sentence text={`The cluster tolerates ${toleranceText(state.cluster)}.`} />
-            </p>
-          }
-        >
+        <Section title="Nodes" aside={<Paragraph text={`The cluster tolerates ${toleranceText(state.cluster)}.`} />}>
           <NodeTable {...state} />
         </Section>
       )}
@@ -135,9 +128,7 @@ function Problems({ problems }: { readonly problems: readonly Problem[] }) {
           <li key={id} data-kind={severity}>
             <h3>{path === undefined ? title : <a href={path}>{title}</a>}</h3>
             {sinceMs === undefined ? null : <Time at={timestampFromMs(Math.round(sinceMs))} />}
-            <p>
-              <Sentence text={reason} />
-            </p>
+            <Paragraph text={reason} />
           </li>
         ))}
       </ul>

@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { BlixardError } from "#base/errors.ts";
 import { type NodeCalls, toFailure, useCalls } from "../data/node-calls.ts";
-import { CommandLine, Failure, Sentence } from "./parts.tsx";
+import { CommandLine, Failure, Paragraph } from "./parts.tsx";
 
 export interface Change {
   /** `Stop web?` */
@@ -110,11 +110,7 @@ function Question({ change, failure, isBusy, onConfirm, onClose }: QuestionProps
         }}
       >
         <h2 id="question">{change.title}</h2>
-        {change.consequence === undefined ? null : (
-          <p>
-            <Sentence text={change.consequence} />
-          </p>
-        )}
+        {change.consequence === undefined ? null : <Paragraph text={change.consequence} />}
         {change.nameLabel === undefined ? null : (
           <label>
             {change.nameLabel}

@@ -28,14 +28,13 @@ export function Clock({ children }: { readonly children: ComponentChildren }) {
   return <Now.Provider value={nowMs}>{children}</Now.Provider>;
 }
 
-/** `3 h ago`, or `for 3 h`. The tooltip has the exact time. */
-export function Time({
-  at,
-  isDuration = false,
-}: {
+interface TimeProps {
   readonly at: Timestamp | undefined;
   readonly isDuration?: boolean;
-}) {
+}
+
+/** `3 h ago`, or `for 3 h`. The tooltip has the exact time. */
+export function Time({ at, isDuration = false }: TimeProps) {
   // The clock may be a few seconds old, and nothing here is in the future by that little.
   const nowMs = Math.max(useContext(Now), Date.now() - CLOCK_INTERVAL_MS);
   const timeMs = timestampMs(at);
@@ -112,6 +111,14 @@ export function Sentence({ text }: { readonly text: string }) {
   });
 }
 
+export function Paragraph({ text, ...attributes }: { readonly text: string; readonly class?: string }) {
+  return (
+    <p {...attributes}>
+      <Sentence text={text} />
+    </p>
+  );
+}
+
 /** Browsers would break `node-1` and dates after a hyphen. Only words that may not fit on a line are left to them. */
 function keepWords(text: string): ComponentChildren {
   return text.split(/(\s+)/).map((word, index) =>
@@ -145,11 +152,7 @@ export function Failure({ error, children }: FailureProps) {
         .map((cause) => (
           <p key={cause}>Caused by: {cause}</p>
         ))}
-      {error.hint === undefined ? null : (
-        <p>
-          <Sentence text={error.hint} />
-        </p>
-      )}
+      {error.hint === undefined ? null : <Paragraph text={error.hint} />}
       {children}
     </div>
   );
@@ -266,5 +269,17 @@ export function Choices<T>({ label, choices, chosen, onChoose }: ChoicesProps<T>
         </button>
       ))}
     </div>
+  );
+}
+
+export function Select({ label, choices, chosen, onChoose }: ChoicesProps<string>) {
+  return (
+    <select aria-label={label} value={chosen} onChange={({ currentTarget }) => onChoose(currentTarget.value)}>
+      {choices.map(([value, title]) => (
+        <option key={value} value={value}>
+          {title}
+        </option>
+      ))}
+    </select>
   );
 }

@@ -2,7 +2,7 @@
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import { tracePath } from "#view/paths.ts";
 import type { Loading } from "../data/live-data.ts";
-import { Loaded, Section, Sentence, Time } from "./parts.tsx";
+import { Loaded, Paragraph, Section, Time } from "./parts.tsx";
 
 interface TimelineProps {
   readonly explained: Loading<{ readonly entries: readonly TimelineEntry[] }>;
@@ -27,13 +27,9 @@ export function Timeline({ explained }: TimelineProps) {
 function Entry({ entry: { kind, message, reasons, time, actor, traceId } }: { readonly entry: TimelineEntry }) {
   return (
     <li data-kind={kind}>
-      <p>
-        <Sentence text={message} />
-      </p>
+      <Paragraph text={message} />
       {reasons.map((reason) => (
-        <p key={reason} class="muted">
-          <Sentence text={reason} />
-        </p>
+        <Paragraph key={reason} class="muted" text={reason} />
       ))}
       <p class="muted">
         <Time at={time} /> · {actor}

@@ -6,13 +6,23 @@ import { shortDuration } from "#view/time.ts";
 import { shortName } from "#view/trace-texts.ts";
 import { keepProject, setSearch } from "../data/address.ts";
 import { usePolled, useSettled } from "../data/live-data.ts";
-import { Empty, Loaded, PageHeader, Section, StateMark, Time } from "../parts/parts.tsx";
+import { Empty, Loaded, PageHeader, Section, Select, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { useTrace, Waterfall } from "./waterfall.tsx";
 
 const LIMIT = 100;
 const INTERVAL_MS = 10_000;
-const durationsMs = [100, 1_000, 10_000];
+const sources = [
+  ["", "All sources"],
+  ["cluster", "Commands and the cluster"],
+  ["programs", "Programs in guests"],
+] as const;
+const durations = [
+  ["", "Any duration"],
+  ["100", "At least 100 ms"],
+  ["1000", "At least 1 s"],
+  ["10000", "At least 10 s"],
+] as const;
 
 export function TracePage({ traceId }: { readonly traceId: string }) {
   const trace = useTrace(traceId);
@@ -34,9 +44,8 @@ function TraceSubject({ spans }: { readonly spans: readonly Span[] }) {
   const [first] = spans;
   if (first === undefined) return null;
   const { attributes = {} } = spans.find((span) => "blixard.vm.name" in span.attributes) ?? {};
-  const [name = "", project] = ["blixard.vm.name", "blixard.project.name"].map((key) =>
-    attributes[key]?.value.value?.toString(),
-  );
+  const name = attributes["blixard.vm.name"]?.value.value?.toString() ?? "";
+  const project = attributes["blixard.project.name"]?.value.value?.toString();
   return (
     <p class="muted">
       A trace{" "}
@@ -75,15 +84,21 @@ export function TraceSearch({ search, vm = "" }: { readonly search: string; read
     else given.set(name, value);
     setSearch(given.size === 0 ? "" : `?${given.toString()}`);
   };
-  const [text, source, onlyFailed] = [given.get("q") ?? "", given.get("from") ?? "", given.has("failed")];
-  const minimumMs = durationsMs.find((known) => String(known) === given.get("longer")) ?? 0;
+  const text = given.get("q") ?? "";
+  const source = given.get("from") ?? "";
+  const onlyFailed = given.has("failed");
+  const longer = durations.find(([known]) => known === given.get("longer"))?.[0] ?? "";
   const request = {
-    ...{ text: useSettled(text.trim()), vm, onlyFailed, limit: LIMIT },
-    ...{ withoutGuests: source === "cluster", withoutNodes: source === "programs" },
-    minimumDuration: durationFromMs(minimumMs),
+    text: useSettled(text.trim()),
+    vm,
+    onlyFailed,
+    limit: LIMIT,
+    withoutGuests: source === "cluster",
+    withoutNodes: source === "programs",
+    minimumDuration: durationFromMs(Number(longer)),
   };
   const found = usePolled(({ telemetry }, call) => telemetry.searchTraces(request, call), {
-    revision: JSON.stringify([request.text, vm, source, onlyFailed, minimumMs]),
+    revision: JSON.stringify([request.text, vm, source, onlyFailed, longer]),
     intervalMs: INTERVAL_MS,
   });
   return (
@@ -97,27 +112,8 @@ export function TraceSearch({ search, vm = "" }: { readonly search: string; read
           value={text}
           onInput={({ currentTarget }) => change("q", currentTarget.value)}
         />
-        <select
-          aria-label="Source"
-          value={source}
-          onChange={({ currentTarget }) => change("from", currentTarget.value)}
-        >
-          <option value="">All sources</option>
-          <option value="cluster">Commands and the cluster</option>
-          <option value="programs">Programs in guests</option>
-        </select>
-        <select
-          aria-label="Duration"
-          value={minimumMs || ""}
-          onChange={({ currentTarget }) => change("longer", currentTarget.value)}
-        >
-          <option value="">Any duration</option>
-          {durationsMs.map((durationMs) => (
-            <option key={durationMs} value={durationMs}>
-              At least {durationMs < 1000 ? `${durationMs} ms` : `${durationMs / 1000} s`}
-            </option>
-          ))}
-        </select>
+        <Select label="Source" choices={sources} chosen={source} onChoose={(value) => change("from", value)} />
+        <Select label="Duration" choices={durations} chosen={longer} onChoose={(value) => change("longer", value)} />
         <label>
           <input type="checkbox" checked={onlyFailed} onChange={() => change("failed", onlyFailed ? "" : "yes")} /> Only
           failed
@@ -129,7 +125,7 @@ export function TraceSearch({ search, vm = "" }: { readonly search: string; read
 }
 
 function FoundTraces({ traces, silentNodes, hidesVm }: SearchTracesResponse & { readonly hidesVm: boolean }) {
-  const shown = columns.filter(({ title }) => !hidesVm || title !== "VM");
+  const shown = columns.filter((column) => !hidesVm || column !== vmColumn);
   return (
     <>
       {silentNodes.length === 0 ? null : (
@@ -145,6 +141,12 @@ function FoundTraces({ traces, silentNodes, hidesVm }: SearchTracesResponse & { 
   );
 }
 
+const vmColumn: Column<TraceSummary> = {
+  title: "VM",
+  shownFrom: "medium",
+  cell: ({ vmName }) => vmName !== "" && <a href={vmPath(vmName)}>{vmName}</a>,
+};
+
 const columns: readonly Column<TraceSummary>[] = [
   {
     title: "Trace",
@@ -155,7 +157,7 @@ const columns: readonly Column<TraceSummary>[] = [
     title: "Result",
     cell: ({ failed }) => <StateMark state={failed ? "failed" : "ok"} kind={failed ? "failed" : "running"} />,
   },
-  { title: "VM", shownFrom: "medium", cell: ({ vmName }) => vmName !== "" && <a href={vmPath(vmName)}>{vmName}</a> },
+  vmColumn,
   { title: "Service", shownFrom: "wide", cell: ({ service }) => service },
   { title: "Steps", kind: "number", shownFrom: "wide", cell: ({ spans }) => spans },
   {

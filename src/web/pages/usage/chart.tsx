@@ -108,9 +108,9 @@ function colourOf(element: HTMLElement, variable: string): string {
 
 function optionsOf(element: HTMLElement, latest: () => ChartProps): UPlot.Options {
   const { unit, series } = latest().chart;
-  const [text = "", line = "", surface = ""] = ["--muted", "--line", "--surface"].map((name) =>
-    colourOf(element, name),
-  );
+  const text = colourOf(element, "--muted");
+  const line = colourOf(element, "--line");
+  const surface = colourOf(element, "--surface");
   const axis = {
     stroke: text,
     font: "11px system-ui, sans-serif",

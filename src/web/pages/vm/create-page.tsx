@@ -83,14 +83,9 @@ export function CreatePage({ search }: { readonly search: string }) {
   };
 
   function fields({ inputs, problems }: FormReading, names: string) {
-    const named = groups.flatMap((group) => group[1].split(" "));
-    const own =
-      names === ""
-        ? inputs.filter(({ name }) => !named.includes(name))
-        : names.split(" ").flatMap((name) => inputs.filter((input) => input.name === name));
     return (
       <div class="fields">
-        {own.map((input) => (
+        {inputsOfGroup(inputs, names).map((input) => (
           <Field
             key={input.name}
             input={{ ...input, choices: [...(suggestions[input.name] ?? []), ...input.choices] }}
@@ -141,6 +136,12 @@ export function CreatePage({ search }: { readonly search: string }) {
       </Loaded>
     </>
   );
+}
+
+function inputsOfGroup(inputs: readonly FormInput[], names: string): readonly FormInput[] {
+  if (names !== "") return names.split(" ").flatMap((name) => inputs.filter((input) => input.name === name));
+  const named = groups.flatMap((group) => group[1].split(" "));
+  return inputs.filter(({ name }) => !named.includes(name));
 }
 
 /** Names that exist, by input. The form also works without them. */

@@ -8,7 +8,7 @@ import type { VmSearch } from "#view/vm-selection.ts";
 import { commandInProject } from "../data/address.ts";
 import { type NodeCalls, toFailure } from "../data/node-calls.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
-import { Sentence } from "../parts/parts.tsx";
+import { Paragraph } from "../parts/parts.tsx";
 
 /** Browsers have six connections, and the page needs some to follow the VMs. */
 const CONCURRENT_CALLS = 3;
@@ -167,9 +167,7 @@ function Outcome({ progress, onStop, onClose }: OutcomeProps) {
         {isOver ? "" : " Keep this page open for the others."}
       </p>
       {failures.map((text) => (
-        <p key={text}>
-          <Sentence text={text} />
-        </p>
+        <Paragraph key={text} text={text} />
       ))}
       <button ref={button} type="button" class="quiet" onClick={isOver ? onClose : onStop}>
         {isOver ? "Close" : "Send no more"}

@@ -55,11 +55,8 @@ export function VmLog({ vm, startedAt }: { readonly vm: string; readonly started
     if (isAtEnd.current && box.current !== null) box.current.scrollTop = box.current.scrollHeight;
   }, [text]);
 
-  const onScroll = ({
-    currentTarget: { scrollHeight, scrollTop, clientHeight },
-  }: {
-    readonly currentTarget: Element;
-  }): void => {
+  const onScroll = ({ currentTarget }: { readonly currentTarget: Element }): void => {
+    const { scrollHeight, scrollTop, clientHeight } = currentTarget;
     isAtEnd.current = scrollHeight - scrollTop - clientHeight < 20;
   };
   return (

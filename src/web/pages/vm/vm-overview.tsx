@@ -7,8 +7,7 @@ import { countText } from "#view/counts.ts";
 import { timestampText } from "#view/time.ts";
 import {
   checksText,
-  exitText,
-  joined,
+  lastExitText,
   migrationText,
   moveText,
   pendingText,
@@ -19,7 +18,7 @@ import {
 } from "#view/vm-texts.ts";
 import { usePolled } from "../data/live-data.ts";
 import { NodeLink } from "../parts/node-link.tsx";
-import { Properties, type Property, Section, Sentence } from "../parts/parts.tsx";
+import { Paragraph, Properties, type Property, Section, Sentence } from "../parts/parts.tsx";
 import { Timeline } from "../parts/timeline.tsx";
 import { BytesUsed, CpuUsed, Titled } from "../usage/usage-bars.tsx";
 import { UsageSection } from "../usage/usage-section.tsx";
@@ -95,11 +94,7 @@ function Refusals({ vm }: { readonly vm: Vm }) {
           </li>
         ))}
       </ul>
-      {waitsForRoom(vm) ? (
-        <p class="muted">
-          <Sentence text={roomHint(vm)} />
-        </p>
-      ) : null}
+      {waitsForRoom(vm) ? <Paragraph class="muted" text={roomHint(vm)} /> : null}
     </Section>
   );
 }
@@ -117,7 +112,7 @@ function Status({ vm }: { readonly vm: Vm }) {
     ["Pending", pendingText(vm)],
     ["Moved", moveText(vm)],
     ["Not moved", migrationText(vm)],
-    ["Last exit", exit === undefined ? "" : joined(exit.cause, exitText(exit), timestampText(exit.time))],
+    ["Last exit", lastExitText(vm)],
     ["Exit details", exit?.detail ?? ""],
     ["Restarts", status?.restarts ? String(status.restarts) : ""],
   ];

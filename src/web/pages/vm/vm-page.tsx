@@ -1,10 +1,10 @@
 /** One VM: its state and why, and tabs for what it uses, its terminal, its traces, its data and its settings. */
 import { useState } from "preact/hooks";
-import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { vmPath } from "#view/paths.ts";
 import { changeText, timestampText } from "#view/time.ts";
 import { type VmAction, vmActions } from "#view/vm-actions.ts";
-import { joined, readinessText, specProperties, stateName } from "#view/vm-texts.ts";
+import { hypervisorText, specProperties, stateName, stateReason } from "#view/vm-texts.ts";
 import { listTraces } from "#view/vm-traces.ts";
 import { commandInProject } from "../data/address.ts";
 import { useVm } from "../data/live-data.ts";
@@ -17,6 +17,7 @@ import {
   Properties,
   type Property,
   Section,
+  Select,
   Sentence,
   StateMark,
   Time,
@@ -80,8 +81,7 @@ function VmHeader({ vm }: { readonly vm: Vm }) {
   const changes = useChanges();
   const { name, status } = vm;
   const nodeId = status?.nodeId ?? "";
-  const isRunning = status?.state === VmState.RUNNING;
-  const why = isRunning ? readinessText(status.readiness) : status?.message || status?.reason || "";
+  const why = stateReason(vm);
   const changeOf = (action: VmAction): Change => ({
     title: `${action.title} ${name}?`,
     consequence: action.consequence,
@@ -119,6 +119,7 @@ function VmHeader({ vm }: { readonly vm: Vm }) {
 
 function VmTraces({ vm, revision, search }: { readonly vm: Vm; readonly search: string; readonly revision: string }) {
   const traces = listTraces(vm);
+  const choices = traces.map(({ traceId, title }) => [traceId, title] as const);
   const [chosen, setChosen] = useState<string>();
   const { traceId } = traces.find((trace) => trace.traceId === chosen) ?? traces[0] ?? {};
   return (
@@ -126,19 +127,7 @@ function VmTraces({ vm, revision, search }: { readonly vm: Vm; readonly search: 
       {traceId === undefined ? null : (
         <Section
           title="Operation"
-          aside={
-            <select
-              aria-label="Operation"
-              value={traceId}
-              onChange={({ currentTarget }) => setChosen(currentTarget.value)}
-            >
-              {traces.map((trace) => (
-                <option key={trace.traceId} value={trace.traceId}>
-                  {trace.title}
-                </option>
-              ))}
-            </select>
-          }
+          aside={<Select label="Operation" choices={choices} chosen={traceId} onChoose={setChosen} />}
         >
           <Trace traceId={traceId} revision={revision} />
         </Section>
@@ -151,10 +140,9 @@ function VmTraces({ vm, revision, search }: { readonly vm: Vm; readonly search: 
 }
 
 function Settings({ vm }: { readonly vm: Vm }) {
-  const { status } = vm;
   const properties: readonly Property[] = [
     ...specProperties(vm),
-    ["Runs under", joined(status?.driver ?? "", status?.accelerator === "none" ? "" : (status?.accelerator ?? ""))],
+    ["Runs under", hypervisorText(vm)],
     ["Generation", String(vm.generation)],
     ["Changed", changeText(vm.metadata?.updated)],
     ["ID", vm.id],

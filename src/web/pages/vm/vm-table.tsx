@@ -12,7 +12,7 @@ import { keepProject, projectOfAddress, setSearch } from "../data/address.ts";
 import { type Polled, usePolled, useSettled } from "../data/live-data.ts";
 import { useVmSearch } from "../data/vm-search.ts";
 import { NodeLink } from "../parts/node-link.tsx";
-import { Loaded, Sentence, StateMark, Time } from "../parts/parts.tsx";
+import { Loaded, Paragraph, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, PAGE_LENGTH, Table } from "../parts/table.tsx";
 import { BytesUsed, CpuUsed } from "../usage/usage-bars.tsx";
 import { USAGE_INTERVAL_MS } from "../usage/usage-section.tsx";
@@ -157,11 +157,7 @@ function Standing({ vm }: { readonly vm: Vm }) {
   return (
     <>
       <StateMark state={stateName(vm.status?.state)} />
-      {detail === "" ? null : (
-        <p class="muted small">
-          <Sentence text={detail} />
-        </p>
-      )}
+      {detail === "" ? null : <Paragraph class="muted small" text={detail} />}
     </>
   );
 }

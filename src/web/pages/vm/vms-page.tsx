@@ -5,7 +5,7 @@ import { stateName } from "#view/vm-texts.ts";
 import { commandInProject, setSearch } from "../data/address.ts";
 import { useSettled } from "../data/live-data.ts";
 import { useVmSummary } from "../data/vm-search.ts";
-import { CommandLine, Empty, PageHeader } from "../parts/parts.tsx";
+import { CommandLine, Empty, PageHeader, Select } from "../parts/parts.tsx";
 import { useVmList, VmTable } from "./vm-table.tsx";
 
 export function VmsPage({ search }: { readonly search: string }) {
@@ -61,6 +61,10 @@ function Filters({ selection, summary, matchCount }: FiltersProps) {
   // The last VM may have left the chosen state.
   counts.set(state, counts.get(state) ?? 0);
   const titles: Readonly<Record<string, string>> = { "": "All states", [WITH_PROBLEMS]: "with problems" };
+  const stateChoices = [...counts].map(
+    ([name, count]) => [name, `${titles[name] ?? name} (${count.toLocaleString("en")})`] as const,
+  );
+  const nodeChoices = [...new Set(["", ...nodeIds, node])].map((id) => [id, id || "All nodes"] as const);
   const isPart = matchCount !== undefined && matchCount < total;
   return (
     <form class="filters" role="search" onSubmit={(event) => event.preventDefault()}>
@@ -72,20 +76,8 @@ function Filters({ selection, summary, matchCount }: FiltersProps) {
         value={text}
         onInput={({ currentTarget }) => change({ text: currentTarget.value })}
       />
-      <select aria-label="State" value={state} onChange={({ currentTarget }) => change({ state: currentTarget.value })}>
-        {[...counts].map(([name, count]) => (
-          <option key={name} value={name}>
-            {titles[name] ?? name} ({count.toLocaleString("en")})
-          </option>
-        ))}
-      </select>
-      <select aria-label="Node" value={node} onChange={({ currentTarget }) => change({ node: currentTarget.value })}>
-        {[...new Set(["", ...nodeIds, node])].map((id) => (
-          <option key={id} value={id}>
-            {id || "All nodes"}
-          </option>
-        ))}
-      </select>
+      <Select label="State" choices={stateChoices} chosen={state} onChoose={(state) => change({ state })} />
+      <Select label="Node" choices={nodeChoices} chosen={node} onChoose={(node) => change({ node })} />
       <output>{isPart ? `${matchCount.toLocaleString("en")} of ${total.toLocaleString("en")}` : ""}</output>
     </form>
   );

@@ -1,5 +1,4 @@
 /** `blixard vm scrub` */
-import { ScrubVmResponseSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { defineCommand, flag } from "../../../command.ts";
 import { changeVms, operationOptions, vmsArgument } from "../vm-operation.ts";
 
@@ -17,10 +16,9 @@ export const vmScrub = defineCommand({
   ],
   run: (context, { vm: references }, { repair, ...options }) =>
     changeVms(context, references, {
+      method: "scrubVm",
+      fields: { repair },
       goal: repair ? "repaired" : "scrubbed",
-      verb: repair ? "repaired" : "scrubbed",
-      schema: ScrubVmResponseSchema,
       options,
-      call: (vms, request, signal) => vms.scrubVm({ ...request, repair }, { signal }),
     }),
 });

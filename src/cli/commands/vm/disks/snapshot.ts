@@ -1,0 +1,110 @@
+/** `blixard vm snapshot create`, `list`, `restore` and `delete` */
+import {
+  VmService,
+  CreateVmSnapshotResponseSchema,
+  ListVmSnapshotsResponseSchema,
+  type VmSnapshot,
+  RestoreVmSnapshotResponseSchema,
+  DeleteVmSnapshotResponseSchema,
+} from "#gen/api/blixard/v1/vm_pb.ts";
+import { snapshotDisksText, snapshotGuestText } from "#view/image-texts.ts";
+import { ageText } from "#view/time.ts";
+import { defineCommand } from "../../../command.ts";
+import { confirm, deletionOptions } from "../../../confirm.ts";
+import { nodeOptions, operationIdOption } from "../../../node-options.ts";
+import { waitForAnswer } from "../../../wait.ts";
+import { vmArgument } from "../vm-operation.ts";
+
+const snapshotArgument = { description: "Name of the snapshot." } as const;
+const snapshotOptions = { operationId: operationIdOption, ...nodeOptions };
+
+export const vmSnapshotCreate = defineCommand({
+  description:
+    "A snapshot has all disks of the VM at one moment, but not its memory. It is made within seconds, and only takes space for what the guest changes later. The VM may run. If it has Blixard's agent or QEMU's, its file systems are complete in the snapshot; otherwise, they are as after a power failure. Snapshots move with the VM, and are deleted with it. If the VM gets a new root disk or a volume is detached, they keep the other disks.",
+  arguments: {
+    vm: vmArgument,
+    name: { description: "Name of the snapshot: lower-case letters, digits, '-', '_' and '.'." },
+  },
+  options: snapshotOptions,
+  examples: [{ command: "blixard vm snapshot create web before-upgrade", explanation: "Save the disks of web" }],
+  async run(context, { vm, name }, { operationId = context.io.randomHex(16) }) {
+    const vms = await context.node.client(VmService);
+    const response = await waitForAnswer(context, `snapshot ${name}`, (call) =>
+      vms.createVmSnapshot({ vm, name, operationId }, call),
+    );
+    await context.printer.outcome(CreateVmSnapshotResponseSchema, response, `${vm} has a new snapshot, ${name}`);
+  },
+});
+
+export const vmSnapshotList = defineCommand({
+  arguments: { vm: vmArgument },
+  options: nodeOptions,
+  examples: [{ command: "blixard vm snapshot list web", explanation: "List the snapshots of web" }],
+  readOnly: true,
+  run: async ({ node, io, printer, signal }, { vm }) => {
+    const vms = await node.client(VmService);
+    const response = await vms.listVmSnapshots({ vm }, { signal });
+    await printer.list(ListVmSnapshotsResponseSchema, response, {
+      rows: response.snapshots,
+      columns: [
+        { title: "NAME", value: ({ name }) => name },
+        { title: "DISKS", value: snapshotDisksText },
+        { title: "GUEST", value: snapshotGuestText },
+        { title: "AGE", align: "right", value: ({ createTime }) => ageText(createTime, io.now()) },
+      ],
+      whenEmpty: `${vm} has no snapshots. \`blixard vm snapshot create ${vm} NAME\` creates one.`,
+    });
+  },
+});
+
+export const vmSnapshotRestore = defineCommand({
+  description:
+    "The VM must be stopped. What was written to its disks since the snapshot is lost, unless another snapshot has it. Disks that the VM did not have then, a root disk that was replaced since, and its settings stay as they are. All snapshots remain. On a terminal, the command asks first.",
+  arguments: { vm: vmArgument, name: snapshotArgument },
+  options: { yes: deletionOptions.yes, ...snapshotOptions },
+  examples: [
+    {
+      command: "blixard vm stop web --wait && blixard vm snapshot restore web before-upgrade && blixard vm start web",
+      explanation: "Go back to the disks of before-upgrade",
+    },
+  ],
+  async run(context, { vm, name }, { yes, operationId = context.io.randomHex(16) }) {
+    if (!yes && context.io.stdin.isTerminal) {
+      const loss = `What was written to the disks and volumes of ${vm} after ${name} is lost, unless another snapshot has it.`;
+      await confirm(context, loss, false);
+    }
+    const vms = await context.node.client(VmService);
+    const response = await waitForAnswer(context, `snapshot ${name}`, (call) =>
+      vms.restoreVmSnapshot({ vm, name, operationId }, call),
+    );
+    await context.printer.outcome(
+      RestoreVmSnapshotResponseSchema,
+      response,
+      ...restoredLines(vm, name, response.snapshot),
+    );
+  },
+});
+
+function restoredLines(vm: string, name: string, snapshot: VmSnapshot | undefined): readonly string[] {
+  const { disks = [], missingDisks = [], image = "" } = snapshot ?? {};
+  if (missingDisks.length === 0) return [`the disks of ${vm} are as in ${name}`];
+  const explain = (disk: string): string =>
+    disk === "root"
+      ? `Its root disk is newer than the snapshot, and stays as it is. To go back to the image, too: blixard vm update ${vm} --image ${image}`
+      : `Volume ${disk} was detached after the snapshot, and stays as it is.`;
+  return [`these disks of ${vm} are as in ${name}: ${disks.join(", ")}`, ...missingDisks.map(explain)];
+}
+
+export const vmSnapshotDelete = defineCommand({
+  description: "The disks of the VM and its other snapshots do not change. The VM may run.",
+  arguments: { vm: vmArgument, name: snapshotArgument },
+  options: snapshotOptions,
+  examples: [{ command: "blixard vm snapshot delete web before-upgrade", explanation: "Delete a snapshot" }],
+  async run(context, { vm, name }, { operationId = context.io.randomHex(16) }) {
+    const vms = await context.node.client(VmService);
+    const response = await waitForAnswer(context, `snapshot ${name}`, (call) =>
+      vms.deleteVmSnapshot({ vm, name, operationId }, call),
+    );
+    await context.printer.outcome(DeleteVmSnapshotResponseSchema, response, `snapshot ${name} of ${vm} is deleted`);
+  },
+});
