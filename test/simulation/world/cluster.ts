@@ -7,7 +7,12 @@ import { grantsOf, hasKey } from "#model/access/access.ts";
 import type { Principal } from "#model/access/principal.ts";
 import type { NodeResources } from "#model/cluster/node.ts";
 import type { Runtime } from "#runtime/runtime.ts";
-import type { HostEvent, SimulatedFault, SimulatedWork } from "#runtime/simulated/simulated-host.ts";
+import type {
+  HostEvent,
+  SimulatedFault,
+  SimulatedHostOptions,
+  SimulatedWork,
+} from "#runtime/simulated/simulated-host.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
@@ -40,6 +45,7 @@ export interface ClusterOptions {
   readonly servers?: number;
   readonly capacity?: NodeResources;
   readonly telemetry?: Telemetry;
+  readonly hosts?: Pick<SimulatedHostOptions, "durationOf" | "isSilent" | "refusesMemory">;
   readonly wrapRuntime?: (runtime: Runtime, nodeId: string) => Runtime;
   readonly onLine?: ((line: string) => void) | undefined;
 }
@@ -74,8 +80,9 @@ export interface ClusterObserver {
   onStoreChanged?(vmIds: Iterable<string>): void;
 }
 
-/** The cluster knows this user without a login. */
+/** The cluster knows these two users without a login. */
 export const ADMIN = { kind: "user", certificate: Buffer.from("admin") } as const satisfies Credentials;
+export const OPERATOR = { kind: "user", certificate: Buffer.from("ada") } as const satisfies Credentials;
 /** Users have this name on the network. */
 export const USERS = "users";
 const CAPACITY: NodeResources = { vcpus: 16, memoryBytes: 2 ** 33, diskBytes: 2 ** 36 };
@@ -137,6 +144,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
         onEvent(event) {
           for (const observer of observers) observer.onHostEvent?.(machine, event);
         },
+        ...options.hosts,
       },
     });
     return machine;
@@ -199,6 +207,7 @@ function identify(credentials: Credentials, view: StoreView, nowMs: number): Pri
   if (credentials.kind === "anonymous") return credentials;
   if (credentials.kind === "node") return { ...credentials, isServer: isServer(view, credentials.nodeId, nowMs) };
   if (credentials.certificate.equals(ADMIN.certificate)) return { kind: "user", name: "admin", role: "admin" };
+  if (credentials.certificate.equals(OPERATOR.certificate)) return { kind: "user", name: "ada", role: "operator" };
   const fingerprint = fingerprintOf(new X509Certificate(credentials.certificate).publicKey);
   const user = view.users.values().find((each) => hasKey(each, fingerprint));
   return user === undefined ? { kind: "anonymous" } : { kind: "user", name: user.name, ...grantsOf(user) };

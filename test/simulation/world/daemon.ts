@@ -67,6 +67,7 @@ export interface MachineState {
 export interface SimulatedDaemon extends StartedAgent {
   readonly link: ServerLink;
   readonly listener: ApiListener;
+  readonly lifecycle: Lifecycle;
 }
 
 export const CLUSTER = { id: "00000000-0000-4000-8000-000000000000", name: "simulated", createTimeMs: 0 };
@@ -124,7 +125,7 @@ export async function startDaemon(
     identify: (credentials) => surroundings.identify(credentials, link.server?.view()),
     acceptTunnel: (socket, nodeId) => guests.accept(socket as Socket, socket as Socket, nodeId),
   });
-  return { ...started, link, listener };
+  return { ...started, link, listener, lifecycle };
 }
 
 function createEnvironment(surroundings: Surroundings, nodeId: string, { clock }: SimulatedProcess): StartEnvironment {

@@ -18,6 +18,8 @@ export interface SimulatedMachine {
   start(): void;
   /** Its guests continue to run until their deadline. */
   killDaemon(): void;
+  /** The daemon ends in order, as after SIGTERM. */
+  stopDaemon(): Promise<void>;
   pauseDaemon(durationMs: number): void;
   powerOff(): void;
   /** It never starts again, and its disks are gone. */
@@ -100,6 +102,10 @@ export function createMachine(surroundings: Surroundings, history: History, opti
     },
     start,
     killDaemon,
+    async stopDaemon() {
+      await daemon?.lifecycle.stop();
+      killDaemon();
+    },
     pauseDaemon: (durationMs) => process?.pause(durationMs),
     powerOff,
     destroy() {

@@ -1,0 +1,37 @@
+/** Gives simulated guests the machine that the QEMU runtime would give them, with its own rules. */
+import type { NodeRegistration } from "#model/cluster/node.ts";
+import { findDifferences, planBootMachine, planContinuedMachine } from "#runtime/qemu/plan/machine-compatibility.ts";
+import type { Runtime } from "#runtime/runtime.ts";
+import { naples } from "#test/support/processors.ts";
+
+export type Hypervisor = Partial<Pick<NodeRegistration, "hypervisorVersion" | "processor">> & {
+  readonly accelerator?: "kvm" | "tcg";
+};
+
+function completeHypervisor(hypervisor: Hypervisor) {
+  return { accelerator: "kvm" as const, hypervisorVersion: "7.2.22", processor: naples, ...hypervisor };
+}
+
+export function withHardware(runtime: Runtime, hypervisor: Hypervisor): Runtime {
+  const host = { capabilities: completeHypervisor(hypervisor) };
+  const usual = host.capabilities.accelerator === "kvm" ? "microvm" : "q35";
+  return {
+    ...runtime,
+    start: async () => ({ ...(await runtime.start()), ...host.capabilities }),
+    async launch(request, signal) {
+      const { spec, commonCpu, arriving } = request;
+      const [difference] = arriving === undefined ? [] : findDifferences(arriving.machine, host);
+      if (difference !== undefined) throw new Error(`the leader sent a guest that does not fit: ${difference}`);
+      const hardware =
+        arriving === undefined
+          ? planBootMachine(host, { machineType: spec.machine ?? usual, cpu: spec.cpu, commonCpu, hasBaggage: false })
+          : planContinuedMachine(host, arriving.machine);
+      const machine = await runtime.launch(request, signal);
+      const migration = {
+        ...machine.migration,
+        state: { machine: { ...machine.migration.state.machine, ...hardware }, bootMs: 0 },
+      };
+      return Object.assign(machine, { hardware, migration });
+    },
+  };
+}

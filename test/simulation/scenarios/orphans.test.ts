@@ -1,0 +1,154 @@
+/** The store is lost or restored, while the guests go on running. */
+import assert from "node:assert/strict";
+import { describe } from "node:test";
+import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { Spec } from "../workload/vm-operations.ts";
+import { adoptOrphan, deleteOrphan, listOrphans, restoreOlderDisks, saveStore } from "./recovery.ts";
+import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
+
+const ONE = { nodes: 1 };
+const TWO = { nodes: 2 };
+
+const guestsOf = ({ machines }: Scene): readonly string[] => machines.flatMap(({ host }) => [...host.guests.keys()]);
+
+/** The result starts all daemons again, with a store that has forgotten everything since now. */
+async function prepareForgetting(scene: Scene): Promise<() => Promise<void>> {
+  const restoreStore = await saveStore(scene);
+  return async () => {
+    await restoreStore();
+    for (const machine of scene.machines) machine.start();
+    await scene.pass(80_000);
+  };
+}
+
+scenario(
+  "a VM that was moved is removed from its first node, even if that node returns after the VM was deleted",
+  TWO,
+  async (scene) => {
+    const { id, nodeId } = await scene.createVm("web");
+    const first = scene.machine(nodeId);
+    await first.stopDaemon();
+    await scene.pass(120_000);
+    await scene.expectVm("web", { state: "running", nodeId: scene.otherThan(first).id });
+    await scene.change("delete", "web");
+    assert.deepEqual(await scene.vmNames(), []);
+    assert.deepEqual(scene.holders(), [first.id], "its node is away");
+    first.start();
+    await scene.pass();
+    assert.deepEqual([scene.holders(), guestsOf(scene), await scene.storeKeysWith(id)], [[], [], []]);
+  },
+);
+
+describe("a store without records of the VMs on its node", () => {
+  scenario(
+    "deletes none of them: they keep running, are listed, and can be adopted with their settings",
+    ONE,
+    async (scene) => {
+      const forget = await prepareForgetting(scene);
+      const web = await scene.createVm("web", { vcpus: 2 });
+      const idle = await scene.createVm("idle", WITH_DISK);
+      await scene.change("stop", "idle");
+      await forget();
+      assert.deepEqual(guestsOf(scene), [web.id]);
+      assert.deepEqual(await listOrphans(scene), [
+        { name: "idle", nodeId: "node-1", isRunning: false },
+        { name: "web", nodeId: "node-1", isRunning: true },
+      ]);
+
+      await adoptOrphan(scene, "web");
+      await adoptOrphan(scene, idle.id, "lazy");
+      await scene.expectVm("web", { state: "running", spec: { vcpus: 2 } });
+      await scene.expectVm("lazy", { state: "stopped" });
+      assert.equal(scene.boots, 2, "its guest is the same one");
+      const story = (await scene.client(ExplainService).explainVm({ vm: "web" })).entries.map(({ message }) => message);
+      assert.ok(story.includes("adopted web"));
+      assert.doesNotMatch(story.join(), /created/);
+      assert.deepEqual(await listOrphans(scene), []);
+      await scene.change("start", "lazy");
+      await scene.change("delete", "web");
+      assert.deepEqual(guestsOf(scene), [idle.id]);
+      assert.deepEqual(scene.machine("node-1").host.keptVmIds(), [idle.id]);
+    },
+  );
+
+  scenario("lets a user delete one completely", ONE, async (scene) => {
+    const forget = await prepareForgetting(scene);
+    const { id } = await scene.createVm("web");
+    await forget();
+    await deleteOrphan(scene, "web");
+    assert.deepEqual(await listOrphans(scene), []);
+    await scene.pass();
+    assert.deepEqual([scene.holders(), await scene.storeKeysWith(id)], [[], []]);
+  });
+
+  scenario("says why a VM cannot be adopted", ONE, async (scene) => {
+    await scene.client(ImageService).deleteImage({ name: "small" });
+    const forgetImage = await prepareForgetting(scene);
+    await scene.importImage();
+    const forget = await prepareForgetting(scene);
+    const { id } = await scene.createVm("web");
+    await forget();
+    await scene.createVm("web");
+    await assert.rejects(adoptOrphan(scene, "web"), { code: "VM_NAME_TAKEN" });
+    await assert.rejects(adoptOrphan(scene, "nobody"), { code: "VM_NOT_FOUND" });
+    await adoptOrphan(scene, "web", "old-web");
+    await forgetImage();
+    await assert.rejects(adoptOrphan(scene, id), { code: "IMAGE_NOT_FOUND" });
+  });
+});
+
+scenario(
+  "after the store was restored, a VM starts elsewhere only when its guest must have ended",
+  TWO,
+  async (scene) => {
+    await scene.createVm("web");
+    const other = scene.otherThan(await scene.machineOf("web"));
+    const restoreStore = await saveStore(scene);
+    await restoreStore();
+    assert.equal(guestsOf(scene).length, 1, "the guest runs on for a minute, because a daemon usually returns");
+    other.start();
+    await scene.until("its start", () => other.host.guests.size > 0, { limitMs: 140_000 });
+    assert.equal(guestsOf(scene).length, 1);
+  },
+);
+
+describe("a store that was restored from before a VM moved", () => {
+  /** Resolves with the machine to which the VM has moved. */
+  async function forgetMove(scene: Scene, settings: Spec) {
+    const { nodeId } = await scene.createVm("web", {
+      ...settings,
+      onNodeLoss: NodeLossPolicy.RESTART,
+      acceptDiskLoss: true,
+    });
+    const second = scene.otherThan(scene.machine(nodeId));
+    const forget = await prepareForgetting(scene);
+    await scene.settle(scene.nodes.drainNode({ node: nodeId }));
+    assert.deepEqual(scene.holders(), [second.id]);
+    await forget();
+    return second;
+  }
+
+  scenario("does not let it run twice", TWO, async (scene) => {
+    await forgetMove(scene, {});
+    assert.equal(guestsOf(scene).length, 1);
+    assert.deepEqual(await listOrphans(scene), []);
+  });
+
+  scenario("keeps its latest persistent disks, and says how to continue with them", TWO, async (scene) => {
+    const second = await forgetMove(scene, WITH_DISK);
+    assert.deepEqual(
+      (await listOrphans(scene)).map(({ nodeId, name }) => [nodeId, name]),
+      [[second.id, "web"]],
+    );
+    const hint = /`blixard vm stop web --wait`, then `blixard vm older-disks restore web`/;
+    await assert.rejects(adoptOrphan(scene, "web"), { hint });
+    await scene.change("stop", "web");
+    await restoreOlderDisks(scene, "web");
+    const latest = contentsOn(second);
+    await scene.change("start", "web");
+    await scene.expectVm("web", { state: "running", nodeId: second.id });
+    assert.deepEqual([scene.foundOn("own")], latest);
+  });
+});

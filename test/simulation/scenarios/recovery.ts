@@ -1,0 +1,89 @@
+/** The ways in which a user gets earlier data back or gives it up. Each tells the checkers what it allows. */
+import assert from "node:assert/strict";
+import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
+import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { acceptRisk, allow, allowGoingBack } from "../workload/permits.ts";
+import type { Scene } from "./scene.ts";
+
+/** The oldest ones come first. */
+export async function listOlderDisks(scene: Scene, vm: string) {
+  return (await scene.vm(vm)).olderDisks.map(({ nodeId, reason, unknown }) => ({ nodeId, reason, unknown }));
+}
+
+/** @param index their place in `listOlderDisks`; -1 is the last */
+export async function restoreOlderDisks(scene: Scene, vm: string, index = 0): Promise<void> {
+  const request = await nameOlderDisks(scene, vm, index);
+  await announce(scene, allowGoingBack, () => scene.vms.restoreVmOlderDisks(request));
+}
+
+export async function deleteOlderDisks(scene: Scene, vm: string): Promise<void> {
+  const request = await nameOlderDisks(scene, vm, 0);
+  await announce(scene, acceptRisk, () => scene.vms.deleteVmOlderDisks(request));
+}
+
+export async function revertVolume(scene: Scene, name: string): Promise<void> {
+  const version = (await scene.volumes.getVolume({ name })).status?.earlierVersion ?? 0n;
+  await announce(scene, allowGoingBack, () => scene.volumes.revertVolume({ name, version }));
+}
+
+export async function listTrash(scene: Scene): Promise<readonly string[]> {
+  return (await scene.client(TrashService).listTrash({})).items.map(({ name }) => name).toSorted();
+}
+
+export async function restoreFromTrash(scene: Scene, item: string, newName = "") {
+  const answer = await scene.settle(scene.client(TrashService).restoreFromTrash({ item, newName }));
+  return { missingVolumes: answer.item?.missingVolumes };
+}
+
+export async function listOrphans(scene: Scene) {
+  const { orphans } = await scene.client(OrphanService).listOrphans({});
+  return orphans
+    .map(({ name, nodeId, status }) => ({ name, nodeId, isRunning: status?.state === VmState.RUNNING }))
+    .toSorted((left, right) => left.name.localeCompare(right.name));
+}
+
+export async function adoptOrphan(scene: Scene, vm: string, newName = ""): Promise<void> {
+  await scene.settle(scene.client(OrphanService).adoptOrphan({ vm, newName }));
+}
+
+/** Its node deletes it a moment later. */
+export async function deleteOrphan(scene: Scene, vm: string): Promise<void> {
+  await scene.client(OrphanService).deleteOrphan({ vm });
+}
+
+/** Saves a snapshot of the store. The result stops all daemons and goes back to it, like `cluster recover`. */
+export async function saveStore(scene: Scene): Promise<() => Promise<void>> {
+  const pieces = await Array.fromAsync(scene.client(ClusterService).saveSnapshot({}), ({ data }) => data);
+  return async () => {
+    await Promise.all(scene.machines.map((machine) => machine.stopDaemon()));
+    await scene.cluster.recoverStore(pieces);
+  };
+}
+
+/** The next guest may find an earlier write, but the cluster must keep the last one. */
+export function expectEarlierData({ ledger }: Scene): void {
+  const end = allow([...ledger.disks.values()], (disk) => ({
+    accepts: (content) => disk.past.has(content),
+    keepsData: true,
+  }));
+  end({ kind: "done" });
+}
+
+async function nameOlderDisks(scene: Scene, vm: string, index: number) {
+  const { nodeId, epoch } = (await scene.vm(vm)).olderDisks.at(index) ?? assert.fail(`VM ${vm} has no older disks`);
+  return { vm, node: nodeId, epoch };
+}
+
+async function announce(scene: Scene, permit: typeof acceptRisk, send: () => Promise<unknown>): Promise<void> {
+  const end = permit([...scene.ledger.disks.values()]);
+  try {
+    await send();
+  } catch (error) {
+    end({ kind: "refused" });
+    throw error;
+  }
+  end({ kind: "done" });
+  await scene.pass();
+}

@@ -1,0 +1,291 @@
+/**
+ * A scenario tells one story in the simulator's world. Its users call the public API, its guests write all the time,
+ * and the simulator's checkers watch. So every scenario also fails if a VM runs twice or a confirmed write is lost.
+ */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Client, createClient, type Transport } from "@connectrpc/connect";
+import type { DescService } from "@bufbuild/protobuf";
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { RestartPolicy, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
+import type { VmExitCause } from "#model/vm/vm-exit.ts";
+import type { Runtime } from "#runtime/runtime.ts";
+import type { HostEvent, SimulatedWork } from "#runtime/simulated/simulated-host.ts";
+import { STORE_PREFIX } from "#store/kv/keys.ts";
+import { createTrace } from "#test/support/agent-fixtures.ts";
+import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { formatTraceparent } from "#trace/w3c-trace-context.ts";
+import { translateRpcErrors } from "#wire/rpc-error.ts";
+import { checkData, type DataChecker } from "../checker/data-checker.ts";
+import { createLedger } from "../checker/ledger.ts";
+import { checkMoments } from "../checker/moment-checker.ts";
+import { checkStore } from "../checker/store-checker.ts";
+import { importRequests } from "../workload/object-operations.ts";
+import { MEBIBYTE } from "../workload/operation.ts";
+import { giveUp } from "../workload/permits.ts";
+import type { Spec } from "../workload/vm-operations.ts";
+import type { Credentials } from "../world/api-listener.ts";
+import { ADMIN, createSimulatedCluster, type SimulatedCluster } from "../world/cluster.ts";
+import type { SimulatedMachine } from "../world/machine.ts";
+import { STORE } from "../world/remote-store.ts";
+import { type Hypervisor, withHardware } from "./hardware.ts";
+
+interface SceneOptions {
+  /** All of them are servers. Default: 3. */
+  readonly nodes?: number;
+  /** Each node gets one of these. */
+  readonly hypervisors?: readonly Hypervisor[];
+}
+
+/** A scenario can give these to all hosts at any time. */
+interface Quirks {
+  /** New guests never become ready, and are not killed for that. */
+  silentGuests?: boolean;
+  /** Suspended guests cannot continue. */
+  unusableMemory?: boolean;
+  /** Disks have a snapshot that the cluster does not know of, so their guests cannot move. */
+  hiddenSnapshots?: boolean;
+  /** Backups wait for this before they hold the disks. */
+  beforeBackup?: Promise<void>;
+}
+
+type Story = (scene: Scene) => Promise<void>;
+
+export const WITH_DISK: Spec = {
+  disks: [{ name: "own", sizeBytes: MEBIBYTE, kind: { case: "persistent", value: {} } }],
+};
+export const WITH_COPY: Spec = { ...WITH_DISK, diskCopies: 2 };
+/** A call with these options continues the trace `createTrace`. */
+export const TRACED = { headers: { traceparent: formatTraceparent(createTrace) } };
+/** In this time, a cluster without faults does everything that follows from a request. */
+const SETTLING_MS = 20_000;
+const WRITE_INTERVAL_MS = 500;
+/** They are fixed, so that a story does not depend on luck. */
+const DURATIONS_MS: Readonly<Record<SimulatedWork, number>> = {
+  call: 2,
+  file: 3,
+  launch: 30,
+  boot: 500,
+  shutdown: 500,
+  transfer: 2000,
+};
+
+/** With `BLIXARD_TEST_HISTORY=1`, it prints everything that happens. */
+export function scenario(name: string, ...rest: [Story] | [SceneOptions, Story]): void {
+  const options = rest.length === 2 ? rest[0] : {};
+  const story = rest.length === 2 ? rest[1] : rest[0];
+  test(name, async () => {
+    const scene = await createScene(options);
+    const { scheduler, history } = scene.cluster;
+    await scheduler.run(Promise.race([setUp(scene).then(() => story(scene)), history.violated]));
+    if (history.violations.length > 0) assert.fail(history.explain().join("\n"));
+  });
+}
+
+export class Scene {
+  readonly cluster: SimulatedCluster;
+  readonly machines: readonly SimulatedMachine[];
+  /** It has the signals of all daemons. */
+  readonly telemetry: MemoryTelemetry;
+  readonly quirks: Quirks;
+  readonly ledger = createLedger();
+  readonly data: DataChecker;
+  readonly vms = this.client(VmService);
+  readonly nodes = this.client(NodeService);
+  readonly volumes = this.client(VolumeService);
+  readonly #openings: Extract<HostEvent, { kind: "disks_opened" }>[] = [];
+
+  constructor(cluster: SimulatedCluster, telemetry: MemoryTelemetry, quirks: Quirks) {
+    this.cluster = cluster;
+    this.machines = cluster.machines;
+    this.telemetry = telemetry;
+    this.quirks = quirks;
+    this.data = checkData(cluster, this.ledger);
+    checkMoments(cluster, this.ledger);
+    checkStore(cluster);
+    cluster.observers.add({
+      onHostEvent: (_machine, event) => void (event.kind === "disks_opened" && this.#openings.push(event)),
+    });
+  }
+
+  /** Each call goes to the first node that works. */
+  client<S extends DescService>(service: S, credentials: Credentials = ADMIN): Client<S> {
+    const send = async <T>(call: (transport: Transport) => Promise<T>): Promise<T> => {
+      const works = ({ id, daemon }: SimulatedMachine) => daemon && this.cluster.network.isLinked(id, STORE);
+      const { id } = await this.until("a node that works", () => this.machines.find(works));
+      return translateRpcErrors(() => call(this.cluster.transportTo(id, credentials)));
+    };
+    return createClient(service, {
+      unary: (...call) => send((transport) => transport.unary(...call)),
+      stream: (...call) => send((transport) => transport.stream(...call)),
+    });
+  }
+
+  pass(durationMs = SETTLING_MS): Promise<void> {
+    return this.cluster.clock.delay(durationMs);
+  }
+
+  /** Resolves with the first result that is truthy. */
+  async until<T>(what: string, look: () => T, { stepMs = 200, limitMs = 300_000 } = {}) {
+    for (let passedMs = 0; passedMs < limitMs; passedMs += stepMs) {
+      const found = await look();
+      if (found) return found;
+      await this.pass(stepMs);
+    }
+    return assert.fail(`waited in vain for ${what}`);
+  }
+
+  /** Lets the cluster act on a request. */
+  async settle<T>(request: Promise<T>): Promise<T> {
+    const answer = await request;
+    await this.pass();
+    return answer;
+  }
+
+  /** The fields of its status are beside its own, and its state is a word. */
+  async vm(name: string) {
+    const { vm } = await this.vms.getVm({ vm: name });
+    assert.ok(vm?.status !== undefined && vm.spec !== undefined);
+    const [state] = Object.entries(VmState).find(([, value]) => value === vm.status?.state) ?? [];
+    return { ...vm, ...vm.status, spec: vm.spec, state: state?.toLowerCase() };
+  }
+
+  async expectVm(name: string, expected: object): Promise<void> {
+    const vm = await this.vm(name);
+    const shown = Object.entries(vm).filter(([field]) => field in expected || field === "message");
+    assert.partialDeepStrictEqual(Object.fromEntries(shown), expected);
+  }
+
+  async vmNames(): Promise<readonly string[]> {
+    return (await this.vms.listVms({})).vms.map(({ name }) => name);
+  }
+
+  /** Every scene begins with this image, which is named `small` and has no disk. */
+  async importImage(): Promise<void> {
+    await this.client(ImageService).importImage(ReadableStream.from(importRequests("small", "default")));
+  }
+
+  async createVm(name: string, settings: Spec = {}) {
+    const spec = { image: "small", restartPolicy: RestartPolicy.ALWAYS, ...settings };
+    await this.settle(this.vms.createVm({ name, spec }));
+    return this.vm(name);
+  }
+
+  /** Creates the VM `db`. It runs on `first`, and `second` has a complete copy of its disk. */
+  async createCopiedVm(settings: Spec = {}) {
+    const { nodeId, diskCopy } = await this.createVm("db", { ...WITH_COPY, ...settings });
+    assert.equal(diskCopy?.state, "complete");
+    return { first: this.machine(nodeId), second: this.machine(diskCopy.nodeId) };
+  }
+
+  async change(verb: "start" | "stop" | "restart" | "pause" | "suspend" | "resume" | "delete", vm: string) {
+    await this.settle<unknown>(this.vms[`${verb}Vm`]({ vm }));
+  }
+
+  /** Deletes a VM for good. */
+  async purge(vm: string): Promise<void> {
+    giveUp(this.ledger.ownDisksOf((await this.vm(vm)).id));
+    await this.settle(this.vms.deleteVm({ vm, purge: true }));
+  }
+
+  machine(nodeId: string | undefined): SimulatedMachine {
+    return this.machines.find(({ id }) => id === nodeId) ?? assert.fail(`there is no node ${nodeId}`);
+  }
+
+  async machineOf(vm: string): Promise<SimulatedMachine> {
+    return this.machine((await this.vm(vm)).nodeId);
+  }
+
+  otherThan(...machines: readonly SimulatedMachine[]): SimulatedMachine {
+    return this.machines.find((machine) => !machines.includes(machine)) ?? assert.fail("there is no other node");
+  }
+
+  async endGuest(vm: string, cause: VmExitCause): Promise<void> {
+    const { id, nodeId } = await this.vm(vm);
+    (this.machine(nodeId).host.guests.get(id) ?? assert.fail(`VM ${vm} has no guest`)).end(cause);
+  }
+
+  /** Damages the newest disk of a machine. `StoredDisk` describes the ways. */
+  damage(machine: SimulatedMachine, how: "destroy" | "corrupt" | "rot"): void {
+    const newest = contentsOn(machine).at(-1);
+    for (const disk of machine.host.storedDisks()) if (disk.content === newest) disk[how]();
+    this.data.acceptDamage();
+  }
+
+  /** So many guests have booted. One that arrives or continues does not boot. */
+  get boots(): number {
+    return this.#openings.filter(({ how }) => how === "boot").length;
+  }
+
+  /** Returns the write that a guest found when it last opened a disk with this name. */
+  foundOn(disk: string): number | undefined {
+    return this.#openings.flatMap(({ disks }) => disks).findLast(({ name }) => name === disk)?.content;
+  }
+
+  /** These nodes have anything of a VM or a volume. */
+  holders(): readonly string[] {
+    const holds = ({ host }: SimulatedMachine): boolean => host.keptVmIds().length + host.storedDisks().length > 0;
+    return this.machines.filter(holds).map(({ id }) => id);
+  }
+
+  async storeKeysWith(text: string): Promise<readonly string[]> {
+    const { entries } = await this.cluster.store.range(STORE_PREFIX);
+    return entries.map(({ key }) => key).filter((key) => key.includes(text));
+  }
+}
+
+/** Returns the last write on each disk of a machine, the oldest first. */
+export function contentsOn({ host }: SimulatedMachine): readonly number[] {
+  const files = new Map(host.storedDisks().map(({ fileId, content }) => [fileId, content]));
+  return [...files.values()].toSorted((left, right) => left - right);
+}
+
+async function createScene({ hypervisors, nodes = hypervisors?.length ?? 3 }: SceneOptions): Promise<Scene> {
+  const quirks: Quirks = {};
+  const telemetry = createMemoryTelemetry({ now: () => cluster.clock.now() });
+  const cluster: SimulatedCluster = await createSimulatedCluster({
+    seed: 1,
+    nodes,
+    telemetry,
+    onLine: process.env["BLIXARD_TEST_HISTORY"] === undefined ? undefined : console.log,
+    hosts: {
+      durationOf: (work) => DURATIONS_MS[work],
+      isSilent: () => quirks.silentGuests === true,
+      refusesMemory: () => quirks.unusableMemory === true,
+    },
+    wrapRuntime(runtime, nodeId) {
+      const hypervisor = hypervisors?.[cluster.machines.findIndex(({ id }) => id === nodeId)];
+      return withQuirks(hypervisor === undefined ? runtime : withHardware(runtime, hypervisor), quirks);
+    },
+  });
+  return new Scene(cluster, telemetry, quirks);
+}
+
+function withQuirks(runtime: Runtime, quirks: Quirks): Runtime {
+  const hidden = { name: "hidden", timeMs: 0, disks: ["own"], guest: "running" } as const;
+  return {
+    ...runtime,
+    listSnapshots: async (vmId) => (quirks.hiddenSnapshots === true ? [hidden] : runtime.listSnapshots(vmId)),
+    backups: {
+      ...runtime.backups,
+      async read(...request) {
+        await quirks.beforeBackup;
+        return runtime.backups.read(...request);
+      },
+    },
+  };
+}
+
+async function setUp(scene: Scene): Promise<void> {
+  const { cluster, machines, ledger } = scene;
+  for (const machine of machines) machine.start();
+  await scene.pass(10_000);
+  await scene.importImage();
+  cluster.scheduler.after(0, function write(): void {
+    for (const guest of machines.flatMap(({ host }) => [...host.guests.values()]))
+      guest.write(() => ledger.nextWrite(), { sync: true });
+    cluster.scheduler.after(WRITE_INTERVAL_MS, write);
+  });
+}
