@@ -6,7 +6,7 @@ import { type AgentBench, createAgentBench } from "#test/support/agent-bench.ts"
 import { aMachine, anAssignment, createTrace } from "#test/support/agent-fixtures.ts";
 import { aStatus } from "#test/support/store-fixtures.ts";
 import type { VmStatus } from "#model/vm/vm.ts";
-import { vmStatusRecordFromMessage, vmStatusRecordToMessage } from "#wire/vm-status-codec.ts";
+import { vmStatusMapping } from "#wire/vm-status-codec.ts";
 
 describe("an agent whose control plane was recovered without the last requests", () => {
   const stop = { generation: 5, operationKind: "stop", desiredState: "stopped" } as const;
@@ -176,7 +176,7 @@ describe("a restarted agent", () => {
     const known = bench.controlPlane.lastReport("vm-1") ?? assert.fail();
     const before = reports.length;
     const order = { instanceId: "daemon-1", sequence: 7 };
-    const stored = vmStatusRecordFromMessage(vmStatusRecordToMessage({ ...known, order }));
+    const stored = vmStatusMapping.fromWire(vmStatusMapping.toWire({ ...known, order }));
     const sendSnapshot = async (...statuses: VmStatus[]): Promise<void> => {
       bench.controlPlane.send({ kind: "snapshot", assignments: [anAssignment()], statuses });
       await bench.clock.advance(1000);

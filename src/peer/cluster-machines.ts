@@ -11,7 +11,8 @@ import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import { parseSavedMachine } from "#wire/template-codec.ts";
 import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
-import { vmSnapshotFromMessage } from "#wire/vm-snapshot-codec.ts";
+import { readPart } from "#wire/mapping.ts";
+import { vmSnapshotMapping } from "#wire/vm-snapshot-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
 type Peers = Pick<PeerConnections, "client" | "transferClient">;
@@ -49,14 +50,14 @@ export function createClusterMachines({ local, peers, locate }: ClusterMachinesO
       const address = locate(vmId);
       if (address === undefined) return local.listSnapshots(vmId);
       const { listSnapshots } = peers.client(MachineService, address);
-      return (await translateRpcErrors(() => listSnapshots({ vmId }))).snapshots.map(vmSnapshotFromMessage);
+      return (await translateRpcErrors(() => listSnapshots({ vmId }))).snapshots.map(vmSnapshotMapping.fromWire);
     },
     async changeSnapshots(vmId, change) {
       const address = locate(vmId);
       if (address === undefined) return local.changeSnapshots(vmId, change);
       const { changeSnapshots } = peers.transferClient(MachineService, address);
       const response = await translateRpcErrors(() => changeSnapshots({ vmId, ...change }));
-      return vmSnapshotFromMessage(response.snapshot);
+      return readPart(vmSnapshotMapping, response.snapshot);
     },
   };
 }

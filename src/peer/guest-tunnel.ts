@@ -10,8 +10,8 @@ import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
-import { savedMachineToMessage } from "#wire/template-codec.ts";
 import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
+import { savedMachineMapping } from "#wire/template-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 import { acceptTunnels, formatGreeting, readGreeting, type TunnelListener } from "./tunnel.ts";
 
@@ -29,7 +29,7 @@ export function createPeerNodes(peers: PeerConnections): PeerNodes {
       const request = {
         vmId,
         epoch: BigInt(epoch),
-        machine: savedMachineToMessage(machine),
+        machine: savedMachineMapping.toWire(machine),
         bootMs: Math.round(bootMs),
       };
       const { receiveGuest } = peers.transferClient(MachineService, toAddress);

@@ -4,7 +4,7 @@ import { MachineService, type ReadTraceResponse } from "#gen/api/blixard/node/v1
 import { forEachConcurrently } from "#base/concurrency.ts";
 import type { Node } from "#model/cluster/node.ts";
 import type { TraceQuery, TraceSummary } from "#model/telemetry/trace-search.ts";
-import { projectsToMessage, traceSummaryFromMessage } from "#wire/span-message.ts";
+import { projectsToMessage, traceSummaryMapping } from "#wire/span-message.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
 export interface OtherTraces {
@@ -50,7 +50,7 @@ export function createOtherTraces(
     search: (query, signal) =>
       askAll(signal, async (client, options) => {
         const { traces } = await client.findTraces({ ...query, projects: projectsToMessage(query.projects) }, options);
-        return traces.map(traceSummaryFromMessage);
+        return traces.map(traceSummaryMapping.fromWire);
       }),
   };
 }

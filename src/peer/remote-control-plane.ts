@@ -4,21 +4,20 @@ import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
 import type { ControlPlaneService, WatchAssignmentsResponse } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
 import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Tracing } from "#telemetry/port.ts";
-import { assignmentFromMessage } from "#wire/assignment-codec.ts";
 import { scrubToMessage } from "#wire/disk-copy-codec.ts";
-import { imageRecordFromMessage } from "#wire/image-codec.ts";
 import { timeToMessage, traceContextToMessage } from "#wire/common-codec.ts";
-import { leaseGrantFromMessage } from "#wire/lease-grant-message.ts";
-import { registrationToMessage } from "#wire/node-codec.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
-import { vmStatusRecordFromMessage, vmStatusRecordToMessage } from "#wire/vm-status-codec.ts";
-import { streamRequests } from "./request-stream.ts";
 import type { DeliveredObject } from "#kinds/delivered-object.ts";
+import { assignmentMapping } from "#wire/vm-codec.ts";
+import { imageMapping } from "#wire/image-codec.ts";
+import { leaseGrantMapping, registrationMapping } from "#wire/node-codec.ts";
+import { readPart } from "#wire/mapping.ts";
+import { vmStatusMapping } from "#wire/vm-status-codec.ts";
+import { streamRequests } from "./request-stream.ts";
 
 export interface RemoteControlPlaneOptions {
   readonly client: Client<typeof ControlPlaneService>;
@@ -38,16 +37,16 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
   return {
     register: (registration, fenced, absenceMs = 0) =>
       translateRpcErrors(async () => {
-        const message = registrationToMessage({ ...registration, fenced });
+        const message = registrationMapping.toWire({ ...registration, fenced });
         const { grant } = await client.registerNode({
           instanceId,
           registration: message,
           absenceMs: BigInt(absenceMs),
         });
-        return leaseGrantFromMessage(grant);
+        return readPart(leaseGrantMapping, grant);
       }),
     heartbeat: (leaseId) =>
-      translateRpcErrors(async () => leaseGrantFromMessage((await renewLease({ leaseId })).grant)),
+      translateRpcErrors(async () => readPart(leaseGrantMapping, (await renewLease({ leaseId })).grant)),
     async *watchAssignments(signal) {
       try {
         yield* toEvents(client.watchAssignments({}, { signal, timeoutMs: 0 }));
@@ -57,7 +56,7 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
     },
     reportStatus: ({ status, sequence }, signal) =>
       translateRpcErrors(async () => {
-        const record = vmStatusRecordToMessage({ ...status, order: { instanceId, sequence } });
+        const record = vmStatusMapping.toWire({ ...status, order: { instanceId, sequence } });
         const stored = reportStatus({ status: record, trace: traceContextToMessage(tracing.active()) });
         const { error, errorMessage } = await unlessAborted(stored, signal);
         if (error === undefined) return;
@@ -72,8 +71,7 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
       translateRpcErrors(async () => {
         const endReason = change.kind === "ended" ? change.reason : "";
         const failed = change.kind === "ended" && change.hasFailed === true;
-        const scrub =
-          change.kind === "scrubbed" ? scrubToMessage({ ...change, timeMs: change.requestTimeMs }) : undefined;
+        const scrub = change.kind === "scrubbed" ? scrubToMessage(change) : undefined;
         return (await client.changeDiskCopy({ vmId, epoch: BigInt(change.epoch), endReason, failed, scrub })).accepted;
       }),
     changeVolume: (change) =>
@@ -89,8 +87,7 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
     resolveImage: (name) =>
       translateRpcErrors(async () => {
         const { image } = await client.resolveImage({ name });
-        if (image === undefined) throw new BlixardError("INTERNAL", "the server's response has no image");
-        return imageRecordFromMessage(image);
+        return readPart(imageMapping, image);
       }),
     listImageDeletions: () =>
       translateRpcErrors(async () =>
@@ -104,7 +101,7 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
       translateRpcErrors(async () => {
         const images = [];
         for await (const { image } of client.listImages({})) {
-          if (image !== undefined) images.push(imageRecordFromMessage(image));
+          if (image !== undefined) images.push(imageMapping.fromWire(image));
         }
         return images;
       }),
@@ -117,7 +114,8 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
           for (const { kind, id, value } of objects) parts.push({ kind, id, value: value && Uint8Array.from(value) });
           if (!complete) continue;
           yield { isSnapshot, objects: parts };
-          [isSnapshot, parts] = [false, []];
+          isSnapshot = false;
+          parts = [];
         }
       } catch (error) {
         throw fromRpcError(error);
@@ -150,15 +148,15 @@ async function* toEvents(responses: AsyncIterable<WatchAssignmentsResponse>): As
   for await (const { event } of responses) {
     switch (event.case) {
       case "snapshot":
-        assignments.push(...event.value.assignments.map((assignment) => assignmentFromMessage(assignment)));
-        statuses.push(...event.value.statuses.map(vmStatusRecordFromMessage));
+        assignments.push(...event.value.assignments.map(assignmentMapping.fromWire));
+        statuses.push(...event.value.statuses.map(vmStatusMapping.fromWire));
         if (!event.value.complete) break;
         yield { kind: "snapshot", assignments, statuses };
         assignments = [];
         statuses = [];
         break;
       case "assigned":
-        yield { kind: "assigned", assignment: assignmentFromMessage(event.value) };
+        yield { kind: "assigned", assignment: assignmentMapping.fromWire(event.value) };
         break;
       case "withdrawn":
         yield { kind: "withdrawn", vmId: event.value };

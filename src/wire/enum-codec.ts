@@ -1,95 +1,40 @@
 /** Converts between string unions in the model and protobuf enums. */
-import {
-  DesiredVmState as DesiredVmStateEnum,
-  ReadinessSource,
-  SnapshotGuest as SnapshotGuestEnum,
-  VmState as VmStateEnum,
-} from "#gen/api/blixard/v1/vm_pb.ts";
+import { DiskFirmware, DiskFormat, ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
 import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import {
-  DiskFirmware as DiskFirmwareEnum,
-  DiskFormat as DiskFormatEnum,
-  ImageFileRole as ImageFileRoleEnum,
-} from "#gen/api/blixard/v1/image_pb.ts";
-import { grantsOf, type TokenRole } from "#model/access/access.ts";
-import type { DiskFirmware, DiskFormat, ImageFileRole } from "#model/image/image.ts";
-import type { DesiredVmState, ReadinessSource as ReadinessWord, VmState } from "#model/vm/vm.ts";
-import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
-import { allRights, type Grants, type UserRole, userRoles } from "#model/access/principal.ts";
+import { DesiredVmState, ReadinessSource, SnapshotGuest, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { grantsOf } from "#model/access/access.ts";
+import { allRights, type Grants, type UserRole } from "#model/access/principal.ts";
+import { type Codec, orElse, type PartialCodec } from "./field-rules.ts";
 
-export interface EnumCodec<Word extends string, Wire extends number> {
-  toWire(word: Word): Wire;
-  /** Undefined for unspecified values and those of newer versions. */
-  fromWire(wire: number): Word | undefined;
+type WordOf<Enum> = Lowercase<Exclude<keyof Enum & string, "UNSPECIFIED">>;
+type EnumCodec<Enum> = PartialCodec<WordOf<Enum>, number, Enum[keyof Enum]>;
+
+/** The model's words are the names of the values in lower case. */
+export function createEnumCodec<const Enum extends Record<string, number>>(values: Enum): EnumCodec<Enum> {
+  const named = Object.entries(values).filter(([name]) => name !== "UNSPECIFIED");
+  const numbers = new Map(named.map(([name, number]) => [name.toLowerCase(), number]));
+  const words = new Map(named.map(([name, number]) => [number, name.toLowerCase() as WordOf<Enum>]));
+  return { toWire: (word) => numbers.get(word) as Enum[keyof Enum], fromWire: (wire) => words.get(wire) };
 }
 
-export const vmStateCodec = createEnumCodec<VmState, VmStateEnum>({
-  pending: VmStateEnum.PENDING,
-  scheduled: VmStateEnum.SCHEDULED,
-  preparing: VmStateEnum.PREPARING,
-  starting: VmStateEnum.STARTING,
-  running: VmStateEnum.RUNNING,
-  stopping: VmStateEnum.STOPPING,
-  stopped: VmStateEnum.STOPPED,
-  paused: VmStateEnum.PAUSED,
-  migrating: VmStateEnum.MIGRATING,
-  failed: VmStateEnum.FAILED,
-  lost: VmStateEnum.LOST,
-});
+export const vmStateCodec = createEnumCodec(VmState);
+export const desiredVmStateCodec = createEnumCodec(DesiredVmState);
+export const readinessCodec = createEnumCodec(ReadinessSource);
+export const snapshotGuestCodec = createEnumCodec(SnapshotGuest);
+export const imageFileRoleCodec = createEnumCodec(ImageFileRole);
+export const diskFormatCodec = createEnumCodec(DiskFormat);
+export const diskFirmwareCodec = createEnumCodec(DiskFirmware);
 
-export const desiredVmStateCodec = createEnumCodec<DesiredVmState, DesiredVmStateEnum>({
-  running: DesiredVmStateEnum.RUNNING,
-  stopped: DesiredVmStateEnum.STOPPED,
-  paused: DesiredVmStateEnum.PAUSED,
-  deleted: DesiredVmStateEnum.DELETED,
-});
+const { NODE, VIEWER, OPERATOR, ADMIN } = CallerRole;
+export const tokenRoleCodec = createEnumCodec({ NODE, VIEWER, OPERATOR, ADMIN });
 
-export const readinessCodec = createEnumCodec<ReadinessWord, ReadinessSource>({
-  guest: ReadinessSource.GUEST,
-  ssh: ReadinessSource.SSH,
-  qemu_agent: ReadinessSource.QEMU_AGENT,
-  port: ReadinessSource.PORT,
-  hypervisor: ReadinessSource.HYPERVISOR,
-});
+/** A role of a newer version allows only reading. */
+export const userRoleCodec = orElse(createEnumCodec({ VIEWER, OPERATOR, ADMIN }), "viewer");
 
-export const snapshotGuestCodec = createEnumCodec<SnapshotGuest, SnapshotGuestEnum>({
-  stopped: SnapshotGuestEnum.STOPPED,
-  running: SnapshotGuestEnum.RUNNING,
-  frozen: SnapshotGuestEnum.FROZEN,
-});
-
-export const imageFileRoleCodec = createEnumCodec<ImageFileRole, ImageFileRoleEnum>({
-  kernel: ImageFileRoleEnum.KERNEL,
-  initrd: ImageFileRoleEnum.INITRD,
-  disk: ImageFileRoleEnum.DISK,
-  memory: ImageFileRoleEnum.MEMORY,
-  devices: ImageFileRoleEnum.DEVICES,
-});
-
-export const diskFormatCodec = createEnumCodec<DiskFormat, DiskFormatEnum>({
-  raw: DiskFormatEnum.RAW,
-  qcow2: DiskFormatEnum.QCOW2,
-});
-
-export const diskFirmwareCodec = createEnumCodec<DiskFirmware, DiskFirmwareEnum>({
-  bios: DiskFirmwareEnum.BIOS,
-  uefi: DiskFirmwareEnum.UEFI,
-});
-
-export const tokenRoleCodec = createEnumCodec<TokenRole, CallerRole>({
-  node: CallerRole.NODE,
-  viewer: CallerRole.VIEWER,
-  operator: CallerRole.OPERATOR,
-  admin: CallerRole.ADMIN,
-});
-
-function createEnumCodec<Word extends string, Wire extends number>(
-  table: Readonly<Record<Word, Wire>>,
-): EnumCodec<Word, Wire> {
-  const words = new Map<number, Word>();
-  for (const word in table) words.set(table[word], word);
-  return { toWire: (word) => table[word], fromWire: (wire) => words.get(wire) };
-}
+export const projectRolesCodec: Codec<ReadonlyMap<string, UserRole>, GrantsMessage["projects"]> = {
+  toWire: (roles) => Object.fromEntries([...roles].map(([project, role]) => [project, userRoleCodec.toWire(role)])),
+  fromWire: (roles) => new Map(Object.entries(roles).map(([project, role]) => [project, userRoleCodec.fromWire(role)])),
+};
 
 interface GrantsMessage {
   readonly role: CallerRole;
@@ -97,21 +42,19 @@ interface GrantsMessage {
   readonly rights: readonly string[];
 }
 
-/** Roles of a newer version allow only reading, and its rights nothing. */
+/** Rights of a newer version allow nothing. */
 export function grantsFromMessage({ role, projects, rights }: GrantsMessage): Grants {
-  const userRoleOf = (wire: CallerRole): UserRole =>
-    userRoles.find((each) => each === tokenRoleCodec.fromWire(wire)) ?? "viewer";
   return grantsOf({
-    role: role === CallerRole.UNSPECIFIED ? undefined : userRoleOf(role),
-    projects: new Map(Object.entries(projects).map(([project, wire]) => [project, userRoleOf(wire)])),
+    role: role === CallerRole.UNSPECIFIED ? undefined : userRoleCodec.fromWire(role),
+    projects: projectRolesCodec.fromWire(projects),
     rights: allRights.filter((right) => rights.includes(right)),
   });
 }
 
 export function grantsToMessage({ role, projects = new Map(), rights = [] }: Grants) {
   return {
-    role: role === undefined ? CallerRole.UNSPECIFIED : tokenRoleCodec.toWire(role),
-    projects: Object.fromEntries([...projects].map(([project, each]) => [project, tokenRoleCodec.toWire(each)])),
+    role: role === undefined ? CallerRole.UNSPECIFIED : userRoleCodec.toWire(role),
+    projects: projectRolesCodec.toWire(projects),
     rights: [...rights],
   };
 }

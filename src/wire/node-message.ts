@@ -1,54 +1,57 @@
-/** Converts a node to the API's message. */
+/** Converts a node, its tasks and its control loops to the API's messages. */
 import { create } from "@bufbuild/protobuf";
-import { timestampFromMs } from "@bufbuild/protobuf/wkt";
-import {
-  type FailingTask,
-  FailingTaskSchema,
-  NodeSchema,
-  NodeState,
-  type Node as NodeMessage,
-} from "#gen/api/blixard/v1/node_pb.ts";
+import { FailingTaskSchema, type Node as NodeMessage, NodeSchema, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import type { TaskFailure } from "#base/tasks.ts";
-import { hasStopped, type Node, type NodeAllocation } from "#model/cluster/node.ts";
-import { durationToMessage, resourcesToMessage } from "./common-codec.ts";
-import { publicFieldsOf } from "./node-codec.ts";
+import type { LoopPass } from "#model/cluster/loop-pass.ts";
+import { hasStopped, type Node, type NodeAllocation, type NodeResources } from "#model/cluster/node.ts";
+import { ControlLoopSchema } from "#gen/api/blixard/v1/cluster_pb.ts";
+import { mapModel } from "./mapping.ts";
+import { resourcesMapping } from "./node-codec.ts";
 
-/** Undefined: unknown. */
+/** A value is undefined until it has been measured. */
 export interface MeasuredNode {
   readonly roundTripMs?: number | undefined;
   readonly clockOffsetMs?: number | undefined;
 }
 
-export function nodeToMessage(
-  node: Node,
-  allocation: NodeAllocation,
-  { roundTripMs, clockOffsetMs }: MeasuredNode = {},
-): NodeMessage {
-  return create(NodeSchema, {
-    ...publicFieldsOf(node),
+interface ShownNode
+  extends Node, MeasuredNode, Pick<NodeMessage, "state" | "schedulable" | "vmCount" | "stoppedVmCount"> {
+  readonly allocated: NodeResources;
+  readonly allocatedToStopped: NodeResources;
+  readonly neverServer?: boolean;
+}
+
+const shownNodeToMessage = mapModel<ShownNode>().oneWayTo(NodeSchema, {
+  capacity: resourcesMapping,
+  allocated: resourcesMapping,
+  allocatedToStopped: resourcesMapping,
+  roundTripTime: { property: "roundTripMs" },
+});
+
+export function nodeToMessage(node: Node, allocation: NodeAllocation, measured: MeasuredNode = {}): NodeMessage {
+  return shownNodeToMessage({
+    ...node,
+    ...measured,
+    // The processor would make a list much larger, so only the response about one node has it.
+    processor: undefined,
     state: node.alive ? (hasStopped(node) ? NodeState.STOPPED : NodeState.READY) : NodeState.DOWN,
     schedulable: !node.cordoned,
-    draining: node.draining,
-    removed: node.removed,
-    allocated: resourcesToMessage(allocation),
+    allocated: allocation,
     vmCount: allocation.vmCount,
-    allocatedToStopped: resourcesToMessage(allocation.stopped),
+    allocatedToStopped: allocation.stopped,
     stoppedVmCount: allocation.stopped.vmCount,
-    ...(roundTripMs === undefined ? {} : { roundTripTime: durationToMessage(roundTripMs) }),
-    ...(clockOffsetMs === undefined ? {} : { clockOffset: durationToMessage(clockOffsetMs) }),
   });
 }
 
-/** Only its name is known. */
+/** Only the name of a joining node is known. */
 export function joiningNodeToMessage(id: string): NodeMessage {
   return create(NodeSchema, { id, state: NodeState.JOINING });
 }
 
-export function taskToMessage(failure: TaskFailure): FailingTask {
-  const { name, vmId = "", subject = "", failures, code: errorCode, message: error, timeMs, retryTimeMs } = failure;
-  const times = {
-    errorTime: timestampFromMs(Math.round(timeMs)),
-    retryTime: retryTimeMs === undefined ? undefined : timestampFromMs(Math.round(retryTimeMs)),
-  };
-  return create(FailingTaskSchema, { name, vmId, subject, failures, errorCode, error, ...times });
-}
+export const taskToMessage = mapModel<TaskFailure>().oneWayTo(FailingTaskSchema, {
+  errorCode: { property: "code" },
+  error: { property: "message" },
+  errorTime: { property: "timeMs" },
+});
+
+export const loopToMessage = mapModel<LoopPass>().oneWayTo(ControlLoopSchema);

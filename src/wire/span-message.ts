@@ -1,27 +1,20 @@
 /** Converts finished spans, and searches for traces, between model and the API's messages. */
 import { create } from "@bufbuild/protobuf";
 import {
-  SpanKind as SpanKindEnum,
-  SpanSchema,
   type AttributeValue as AttributeValueMessage,
   type RecordSpansRequest,
   type Span as SpanMessage,
-  type TraceSummary as TraceSummaryMessage,
+  SpanKind,
+  SpanSchema,
   TraceSummarySchema,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import type { TraceQuery, TraceSummary } from "#model/telemetry/trace-search.ts";
-import type { RecordedSpan, SpanAttributes, SpanAttributeValue, SpanKind } from "#model/telemetry/recorded-span.ts";
+import type { RecordedSpan, SpanAttributes, SpanAttributeValue } from "#model/telemetry/recorded-span.ts";
+import { type Codec, orElse } from "./field-rules.ts";
+import { createEnumCodec } from "./enum-codec.ts";
+import { mapModel } from "./mapping.ts";
 
-const kinds: Readonly<Record<SpanKind, SpanKindEnum>> = {
-  internal: SpanKindEnum.INTERNAL,
-  server: SpanKindEnum.SERVER,
-  client: SpanKindEnum.CLIENT,
-  producer: SpanKindEnum.PRODUCER,
-  consumer: SpanKindEnum.CONSUMER,
-};
-const wordsByKind = new Map<SpanKindEnum, SpanKind>(
-  Object.entries(kinds).map(([word, kind]) => [kind, word as SpanKind]),
-);
+const kindCodec = orElse(createEnumCodec(SpanKind), "internal");
 const RELATION = "blixard.link.relation";
 
 /** @param exported whether the trace is exported over OTLP */
@@ -31,7 +24,7 @@ export function spanToMessage(span: RecordedSpan, exported: boolean): SpanMessag
     spanId: span.spanId,
     parentSpanId: span.parentSpanId ?? "",
     name: span.name,
-    kind: kinds[span.kind],
+    kind: kindCodec.toWire(span.kind),
     startTimeUnixNano: span.startUnixNano,
     endTimeUnixNano: span.endUnixNano,
     attributes: Object.fromEntries(
@@ -46,23 +39,17 @@ export function spanToMessage(span: RecordedSpan, exported: boolean): SpanMessag
   });
 }
 
-export function traceSummaryToMessage(summary: TraceSummary): TraceSummaryMessage {
-  const { startTimeMs, endTimeMs, isFailed, isOfApplication, ...same } = summary;
-  const nanoOf = (timeMs: number): bigint => BigInt(Math.round(timeMs * 1000)) * 1000n;
-  const times = { startTimeUnixNano: nanoOf(startTimeMs), endTimeUnixNano: nanoOf(endTimeMs) };
-  return create(TraceSummarySchema, { ...same, ...times, failed: isFailed, application: isOfApplication });
-}
+const nanosecondsCodec: Codec<number, bigint> = {
+  toWire: (timeMs) => BigInt(Math.round(timeMs * 1000)) * 1000n,
+  fromWire: (nanoseconds) => Number(nanoseconds) / 1e6,
+};
 
-export function traceSummaryFromMessage(message: TraceSummaryMessage): TraceSummary {
-  const { traceId, project, name, service, vmId, vmName, spans, failed, application } = message;
-  return {
-    ...{ traceId, project, name, service, vmId, vmName, spans },
-    startTimeMs: Number(message.startTimeUnixNano) / 1e6,
-    endTimeMs: Number(message.endTimeUnixNano) / 1e6,
-    isFailed: failed,
-    isOfApplication: application,
-  };
-}
+export const traceSummaryMapping = mapModel<TraceSummary>().to(TraceSummarySchema, {
+  startTimeUnixNano: { property: "startTimeMs", ...nanosecondsCodec },
+  endTimeUnixNano: { property: "endTimeMs", ...nanosecondsCodec },
+  failed: { property: "isFailed" },
+  application: { property: "isOfApplication" },
+});
 
 export function projectsToMessage(projects: TraceQuery["projects"]): { all: boolean; names: string[] } {
   return { all: projects === undefined, names: [...(projects ?? [])] };
@@ -84,7 +71,7 @@ function spanFromMessage(message: SpanMessage, resource: SpanAttributes): Record
     spanId: message.spanId,
     ...(message.parentSpanId === "" ? {} : { parentSpanId: message.parentSpanId }),
     name: message.name,
-    kind: wordsByKind.get(message.kind) ?? "internal",
+    kind: kindCodec.fromWire(message.kind),
     startUnixNano: message.startTimeUnixNano,
     endUnixNano: message.endTimeUnixNano,
     status: message.error ? { code: "error", message: message.statusMessage } : { code: "unset" },

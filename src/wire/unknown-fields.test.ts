@@ -1,14 +1,19 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
-import { SetAsideDisksRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import { olderDisksToMessage, setAsideFromRecord, setAsideToRecord } from "./older-disks-codec.ts";
+import { test } from "node:test";
+import { VmRecordSchema, VmSettingsRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
+import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
+
+const $unknown = [{ no: 99, wireType: 0, data: Uint8Array.of(1) }];
+const pending = keepUnknown({}, { ...create(VmSettingsRecordSchema), $unknown });
 
 test("fields of a newer version return to their message, and never get into one of another type", () => {
-  const reported = create(SetAsideDisksRecordSchema, { epoch: 9n });
-  reported.$unknown = [{ no: 99, wireType: 0, data: Uint8Array.of(1) }];
-  const disks = setAsideFromRecord(reported);
-  assert.deepEqual(setAsideToRecord({ ...disks, hasRun: true }).$unknown, reported.$unknown);
-  const older = { ...disks, nodeId: "node-1", timeMs: 0, reason: "", isUnknown: true };
-  assert.equal(olderDisksToMessage(older).$unknown, undefined);
+  assert.deepEqual(restoreUnknown({ ...pending }, create(VmSettingsRecordSchema)).$unknown, $unknown);
+  assert.equal(restoreUnknown({ ...pending }, create(VmRecordSchema)).$unknown, undefined);
+});
+
+test("a record keeps its own unknown fields when another value is spread into it", () => {
+  const own = [{ no: 98, wireType: 0, data: Uint8Array.of(2) }];
+  const intent = keepUnknown({}, { ...create(VmRecordSchema), $unknown: own });
+  assert.deepEqual(restoreUnknown({ ...intent, ...pending }, create(VmRecordSchema)).$unknown, own);
 });

@@ -1,41 +1,49 @@
 /** Converts a VM to the API's message. */
 import { create } from "@bufbuild/protobuf";
 import {
-  type VmDiskCopy as VmDiskCopyMessage,
-  VmDiskCopySchema,
-  type VmMigration as VmMigrationMessage,
-  VmMigrationSchema,
-  VmSchema,
   type Vm as VmMessage,
+  VmDiskCopySchema,
+  VmMigrationSchema,
+  VmMoveSchema,
+  VmOperationSchema,
+  VmSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
-import { type Change, ChangeSchema, type Metadata, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { ChangeSchema, type Metadata, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import type { VmDiskCopy, VmMigration } from "#model/vm/vm-placement.ts";
+import type { VmDiskCopy, VmMigration, VmMove } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent, VmOperation } from "#model/vm/vm.ts";
 import { requestFieldName } from "#model/vm/vm-fields.ts";
 import { isBeingDeleted, needsStop } from "#model/vm/vm-intent.ts";
 import { differingFields, findRootChange } from "#model/vm/vm-update.ts";
-import { timeToMessage, traceContextToMessage } from "./common-codec.ts";
-import { desiredVmStateCodec } from "./enum-codec.ts";
 import { creationOf, statusWithHistory } from "#model/vm/vm-history.ts";
-import { moveToMessage } from "./vm-move-codec.ts";
-import { vmOperationToMessage } from "./vm-operation-codec.ts";
+import { olderDisksOf } from "#model/vm/older-disks.ts";
+import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
+import { timeToMessage, traceCodec } from "./common-codec.ts";
+import { desiredVmStateCodec } from "./enum-codec.ts";
 import { vmSpecToReply } from "./vm-spec-codec.ts";
 import { vmStatusToMessage } from "./vm-status-codec.ts";
-import { olderDisksOf } from "#model/vm/older-disks.ts";
-import { scrubToMessage } from "./disk-copy-codec.ts";
-import { olderDisksToMessage } from "./older-disks-codec.ts";
-import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
+import { mapModel } from "./mapping.ts";
+import { olderDisksMapping } from "./vm-codec.ts";
+
+/** Baggage belongs to its caller and is not shown to others. */
+const trace = { toWire: (context: TraceContext) => traceCodec.toWire({ ...context, baggage: "" }) };
+
+const operationToMessage = mapModel<VmOperation>().oneWayTo(VmOperationSchema, { trace });
+const changeToMessage = mapModel<VmOperation>().oneWayTo(ChangeSchema, { trace });
+const moveToMessage = mapModel<VmMove>().oneWayTo(VmMoveSchema, { trace });
+const migrationToMessage = mapModel<VmMigration>().oneWayTo(VmMigrationSchema, { trace });
+const diskCopyToMessage = mapModel<VmDiskCopy>().oneWayTo(VmDiskCopySchema, { nodeId: { property: "toNodeId" } });
 
 export function vmToMessage(vm: Vm): VmMessage {
   return Object.assign(listedVmToMessage(vm), { metadata: metadataOf(vm.intent) });
 }
 
-/** Without the metadata, which repeats other fields and would make a list much larger. */
+/** Omits the metadata, which repeats other fields and would make a list much larger. */
 export function listedVmToMessage({ intent, placement, status }: Vm): VmMessage {
   const { move, migration, diskCopy } = placement ?? {};
-  const refusals = status.state === "pending" ? (placement?.refusals ?? []) : [];
-  const shown = vmStatusToMessage(statusWithHistory({ intent, placement, status }), refusals);
+  const current = statusWithHistory({ intent, placement, status });
+  const isWaiting = status.state === "pending" && placement !== undefined;
+  const shown = vmStatusToMessage(isWaiting ? { ...current, refusals: placement.refusals } : current);
   return create(VmSchema, {
     id: intent.id,
     project: intent.project,
@@ -46,14 +54,14 @@ export function listedVmToMessage({ intent, placement, status }: Vm): VmMessage 
     createTime: timeToMessage(intent.createTimeMs),
     // The time is that of the last state that the node has reported, not that of its loss.
     status: status.state === "lost" ? { ...shown, stateTime: undefined } : shown,
-    origin: traceContextToMessage(withoutBaggage(intent.origin)),
-    operations: intent.operations.map((each) => vmOperationToMessage({ ...each, trace: withoutBaggage(each.trace) })),
-    lastMove: move && moveToMessage({ ...move, trace: withoutBaggage(move.trace) }),
+    origin: intent.origin && trace.toWire(intent.origin),
+    operations: intent.operations.map(operationToMessage),
+    lastMove: move && moveToMessage(move),
     imageDiskBytes: BigInt(intent.imageDiskBytes),
     migration: migration && migrationToMessage(migration),
     address: intent.networkAddress?.address ?? "",
     diskCopy: diskCopy && diskCopyToMessage(diskCopy),
-    olderDisks: olderDisksOf(placement).map(olderDisksToMessage),
+    olderDisks: olderDisksOf(placement).map(olderDisksMapping.toWire),
     pending: pendingToMessage(intent),
     volumesSettled: areVolumesSettled(intent.spec, status),
   });
@@ -63,17 +71,9 @@ function metadataOf(intent: VmIntent): Metadata {
   const { id, name, project, spec, operations, updateCount = 0, appliedFrom = "" } = intent;
   const generation = intent.generation + updateCount;
   const creation = creationOf(intent);
-  const [created, updated] = [changeOf(creation), changeOf(operations[0] ?? creation)];
+  const created = changeToMessage(creation);
+  const updated = changeToMessage(operations[0] ?? creation);
   return create(MetadataSchema, { id, name, project, generation, labels: spec.labels, created, updated, appliedFrom });
-}
-
-function changeOf({ operationId, timeMs, caller, trace }: VmOperation): Change {
-  return create(ChangeSchema, {
-    operationId,
-    caller,
-    time: timeToMessage(timeMs),
-    trace: traceContextToMessage(withoutBaggage(trace)),
-  });
 }
 
 function pendingToMessage(intent: VmIntent) {
@@ -88,43 +88,11 @@ function pendingToMessage(intent: VmIntent) {
   );
 }
 
-function migrationToMessage({ toNodeId, timeMs, trace, failure }: VmMigration): VmMigrationMessage {
-  const context = traceContextToMessage(withoutBaggage(trace));
-  return create(VmMigrationSchema, { toNodeId, time: timeToMessage(timeMs), failure, trace: context });
-}
-
-function diskCopyToMessage({
-  toNodeId: nodeId,
-  state,
-  timeMs,
-  reason,
-  retryTimeMs,
-  ...copy
-}: VmDiskCopy): VmDiskCopyMessage {
-  const retryTime = retryTimeMs === undefined ? undefined : timeToMessage(retryTimeMs);
-  const scrub = copy.scrub && scrubToMessage(copy.scrub);
-  const scrubRequestTime = copy.scrubRequestTimeMs === undefined ? undefined : timeToMessage(copy.scrubRequestTimeMs);
-  return create(VmDiskCopySchema, {
-    nodeId,
-    state,
-    time: timeToMessage(timeMs),
-    reason,
-    retryTime,
-    scrub,
-    scrubRequestTime,
-  });
-}
-
-/** Baggage belongs to its caller and is not shown to others. */
-function withoutBaggage(context: TraceContext | undefined): TraceContext | undefined {
-  return context && { ...context, baggage: "" };
-}
-
-// Size of a typical VM message, without operations.
+// A typical message has this size without its operations.
 const BASE_BYTES = 490;
 const OPERATION_BYTES = 200;
 
-/** Estimates the size of the message in a list without creating it. Rather too large than too small. */
+/** Estimates the size of the message in a list without creating it. It errs on the large side. */
 export function estimateVmBytes({ intent, placement, status }: Vm): number {
   const { spec } = intent;
   let bytes = BASE_BYTES + intent.operations.length * OPERATION_BYTES;

@@ -2,128 +2,81 @@
 import { create } from "@bufbuild/protobuf";
 import {
   BridgeNetworkSchema,
-  VmNetworkSchema,
-  type VmNetwork as NetworkMessage,
   NoNetworkSchema,
   PrivateNetworkSchema,
-  PublishedPortSchema,
   type PublishedPort as PublishedPortMessage,
+  PublishedPortSchema,
   UserNetworkSchema,
+  type VmNetwork as NetworkMessage,
+  VmNetworkSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { PublishedPort, VmNetwork } from "#model/vm/vm-network.ts";
-import type { PublishedPortInput, VmNetworkInput } from "#model/vm/vm-network.ts";
+import type { PublishedPort, PublishedPortInput, VmNetwork, VmNetworkInput } from "#model/vm/vm-network.ts";
+import { omitEmpty, oneOf, orElse, orUndefined, unchanged } from "./field-rules.ts";
+import { mapModel } from "./mapping.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 
-export function networkFromMessage(message: NetworkMessage | undefined): VmNetwork {
-  const kind = message?.kind;
-  switch (kind?.case) {
-    case "user": {
-      const network: VmNetwork = {
-        kind: "user",
-        ports: kind.value.ports.map(publishedPortFromMessage),
-        egress: kind.value.egress,
-        ...(kind.value.egressRanges.length > 0 && { egressRanges: kind.value.egressRanges }),
-      };
-      return keepNetworkUnknown(network, message, kind.value);
-    }
-    case "bridge": {
-      const { bridge, macAddress } = kind.value;
-      const network: VmNetwork = { kind: "bridge", bridge, macAddress: macAddress === "" ? undefined : macAddress };
-      return keepNetworkUnknown(network, message, kind.value);
-    }
-    case "private":
-      return keepNetworkUnknown({ kind: "private", network: kind.value.network }, message, kind.value);
-    default:
-      return message === undefined ? { kind: "none" } : keepNetworkUnknown({ kind: "none" }, message, kind?.value);
-  }
-}
+type Settings<Kind> = Omit<Extract<VmNetwork, { kind: Kind }>, "kind">;
 
-function keepNetworkUnknown(
-  network: VmNetwork,
-  message: NetworkMessage | undefined,
-  inner: Parameters<typeof keepUnknown>[1] | undefined,
-): VmNetwork {
-  const kept = inner === undefined ? network : keepUnknown(network, inner);
-  return message === undefined ? kept : keepUnknown(kept, message, "network");
+/** The API has already refused other protocols. */
+export const protocolCodec = orElse(oneOf(["tcp", "udp"]), "tcp");
+
+export const publishedPortMapping = mapModel<PublishedPort>().to(PublishedPortSchema, {
+  hostAddress: { ...unchanged<string>(), fromWire: (address: string) => address || "127.0.0.1" },
+  protocol: protocolCodec,
+});
+
+const noneMapping = mapModel<object>().to(NoNetworkSchema);
+const userMapping = mapModel<Settings<"user">>().to(UserNetworkSchema, {
+  ports: publishedPortMapping,
+  egressRanges: omitEmpty(),
+});
+const bridgeMapping = mapModel<Settings<"bridge">>().to(BridgeNetworkSchema, { macAddress: orUndefined() });
+const privateMapping = mapModel<Settings<"private">>().to(PrivateNetworkSchema);
+
+export function networkFromMessage(message: NetworkMessage = create(VmNetworkSchema)): VmNetwork {
+  return keepUnknown(kindFromMessage(message.kind), message);
 }
 
 export function networkToMessage(network: VmNetwork): NetworkMessage {
-  return restoreUnknown(network, create(VmNetworkSchema, { kind: networkKindToMessage(network) }), "network");
+  return restoreUnknown(network, create(VmNetworkSchema, { kind: kindToMessage(network) }));
 }
 
-function networkKindToMessage(network: VmNetwork): NetworkMessage["kind"] {
+function kindFromMessage({ case: kind, value }: NetworkMessage["kind"]): VmNetwork {
+  switch (kind) {
+    case "none":
+      return { kind, ...noneMapping.fromWire(value) };
+    case "user":
+      return { kind, ...userMapping.fromWire(value) };
+    case "bridge":
+      return { kind, ...bridgeMapping.fromWire(value) };
+    case "private":
+      return { kind, ...privateMapping.fromWire(value) };
+    case undefined:
+      return { kind: "none" };
+  }
+}
+
+function kindToMessage(network: VmNetwork): NetworkMessage["kind"] {
   switch (network.kind) {
     case "none":
-      return { case: "none", value: restoreUnknown(network, create(NoNetworkSchema)) };
-    case "user": {
-      const message = create(UserNetworkSchema, {
-        ports: network.ports.map(publishedPortToMessage),
-        egress: network.egress,
-        egressRanges: [...(network.egressRanges ?? [])],
-      });
-      return { case: "user", value: restoreUnknown(network, message) };
-    }
-    case "bridge": {
-      const message = create(BridgeNetworkSchema, {
-        bridge: network.bridge,
-        macAddress: network.macAddress ?? "",
-      });
-      return { case: "bridge", value: restoreUnknown(network, message) };
-    }
-    case "private": {
-      const message = create(PrivateNetworkSchema, { network: network.network });
-      return { case: "private", value: restoreUnknown(network, message) };
-    }
+      return { case: "none", value: noneMapping.toWire(network) };
+    case "user":
+      return { case: "user", value: userMapping.toWire(network) };
+    case "bridge":
+      return { case: "bridge", value: bridgeMapping.toWire(network) };
+    case "private":
+      return { case: "private", value: privateMapping.toWire(network) };
   }
 }
 
-export function publishedPortFromMessage(message: PublishedPortMessage): PublishedPort {
-  const port: PublishedPort = {
-    hostAddress: message.hostAddress === "" ? "127.0.0.1" : message.hostAddress,
-    hostPort: message.hostPort,
-    guestPort: message.guestPort,
-    // The API has already refused other values.
-    protocol: message.protocol === "udp" ? "udp" : "tcp",
-  };
-  return keepUnknown(port, message);
-}
-
-export function publishedPortToMessage(port: PublishedPort): PublishedPortMessage {
-  const { hostAddress, hostPort, guestPort, protocol } = port;
-  return restoreUnknown(port, create(PublishedPortSchema, { hostAddress, hostPort, guestPort, protocol }));
-}
-
-/** For requests, without validation, which is done by the model. */
+/** Reads the network of a request. Ports keep their absent and invalid values, which the model validates. */
 export function networkInputFromMessage(message: NetworkMessage | undefined): VmNetworkInput | undefined {
   const kind = message?.kind;
-  switch (kind?.case) {
-    case "none":
-      return { kind: "none" };
-    case "user":
-      return {
-        kind: "user",
-        egress: kind.value.egress,
-        ports: kind.value.ports.map(portInput),
-        ...(kind.value.egressRanges.length > 0 && { egressRanges: kind.value.egressRanges }),
-      };
-    case "bridge":
-      return { kind: "bridge", bridge: kind.value.bridge, macAddress: textOrAbsent(kind.value.macAddress) };
-    case "private":
-      return { kind: "private", network: kind.value.network };
-    default:
-      return undefined;
-  }
+  if (kind?.case === undefined) return undefined;
+  if (kind.case !== "user") return kindFromMessage(kind);
+  return { kind: "user", ...userMapping.fromWire(kind.value), ports: kind.value.ports.map(portInput) };
 }
 
-function portInput(port: PublishedPortMessage): PublishedPortInput {
-  return {
-    hostAddress: textOrAbsent(port.hostAddress),
-    hostPort: port.hostPort,
-    guestPort: port.guestPort,
-    protocol: textOrAbsent(port.protocol),
-  };
-}
-
-function textOrAbsent(text: string): string | undefined {
-  return text === "" ? undefined : text;
+function portInput({ hostAddress, hostPort, guestPort, protocol }: PublishedPortMessage): PublishedPortInput {
+  return { hostAddress: hostAddress || undefined, hostPort, guestPort, protocol: protocol || undefined };
 }

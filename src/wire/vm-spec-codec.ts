@@ -1,13 +1,12 @@
 /**
- * Converts a VM's spec between model and messages, field by field, as declared in `#model/vm-fields.ts`. An absent
+ * Converts a VM's spec between model and messages, field by field, as declared in `#model/vm/vm-fields.ts`. An absent
  * field always means the default from that table. Limits are checked by the model, not here.
  */
-import { create, type DescField, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { create, type DescField } from "@bufbuild/protobuf";
 import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 import {
   type Disk as DiskMessage,
   DiskSchema,
-  type DiskVolume as DiskVolumeMessage,
   DiskVolumeSchema,
   type VmNetwork as NetworkMessage,
   type VmSpec as VmSpecMessage,
@@ -26,8 +25,10 @@ import type { VmNetwork } from "#model/vm/vm-network.ts";
 import { decideVmSpec, type VmSpecInput, withoutSecrets } from "#model/vm/vm-spec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { networkFromMessage, networkInputFromMessage, networkToMessage } from "./vm-network-codec.ts";
+import { type Codec, omitEmpty, oneOf, orElse } from "./field-rules.ts";
+import { mapModel } from "./mapping.ts";
 
-/** Encoding for the API and the store. Absent fields have their defaults. */
+/** Encodes a spec for the API and the store. Absent fields have their defaults. */
 export function vmSpecToMessage(spec: { readonly [Name in VmFieldName]?: VmSpec[Name] | undefined }): VmSpecMessage {
   const message = create(VmSpecSchema);
   // The table determines both the name and the type of each field.
@@ -39,7 +40,7 @@ export function vmSpecToMessage(spec: { readonly [Name in VmFieldName]?: VmSpec[
   return restoreUnknown(spec, message);
 }
 
-/** For responses, which viewers can read. Omits what may contain secrets. */
+/** Omits what may contain secrets, because viewers can read responses. */
 export function vmSpecToReply(spec: VmSpec): VmSpecMessage {
   return vmSpecToMessage(withoutSecrets(spec));
 }
@@ -50,14 +51,7 @@ export function vmSpecFromMessage(message: VmSpecMessage): VmSpec {
   return keepUnknown(decideVmSpec(Object.fromEntries(values) as VmSpecValues, { imageHasDisk: false }), message);
 }
 
-/** For records that contain the encoded spec. */
-export function encodeVmSpec(spec: VmSpec): Uint8Array {
-  return toBinary(VmSpecSchema, vmSpecToMessage(spec));
-}
-
-export type DecodeVmSpec = (bytes: Uint8Array) => VmSpec;
-
-export const decodeVmSpec: DecodeVmSpec = (bytes) => vmSpecFromMessage(fromBinary(VmSpecSchema, bytes));
+export const vmSpecCodec: Codec<VmSpec, VmSpecMessage> = { toWire: vmSpecToMessage, fromWire: vmSpecFromMessage };
 
 /** Decodes a request's spec for validation: absent fields stay absent, and unknown values stay invalid. */
 export function vmSpecInputFromMessage(message: VmSpecMessage | undefined): VmSpecInput {
@@ -172,10 +166,10 @@ function diskFromMessage(message: DiskMessage): VmDisk {
     sizeBytes: Number(message.sizeBytes),
     kind: message.kind.case === "persistent" ? "persistent" : "ephemeral",
     ...(message.path !== "" && { path: message.path }),
-    ...(message.volume && { volume: volumeFromMessage(message.volume) }),
+    ...(message.volume && { volume: volumeMapping.fromWire(message.volume) }),
   };
   const kept = keepUnknown(disk, message);
-  return message.kind.value === undefined ? kept : keepUnknown(kept, message.kind.value, "kind");
+  return message.kind.value === undefined ? kept : keepUnknown(kept, message.kind.value);
 }
 
 function diskToMessage(disk: VmDisk): DiskMessage {
@@ -184,30 +178,20 @@ function diskToMessage(disk: VmDisk): DiskMessage {
     sizeBytes: BigInt(disk.sizeBytes),
     kind: { case: disk.kind, value: {} },
     path: disk.path ?? "",
-    volume: disk.volume && volumeToMessage(disk.volume),
+    volume: disk.volume && volumeMapping.toWire(disk.volume),
   });
-  if (message.kind.value !== undefined) restoreUnknown(disk, message.kind.value, "kind");
+  if (message.kind.value !== undefined) restoreUnknown(disk, message.kind.value);
   return restoreUnknown(disk, message);
 }
 
-/** For requests, without validation, which is done by the model. */
+/** Reads the disk of a request, which the model then validates. */
 function diskInputFromMessage(disk: DiskMessage): VmDiskInput {
   const { name, sizeBytes, kind, path, volume } = disk;
   return { name, sizeBytes, kind: kind.case, ...(path !== "" && { path }), ...(volume && { volume }) };
 }
 
-function volumeFromMessage(message: DiskVolumeMessage): DiskVolume {
-  const { id, slot, copies } = message;
+const volumeMapping = mapModel<DiskVolume>().to(DiskVolumeSchema, {
   // In a state of a newer version, no guest starts and nothing is done to the file.
-  const state = diskVolumeStates.find((known) => known === message.state) ?? "waiting";
-  const [version, timeMs] = [Number(message.version), Number(message.timeMs)];
-  const lacking = message.lackingEpochs.length > 0 && { lackingEpochs: message.lackingEpochs };
-  return keepUnknown({ id, slot, copies, state, version, timeMs, ...lacking }, message);
-}
-
-function volumeToMessage(volume: DiskVolume): DiskVolumeMessage {
-  const { id, slot, copies, state } = volume;
-  const [version, timeMs] = [BigInt(volume.version), BigInt(volume.timeMs)];
-  const lackingEpochs = [...(volume.lackingEpochs ?? [])];
-  return restoreUnknown(volume, create(DiskVolumeSchema, { id, slot, copies, state, version, timeMs, lackingEpochs }));
-}
+  state: orElse(oneOf(diskVolumeStates), "waiting"),
+  lackingEpochs: omitEmpty(),
+});

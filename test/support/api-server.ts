@@ -4,11 +4,11 @@ import { randomUUID, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import {
-  createApiServer,
   type ApiAddresses,
   type ApiLimits,
   type ApiServer,
   type ApiTlsOptions,
+  createApiServer,
 } from "#api/api-server.ts";
 import { loadImageCatalog } from "#config/image-catalog.ts";
 import { createApiServices } from "#api/api-services.ts";
@@ -76,10 +76,6 @@ import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { NodePlanes } from "#network/network-plane.ts";
 import { createVmWriter, type VmWriter } from "#store/writes/vm-writer.ts";
 import { createQuotaGate, type QuotaGate } from "#store/writes/quota-gate.ts";
-import { loopToMessage } from "#wire/loop-message.ts";
-import { type BackupFixtureOptions, backupServices } from "./no-backups.ts";
-import { openImageStore } from "./image-files.ts";
-import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 import { createScrubRequests } from "#control/disks/scrub-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
@@ -87,6 +83,10 @@ import { createObjectDelivery, type ObjectDelivery } from "#control/objects/obje
 import { createTrash } from "#control/disks/trash.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
+import { loopToMessage } from "#wire/node-message.ts";
+import { type BackupFixtureOptions, backupServices } from "./no-backups.ts";
+import { openImageStore } from "./image-files.ts";
+import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 import { createTestFolder } from "./test-folder.ts";
 
 export interface ApiFixture {

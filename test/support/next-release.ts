@@ -1,7 +1,4 @@
-/**
- * Simulates the next release of Blixard: the same program with the next minor version, and with the next schema version
- * for records.
- */
+/** Simulates the next release of Blixard: the same program with the next minor version. */
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
@@ -28,7 +25,6 @@ export async function buildNextRelease(): Promise<NextRelease> {
   const bundle = join(directory, "dist");
   await buildBundle(bundle);
   await replaceIn(bundle, `= "${manifest.version}"`, `= "${version}"`);
-  await replaceIn(bundle, "const SCHEMA_VERSION = 1;", "const SCHEMA_VERSION = 2;");
   return { version, launcher, [Symbol.asyncDispose]: () => rm(directory, { recursive: true, force: true }) };
 }
 

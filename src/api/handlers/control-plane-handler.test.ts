@@ -8,7 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aStatus } from "#test/support/store-fixtures.ts";
-import { vmStatusRecordToMessage } from "#wire/vm-status-codec.ts";
+import { vmStatusMapping } from "#wire/vm-status-codec.ts";
 import { type Call, callKey } from "../call/call.ts";
 import { createControlPlaneHandler } from "./control-plane-handler.ts";
 
@@ -16,7 +16,7 @@ import { createControlPlaneHandler } from "./control-plane-handler.ts";
 function aReport(vmId: string, sequence: number): ReportStatusRequest {
   const status = aStatus({ vmId, nodeId: "node-1" });
   return create(ReportStatusRequestSchema, {
-    status: vmStatusRecordToMessage({ ...status, order: { instanceId: "run", sequence } }),
+    status: vmStatusMapping.toWire({ ...status, order: { instanceId: "run", sequence } }),
     trace: { traceId: vmId, spanId: "00f067aa0ba902b7", sampled: true },
   });
 }

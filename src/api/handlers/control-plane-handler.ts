@@ -16,23 +16,21 @@ import {
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { invalid } from "#model/names.ts";
+import { invalid, parseVmReference } from "#model/names.ts";
 import { createTurnQueue } from "#base/turns.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { assignmentToMessage } from "#wire/assignment-codec.ts";
 import { differencesFromMessage } from "#wire/disk-copy-codec.ts";
 import { timeFromMessage, traceContextFromMessage } from "#wire/common-codec.ts";
-import { imageRecordToMessage } from "#wire/image-codec.ts";
-import { leaseGrantToMessage } from "#wire/lease-grant-message.ts";
 import { requireValidTunnel } from "#model/network/tunnel-endpoint.ts";
-import { registrationFromMessage } from "#wire/node-codec.ts";
-import { vmStatusRecordFromMessage, vmStatusRecordToMessage } from "#wire/vm-status-codec.ts";
-import { callingNode, callKey, isCalledByServer } from "../call/call.ts";
-import { toConnectError } from "../call/errors.ts";
 import type { DeliveredObject } from "#kinds/delivered-object.ts";
-import { parseVmReference } from "#model/names.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { volumeChangeKinds } from "#model/vm/vm-volumes.ts";
+import { assignmentMapping } from "#wire/vm-codec.ts";
+import { imageMapping } from "#wire/image-codec.ts";
+import { leaseGrantMapping, registrationMapping } from "#wire/node-codec.ts";
+import { vmStatusMapping } from "#wire/vm-status-codec.ts";
+import { callingNode, callKey, isCalledByServer } from "../call/call.ts";
+import { toConnectError } from "../call/errors.ts";
 
 export interface ControlPlaneHandlerOptions {
   /** The same port that this node's own agent uses. */
@@ -44,7 +42,7 @@ export interface ControlPlaneHandlerOptions {
 /** Keeps each message of a snapshot well below the clients' limit. */
 const RECORDS_PER_MESSAGE = 500;
 const BYTES_PER_MESSAGE = 2 ** 20;
-/** Of one node. */
+/** This many reports of one node are stored at the same time. */
 const CONCURRENT_REPORTS = 8;
 const INSTANCE_ID = /^[\w-]{1,64}$/;
 
@@ -62,12 +60,12 @@ export function createControlPlaneHandler(
       if (!INSTANCE_ID.test(instanceId)) throw invalid("instanceId", "the instance id is not valid", "Send a UUID.");
       if (registration === undefined) throw invalid("registration", "there is no registration", "Send one.");
       checkNode(context, registration.id, "registration.id");
-      const { fenced, ...node } = registrationFromMessage(registration);
+      const { fenced, ...node } = registrationMapping.fromWire(registration);
       if (node.tunnel !== undefined) requireValidTunnel(node.tunnel, "registration.tunnel");
       // Users and nodes would trust a node that calls itself a server.
       const server = node.server && isCalledByServer(context.values);
       return {
-        grant: leaseGrantToMessage(
+        grant: leaseGrantMapping.toWire(
           await portOf(context, instanceId).register({ ...node, server }, fenced, Number(absenceMs)),
         ),
       };
@@ -75,7 +73,7 @@ export function createControlPlaneHandler(
     async *renewLease(requests, context) {
       for await (const { leaseId } of requests) {
         recheckCaller(context);
-        yield { grant: leaseGrantToMessage(await portOf(context).heartbeat(leaseId)) };
+        yield { grant: leaseGrantMapping.toWire(await portOf(context).heartbeat(leaseId)) };
       }
     },
     async *watchAssignments(_request, context) {
@@ -125,13 +123,13 @@ export function createControlPlaneHandler(
     },
     findLogDestination: ({ vmId }, context) => portOf(context).findLogDestination(vmId),
     async resolveImage({ name }, context) {
-      return { image: imageRecordToMessage(await portOf(context).resolveImage(name)) };
+      return { image: imageMapping.toWire(await portOf(context).resolveImage(name)) };
     },
     async listImageDeletions(_request, context) {
       return { images: (await portOf(context).listImageDeletions()).map((image) => ({ ...image })) };
     },
     async *listImages(_request, context) {
-      for (const image of await portOf(context).listImages()) yield { image: imageRecordToMessage(image) };
+      for (const image of await portOf(context).listImages()) yield { image: imageMapping.toWire(image) };
     },
     async *watchObjects(_request, context) {
       for await (const { objects } of portOf(context).watchObjects(context.signal)) yield* toParts(objects);
@@ -152,9 +150,10 @@ function createReportReceiver({ controlPlaneFor, telemetry, clock }: ControlPlan
   async function storeReport({ status: record, trace }: ReportStatusRequest, context: HandlerContext): Promise<void> {
     recheckCaller(context);
     if (record === undefined) throw invalid("status", "there is no status", "Send one.");
-    checkNode(context, record.status?.nodeId ?? "", "status.nodeId");
-    const { order, ...status } = vmStatusRecordFromMessage(record);
-    if (order === undefined) throw invalid("status.sequence", "the report has no number", "Number the reports.");
+    checkNode(context, record.nodeId, "status.nodeId");
+    const { order, ...status } = vmStatusMapping.fromWire(record);
+    if (order === undefined || order.instanceId === "")
+      throw invalid("status.order", "the report has no number", "Number the reports.");
     const report = { status, sequence: order.sequence };
     await telemetry.tracing.run(traceContextFromMessage(trace), () =>
       controlPlaneFor(callingNode(context.values), order.instanceId).reportStatus(report, context.signal),
@@ -209,7 +208,7 @@ function* toMessages(event: AssignmentEvent): Generator<WatchAssignmentsResponse
   switch (event.kind) {
     case "assigned":
       yield create(WatchAssignmentsResponseSchema, {
-        event: { case: "assigned", value: assignmentToMessage(event.assignment) },
+        event: { case: "assigned", value: assignmentMapping.toWire(event.assignment) },
       });
       return;
     case "withdrawn":
@@ -223,8 +222,8 @@ function* toMessages(event: AssignmentEvent): Generator<WatchAssignmentsResponse
         const part = <T>(records: readonly T[]): readonly T[] =>
           records.slice(index * RECORDS_PER_MESSAGE, (index + 1) * RECORDS_PER_MESSAGE);
         const value = {
-          assignments: part(assignments).map(assignmentToMessage),
-          statuses: part(statuses).map(vmStatusRecordToMessage),
+          assignments: part(assignments).map(assignmentMapping.toWire),
+          statuses: part(statuses).map(vmStatusMapping.toWire),
           complete: index === parts,
         };
         yield create(WatchAssignmentsResponseSchema, { event: { case: "snapshot", value } });

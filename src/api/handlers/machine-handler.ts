@@ -3,8 +3,8 @@ import type { ServiceImpl } from "@connectrpc/connect";
 import type { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
-import { parseSavedMachine, savedMachineToMessage } from "#wire/template-codec.ts";
-import { projectsFromMessage, spanToMessage, traceSummaryToMessage } from "#wire/span-message.ts";
+import { parseSavedMachine, savedMachineMapping } from "#wire/template-codec.ts";
+import { projectsFromMessage, spanToMessage, traceSummaryMapping } from "#wire/span-message.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
@@ -13,12 +13,11 @@ import type { TraceQuery } from "#model/telemetry/trace-search.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { snapshotChangeKinds } from "#model/vm/vm-snapshot.ts";
-import { loopToMessage } from "#wire/loop-message.ts";
 import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
-import { taskToMessage } from "#wire/node-message.ts";
-import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
+import { loopToMessage, taskToMessage } from "#wire/node-message.ts";
 import type { Machines } from "#agent/machines.ts";
 import type { NodeDiagnosis } from "#peer/node-doctor.ts";
+import { vmSnapshotMapping } from "#wire/vm-snapshot-codec.ts";
 import type { GuestReceiver, PeerRights, TraceReader } from "../ports.ts";
 import { callingNode, isCalledByServer } from "../call/call.ts";
 import { attachConsole } from "./attach-console.ts";
@@ -70,7 +69,7 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
         sizeBytes: BigInt(sizeBytes),
       }));
       const header = {
-        machine: savedMachineToMessage(machine),
+        machine: savedMachineMapping.toWire(machine),
         bootMs: Math.round(bootMs),
         files,
         hasSentTelemetry: saved.hasSentTelemetry === true,
@@ -79,12 +78,12 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
       for await (const value of saved.data) yield { message: { case: "data" as const, value } };
     },
     listSnapshots: async ({ vmId }) => ({
-      snapshots: (await machines.listSnapshots(vmId)).map(vmSnapshotToMessage),
+      snapshots: (await machines.listSnapshots(vmId)).map(vmSnapshotMapping.toWire),
     }),
     async changeSnapshots({ vmId, kind, name, operationId }) {
       const known = parseChoice(kind, snapshotChangeKinds, "kind") ?? "create";
       return {
-        snapshot: vmSnapshotToMessage(await machines.changeSnapshots(vmId, { kind: known, name, operationId })),
+        snapshot: vmSnapshotMapping.toWire(await machines.changeSnapshots(vmId, { kind: known, name, operationId })),
       };
     },
     async receiveGuest({ vmId, epoch, machine, bootMs }, { values }) {
@@ -116,7 +115,7 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
     readTrace: ({ traceId, guests }) => readTrace(options, traceId, projectsFromMessage(guests)),
     async findTraces(request) {
       const query = { ...request, projects: projectsFromMessage(request.projects) };
-      return { traces: (await traces.search(query)).map(traceSummaryToMessage) };
+      return { traces: (await traces.search(query)).map(traceSummaryMapping.toWire) };
     },
   };
 }

@@ -7,10 +7,10 @@ import { joiningNode, type Node } from "#model/cluster/node.ts";
 import { compareClocks, type NodeLink } from "#model/cluster/node-link.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import type { NodeDiagnosis } from "#peer/node-doctor.ts";
-import { processorToMessage } from "#wire/node-codec.ts";
 import { joiningNodeToMessage, nodeToMessage } from "#wire/node-message.ts";
-import { callerOf, principalOf } from "../call/call.ts";
 import { findNode } from "#store/cache/find.ts";
+import { processorMapping } from "#wire/node-codec.ts";
+import { callerOf, principalOf } from "../call/call.ts";
 import { type DrainSource, hideOtherProjects, readDrain } from "./read-drain.ts";
 import { readFailingTasks, type TaskSource } from "./read-failing-tasks.ts";
 
@@ -61,7 +61,7 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
       const tasks = await readFailingTasks(options, node, principalOf(values), signal);
       return {
         // The processor is too large for lists.
-        node: { ...toMessage(node), processor: node.processor && processorToMessage(node.processor) },
+        node: { ...toMessage(node), processor: node.processor && processorMapping.toWire(node.processor) },
         failingTasks: tasks ?? [],
         tasksUnknown: tasks === undefined,
       };

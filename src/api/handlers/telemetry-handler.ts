@@ -17,7 +17,7 @@ import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { newest } from "#kinds/backup-view.ts";
 import { findVm } from "#store/cache/find.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import { spansFromRequest, traceSummaryToMessage } from "#wire/span-message.ts";
+import { spansFromRequest, traceSummaryMapping } from "#wire/span-message.ts";
 import type { TraceRules } from "#control/trace-rules.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import { joinSummaries, type TraceQuery, traceSearchLimits } from "#model/telemetry/trace-search.ts";
@@ -150,7 +150,7 @@ export function createTelemetryHandler(options: TelemetryHandlerOptions): Servic
       const query = queryOf(request, principalOf(values));
       const [own, others] = await Promise.all([traces.search(query), options.otherTraces.search(query, signal)]);
       const found = joinSummaries([own, ...others.parts].flat(), query.limit);
-      return { traces: found.map(traceSummaryToMessage), silentNodes: [...others.silentNodeIds] };
+      return { traces: found.map(traceSummaryMapping.toWire), silentNodes: [...others.silentNodeIds] };
     },
   };
 }

@@ -17,19 +17,19 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { estimateVmBytes, listedVmToMessage, vmToMessage } from "#wire/vm-message.ts";
-import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
-import { principalOf, requestOf } from "../call/call.ts";
 import type { Machines } from "#agent/machines.ts";
-import { attachConsole } from "./attach-console.ts";
 import { findVm } from "#store/cache/find.ts";
+import type { OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
+import { createSnapshotQuota } from "#control/disks/snapshot-quota.ts";
+import type { RequestScrub } from "#control/disks/scrub-requests.ts";
+import { vmSnapshotMapping } from "#wire/vm-snapshot-codec.ts";
+import { principalOf, requestOf } from "../call/call.ts";
+import { attachConsole } from "./attach-console.ts";
 import { followVmLog, readStoredLog } from "./follow-vm-log.ts";
 import { type Page, pageNameOf, type PageRequest, parsePageRequest, readPage, selectPage } from "./pages.ts";
 import { type Candidates, searchVms, summarizeVms } from "./search-vms.ts";
 import { candidatesOf, parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
-import { watchVms, type VmWatchEvent } from "./watch-vms.ts";
-import type { OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
-import { createSnapshotQuota } from "#control/disks/snapshot-quota.ts";
-import type { RequestScrub } from "#control/disks/scrub-requests.ts";
+import { type VmWatchEvent, watchVms } from "./watch-vms.ts";
 
 export interface VmHandlerOptions {
   readonly admission: VmAdmission;
@@ -187,7 +187,7 @@ function createMachineCalls({ machines, cache, clock, newOperationId }: VmHandle
       const { intent } = find(request);
       const wanted = { kind, name, operationId };
       const send = () => machines.changeSnapshots(intent.id, wanted);
-      return { snapshot: vmSnapshotToMessage(await withinQuota(intent, wanted, send, signal)) };
+      return { snapshot: vmSnapshotMapping.toWire(await withinQuota(intent, wanted, send, signal)) };
     };
 
   return {
@@ -195,7 +195,7 @@ function createMachineCalls({ machines, cache, clock, newOperationId }: VmHandle
     restoreVmSnapshot: changeSnapshots("restore"),
     deleteVmSnapshot: changeSnapshots("delete"),
     listVmSnapshots: async (request) => ({
-      snapshots: (await machines.listSnapshots(find(request).intent.id)).map(vmSnapshotToMessage),
+      snapshots: (await machines.listSnapshots(find(request).intent.id)).map(vmSnapshotMapping.toWire),
     }),
     async *readVmLog(request, { signal }) {
       const { id: vmId } = find(request).intent;

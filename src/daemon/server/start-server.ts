@@ -53,9 +53,15 @@ import { createTurns } from "#base/turns.ts";
 import { readKeptImages } from "#peer/kept-images.ts";
 import { readLeaderLoops } from "#peer/leader-loops.ts";
 import { diagnosePeer } from "#peer/node-doctor.ts";
-import { loopToMessage } from "#wire/loop-message.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
+import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
+import { createScrubRequests } from "#control/disks/scrub-requests.ts";
+import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
+import { createTrash } from "#control/disks/trash.ts";
+import { createTrashRepository } from "#store/repositories/trash-repository.ts";
+import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
+import { loopToMessage } from "#wire/node-message.ts";
 import type { OwnServer, ServerLink } from "../cluster/server-link.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { followTraceRules } from "./follow-trace-rules.ts";
@@ -66,12 +72,6 @@ import { type BackupParts, type ServerBackups, startBackups } from "./start-back
 import { type Follower, startFollower } from "./start-follower.ts";
 import type { ServerAccess } from "./server-access.ts";
 import type { NodeStore } from "./start-store.ts";
-import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
-import { createScrubRequests } from "#control/disks/scrub-requests.ts";
-import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
-import { createTrash } from "#control/disks/trash.ts";
-import { createTrashRepository } from "#store/repositories/trash-repository.ts";
-import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 
 export interface ServerOptions extends Pick<BackupParts, "archive" | "downloadParts"> {
   readonly link: ServerLink;

@@ -1,32 +1,20 @@
 /**
- * Records of VMs are much alike, so the cache keeps equal specs, texts and empty lists only once. A full garbage
+ * Records of VMs are much alike, so the cache keeps equal texts and empty lists only once. A full garbage
  * collection visits every object, and in a large cluster, it is what blocks a server for longest.
  */
-import type { VmSpec } from "#model/vm/vm.ts";
-import { decodeVmSpec } from "#wire/vm-spec-codec.ts";
 import type { KeyValue } from "../kv/key-value-store.ts";
 import type { RecordCodec, Versioned } from "../records/record-codec.ts";
 
 /** @throws BlixardError STORE_CORRUPT */
 export type DecodeRecord = <T extends object>(codec: RecordCodec<T>, entry: KeyValue) => Versioned<T>;
 
-const MAXIMUM_SPECS = 10_000;
 const MAXIMUM_TEXTS = 50_000;
 /** Longer ones contain data of a single VM. */
-const MAXIMUM_SPEC_BYTES = 2048;
 const MAXIMUM_TEXT_LENGTH = 128;
 const NO_ITEMS: readonly never[] = [];
 
 export function createSharingDecoder(): DecodeRecord {
-  const specs = new Map<string, VmSpec>();
   const texts = new Map<string, string>();
-
-  function decodeSpec(bytes: Uint8Array): VmSpec {
-    if (bytes.length > MAXIMUM_SPEC_BYTES) return decodeVmSpec(bytes);
-    if (specs.size >= MAXIMUM_SPECS) specs.clear();
-    const key = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("latin1");
-    return specs.getOrInsertComputed(key, () => decodeVmSpec(bytes));
-  }
 
   /** Changes a value that was just decoded, and that nobody else has yet. */
   function share(value: unknown): unknown {
@@ -36,6 +24,7 @@ export function createSharingDecoder(): DecodeRecord {
     const fields = value as Record<string, unknown>;
     for (const name in fields) {
       const field = fields[name];
+      // The codec already shares specs.
       const mayRepeat = typeof field === "string" || (typeof field === "object" && name !== "spec");
       if (mayRepeat) fields[name] = share(field);
     }
@@ -44,7 +33,7 @@ export function createSharingDecoder(): DecodeRecord {
 
   return (codec, entry) => {
     if (texts.size >= MAXIMUM_TEXTS) texts.clear();
-    const record = codec.decode(entry, decodeSpec);
+    const record = codec.decode(entry);
     share(record.value);
     return record;
   };

@@ -1,26 +1,18 @@
-/** Converts servers/<node> and members/<node> between model and messages. */
-import { create } from "@bufbuild/protobuf";
-import { MemberReportRecordSchema, ServerPartRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
+/** Encodes servers/<node> and members/<node>. */
+import { MemberReportRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { MemberReport } from "#model/cluster/consensus.ts";
-import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
-import { serverPartFromMessage, serverPartToMessage } from "#wire/consensus-codec.ts";
+import { unchanged } from "#wire/field-rules.ts";
+import { mapModel } from "#wire/mapping.ts";
+import { serverPartMapping } from "#wire/node-codec.ts";
 import { createRecordCodec } from "./record-codec.ts";
 
-export const serverPartCodec = createRecordCodec(ServerPartRecordSchema, serverPartFromMessage, serverPartToMessage);
+export const serverPartCodec = createRecordCodec(serverPartMapping);
 
 export const memberReportCodec = createRecordCodec(
-  MemberReportRecordSchema,
-  ({ schemaVersion: _version, $typeName: _type, time, ...message }): MemberReport => ({
-    nodeId: message.nodeId,
-    memberId: message.memberId,
-    version: message.version,
-    raftTerm: message.raftTerm,
-    raftIndex: message.raftIndex,
-    raftAppliedIndex: message.raftAppliedIndex,
-    databaseSizeBytes: message.databaseSizeBytes,
-    alarms: message.alarms,
-    timeMs: timeFromMessage(time),
+  mapModel<MemberReport>().to(MemberReportRecordSchema, {
+    raftTerm: unchanged<bigint>(),
+    raftIndex: unchanged<bigint>(),
+    raftAppliedIndex: unchanged<bigint>(),
+    databaseSizeBytes: unchanged<bigint>(),
   }),
-  ({ timeMs, alarms, ...report }: MemberReport) =>
-    create(MemberReportRecordSchema, { ...report, alarms: [...alarms], time: timeToMessage(timeMs) }),
 );

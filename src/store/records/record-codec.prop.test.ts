@@ -15,10 +15,8 @@ import {
   toBinary,
 } from "@bufbuild/protobuf";
 import { durationFromMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
-import fc from "fast-check";
 import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import * as schemas from "#gen/store/blixard/store/v1/records_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { nodeLifeEventKinds, nodePolicyChanges } from "#model/cluster/node-history.ts";
 import { placementRefusalReasons, vmMoveReasons } from "#model/vm/vm-placement.ts";
@@ -28,9 +26,9 @@ import { withoutSecrets } from "#model/vm/vm-spec.ts";
 import { replacementSteps } from "#model/access/authority.ts";
 import { allRights } from "#model/access/principal.ts";
 import { anyVmSpec } from "#test/support/vm-spec-arbitrary.ts";
-import { createSharingDecoder } from "../cache/shared-values.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
-import { encodeVmSpec, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { createSharingDecoder } from "../cache/shared-values.ts";
 import { accessTokenCodec, nodeKeysCodec, userCodec } from "./access-codec.ts";
 import { authoritiesCodec } from "./authorities-codec.ts";
 import { clusterCodec } from "./cluster-codec.ts";
@@ -43,6 +41,8 @@ import type { RecordCodec } from "./record-codec.ts";
 import { traceRuleCodec } from "./trace-rule-codec.ts";
 import { imageUserCodec, vmIntentCodec, vmNameCodec } from "./vm-codec.ts";
 import { vmStatusCodec } from "./vm-status-codec.ts";
+import fc from "fast-check";
+import * as schemas from "#gen/store/blixard/store/v1/records_pb.ts";
 
 const word = fc.string({ minLength: 1, maxLength: 20 });
 const role = fc.constantFrom(CallerRole.VIEWER, CallerRole.OPERATOR, CallerRole.ADMIN);
@@ -55,25 +55,21 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   change: fc.constantFrom(...nodePolicyChanges),
   driver: fc.constantFrom("qemu", "simulated"),
   host_address: word,
-  instance_id: word,
   machine_type: fc.constantFrom("q35", "microvm"),
-  member_id: word,
+  on_node_loss: fc.constantFrom("restart", "hold"),
   operation_kind: fc.constantFrom(...vmOperationKinds),
   project: word,
   rights: fc.subarray([...allRights]),
   protocol: fc.constantFrom("tcp", "udp"),
-  // Only the record itself has one.
-  schema_version: fc.constant(0),
   scheme: fc.constantFrom("http", "https"),
   trace_id: word,
   "AccessTokenRecord.role": role,
   "AssignmentRecord.spec": encodedSpec,
   "DiskCopyRecord.state": fc.constantFrom("copying", "complete", "ended"),
-  "MigrationRecord.copy_epoch": fc.bigInt({ min: 1n, max: 1000n }),
   "MigrationRecord.reason": fc.constantFrom(...vmMoveReasons),
   "NodeLifeEventRecord.kind": fc.constantFrom(...nodeLifeEventKinds),
   "PlacementRefusal.reason": fc.constantFrom(...placementRefusalReasons),
-  "ReplacementRecord.step": fc.integer({ min: 1, max: replacementSteps.length }),
+  "ReplacementRecord.step": fc.constantFrom(...replacementSteps),
   "UserRecord.projects": fc.dictionary(word, role, { maxKeys: 3 }),
   "UserRecord.role": role,
   "VmExit.cause": fc.constantFrom(...vmExitCauses),
@@ -83,8 +79,6 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "VmOperation.kind": fc.constantFrom(...vmOperationKinds),
   "VmRecord.spec": encodedSpec,
   "VmSettingsRecord.spec": encodedSpec,
-  // Only the API sends them.
-  "VmStatus.refusals": fc.constant([]),
 };
 
 function anyMessage<D extends DescMessage>(schema: D): fc.Arbitrary<MessageShape<D>> {
@@ -120,6 +114,7 @@ function anyScalar(type: ScalarType | undefined): fc.Arbitrary<unknown> {
       return fc.uint8Array({ maxLength: 40 });
     case ScalarType.BOOL:
       return fc.boolean();
+    case ScalarType.INT64:
     case ScalarType.UINT64:
       return fc.maxSafeNat().map(BigInt);
     case ScalarType.STRING:
@@ -147,7 +142,7 @@ function testRecord<D extends DescMessage, T extends object>(schema: D, codec: R
   test(`${schema.name} is written as it was read`, () => {
     fc.assert(
       fc.property(anyMessage(schema), (message) => {
-        const bytes = toBinary(schema, addUnknown(Object.assign(message, { schemaVersion: 9 })));
+        const bytes = toBinary(schema, addUnknown(message));
         const { value } = codec.decode(entryOf(bytes));
         assert.deepEqual(fromBinary(schema, codec.encode(value)), fromBinary(schema, bytes));
         // Without its optional parts.
@@ -246,7 +241,7 @@ test("VMs with the same spec share one value, and others keep their own", () => 
         assert.deepEqual(decode(assignmentCodec, entry), assignmentCodec.decode(entry));
         const alike = decode(assignmentCodec, entryOf(assignmentCodec.encode({ ...other, spec })));
         assert.deepEqual(alike.value.spec, shared);
-        if (encodeVmSpec(spec).length <= 2048) assert.equal(alike.value.spec, shared);
+        if (toBinary(VmSpecSchema, vmSpecToMessage(spec)).length <= 2048) assert.equal(alike.value.spec, shared);
       }
     }),
   );

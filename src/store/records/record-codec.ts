@@ -1,8 +1,8 @@
-/** Encodes and decodes records with their schema version. `#wire/` decodes the messages themselves. */
-import { type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
+/** Encodes and decodes stored values. A mapping of `#wire/` converts between their messages and the model. */
+import { type DescMessage, fromBinary, type Message, type MessageShape, toBinary } from "@bufbuild/protobuf";
 import { BlixardError } from "#base/errors.ts";
-import { keepUnknown, restoreUnknown } from "#wire/unknown-fields.ts";
-import type { DecodeVmSpec } from "#wire/vm-spec-codec.ts";
+import type { Mapping } from "#wire/mapping.ts";
+import { unchanged } from "#wire/field-rules.ts";
 import type { KeyValue } from "../kv/key-value-store.ts";
 
 /** A value, and the revision of its last change for the next compare-and-swap. */
@@ -13,21 +13,22 @@ export interface Versioned<T> {
 
 export interface RecordCodec<T extends object> {
   encode(value: T): Uint8Array;
-  /** @param decodeSpec for specs of VMs. @throws BlixardError STORE_CORRUPT */
-  decode(entry: KeyValue, decodeSpec?: DecodeVmSpec): Versioned<T>;
+  /** @throws BlixardError STORE_CORRUPT */
+  decode(entry: KeyValue): Versioned<T>;
 }
 
-export function createRecordCodec<D extends DescMessage, T extends object>(
-  schema: D,
-  toModel: (message: MessageShape<D>, decodeSpec?: DecodeVmSpec) => T,
-  toMessage: (value: T) => MessageShape<D>,
-): RecordCodec<T> {
+/** Stores a message that has no type in the model. */
+export function createMessageCodec<D extends DescMessage>(schema: D): RecordCodec<MessageShape<D>> {
+  return createRecordCodec({ schema, ...unchanged<MessageShape<D>>() });
+}
+
+export function createRecordCodec<T extends object, M extends Message>(mapping: Mapping<T, M>): RecordCodec<T> {
+  const { schema, toWire, fromWire } = mapping;
   return {
-    encode: (value) => toBinary(schema, restoreUnknown(value, toMessage(value))),
-    decode(entry, decodeSpec) {
+    encode: (value) => toBinary(schema, toWire(value)),
+    decode(entry) {
       try {
-        const message = fromBinary(schema, entry.value);
-        return { value: keepUnknown(toModel(message, decodeSpec), message), modRevision: entry.modRevision };
+        return { value: fromWire(fromBinary(schema, entry.value) as M), modRevision: entry.modRevision };
       } catch (error) {
         throw new BlixardError(
           "STORE_CORRUPT",

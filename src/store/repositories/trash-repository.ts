@@ -59,14 +59,14 @@ export interface TrashRepositoryOptions {
   readonly withinQuota: QuotaGate;
 }
 
-const answerCodec = createRecordCodec(
-  TrashAnswerRecordSchema,
-  ({ item }) => {
+const answerCodec = createRecordCodec({
+  schema: TrashAnswerRecordSchema,
+  toWire: (item: TrashItem) => create(TrashAnswerRecordSchema, { item }),
+  fromWire({ item }) {
     if (item === undefined) throw new BlixardError("STORE_CORRUPT", "the answer has no item");
     return item;
   },
-  (item: TrashItem) => create(TrashAnswerRecordSchema, { item }),
-);
+});
 
 export function createTrashRepository(options: TrashRepositoryOptions): TrashRepository {
   const { store, cache, clock, writeVm, withinQuota } = options;
