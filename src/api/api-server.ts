@@ -48,10 +48,9 @@ export const defaultApiLimits: ApiLimits = {
 };
 
 export interface ApiServerOptions extends ClusterNews {
-  /** At most 107 bytes. Created with mode 0600; its directory, if missing, with 0700. */
+  /** The path may have at most 107 bytes. The socket gets mode 0600, and a new directory 0700. */
   readonly socketPath: string;
   readonly tcp?: ApiTcpOptions;
-  /** From `createApiServices`. */
   readonly services: readonly ServedService[];
   readonly telemetry: Telemetry;
   readonly clock: Clock;
@@ -62,7 +61,7 @@ export interface ApiTcpOptions {
   readonly host: string;
   /** 0: any free port. */
   readonly port: number;
-  /** Created with a new token and mode 0600 if it does not exist. */
+  /** The file is created with a new token and mode 0600 if it does not exist. */
   readonly tokenFile: string;
   /** Host names of this node, in addition to IP addresses and `localhost`. */
   readonly allowedHosts?: readonly string[];
@@ -70,7 +69,7 @@ export interface ApiTcpOptions {
   readonly plainFromAnywhere?: boolean;
   /** Absent: no TLS. */
   readonly tls?: ApiTlsOptions;
-  /** Only over TLS, and only for nodes of the cluster. */
+  /** Tunnels are accepted only over TLS, and only for nodes of the cluster. */
   readonly tunnels?: readonly NodeTunnels[];
 }
 

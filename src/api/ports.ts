@@ -28,7 +28,7 @@ export interface GuestReceiver {
   readVolume(file: VolumeVersion): AsyncIterable<Uint8Array>;
 }
 
-/** What another node may fetch from this one or send to it, besides what only servers may. */
+/** Decides what another node may fetch from this one or send to it, besides what only servers may. */
 export interface PeerRights {
   needsChunk(nodeId: string, sha256: string): boolean;
   needsVolume(nodeId: string, file: VolumeVersion): boolean;
@@ -44,7 +44,7 @@ export interface TraceReader {
     spans: readonly RecordedSpan[],
     source: { readonly serviceName: string; readonly caller: string },
   ): { readonly accepted: number };
-  /** What the guests of these projects have sent. */
+  /** Returns the spans that the guests of these projects have sent. */
   guestTrace(
     traceId: string,
     projects: TraceQuery["projects"],

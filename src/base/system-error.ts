@@ -27,7 +27,7 @@ const codes: Readonly<Record<string, ErrorCode>> = {
 
 const MAXIMUM_DEPTH = 16;
 
-/** For example ENOENT. Undefined for other errors. */
+/** Returns a code such as ENOENT. Undefined for other errors. */
 export function systemCodeOf(error: unknown): string | undefined {
   return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : undefined;
 }
@@ -39,8 +39,8 @@ export function isDiskFull(error: unknown): boolean {
 }
 
 /**
- * For errors that no caller has converted. Undefined if neither the error nor a cause is one, and for errors that have a
- * code of their own.
+ * Explains an error that no caller has converted. Undefined if neither the error nor a cause is one, and for errors
+ * that have a code of their own.
  */
 export function explainSystemError(error: unknown): BlixardError | undefined {
   if (error instanceof BlixardError && error.code !== "INTERNAL") return undefined;
@@ -69,4 +69,14 @@ function hintOf(code: ErrorCode, { path }: SystemError): string {
   return path === undefined
     ? "Check the permissions of this user, and the disk."
     : `Check ${path}: that it is there, its owner and its permissions.`;
+}
+
+/** Returns the result of `work`, or undefined if its file does not exist. */
+export async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
+  try {
+    return await work;
+  } catch (error) {
+    if (systemCodeOf(error) === "ENOENT") return undefined;
+    throw error;
+  }
 }

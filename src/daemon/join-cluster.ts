@@ -29,7 +29,7 @@ export interface JoinOptions {
 export interface JoinedNode {
   readonly nodeId: string;
   /** New path of the data of the node's own cluster. Undefined if there was none. */
-  readonly keptAt: string | undefined;
+  readonly oldDataPath: string | undefined;
 }
 
 /**
@@ -50,7 +50,7 @@ export async function joinWhileStopped({ invitation, version, ...options }: Join
       await requireOwnCluster(config, invitation, identity.clusterId);
       await joinAgain(config, { ...identity, invitation, version }, clock);
       await learnServer(dataDir, invitation);
-      return { nodeId: identity.nodeId, keptAt: undefined };
+      return { nodeId: identity.nodeId, oldDataPath: undefined };
     }
     refuseOnlyServer(dataDir);
     await refuseVms(dataDir);
@@ -60,7 +60,7 @@ export async function joinWhileStopped({ invitation, version, ...options }: Join
     const { nodeId } = await ensureNodeIdentity(newDir, id, (name) =>
       joinByInvitation(newConfig, { invitation, nodeId: name, version }, clock),
     );
-    return { nodeId, keptAt: await replaceClusterFiles(dataDir, newDir) };
+    return { nodeId, oldDataPath: await replaceClusterFiles(dataDir, newDir) };
   } finally {
     await lock.release();
   }

@@ -1,4 +1,4 @@
-/** Needed by all parts of a node. */
+/** All parts of a node get this environment. */
 import type { Config } from "#config/config.ts";
 import type { Clock } from "#base/clock.ts";
 import type { MetricsEndpoint } from "#model/cluster/node.ts";
@@ -11,21 +11,21 @@ export interface NodeEnvironment {
   readonly config: Config;
   readonly version: string;
   readonly identity: NodeIdentity;
-  /** New for every start of the daemon. */
+  /** The ID is new for every start of the daemon. */
   readonly instanceId: string;
-  /** For sockets and `endpoints.json`. Its path is short. */
+  /** This directory holds sockets and `endpoints.json`. Its path is short. */
   readonly runDirectory: string;
   /** Address of this node's consensus member for others. */
   readonly peers: PeerListener | undefined;
   readonly tools: FindToolOptions;
   readonly clock: Clock;
-  /** Between 0 (inclusive) and 1. */
+  /** Returns a number between 0 (inclusive) and 1. */
   readonly random: () => number;
   /** Returns a new UUID. */
   readonly newId: () => string;
 }
 
-/** For the parts that start after telemetry. */
+/** The parts that start after telemetry get this environment. */
 export interface StartEnvironment extends NodeEnvironment {
   readonly telemetry: TelemetryRuntime;
   readonly metricsEndpoint: MetricsEndpoint | undefined;

@@ -1,4 +1,4 @@
-/** What the node answers on its API in its present role. `start-api.ts` puts the listeners in front of it. */
+/** Creates the API's services for the node's present role. `start-api.ts` puts the listeners in front of it. */
 import { createAgentServices, type LocalServicesOptions } from "#api/api-services.ts";
 import type { ClusterNews } from "#api/call/call-interceptor.ts";
 import type { ServedService } from "#api/routes.ts";

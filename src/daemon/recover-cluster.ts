@@ -35,7 +35,7 @@ export interface RecoveredCluster {
   readonly name: string;
   readonly vmCount: number;
   /** New path of the old data. Undefined if there was none. */
-  readonly keptAt: string | undefined;
+  readonly oldDataPath: string | undefined;
 }
 
 /** Validates the whole file. @throws BlixardError SNAPSHOT_INVALID */
@@ -68,7 +68,7 @@ export async function recoverCluster(options: RecoverClusterOptions): Promise<Re
     let recovered = { name: "", vmCount: 0 };
     const clock = createSystemClock();
     const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
-    const keptAt = await recoverMember({
+    const oldDataPath = await recoverMember({
       etcdPath: findTool(config.store.etcdBinary, tools),
       tools,
       dataDir,
@@ -84,7 +84,7 @@ export async function recoverCluster(options: RecoverClusterOptions): Promise<Re
         await createDiskCopyRepository(store).endAll("the cluster was recovered", clock.now());
       },
     });
-    return { ...recovered, keptAt };
+    return { ...recovered, oldDataPath };
   } finally {
     await lock.release();
   }

@@ -14,7 +14,7 @@ export interface RunNodeOptions extends Omit<StartNodeOptions, "config"> {
   readonly endAtOnce: () => void;
 }
 
-/** To stop all parts, in addition to the time for active calls. */
+/** All parts get this long to stop, in addition to the time for active calls. */
 const STOP_LIMIT_MS = 45_000;
 
 /**

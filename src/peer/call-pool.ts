@@ -4,7 +4,7 @@ import type { Http2SessionManager } from "@connectrpc/connect-node";
 export type CallSession = Pick<Http2SessionManager, "authority" | "request" | "notifyResponseByteRead">;
 
 export interface CallPool {
-  /** For one call, which has ended when `until` is aborted. */
+  /** Returns a session for one call, which has ended when `until` is aborted. */
   take(until: AbortSignal): CallSession;
   close(): void;
 }
@@ -38,7 +38,7 @@ export function createCallPool(open: () => Http2SessionManager): CallPool {
   };
 }
 
-/** A moment later, so that Connect has told the other side. */
+/** The work runs a moment later, so that Connect has told the other side. */
 function afterAbort(signal: AbortSignal, work: () => unknown): void {
   if (signal.aborted) setImmediate(work);
   else signal.addEventListener("abort", () => setImmediate(work), { once: true });

@@ -30,13 +30,8 @@ const PAUSE_MS = 1_000;
  * @throws BlixardError IMAGE_CORRUPT if no node has the intact chunk, NODE_UNREACHABLE if one that
  * may have it does not answer; the reason of `signal`
  */
-export function createChunkFetcher({
-  peers,
-  holders,
-  formerHolders = () => [],
-  clock,
-  telemetry,
-}: ChunkFetcherOptions) {
+export function createChunkFetcher(options: ChunkFetcherOptions) {
+  const { peers, holders, formerHolders = () => [], clock, telemetry } = options;
   const received = telemetry.metrics.bind(imageFetchIo, {});
   const failed = (code: ErrorCode): void => telemetry.metrics.bind(imageFetchFailures, { "error.type": code }).add(1);
 
@@ -71,11 +66,8 @@ export function createChunkFetcher({
     for (let round = 1; ; round++) {
       const answer = await askAll(sha256, signal);
       if (answer instanceof Uint8Array) return answer;
-      if (answer.length > 0 && round < ROUNDS) {
-        await clock.delay(PAUSE_MS, signal);
-        continue;
-      }
-      throw explainMissing(sha256, answer);
+      if (answer.length === 0 || round === ROUNDS) throw explainMissing(sha256, answer);
+      await clock.delay(PAUSE_MS, signal);
     }
   };
 }

@@ -1,28 +1,20 @@
 /** The data planes of all nodes: this node's own, or a call to another node. */
-import { NodeNetworkService, type ProbePathResponse } from "#gen/api/blixard/node/v1/network_pb.ts";
-import { BlixardError } from "#base/errors.ts";
+import type { Client } from "@connectrpc/connect";
+import type { NodeNetworkService, ProbePathResponse } from "#gen/api/blixard/node/v1/network_pb.ts";
 import type { NetworkFlow, NetworkPlane, NodePlanes, PathReport } from "#network/network-plane.ts";
 import { translateRpcErrors } from "#wire/rpc-error.ts";
-import type { PeerConnections } from "./peer-connections.ts";
 
 export interface ClusterNetworksOptions {
   readonly nodeId: string;
   readonly local: Pick<NetworkPlane, "inspect" | "probePath" | "probePort">;
-  readonly peers: PeerConnections;
-  /** `host:port` of a node's API. */
-  readonly addressOf: (nodeId: string) => string | undefined;
+  /** @throws BlixardError NODE_UNREACHABLE */
+  readonly clientOf: (nodeId: string) => Client<typeof NodeNetworkService>;
 }
 
 /** A probe that gets no answer takes a few seconds. */
 const timeoutMs = 8_000;
 
-export function createClusterNetworks({ nodeId: ownId, local, peers, addressOf }: ClusterNetworksOptions): NodePlanes {
-  function clientOf(nodeId: string) {
-    const address = addressOf(nodeId);
-    if (address !== undefined) return peers.client(NodeNetworkService, address);
-    throw new BlixardError("NODE_UNREACHABLE", `${nodeId} has no address for other nodes`);
-  }
-
+export function createClusterNetworks({ nodeId: ownId, local, clientOf }: ClusterNetworksOptions): NodePlanes {
   return {
     async inspect(nodeId, networkId, signal) {
       if (nodeId === ownId) return local.inspect(networkId);

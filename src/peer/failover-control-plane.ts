@@ -34,15 +34,16 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     }
   }
 
-  /** Retried on another server, because the start of a guest must not fail if only one server has a problem. */
+  /**
+   * A read is retried on another server, because the start of a guest must not fail if only one server has a problem.
+   */
   async function read<T>(work: (controlPlane: ControlPlane) => Promise<T>): Promise<T> {
     for (let tries = 1; ; tries++) {
       const server = servers.current;
       try {
-        return await work(controlPlaneOf(server));
+        return await call(work, server);
       } catch (error) {
-        const failure = servers.judge(server, toBlixardError(error), true);
-        if (servers.current === server || tries >= servers.all.length) throw failure;
+        if (servers.current === server || tries >= servers.all.length) throw error;
       }
     }
   }

@@ -20,7 +20,7 @@ const GUEST_TUNNEL_PROTOCOL = "blixard-guest";
 /** The other node may first have to download the image. */
 const PREPARATION_TIMEOUT_MS = 30 * 60_000;
 const APPEND_TIMEOUT_MS = 10_000;
-/** One for each disk that is copied here, and a few for guests that arrive. */
+/** There is one for each disk that is copied here, and a few for guests that arrive. */
 const MAXIMUM_CONNECTIONS = 4_096;
 
 export function createPeerNodes(peers: PeerConnections): PeerNodes {

@@ -21,7 +21,7 @@ export interface JoinOptions {
   /** IP addresses of this node for other machines. */
   readonly addresses: readonly string[];
   readonly now: () => number;
-  /** For the certificate. Only with the same key can the token be used again. Default: a new one. */
+  /** The certificate is issued for this key. Only with the same key can the token be used again. Default: a new one. */
   readonly key?: Pick<TrustMaterial, "privateKeyPem">;
 }
 

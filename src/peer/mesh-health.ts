@@ -24,7 +24,7 @@ export interface PeerHealth {
 export interface MeshHealth {
   /** Pings every peer once. */
   check(signal: AbortSignal): Promise<readonly PeerHealth[]>;
-  /** To peers that responded to the last ping. */
+  /** The links to peers that responded to the last ping. */
   readonly links: readonly NodeLink[];
 }
 

@@ -44,8 +44,8 @@ export interface PeerConnections {
   transport(address: string, until?: AbortSignal): Transport;
   client<S extends DescService>(service: S, address: string, until?: AbortSignal): Client<S>;
   /**
-   * For calls that save or move the memory or disks of a guest. Their duration depends on the size, so they have no
-   * default deadline. No other node can take them over, so they wait longer for a busy peer.
+   * Returns a client for calls that save or move the memory or disks of a guest. Their duration depends on the size, so
+   * they have no default deadline. No other node can take them over, so they wait longer for a busy peer.
    */
   transferClient<S extends DescService>(service: S, address: string): Client<S>;
   /** Opens a separate connection for another protocol (ALPN). It may still be connecting; it closes if that fails. */

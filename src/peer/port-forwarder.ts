@@ -67,20 +67,8 @@ export function createPortForwarder(options: PortForwarderOptions): PortForwarde
   const complained = new Set<string>();
   let routes: readonly PortRoute[] = [];
 
-  function wanted(): ReadonlyMap<string, PortRoute> {
-    const own = options.ownPorts();
-    const elsewhere = routes.filter(
-      (route) =>
-        route.nodeId !== options.nodeId &&
-        whyReserved(options.reservedPorts, { ...route, protocol: "tcp" }) === undefined &&
-        !options.isSameMachine(route.nodeAddress) &&
-        !own.some((port) => portsCollide({ ...route, protocol: "tcp" }, port)),
-    );
-    return new Map(elsewhere.map((route) => [keyOf(route), route]));
-  }
-
   function reconcile(): void {
-    const routesByKey = wanted();
+    const routesByKey = selectRoutes(options, routes);
     for (const [key, forward] of forwards) {
       const route = routesByKey.get(key);
       if (route === undefined || forward.state === "unavailable")
@@ -89,12 +77,6 @@ export function createPortForwarder(options: PortForwarderOptions): PortForwarde
     }
     for (const [key, route] of routesByKey) if (!forwards.has(key)) open(key, route);
     for (const key of complained) if (!routesByKey.has(key)) complained.delete(key);
-  }
-
-  /** Close these connections, because the guest at the old place has ended. */
-  function follow(forward: Forward, route: PortRoute): void {
-    forward.route = route;
-    for (const connection of forward.connections) if (connection.epoch < route.epoch) connection.reset();
   }
 
   function open(key: string, route: PortRoute): void {
@@ -166,6 +148,25 @@ export function createPortForwarder(options: PortForwarderOptions): PortForwarde
       await Promise.all([...forwards].map(([key, forward]) => close(key, forward)));
     },
   };
+}
+
+/** Selects the routes that this node forwards, by their address and port. */
+function selectRoutes(options: PortForwarderOptions, routes: readonly PortRoute[]): ReadonlyMap<string, PortRoute> {
+  const own = options.ownPorts();
+  const elsewhere = routes.filter(
+    (route) =>
+      route.nodeId !== options.nodeId &&
+      whyReserved(options.reservedPorts, { ...route, protocol: "tcp" }) === undefined &&
+      !options.isSameMachine(route.nodeAddress) &&
+      !own.some((port) => portsCollide({ ...route, protocol: "tcp" }, port)),
+  );
+  return new Map(elsewhere.map((route) => [keyOf(route), route]));
+}
+
+/** Close these connections, because the guest at the old place has ended. */
+function follow(forward: Forward, route: PortRoute): void {
+  forward.route = route;
+  for (const connection of forward.connections) if (connection.epoch < route.epoch) connection.reset();
 }
 
 function keyOf({ hostAddress, hostPort }: PortRoute): string {

@@ -1,7 +1,7 @@
 /** Backups on another node, by calls to its API. */
 import type { NodeBackups } from "#agent/backups.ts";
 import { NodeBackupService } from "#gen/api/blixard/node/v1/backup_pb.ts";
-import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
+import { translateRpcErrors, translateStreamErrors } from "#wire/rpc-error.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
 const TIMEOUT_MS = 60_000;
@@ -15,19 +15,13 @@ export function createRemoteBackups(peers: PeerConnections, address: string): No
         client.checkTarget({ target, targetProject: project }, { signal, timeoutMs: TIMEOUT_MS }),
       );
     },
-    runTransfer: (transfer, signal) => translated(client.runTransfer(transfer, { signal, timeoutMs: 0 })),
+    runTransfer: (transfer, signal) => translateStreamErrors(client.runTransfer(transfer, { signal, timeoutMs: 0 })),
     async stopTransfer(jobId) {
       await translateRpcErrors(() => client.stopTransfer({ jobId }));
     },
     exportDisks: (vmId, disks, signal) =>
-      translated(peers.transferClient(NodeBackupService, address).exportDisks({ vmId, disks: [...disks] }, { signal })),
+      translateStreamErrors(
+        peers.transferClient(NodeBackupService, address).exportDisks({ vmId, disks: [...disks] }, { signal }),
+      ),
   };
-}
-
-async function* translated<T>(messages: AsyncIterable<T>): AsyncGenerator<T> {
-  try {
-    yield* messages;
-  } catch (error) {
-    throw fromRpcError(error);
-  }
 }

@@ -1,8 +1,12 @@
 /** Calls the control plane of one server through its API, for an agent on another node. */
-import { type Client, Code, ConnectError } from "@connectrpc/connect";
+import { type CallOptions, type Client, Code, ConnectError } from "@connectrpc/connect";
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
-import type { ControlPlaneService, WatchAssignmentsResponse } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
+import type {
+  ControlPlaneService,
+  WatchAssignmentsResponse,
+  WatchObjectsResponse,
+} from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
@@ -10,8 +14,8 @@ import { unlessAborted } from "#base/waiting.ts";
 import type { Tracing } from "#telemetry/port.ts";
 import { scrubToMessage } from "#wire/disk-copy-codec.ts";
 import { timeToMessage, traceContextToMessage } from "#wire/common-codec.ts";
-import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
-import type { DeliveredObject } from "#kinds/delivered-object.ts";
+import { translateRpcErrors, translateStreamErrors } from "#wire/rpc-error.ts";
+import type { DeliveredObject, ObjectUpdate } from "#kinds/delivered-object.ts";
 import { assignmentMapping } from "#wire/vm-codec.ts";
 import { imageMapping } from "#wire/image-codec.ts";
 import { leaseGrantMapping, registrationMapping } from "#wire/node-codec.ts";
@@ -21,7 +25,7 @@ import { streamRequests } from "./request-stream.ts";
 
 export interface RemoteControlPlaneOptions {
   readonly client: Client<typeof ControlPlaneService>;
-  /** New for every start of the daemon. */
+  /** The ID is new for every start of the daemon. */
   readonly instanceId: string;
   readonly clock: Clock;
   readonly tracing: Pick<Tracing, "active">;
@@ -47,13 +51,7 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
       }),
     heartbeat: (leaseId) =>
       translateRpcErrors(async () => readPart(leaseGrantMapping, (await renewLease({ leaseId })).grant)),
-    async *watchAssignments(signal) {
-      try {
-        yield* toEvents(client.watchAssignments({}, { signal, timeoutMs: 0 }));
-      } catch (error) {
-        throw fromRpcError(error);
-      }
-    },
+    watchAssignments: (signal) => toEvents(watch(client.watchAssignments, signal)),
     reportStatus: ({ status, sequence }, signal) =>
       translateRpcErrors(async () => {
         const record = vmStatusMapping.toWire({ ...status, order: { instanceId, sequence } });
@@ -105,40 +103,40 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
         }
         return images;
       }),
-    async *watchObjects(signal) {
-      let isSnapshot = true;
-      let parts: DeliveredObject[] = [];
-      try {
-        for await (const { objects, complete } of client.watchObjects({}, { signal, timeoutMs: 0 })) {
-          // A copy, because the value would keep its whole message in memory.
-          for (const { kind, id, value } of objects) parts.push({ kind, id, value: value && Uint8Array.from(value) });
-          if (!complete) continue;
-          yield { isSnapshot, objects: parts };
-          isSnapshot = false;
-          parts = [];
-        }
-      } catch (error) {
-        throw fromRpcError(error);
-      }
-    },
+    watchObjects: (signal) => toUpdates(watch(client.watchObjects, signal)),
     async *watchPortRoutes(signal) {
-      try {
-        for await (const { routes } of client.watchPortRoutes({}, { signal, timeoutMs: 0 })) {
-          yield routes.map(({ vmId, vmName, epoch, nodeId, nodeAddress, hostAddress, hostPort }) => ({
-            vmId,
-            vmName,
-            epoch: Number(epoch),
-            nodeId,
-            nodeAddress,
-            hostAddress,
-            hostPort,
-          }));
-        }
-      } catch (error) {
-        throw fromRpcError(error);
+      for await (const { routes } of watch(client.watchPortRoutes, signal)) {
+        yield routes.map(({ vmId, vmName, epoch, nodeId, nodeAddress, hostAddress, hostPort }) => ({
+          vmId,
+          vmName,
+          epoch: Number(epoch),
+          nodeId,
+          nodeAddress,
+          hostAddress,
+          hostPort,
+        }));
       }
     },
   };
+}
+
+/** A watch has no deadline, and begins when it is first read. */
+async function* watch<T>(begin: (request: object, options: CallOptions) => AsyncIterable<T>, signal: AbortSignal) {
+  yield* translateStreamErrors(begin({}, { signal, timeoutMs: 0 }));
+}
+
+/** A large update arrives in several messages. */
+async function* toUpdates(responses: AsyncIterable<WatchObjectsResponse>): AsyncGenerator<ObjectUpdate> {
+  let isSnapshot = true;
+  let parts: DeliveredObject[] = [];
+  for await (const { objects, complete } of responses) {
+    // The value is copied, because it would keep its whole message in memory.
+    for (const { kind, id, value } of objects) parts.push({ kind, id, value: value && Uint8Array.from(value) });
+    if (!complete) continue;
+    yield { isSnapshot, objects: parts };
+    isSnapshot = false;
+    parts = [];
+  }
 }
 
 /** A large snapshot arrives in several messages. */
@@ -162,7 +160,7 @@ async function* toEvents(responses: AsyncIterable<WatchAssignmentsResponse>): As
         yield { kind: "withdrawn", vmId: event.value };
         break;
       case undefined:
-      // Sent by a newer server, and unknown to this version.
+      // A newer server has sent an event that this version does not know.
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
- * One call for many requests to a server. With a call for each of them, the heartbeats and reports of a thousand nodes
- * would use a large part of the server's CPU time.
+ * Uses one call for many requests to a server. With a call for each of them, the heartbeats and reports of a thousand
+ * nodes would use a large part of the server's CPU time.
  */
 import { type CallOptions, Code, ConnectError } from "@connectrpc/connect";
 import type { Clock } from "#base/clock.ts";

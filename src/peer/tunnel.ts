@@ -15,7 +15,6 @@ export interface TunnelTarget {
   readonly channel: number;
 }
 
-/** One end of a tunnel. */
 export interface TunnelEnd {
   readonly socket: Duplex;
   /** Tells the other side that the connection has broken. */

@@ -37,6 +37,15 @@ export async function translateRpcErrors<T>(work: () => Promise<T>): Promise<T> 
   }
 }
 
+/** Does the same for the messages of a stream. */
+export async function* translateStreamErrors<T>(messages: AsyncIterable<T>): AsyncGenerator<T> {
+  try {
+    yield* messages;
+  } catch (error) {
+    throw fromRpcError(error);
+  }
+}
+
 /** Whether the connection broke before the answer, or the node is stopping. The same call may succeed when repeated. */
 export function isInterrupted(error: unknown): boolean {
   const failure = ConnectError.from(error);

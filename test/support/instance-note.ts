@@ -47,7 +47,7 @@ export function anInstanceNote(changes: Partial<InstanceNote> = {}, plan: Partia
     tapName: undefined,
     bridge: undefined,
     isInPrivateNetwork: false,
-    isKeptFromHost: false,
+    isEgressGuarded: false,
     egressRanges: [],
     groupLimits: { memoryBytes: 2 ** 29, cpuWeight: 100, cpuLimit: undefined, reservedMemoryBytes: 0 },
     machine: { plan: aQemuPlan(plan), saved: aSavedMachine(), replacedBootMs: undefined },

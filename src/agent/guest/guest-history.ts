@@ -19,18 +19,18 @@ export interface GuestHistory {
   interruptions(nowMs: number): readonly Interruption[];
 }
 
-/** Of each kind, so that throttling does not displace a move. */
+/** The limit applies to each kind, so that throttling does not displace a move. */
 const MAXIMUM_INTERRUPTIONS = 64;
 const MAXIMUM_CAUSES = 256;
 /** SDKs send a span when it ends, and a few seconds later. */
-const COMMAND_KEPT_MS = 5 * 60_000;
+const COMMAND_RETENTION_MS = 5 * 60_000;
 /** Until the node has set it, the clock of a guest that boots may be this far behind. */
 const BOOT_CLOCK_ERROR_MS = 2_000;
 
 /** @param clockOffsetMs the guest's clock minus the host's */
 export function createGuestHistory(clockOffsetMs: () => number): GuestHistory {
   let causes: { -readonly [Key in keyof GuestCause]: GuestCause[Key] }[] = [];
-  const kept: Record<Interruption["kind"], Interruption[]> = { halted: [], waited: [], throttled: [] };
+  const byKind: Record<Interruption["kind"], Interruption[]> = { halted: [], waited: [], throttled: [] };
   /** The offset is that from before the halt, which changes it. */
   let halt: (Omit<Interruption, "endTimeMs"> & { readonly offsetMs: number }) | undefined;
 
@@ -38,7 +38,7 @@ export function createGuestHistory(clockOffsetMs: () => number): GuestHistory {
     halt === undefined ? [] : [{ ...halt, endTimeMs: Math.max(halt.startTimeMs, timeMs + halt.offsetMs) }];
 
   function keep(interruption: Interruption): void {
-    const own = kept[interruption.kind];
+    const own = byKind[interruption.kind];
     if (own.push(interruption) > MAXIMUM_INTERRUPTIONS) own.shift();
   }
 
@@ -62,25 +62,27 @@ export function createGuestHistory(clockOffsetMs: () => number): GuestHistory {
     },
     add(interruption) {
       const offsetMs = clockOffsetMs();
-      const [startTimeMs, endTimeMs] = [interruption.startTimeMs + offsetMs, interruption.endTimeMs + offsetMs];
+      const startTimeMs = interruption.startTimeMs + offsetMs;
+      const endTimeMs = interruption.endTimeMs + offsetMs;
       const next = { ...interruption, startTimeMs, endTimeMs };
-      const joined = join(kept[next.kind].at(-1), next);
-      if (joined !== undefined) kept[next.kind].pop();
+      const joined = join(byKind[next.kind].at(-1), next);
+      if (joined !== undefined) byKind[next.kind].pop();
       keep(joined ?? next);
     },
     causes(nowMs) {
-      const oldestMs = nowMs + clockOffsetMs() - COMMAND_KEPT_MS;
+      const oldestMs = nowMs + clockOffsetMs() - COMMAND_RETENTION_MS;
       causes = causes.filter(({ relation, endTimeMs }) => relation === "boot" || endTimeMs > oldestMs);
       return causes;
     },
-    interruptions: (nowMs) => [...haltUntil(nowMs), ...kept.halted, ...kept.waited, ...kept.throttled],
+    interruptions: (nowMs) => [...haltUntil(nowMs), ...byKind.halted, ...byKind.waited, ...byKind.throttled],
   };
 }
 
 /** One that goes on, at about the same share, stays one interruption. */
 function join(last: Interruption | undefined, next: Interruption): Interruption | undefined {
   if (last?.reason !== next.reason || next.startTimeMs > last.endTimeMs + 1) return undefined;
-  const [{ share: lastShare = 1 }, { share = 1 }] = [last, next];
+  const { share: lastShare = 1 } = last;
+  const { share = 1 } = next;
   if (Math.abs(lastShare - share) > 0.25) return undefined;
   const endTimeMs = Math.max(last.endTimeMs, next.endTimeMs);
   const part = (endTimeMs - last.endTimeMs) / Math.max(1, endTimeMs - last.startTimeMs);

@@ -53,7 +53,7 @@ interface Attached {
   reportedAtMs: number;
 }
 
-/** A little less than three readings of the node. */
+/** The interval is a little less than three readings of the node. */
 const SYSTEM_INTERVAL_MS = 25_000;
 const THROTTLING_INTERVAL_MS = 1_000;
 /** Waits for a disk copy are collected more often than throttling. */
@@ -65,7 +65,7 @@ const JOURNAL_RETRY = { initialMs: 1_000, maximumMs: 60_000 };
 export function createGuestSignals(
   environment: GuestSignalsEnvironment,
   assignment: () => VmAssignment | undefined,
-  { logger, tasks }: Pick<Telemetry, "logger" | "tasks">,
+  telemetry: Pick<Telemetry, "logger" | "tasks">,
 ): GuestSignals {
   const { clock } = environment;
   let attached: Attached | undefined;
@@ -81,7 +81,9 @@ export function createGuestSignals(
     if (current === undefined || openGuestEndpoint === undefined || current.spec.guestTelemetry === "off") return;
     const { vmId, vmName, project, spec } = current;
     const endpoint = openGuestEndpoint({
-      ...{ vmId, vmName, project },
+      vmId,
+      vmName,
+      project,
       bootId: () => (machine.guest.bootId ?? machine.instanceId).replaceAll(/\W/g, "").slice(0, 8),
       causes: () => history.causes(clock.now()),
       interruptions: () => history.interruptions(clock.now()),
@@ -94,47 +96,14 @@ export function createGuestSignals(
     attached = { machine, endpoint, ended: new AbortController(), wantsJournal, reportedAtMs: -Infinity };
     machine.guest.acceptTelemetry((connection) => endpoint.accept(connection));
     const { ended } = attached;
-    tasks.run({ name: "guest_throttling", vmId }, () => watchThrottling(machine, ended.signal));
+    const watch = { clock, history, assignment, limitTrace: () => limitTrace };
+    telemetry.tasks.run({ name: "guest_throttling", vmId }, () => watchThrottling(watch, machine, ended.signal));
   }
 
   function detach(): void {
     attached?.ended.abort();
     attached?.endpoint[Symbol.dispose]();
     attached = undefined;
-  }
-
-  async function watchThrottling(machine: Machine, signal: AbortSignal): Promise<void> {
-    if (machine.throttledSeconds === undefined) return;
-    let last: { readonly seconds: number; readonly timeMs: number } | undefined;
-    do {
-      const { spec, origin } = assignment() ?? {};
-      const limit = spec?.cpuLimit;
-      const seconds = limit === undefined ? undefined : await machine.throttledSeconds().catch(() => undefined);
-      const [before, timeMs] = [last, clock.now()];
-      last = seconds === undefined ? undefined : { seconds, timeMs };
-      if (before === undefined || seconds === undefined || timeMs <= before.timeMs) continue;
-      // The kernel adds up the time of all CPUs.
-      const share = Math.min(1, ((seconds - before.seconds) * 1000) / (timeMs - before.timeMs) / (spec?.vcpus ?? 1));
-      if (share < LEAST_THROTTLED_SHARE) continue;
-      const reason = `the VM reached its CPU limit of ${limit}`;
-      const cause = limitTrace ?? origin;
-      history.add({ kind: "throttled", startTimeMs: before.timeMs, endTimeMs: timeMs, share, reason, cause });
-    } while (await pause(clock, THROTTLING_INTERVAL_MS, signal));
-  }
-
-  function startJournal(guest: Attached): void {
-    guest.wantsJournal = false;
-    const { machine, endpoint, ended } = guest;
-    const { vmId } = machine;
-    // No warning: the guest was saved or has ended, or its agent does not answer yet.
-    const task = { name: "guest_journal", vmId, clock, backoff: JOURNAL_RETRY, signal: ended.signal } as const;
-    const following = tasks.repeat(task, async (signal, onProgress) => {
-      if (await followJournal(machine.guest, endpoint.inlet, signal, onProgress))
-        throw new BlixardError("GUEST_STREAM_INTERRUPTED", "journalctl has ended");
-      logger.warn("the guest has no journalctl, so its journal is not forwarded", { "blixard.vm.id": vmId });
-      return "done";
-    });
-    following.start();
   }
 
   function halted(
@@ -154,7 +123,7 @@ export function createGuestSignals(
     if (event.kind === "paused" && current !== undefined && !isReceiver(current)) halted(event, current, faultTrace);
     // A suspended guest continues in a new machine.
     if (event.kind === "resumed" || event.kind === "ready") history.continued(event.timeMs);
-    if (event.kind === "ready" && attached?.wantsJournal === true) startJournal(attached);
+    if (event.kind === "ready" && attached?.wantsJournal === true) startJournal(attached, clock, telemetry);
     if (event.kind !== "copy_waited") return;
     const { startTimeMs, timeMs: endTimeMs, copy } = event;
     const reason = `the copy of the disks on ${copy.nodeId} was slow`;
@@ -191,4 +160,51 @@ export function createGuestSignals(
       attached.endpoint.inlet.reportSystem(figures);
     },
   };
+}
+
+interface ThrottlingWatch {
+  readonly clock: Clock;
+  readonly history: GuestHistory;
+  readonly assignment: () => VmAssignment | undefined;
+  readonly limitTrace: () => TraceContext | undefined;
+}
+
+/** Records the intervals in which the CPU limit has slowed the guest down. */
+async function watchThrottling(
+  { clock, history, assignment, limitTrace }: ThrottlingWatch,
+  machine: Machine,
+  signal: AbortSignal,
+): Promise<void> {
+  if (machine.throttledSeconds === undefined) return;
+  let last: { readonly seconds: number; readonly timeMs: number } | undefined;
+  do {
+    const { spec, origin } = assignment() ?? {};
+    const limit = spec?.cpuLimit;
+    const seconds = limit === undefined ? undefined : await machine.throttledSeconds().catch(() => undefined);
+    const before = last;
+    const timeMs = clock.now();
+    last = seconds === undefined ? undefined : { seconds, timeMs };
+    if (before === undefined || seconds === undefined || timeMs <= before.timeMs) continue;
+    // The kernel adds up the time of all CPUs.
+    const share = Math.min(1, ((seconds - before.seconds) * 1000) / (timeMs - before.timeMs) / (spec?.vcpus ?? 1));
+    if (share < LEAST_THROTTLED_SHARE) continue;
+    const reason = `the VM reached its CPU limit of ${limit}`;
+    const cause = limitTrace() ?? origin;
+    history.add({ kind: "throttled", startTimeMs: before.timeMs, endTimeMs: timeMs, share, reason, cause });
+  } while (await pause(clock, THROTTLING_INTERVAL_MS, signal));
+}
+
+function startJournal(guest: Attached, clock: Clock, { logger, tasks }: Pick<Telemetry, "logger" | "tasks">): void {
+  guest.wantsJournal = false;
+  const { machine, endpoint, ended } = guest;
+  const { vmId } = machine;
+  // No warning: the guest was saved or has ended, or its agent does not answer yet.
+  const task = { name: "guest_journal", vmId, clock, backoff: JOURNAL_RETRY, signal: ended.signal } as const;
+  const following = tasks.repeat(task, async (signal, onProgress) => {
+    if (await followJournal(machine.guest, endpoint.inlet, signal, onProgress))
+      throw new BlixardError("GUEST_STREAM_INTERRUPTED", "journalctl has ended");
+    logger.warn("the guest has no journalctl, so its journal is not forwarded", { "blixard.vm.id": vmId });
+    return "done";
+  });
+  following.start();
 }

@@ -10,8 +10,8 @@ import { toBlixardError } from "#base/errors.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
-import { atMost, untilNextIntervalMs } from "#base/waiting.ts";
-import type { Telemetry } from "#telemetry/port.ts";
+import { atMost, retryWhile, untilNextIntervalMs } from "#base/waiting.ts";
+import type { Logger, Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, ControlPlane, Heartbeat } from "../control-plane.ts";
 import type { Fencing } from "./fencing.ts";
 
@@ -25,7 +25,7 @@ export interface HeartbeatOptions {
   readonly onGrant: (grant: LeaseGrant) => void;
   /** A heartbeat was confirmed, and the deadline of guests was extended. */
   readonly onConfirmed: () => void;
-  /** Registered again after the lease was lost. */
+  /** The node has registered again after the lease was lost. */
   readonly onReturned: () => void;
   readonly clock: Clock;
   /** Uptime of the host, including time in suspension. */
@@ -45,9 +45,9 @@ export interface Heartbeats {
   stop(): Promise<void>;
 }
 
-/** For leases that are shorter than usual. */
+/** This only matters for leases that are shorter than usual. */
 const BEATS_PER_TTL = 5;
-const START_RETRY_MS = 1_000;
+const START_RETRY = { initialMs: 1_000, maximumMs: 1_000 };
 /** After a crash of the machine, the node counts as alive until its lease ends. */
 const LEASE_ENDS_WITHIN_RETRIES = 30;
 const FAREWELL_TIMEOUT_MS = 2_000;
@@ -60,15 +60,13 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   /** The lease was lost, and the steps after a registration are not complete yet. */
   let isAway = false;
   /**
-   * As the cluster knows it. VMs of a fenced node move automatically, so the deadline is set before the cluster knows,
-   * and removed after.
+   * Whether the cluster has recorded the node as fenced. VMs of a fenced node move automatically, so the deadline is
+   * set before the cluster knows, and removed after.
    */
   let isKnownAsFenced = false;
   let knownAs = "";
   let startMs = 0;
   let misses = 0;
-  /** Other failures do not count: while the store is down, no lease ends. */
-  let refusals = 0;
 
   async function confirm(call: () => Promise<LeaseGrant>): Promise<LeaseGrant> {
     const sent = { sentUptimeMs: readUptimeMs(), sentTimeMs: clock.now() };
@@ -129,34 +127,15 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     }
     if (misses > 0) telemetry.logger.info(`heartbeats are confirmed again; ${misses} were missed`);
     misses = 0;
-    return untilNextIntervalMs(clock, startMs, intervalMs());
-  }
-
-  async function tryToRegister(warnedOf: Set<string | undefined>): Promise<boolean> {
-    try {
-      await agree(await register(false));
-      return true;
-    } catch (error) {
-      const failure = toBlixardError(error);
-      const mayPass = failure.code === "NODE_ID_TAKEN" && refusals++ < LEASE_ENDS_WITHIN_RETRIES;
-      if (failure.fault === "user" && !mayPass) throw failure;
-      // Servers can fail in different ways, and the first one may not be the one that says what to do.
-      if (!warnedOf.has(failure.hint)) telemetry.logger.warn("the node cannot register yet; retrying", {}, failure);
-      warnedOf.add(failure.hint);
-      return false;
-    }
-  }
-
-  function intervalMs(): number {
-    return Math.min((last?.ttlMs ?? 0) / BEATS_PER_TTL, heartbeatTiming.intervalMs);
+    return untilNextIntervalMs(clock, startMs, intervalMsAfter(last));
   }
 
   return {
-    async start(signal) {
-      const warnedOf = new Set<string | undefined>();
-      while (!(await tryToRegister(warnedOf))) await clock.delay(START_RETRY_MS, signal);
+    async start(signal = new AbortController().signal) {
+      const retrying = { clock, backoff: START_RETRY, signal };
+      await retryWhile(retrying, judgeFirstFailures(telemetry.logger), async () => agree(await register(false)));
       startMs = clock.monotonicMs();
-      loop.start(intervalMs());
+      loop.start(intervalMsAfter(last));
     },
     get last() {
       return last;
@@ -169,6 +148,26 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
       // Without this request, the lease ends as if the node had crashed.
       await atMost(clock, FAREWELL_TIMEOUT_MS, farewell).catch(() => undefined);
     },
+  };
+}
+
+function intervalMsAfter(last: Heartbeat | undefined): number {
+  return Math.min((last?.ttlMs ?? 0) / BEATS_PER_TTL, heartbeatTiming.intervalMs);
+}
+
+/** Returns a function that decides whether the first registration is retried, and logs each new reason. */
+function judgeFirstFailures(logger: Logger): (error: unknown) => boolean {
+  const warnedOf = new Set<string | undefined>();
+  /** Other failures do not count: while the store is down, no lease ends. */
+  let refusals = 0;
+  return (error) => {
+    const failure = toBlixardError(error);
+    const mayPass = failure.code === "NODE_ID_TAKEN" && refusals++ < LEASE_ENDS_WITHIN_RETRIES;
+    if (failure.fault === "user" && !mayPass) return false;
+    // Servers can fail in different ways, and the first one may not be the one that says what to do.
+    if (!warnedOf.has(failure.hint)) logger.warn("the node cannot register yet; retrying", {}, failure);
+    warnedOf.add(failure.hint);
+    return true;
   };
 }
 

@@ -128,7 +128,9 @@ export function usableShare(cpuAllocated: number, memoryAllocated: number): numb
 
 /** Resources of all VMs, in any state, until they are removed. */
 export function allocatedTo(vms: readonly AgentVm[]): NodeResources {
-  let [vcpus, memoryBytes, diskBytes] = [0, 0, 0];
+  let vcpus = 0;
+  let memoryBytes = 0;
+  let diskBytes = 0;
   for (const { assignment, olderDiskBytes = 0 } of vms) {
     diskBytes += olderDiskBytes;
     if (assignment === undefined) continue;

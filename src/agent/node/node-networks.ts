@@ -52,7 +52,7 @@ const POLL_MS = 50;
 
 export function createNodeNetworks({ nodeId, plane, objects, clock }: NodeNetworksOptions): NodeNetworks {
   let servicesByNetwork = new Map<string, NetworkService[]>();
-  /** As the plane has them. Only for members that have any. */
+  /** The services of each member, as the plane has them. Members without any have no entry. */
   const servedIds = new Map<string, string>();
   /** When VMs of this node left their last service. */
   const leftAtMs = new Map<string, number>();
@@ -141,14 +141,8 @@ function toMember(message: MemberMessage, services: readonly NetworkService[] = 
   };
 }
 
-function toPeer({
-  nodeId: id,
-  address,
-  port,
-  isHealthy,
-  wireGuardPublicKey: publicKey,
-  wireGuardPort,
-}: PeerMessage): NetworkPeer {
+function toPeer(message: PeerMessage): NetworkPeer {
+  const { nodeId: id, address, port, isHealthy, wireGuardPublicKey: publicKey, wireGuardPort } = message;
   return { id, address, port, isHealthy, wireGuard: publicKey === "" ? undefined : { publicKey, port: wireGuardPort } };
 }
 

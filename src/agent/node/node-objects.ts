@@ -21,14 +21,14 @@ type Delivered<T extends Message> = "metadata" extends keyof T ? ObjectOf<T & Ki
 export interface ObjectChange<T = Message> {
   readonly kind: string;
   readonly id: string;
-  /** As the subscriber last saw it. Undefined: it is new. */
+  /** The object as the subscriber last saw it. Undefined: it is new. */
   readonly before: T | undefined;
   /** Undefined: it was deleted, or this node no longer needs it. */
   readonly after: T | undefined;
 }
 
 export interface NodeObjects extends Repetition {
-  /** By ID. Empty until a server has answered. */
+  /** Returns the objects by ID. Empty until a server has answered. */
   list<T extends Message>(kind: DeliveredKind<T>): ReadonlyMap<string, Delivered<T>>;
   /**
    * Yields all objects as soon as a server has answered, even if there are none, and then what changes. A slow
@@ -40,7 +40,7 @@ export interface NodeObjects extends Repetition {
 export interface NodeObjectsOptions {
   readonly controlPlane: Pick<ControlPlane, "watchObjects">;
   readonly clock: Clock;
-  /** Between 0 (inclusive) and 1. */
+  /** Returns a number between 0 (inclusive) and 1. */
   readonly random: () => number;
   readonly tasks: Tasks;
   /** Default: all. */
@@ -74,10 +74,12 @@ export function followObjects(options: NodeObjectsOptions): NodeObjects {
 
   function set(object: DeliveredObject): void {
     const { kind, id, value } = object;
-    const [key, table] = [keyOf(object), tables.get(kind)];
+    const key = keyOf(object);
+    const table = tables.get(kind);
     // A newer release may have more kinds.
     if (table === undefined || isSameValue(received.get(key)?.value, value)) return;
-    const [before, after] = [table.messages.get(id), value && fromBinary(table.schema, value)];
+    const before = table.messages.get(id);
+    const after = value && fromBinary(table.schema, value);
     if (after === undefined) {
       received.delete(key);
       table.messages.delete(id);

@@ -17,11 +17,8 @@ const RESOURCES = ["cpu", "memory", "io"] as const;
 export async function readPressure(procDirectory = "/proc"): Promise<readonly PressureSample[]> {
   const samples = await Promise.all(
     RESOURCES.map(async (resource) => {
-      try {
-        return parsePressure(resource, await readFile(`${procDirectory}/pressure/${resource}`, "utf8"));
-      } catch {
-        return [];
-      }
+      const text = await readFile(`${procDirectory}/pressure/${resource}`, "utf8").catch(() => "");
+      return parsePressure(resource, text);
     }),
   );
   return samples.flat();

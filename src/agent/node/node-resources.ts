@@ -14,19 +14,19 @@ export interface NodeResourcesOptions {
   readonly vmBytes: number;
   /** vCPUs per processor. */
   readonly vcpusPerProcessor: number;
-  /** Reserved for the node. vCPUs: processors of the machine. */
+  /** These resources are reserved for the node. vCPUs: processors of the machine. */
   readonly reserved: NodeResources;
   /** Resources of the machine, instead of measured ones. vCPUs: processors. */
   readonly configured?: { readonly [Name in keyof NodeResources]?: number | undefined };
-  /** For tests: roots of proc and the control groups. */
+  /** Tests replace the roots of proc and of the control groups. */
   readonly procDirectory?: string;
   readonly cgroupDirectory?: string;
 }
 
 export interface MeasuredResources {
-  /** Available to guests. */
+  /** These resources are available to guests. */
   readonly capacity: NodeResources;
-  /** Reserved for the node. vCPUs: processors of the machine. */
+  /** These resources are reserved for the node. vCPUs: processors of the machine. */
   readonly reserved: NodeResources;
 }
 
@@ -113,10 +113,6 @@ function wholeMebibytes(bytes: number): number {
   return Math.max(0, Math.floor(bytes / MEBIBYTE) * MEBIBYTE);
 }
 
-async function readOptional(path: string): Promise<string | undefined> {
-  try {
-    return await readFile(path, "utf8");
-  } catch {
-    return undefined;
-  }
+function readOptional(path: string): Promise<string | undefined> {
+  return readFile(path, "utf8").catch(() => undefined);
 }

@@ -6,6 +6,7 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
+import { succeeds, unlessAborted } from "#base/waiting.ts";
 import type { VmStatus } from "#model/vm/vm.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { Telemetry } from "#telemetry/port.ts";
@@ -40,7 +41,7 @@ export function createStatusReporter(options: StatusReporterOptions): StatusRepo
   const underWay = new Map<string, Promise<void>>();
   const wake = createWakeSignal(clock);
   const stopped = new AbortController();
-  const idle = new Set<() => void>();
+  let idle: PromiseWithResolvers<void> | undefined;
   let sequence = 0;
   /** Why reports were put back. Undefined again when one is stored, or none is left. */
   let failure: { readonly error: unknown } | undefined;
@@ -50,7 +51,7 @@ export function createStatusReporter(options: StatusReporterOptions): StatusRepo
     async (_, onProgress) => {
       while (!stopped.signal.aborted) {
         sendWaiting();
-        if (pending.size === 0 && underWay.size === 0) tellIdle();
+        if (pending.size === 0 && underWay.size === 0) endFlushes();
         await wake.wait(stopped.signal);
         if (pending.size === 0 && underWay.size === 0) failure = undefined;
         if (failure !== undefined) throw failure.error;
@@ -92,9 +93,9 @@ export function createStatusReporter(options: StatusReporterOptions): StatusRepo
     }
   }
 
-  function tellIdle(): void {
-    for (const resolve of idle) resolve();
-    idle.clear();
+  function endFlushes(): void {
+    idle?.resolve();
+    idle = undefined;
   }
 
   return {
@@ -107,18 +108,15 @@ export function createStatusReporter(options: StatusReporterOptions): StatusRepo
     },
     async flush(signal) {
       if (pending.size === 0 && underWay.size === 0) return;
-      await new Promise<void>((resolve) => {
-        idle.add(resolve);
-        signal.addEventListener("abort", () => resolve(), { once: true });
-        if (signal.aborted) resolve();
-        wake.wake();
-      });
+      idle ??= Promise.withResolvers();
+      wake.wake();
+      await succeeds(unlessAborted(idle.promise, signal));
     },
     async stop() {
       stopped.abort();
       await loop.stop();
       await Promise.allSettled(underWay.values());
-      tellIdle();
+      endFlushes();
     },
   };
 }

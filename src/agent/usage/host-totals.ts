@@ -1,4 +1,4 @@
-/** What the whole host uses, including programs other than Blixard. */
+/** Reads what the whole host uses, including programs other than Blixard. */
 import { cpus, freemem, loadavg, totalmem } from "node:os";
 import type { HostTotals } from "./usage-rates.ts";
 

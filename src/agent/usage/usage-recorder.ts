@@ -6,7 +6,7 @@
  */
 import type { Clock } from "#base/clock.ts";
 import { createSlots } from "#base/slots.ts";
-import { atMost, withDeadline } from "#base/waiting.ts";
+import { atMost, succeeds, withDeadline } from "#base/waiting.ts";
 import { type NodeUsage, olderUsage, recentUsage, type UsagePoint, type VmUsage } from "#model/usage.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import type { GuestFigures } from "#runtime/guest-channel.ts";
@@ -27,14 +27,17 @@ export interface MeasuredVm {
 export interface UsageRecorderOptions {
   readonly vms: () => readonly MeasuredVm[];
   readonly readHost: () => HostTotals;
-  /** What the last daemon has measured. */
+  /** The histories that the previous daemon recorded. */
   readonly earlier?: UsageHistories | undefined;
   readonly clock: Clock;
 }
 
 export interface UsageHistories {
   readonly node: UsageRing;
-  /** By the ID of the VM, with the time of its last reading. The one that was measured longest ago is first. */
+  /**
+   * The history of each VM by its ID, with the time of its last reading. The one that was measured longest ago is
+   * first.
+   */
   readonly vms: Map<string, { readonly ring: UsageRing; readonly timeMs: number }>;
 }
 
@@ -47,19 +50,19 @@ export interface UsageRecorder extends UsageReader {
   readonly histories: UsageHistories;
   /** Call it once in each step of `recentUsage`. */
   measure(signal: AbortSignal): Promise<void>;
-  /** Of the guest that runs now. */
+  /** Returns the last reading of the guest that runs now. */
   lastReading(vm: MeasuredVm): VmReading | undefined;
   onReading(listener: (reading: VmReading) => void): Disposable;
 }
 
-/** What is known of one run of a guest. */
+/** The measurements of one run of a guest. */
 interface Run {
   last?: VmReading & { readonly monotonicMs: number; readonly point: UsagePoint };
   /** A hypervisor or guest that hangs is asked again only after it has answered. */
   measuring?: Promise<void> | undefined;
   isAskingGuest?: boolean;
   guest?: GuestFigures | undefined;
-  /** Of all readings. */
+  /** The mount points that any reading has reported. */
   readonly mountPoints: Set<string>;
 }
 
@@ -88,22 +91,12 @@ export function createUsageRecorder({ vms, readHost, earlier, clock }: UsageReco
   const assigned = (): readonly MeasuredVm[] => vms().filter((vm) => vm.assignment !== undefined);
   const runOf = (machine: Machine): Run => runs.getOrInsertComputed(machine, () => ({ mountPoints: new Set() }));
 
-  async function askGuest(machine: Machine, run: Run): Promise<void> {
-    if (run.isAskingGuest === true) return;
-    run.isAskingGuest = true;
-    const answered = withDeadline(clock, GUEST_TIMEOUT_MS, undefined, (signal) => machine.guest.figures(signal))
-      .then((figures) => withKnownMountPoints(figures, run.mountPoints))
-      // Many guests have no agent.
-      .catch(() => undefined)
-      .then((guest) => void Object.assign(run, { guest, isAskingGuest: false }));
-    await atMost(clock, GUEST_WAIT_MS, answered);
-  }
-
   async function read(vm: MeasuredVm, machine: Machine, run: Run): Promise<void> {
-    if (vm.status.state === "running") await askGuest(machine, run);
+    if (vm.status.state === "running") await askGuest(machine, run, clock);
     else run.guest = undefined;
     const totals = { usage: await machine.usage(), guest: run.guest };
-    const [timeMs, monotonicMs] = [clock.now(), clock.monotonicMs()];
+    const timeMs = clock.now();
+    const monotonicMs = clock.monotonicMs();
     const intervalMs = run.last === undefined ? timeMs - machine.startTimeMs : monotonicMs - run.last.monotonicMs;
     const before = run.last ?? (intervalMs <= CURRENT_MS ? totalsAtStart(totals) : undefined);
     const point = { ...vmUsageBetween(before, totals, intervalMs / 1000), timeMs };
@@ -160,21 +153,12 @@ export function createUsageRecorder({ vms, readHost, earlier, clock }: UsageReco
     return current;
   }
 
-  function forgetAbsentVms(): void {
-    const present = new Set(assigned().map(({ vmId }) => vmId));
-    const absent = [...histories].filter(([vmId]) => !present.has(vmId));
-    for (const [index, [vmId, { timeMs }]] of absent.entries()) {
-      if (index < absent.length - MAXIMUM_ABSENT_VMS || clock.now() - timeMs > olderUsage.keptMs)
-        histories.delete(vmId);
-    }
-  }
-
   return {
     histories: { node: nodeRing, vms: histories },
     async measure(signal) {
       await measureVms(assigned(), signal);
       measureNode();
-      forgetAbsentVms();
+      forgetAbsentVms(histories, assigned(), clock.now());
     },
     lastReading: ({ machine }) => machine && runs.get(machine)?.last,
     onReading(listener) {
@@ -185,17 +169,32 @@ export function createUsageRecorder({ vms, readHost, earlier, clock }: UsageReco
       const selected = assigned().filter(({ vmId }) => vmIds.has(vmId));
       // A VM that has just started should not be missing until the next measurement.
       const unmeasured = selected.filter(({ machine }) => machine !== undefined && !runs.has(machine));
-      await atMost(
-        clock,
-        2 * GUEST_WAIT_MS,
-        measureVms(unmeasured, signal).catch(() => undefined),
-      );
+      await atMost(clock, 2 * GUEST_WAIT_MS, succeeds(measureVms(unmeasured, signal)));
       return selected.flatMap(currentOf);
     },
     vmHistory: (vmId, historyMs) => histories.get(vmId)?.ring.read(historyMs, clock.now()) ?? [],
     currentNode: () => host?.current ?? measureNode(),
     nodeHistory: (historyMs) => nodeRing.read(historyMs, clock.now()),
   };
+}
+
+async function askGuest(machine: Machine, run: Run, clock: Clock): Promise<void> {
+  if (run.isAskingGuest === true) return;
+  run.isAskingGuest = true;
+  const answered = withDeadline(clock, GUEST_TIMEOUT_MS, undefined, (signal) => machine.guest.figures(signal))
+    .then((figures) => withKnownMountPoints(figures, run.mountPoints))
+    // Many guests have no agent.
+    .catch(() => undefined)
+    .then((guest) => void Object.assign(run, { guest, isAskingGuest: false }));
+  await atMost(clock, GUEST_WAIT_MS, answered);
+}
+
+function forgetAbsentVms(histories: UsageHistories["vms"], assigned: readonly MeasuredVm[], nowMs: number): void {
+  const present = new Set(assigned.map(({ vmId }) => vmId));
+  const absent = [...histories].filter(([vmId]) => !present.has(vmId));
+  for (const [index, [vmId, { timeMs }]] of absent.entries()) {
+    if (index < absent.length - MAXIMUM_ABSENT_VMS || nowMs - timeMs > olderUsage.keptMs) histories.delete(vmId);
+  }
 }
 
 /** The host's totals begin with the hypervisor. Those of the guest may come from a template or from another node. */

@@ -30,7 +30,7 @@ export class UsageRing {
     }
   }
 
-  /** Oldest first, without the steps that have no figures. */
+  /** Returns the oldest point first, and leaves out steps that have no figures. */
   read(historyMs: number, nowMs: number): UsagePoint[] {
     const steps = usageResolutionFor(historyMs) === recentUsage ? this.#recent : this.#older;
     return usageStepTimes(historyMs, nowMs).flatMap((timeMs) => steps.get(timeMs) ?? []);
@@ -43,7 +43,8 @@ export class UsageRing {
   /** Undefined: the bytes are not those of a ring. */
   static fromBytes(bytes: Uint8Array): UsageRing | undefined {
     const ring = new UsageRing();
-    const [recent, older] = [ring.#recent.bytes, ring.#older.bytes];
+    const recent = ring.#recent.bytes;
+    const older = ring.#older.bytes;
     if (bytes.length !== recent.length + older.length) return undefined;
     recent.set(bytes.subarray(0, recent.length));
     older.set(bytes.subarray(recent.length));

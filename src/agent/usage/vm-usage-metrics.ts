@@ -38,16 +38,20 @@ export function observeVmUsage({ vms, recorder, clock, telemetry }: VmUsageMetri
   return telemetry.metrics.observeGroup({
     name: "vm_resources",
     metrics: [
-      ...[vmUptime, vmUsageAge, vmVcpuLimit, vmCpuTime, vmCpuWaitTime, vmCpuThrottledTime, vmCpuLoad1m],
-      ...[
-        vmMemoryLimit,
-        vmMemoryUsage,
-        vmDiskIo,
-        vmDiskOperations,
-        vmDiskOperationTime,
-        vmFilesystemUsage,
-        vmNetworkIo,
-      ],
+      vmUptime,
+      vmUsageAge,
+      vmVcpuLimit,
+      vmCpuTime,
+      vmCpuWaitTime,
+      vmCpuThrottledTime,
+      vmCpuLoad1m,
+      vmMemoryLimit,
+      vmMemoryUsage,
+      vmDiskIo,
+      vmDiskOperations,
+      vmDiskOperationTime,
+      vmFilesystemUsage,
+      vmNetworkIo,
     ],
     intervalMs: recentUsage.stepMs,
     timeoutMs: recentUsage.stepMs + 2000,
@@ -89,14 +93,10 @@ function observeVm(observer: Observer, vm: MeasuredVm, reading: VmReading | unde
   }
   const network = networkOf(reading);
   if (network !== undefined) {
-    const [receive, transmit] = ["receive", "transmit"] as const;
-    observer.observe(
-      vmNetworkIo,
-      network.receivedBytes,
-      { ...attributes, "network.io.direction": receive },
-      startTimeMs,
-    );
-    observer.observe(vmNetworkIo, network.sentBytes, { ...attributes, "network.io.direction": transmit }, startTimeMs);
+    const receive = { ...attributes, "network.io.direction": "receive" } as const;
+    const transmit = { ...attributes, "network.io.direction": "transmit" } as const;
+    observer.observe(vmNetworkIo, network.receivedBytes, receive, startTimeMs);
+    observer.observe(vmNetworkIo, network.sentBytes, transmit, startTimeMs);
   }
   if (reading.guest !== undefined) observeGuest(observer, attributes, reading.guest);
 }

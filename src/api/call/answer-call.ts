@@ -18,7 +18,7 @@ import { contentTypeOf, headerOf } from "./request-headers.ts";
 import { widenWindow } from "./widen-window.ts";
 import { destroy, throwIfGone, writeResponse } from "./write-response.ts";
 
-/** Instead of Connect's reader, which is not used and would keep the request in memory. */
+/** This replaces Connect's reader, which is not used and would keep the request in memory. */
 const NO_BODY = {};
 
 export interface AnswerLimits {
@@ -101,7 +101,7 @@ function parseRequest({ call, request, response }: Exchange): UniversalServerReq
   }
   removeDistantDeadline(universal.header);
   const { signal: gone } = universal;
-  // Not AbortSignal.any, whose objects stay in memory until a full garbage collection.
+  // The objects of AbortSignal.any would stay in memory until a full garbage collection.
   gone.addEventListener("abort", () => call.abort.abort(gone.reason), { once: true });
   return universal;
 }

@@ -51,7 +51,7 @@ export function beginAudit(logger: Logger, call: Call | undefined, request: Call
   };
 }
 
-/** For each caller. All strangers count as one. */
+/** These limits apply to each caller. All strangers count as one. */
 export const denialLimits = { burst: 200, perSecond: 10 } as const;
 
 /**

@@ -19,7 +19,7 @@ import { paced } from "./guest-traffic.ts";
 import { hideDetails, hideErrorDetails, type Reader } from "./hide-details.ts";
 import { describeRequest } from "./request-attributes.ts";
 
-/** About objects that this node reads from its copy of the store. */
+/** These errors are about objects that this node reads from its copy of the store. */
 const MISSING: ReadonlySet<ErrorCode> = new Set([
   "VM_NOT_FOUND",
   "IMAGE_NOT_FOUND",
@@ -28,9 +28,9 @@ const MISSING: ReadonlySet<ErrorCode> = new Set([
   "USER_NOT_FOUND",
 ]);
 
-/** What calls need to know about the cluster. Responses have the first three in their headers. */
+/** Calls need these facts about the cluster. Responses have the first three in their headers. */
 export interface ClusterNews {
-  /** Since when this node no longer follows the cluster's state. Undefined: it does. */
+  /** Returns the time since which this node no longer follows the cluster's state. Undefined: it does. */
   readonly outdatedSinceMs?: () => number | undefined;
   /** `host:port` of all servers. */
   readonly serverAddresses?: () => readonly string[];
@@ -75,7 +75,7 @@ export function createCallInterceptor(
     } catch (error) {
       throw describe(error, readerOf(call));
     } finally {
-      // Not awaited, because a handler that hangs must not keep the call open.
+      // This is not awaited, because a handler that hangs must not keep the call open.
       iterator.return?.().catch(() => undefined);
     }
   }

@@ -34,9 +34,9 @@ export interface CallShares {
 }
 
 interface Place extends CallShareLimits {
-  /** Who uses these slots. */
+  /** Errors use this name for the callers who share the slots. */
   readonly name: string;
-  /** As in `Shares.take`. */
+  /** The holders are passed to `Shares.take`. */
   readonly holders?: readonly string[];
 }
 

@@ -63,7 +63,7 @@ const rejectionReasons = ["auth", "overload", "invalid", "shutting_down"] as con
 /** @param monotonicMs a monotonic clock */
 export function createCallTelemetry({ metrics, tracing }: Telemetry, monotonicMs: () => number): CallTelemetry {
   const cellsByMethod = { grpc: new Map<string, MethodCells>(), connectrpc: new Map<string, MethodCells>() };
-  // Bound at once, so that rejections that never happened are 0 instead of missing.
+  // The counters are bound at once, so that rejections that never happened are 0 instead of missing.
   const rejections = new Map<RejectionReason, CounterCell>(
     rejectionReasons.map((reason) => [
       reason,

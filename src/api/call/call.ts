@@ -49,11 +49,11 @@ export interface Call {
   readonly refusal: Refusal | undefined;
   /** Why it would be refused now. Access can be revoked during a call. */
   readonly recheck: () => Refusal | undefined;
-  /** Only for calls that carry the bytes of guests. */
+  /** Only calls that carry the bytes of guests are paced. */
   readonly pace: Pace | undefined;
   /** The caller at the last `recheck`. Decisions use this one, because a caller can hold its request back. */
   latestPrincipal: Principal;
-  /** What the request is about, once it was read. Undefined if it names no project. */
+  /** The project of the request, once it was read. Undefined if it names no project. */
   selection: ProjectSelection | undefined;
   /** Absent for refused calls. */
   span: ActiveSpan | undefined;
@@ -76,7 +76,7 @@ export function principalOf(values: ContextValues): Principal {
   return values.get(callKey)?.latestPrincipal ?? { kind: "anonymous" };
 }
 
-/** What `control/` needs to know of a request about an object of a project. */
+/** Extracts what `control/` needs to know of a request about an object of a project. */
 export function requestOf(
   { project, operationId }: { readonly project: string; readonly operationId: string },
   { values, signal }: Pick<HandlerContext, "values" | "signal">,
@@ -111,5 +111,5 @@ export const callKey: ContextKey<Call | undefined> = createContextKey<Call | und
   description: "call",
 });
 
-/** Shared, because creating an error with its stack for each call is expensive. */
+/** This error is shared, because creating an error with its stack for each call is expensive. */
 export const CALL_ENDED = new BlixardError("CANCELLED", "the call has ended");

@@ -106,7 +106,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       system: contentType.startsWith("application/grpc") ? "grpc" : "connectrpc",
       method,
       rules,
-      // Not from the request, because every recorded span would keep its own copy.
+      // The name does not come from the request, because every recorded span would keep its own copy.
       rpcMethod: known?.name ?? OTHER_METHOD,
       abort,
       pace: !isRefused && carriesGuestTraffic(method) ? traffic.open(holderOf, abort.signal) : undefined,

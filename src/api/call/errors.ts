@@ -101,7 +101,7 @@ export function completeConnectError(error: ConnectError): ConnectError {
   if (error.details.length > 0) return error;
   const described = describeProtocolError(error);
   const { code, details } = fromBlixardError(described);
-  // Must be the same object, because Connect is about to send it.
+  // It must be the same object, because Connect is about to send it.
   return Object.assign(error, { code, rawMessage: described.message, details, cause: described });
 }
 

@@ -27,7 +27,7 @@ export interface GuestTraffic {
 const KIBIBYTE = 1024;
 
 export const guestTrafficLimits = {
-  /** For all floods of one project, while others need the node. */
+  /** All floods of one project share this rate while others need the node. */
   projectBytesPerSecond: 16 * KIBIBYTE ** 2,
   /** A call below this rate never waits, so typing and short commands stay quick beside a flood of their own project. */
   callBytesPerSecond: 256 * KIBIBYTE,
@@ -53,7 +53,7 @@ export function createGuestTraffic(clock: Clock): GuestTraffic {
   const nowMs = (): number => clock.monotonicMs();
   /** Only projects and users that administrators have created, so this stays small. */
   const rates = new Map<string, TokenBucket>();
-  /** Of somebody who needs the node. */
+  /** The last sign that somebody needs the node. */
   let lastSign = { timeMs: Number.NEGATIVE_INFINITY };
   let lastFlood = { holder: "", timeMs: Number.NEGATIVE_INFINITY };
   const noteSign = (): void => void (lastSign = { timeMs: nowMs() });

@@ -14,7 +14,7 @@ import { hasRight, hasRole, type Principal } from "#model/access/principal.ts";
 
 export interface Reader {
   readonly principal: Principal;
-  /** Of the request. It applies to messages that name no project. */
+  /** The project of the request. It applies to messages that name no project. */
   readonly project: string | undefined;
   /** The name of the node that has this address. */
   readonly nodeAt: (address: string) => string | undefined;

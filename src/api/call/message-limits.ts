@@ -25,9 +25,9 @@ type WireType = 0 | 1 | 2 | 5;
 
 interface FieldShape {
   readonly wireType: WireType;
-  /** For lists that can be packed. */
+  /** The field is a list that can be packed. */
   readonly packable: boolean;
-  /** For fields that contain a message. */
+  /** Only a field that contains a message has fields of its own. */
   readonly fields: (() => FieldShapes) | undefined;
 }
 type FieldShapes = ReadonlyMap<number, FieldShape>;
@@ -47,7 +47,7 @@ export function checkBinaryMessage(schema: DescMessage, bytes: Uint8Array): numb
     for (let shift = 0; shift < 70; shift += 7) {
       const byte = bytes[position++];
       if (byte === undefined) break;
-      // Like the decoder, uses 32 bits. Larger values exceed any message.
+      // This uses 32 bits, like the decoder. Larger values exceed any message.
       if (shift < 35) value += (byte & 0x7f) * 2 ** shift;
       if (byte < 0x80) return value;
     }

@@ -33,7 +33,7 @@ const scopes: Readonly<Record<number, Scope>> = {
   [MethodScope.NODES]: "nodes",
 };
 
-/** For unknown methods, and services that others define. */
+/** These rules apply to unknown methods, and to services that others define. */
 export const foreignRules: CallRules = {
   requiredRole: "viewer",
   scope: "any-project",

@@ -5,7 +5,7 @@ import type { HttpRequest } from "../transport/http-front.ts";
 import { toConnectError } from "./errors.ts";
 
 export interface ReadBodyOptions {
-  /** Of the call. Its reason is sent to the caller. */
+  /** This aborts the call. Its reason is sent to the caller. */
   readonly abort: AbortController;
   /** Maximum pause, after which the call is aborted. Undefined: no limit. */
   readonly idleTimeoutMs: number | undefined;

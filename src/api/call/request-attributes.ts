@@ -16,7 +16,7 @@ export function describeRequest(message: MessageShape<DescMessage>): Attributes 
   };
 }
 
-/** For attributes. Undefined if it is empty or no text. */
+/** Shortens a value for an attribute. Undefined if it is empty or no text. */
 export function textOf(value: unknown): string | undefined {
   return typeof value === "string" && value !== "" ? value.slice(0, MAXIMUM_LENGTH) : undefined;
 }

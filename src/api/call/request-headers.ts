@@ -6,7 +6,7 @@ export function pathOf(request: HttpRequest): string {
   return (request.url ?? "").split("?", 1)[0] ?? "";
 }
 
-/** In lower case, because the header is case-insensitive. */
+/** Returns the type in lower case, because the header is case-insensitive. */
 export function contentTypeOf(request: HttpRequest): string {
   return (request.headers["content-type"] ?? "").toLowerCase();
 }

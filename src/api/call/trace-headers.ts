@@ -13,7 +13,7 @@ const DEFER = "defer";
 
 export interface SpanPlace {
   readonly parent: TraceContext | null;
-  /** For authenticated callers without a trace. */
+  /** Authenticated callers can send baggage without a trace. */
   readonly baggage: string | undefined;
   readonly links: readonly SpanLink[];
 }

@@ -64,9 +64,9 @@ const refusals: Readonly<Record<GuestRefusal, { readonly status: number; readonl
 /** An export has 10 s with all its retries. */
 const RETRY_AFTER_SECONDS = 1;
 const GRPC_PREFIX_BYTES = 5;
-/** With room for the headers of gRPC and gzip. */
+/** The limit leaves room for the headers of gRPC and gzip. */
 const MAXIMUM_BODY_BYTES = MAXIMUM_GUEST_REQUEST_BYTES + 1024;
-/** Of all requests that are being read or wait for their turn. */
+/** The limit applies to the sum of all requests that are being read or wait for their turn. */
 const MAXIMUM_HELD_BYTES = 3 * MAXIMUM_GUEST_REQUEST_BYTES;
 const MAXIMUM_OPEN_REQUESTS = 128;
 /** Refusing costs time, too. So reading slows down above this multiple of the VM's limit. */

@@ -11,7 +11,7 @@ const LEAST_CHUNK_BYTES = 1_024;
 export function throttleReading(connection: Duplex, bytes: TokenBucket, clock: Clock): Duplex {
   const closed = new AbortController();
   const throttled: Duplex = new Duplex({
-    // One piece at a time. Thousands of tiny ones would need far more memory than their bytes.
+    // The stream holds one piece at a time. Thousands of tiny ones would need far more memory than their bytes.
     readableHighWaterMark: 1,
     read() {
       resume().catch((error: Error) => throttled.destroy(error));

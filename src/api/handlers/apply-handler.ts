@@ -136,7 +136,7 @@ async function readInput(
   return { header: first.message.value, project, declarations, principal, authorize };
 }
 
-/** As if the caller had used the kind's own service. */
+/** Checks the role as if the caller had used the kind's own service. */
 function requireCall(principal: Principal, kind: Kind, verb: Verb, project: string): void {
   const { requiredRole: role, scope } = rulesOf(kind.methods[verb]);
   const isInProject = scope === "project" && isUserRole(role);

@@ -22,7 +22,7 @@ export interface ClusterHandlerOptions {
   readonly replacer: Pick<AuthorityReplacer, "begin">;
   readonly consensus: ConsensusReader;
   readonly servers: ServerAdmission;
-  /** Those of the leader, whichever node it is. None when it does not answer. */
+  /** Reads the loops of the leader, whichever node it is. @throws if it does not answer */
   readonly leaderLoops: (signal: AbortSignal) => Promise<readonly ControlLoop[]>;
   /** Snapshot file with everything in the store, in chunks. */
   readonly saveSnapshot: (signal: AbortSignal) => AsyncIterable<Uint8Array<ArrayBuffer>>;
@@ -34,7 +34,7 @@ export function createClusterHandler(options: ClusterHandlerOptions): ServiceImp
     async getClusterStatus(_request, context) {
       const [{ members, storeError }, controlLoops] = await Promise.all([
         readMembers(consensus, context.signal),
-        options.leaderLoops(context.signal),
+        options.leaderLoops(context.signal).catch(() => []),
       ]);
       const view = cache.snapshot();
       const voters = members.filter(({ learner }) => !learner);

@@ -33,7 +33,7 @@ import { callingNode, callKey, isCalledByServer } from "../call/call.ts";
 import { toConnectError } from "../call/errors.ts";
 
 export interface ControlPlaneHandlerOptions {
-  /** The same port that this node's own agent uses. */
+  /** Returns the same port that this node's own agent uses. */
   readonly controlPlaneFor: (nodeId: string, instanceId: string) => ControlPlane;
   readonly telemetry: Pick<Telemetry, "tracing">;
   readonly clock: Clock;
@@ -79,7 +79,7 @@ export function createControlPlaneHandler(
     async *watchAssignments(_request, context) {
       const events = portOf(context).watchAssignments(context.signal)[Symbol.asyncIterator]();
       let isOver = false;
-      // Not `for await`: its variable would keep a node's snapshot in memory while the node waits for its next event.
+      // The variable of a `for await` would keep a node's snapshot in memory while the node waits for its next event.
       const nextMessages = async (): Promise<Iterable<WatchAssignmentsResponse>> => {
         const { done, value } = await events.next();
         isOver = done === true;

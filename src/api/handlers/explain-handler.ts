@@ -1,4 +1,4 @@
-/** ExplainService. */
+/** ExplainService: the timelines of VMs and nodes. */
 import { create } from "@bufbuild/protobuf";
 import type { ServiceImpl } from "@connectrpc/connect";
 import {

@@ -27,7 +27,7 @@ export interface ImageHandlerOptions {
   readonly images: Pick<ImageStore, "import" | "importTemplate" | "remove" | "readChunk" | "keptManifests">;
   readonly manifests: Pick<ImageRepository, "create" | "share" | "delete">;
   readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
-  /** Read for each call, so that changes apply immediately. */
+  /** The catalog is read for each call, so that changes apply immediately. */
   readonly listCatalog: () => Promise<readonly CatalogImage[]>;
   readonly clock: Clock;
   readonly newOperationId: () => string;

@@ -1,4 +1,4 @@
-/** NodeService. */
+/** NodeService: passes changes of nodes to admission, and reads from the cache. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { Node as NodeMessage, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import type { NodeAdmission } from "#control/cluster/node-admission.ts";
@@ -17,7 +17,7 @@ import { readFailingTasks, type TaskSource } from "./read-failing-tasks.ts";
 export interface NodeHandlerOptions extends DrainSource, Omit<TaskSource, "cache"> {
   readonly nodeAdmission: NodeAdmission;
   readonly clock: Clock;
-  /** From this node to others. */
+  /** Returns the links from this node to others. */
   readonly nodeLinks: () => readonly NodeLink[];
   readonly diagnoseNode: (node: Node, signal: AbortSignal) => Promise<NodeDiagnosis>;
 }
@@ -25,7 +25,7 @@ export interface NodeHandlerOptions extends DrainSource, Omit<TaskSource, "cache
 export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<typeof NodeService> {
   const { nodeAdmission: admission, cache, clock } = options;
 
-  /** For many nodes at once, because clocks are compared with each other. */
+  /** One converter serves many nodes at once, because clocks are compared with each other. */
   function createConverter(): (node: Node) => NodeMessage {
     const links = options.nodeLinks();
     const roundTripsMs = new Map(links.map(({ nodeId, roundTripMs }) => [nodeId, roundTripMs]));

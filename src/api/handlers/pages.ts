@@ -4,7 +4,7 @@ import type { ProjectObject } from "#model/project.ts";
 
 export interface PageRequest {
   readonly size: number;
-  /** Exclusive. Undefined: from the beginning. */
+  /** The page begins after this name. Undefined: from the beginning. */
   readonly after: string | undefined;
 }
 
@@ -71,7 +71,7 @@ export function readPage<T>(
   return { items: selected, nextToken: "" };
 }
 
-/** The same for a small list in any order. */
+/** Selects a page from a small list in any order. */
 export function selectPage<T>(items: Iterable<T>, page: PageRequest, rules: PageRules<T>): Page<T> {
   const named = [...items].map((item) => ({ item, name: rules.nameOf(item) }));
   const rest = named
@@ -84,7 +84,7 @@ export function selectPage<T>(items: Iterable<T>, page: PageRequest, rules: Page
   );
 }
 
-/** For `nameOf`: sorts by project, then by name. A space comes before every character of a name. */
+/** Returns a name that sorts by project, then by name. A space comes before every character of a name. */
 export function pageNameOf({ project, name }: ProjectObject): string {
   return `${project} ${name}`;
 }

@@ -56,8 +56,8 @@ export async function readDrain(source: DrainSource, reference: string, signal: 
 }
 
 /**
- * For callers who have the right to manage nodes, but no role in the whole cluster. The texts of obstacles and warnings
- * name VMs and images of any project, so such callers only get the kinds of obstacles.
+ * Hides other projects from callers who have the right to manage nodes, but no role in the whole cluster. The texts of
+ * obstacles and warnings name VMs and images of any project, so such callers only get the kinds of obstacles.
  */
 export function hideOtherProjects(drain: Drain, principal: Principal, view: StoreView): Drain {
   if (hasRole(principal, "viewer")) return drain;

@@ -8,7 +8,6 @@ import { taskToMessage } from "#wire/node-message.ts";
 import type { UsageHandlerOptions } from "./usage-handler.ts";
 
 export interface TaskSource extends Pick<UsageHandlerOptions, "nodeId" | "nodeClient" | "cache"> {
-  /** Of this node. */
   readonly tasks: Pick<Tasks, "failing">;
 }
 

@@ -17,7 +17,7 @@ import {
 
 export interface ReflectionHandler {
   readonly v1: ServiceImpl<typeof ServerReflection>;
-  /** The same messages under their older name, which most clients still use. */
+  /** This service has the same messages under their older name, which most clients still use. */
   readonly v1alpha: ServiceImpl<typeof OldServerReflection>;
 }
 

@@ -1,4 +1,4 @@
-/** What images and templates have in common. */
+/** Registers and lists images and templates. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, errorCodes } from "#base/errors.ts";
 import type { ImportedImage } from "#image/image-importer.ts";
@@ -69,7 +69,7 @@ export function showImage(
   return { image, shared, usedBy: usedBy.toArray().toSorted() };
 }
 
-/** Those of the selected projects, and the shared ones that the project's own do not hide. */
+/** Returns the images of the selected projects, and the shared ones that the project's own do not hide. */
 export function selectImages(
   view: StoreView,
   principal: Principal,

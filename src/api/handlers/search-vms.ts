@@ -41,7 +41,7 @@ const stateRanks: Readonly<Record<VmState, number>> = {
 };
 
 export interface Candidates {
-  /** In any order, because the cache gives them much faster than by name. */
+  /** The VMs are in any order, because the cache gives them much faster than by name. */
   readonly vms: readonly Vm[];
   /** Whether the caller may see it, and the request's filter matches. */
   readonly matches: (vm: Vm) => boolean;

@@ -38,7 +38,7 @@ export function createTemplateHandler(options: TemplateHandlerOptions): ServiceI
     };
   }
 
-  /** Before the guest is disturbed. */
+  /** Call this before the guest is disturbed. */
   function refuseTakenName(project: string, name: string): void {
     if (!cache.snapshot().images.has(qualifiedName({ project, name }))) return;
     throw new BlixardError("IMAGE_NAME_TAKEN", `an image or a template named ${name} already exists`, {

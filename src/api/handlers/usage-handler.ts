@@ -44,7 +44,6 @@ import { principalOf } from "../call/call.ts";
 import type { NodeClients } from "../ports.ts";
 
 export interface NodeUsageHandlerOptions {
-  /** Of this node. */
   readonly usage: UsageReader;
   readonly nodeId: string;
 }
@@ -119,7 +118,7 @@ export function createUsageHandler(options: UsageHandlerOptions): ServiceImpl<ty
   const { cache, clock } = options;
   const { ask, askAll } = createNodeQueries(options);
 
-  /** One point for each step. Of two points for the same step, the later one in the list counts. */
+  /** Returns one point for each step. Of two points for the same step, the later one in the list counts. */
   function historyOf(request: HistoryRequest, points: readonly UsageMessage[], createTimeMs = 0) {
     const historyMs = parseHistoryMs(request);
     if (historyMs === 0) return {};
@@ -252,7 +251,10 @@ function createRanking<T extends { readonly usage?: Usage | undefined }>(
   return {
     valueOf,
     items: () => ranked.map(({ item }) => item),
-    /** What an item needs to get in. A full list takes no more idle VMs, of which there may be very many. */
+    /**
+     * Returns the value that an item needs to enter the list. A full list takes no more idle VMs, of which there may be
+     * very many.
+     */
     minimum(): number {
       const last = ranked[limit - 1];
       return last === undefined ? 0 : Math.max(last.value, Number.MIN_VALUE);

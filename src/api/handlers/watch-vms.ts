@@ -22,7 +22,7 @@ export async function* watchVms(
   let synced = false;
   for await (const change of cache.subscribe(signal)) {
     for (const vmId of idsToLookAt(change, cache.snapshot(), sent)) {
-      // Looked up again for each VM, because sending the previous one may have taken a while.
+      // Each VM is looked up again, because sending the previous one may have taken a while.
       const vm = cache.snapshot().vm(vmId);
       if (vm !== undefined && matches(vm)) {
         if (sent.get(vmId) === vm) continue;

@@ -3,7 +3,7 @@ import { randomBytes, timingSafeEqual } from "node:crypto";
 import { chmod, link, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
-import { systemCodeOf } from "#base/system-error.ts";
+import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
 
 const TOKEN_BYTES = 32;
 const TOKEN = /^[A-Za-z0-9_-]{32,128}$/;
@@ -17,7 +17,8 @@ export async function ensureTokenFile(path: string, onOpen?: () => void): Promis
   try {
     const existing = await readToken(path, onOpen);
     if (existing !== undefined) return existing;
-    // Written to a temporary file and linked, so that readers never see a partial token, and of two writers one wins.
+    // The token is written to a temporary file and linked, so that readers never see a partial token, and of two
+    // writers one wins.
     const temporary = `${path}.${process.pid}.${randomBytes(4).toString("hex")}`;
     await writeFile(temporary, `${randomBytes(TOKEN_BYTES).toString("base64url")}\n`, { mode: 0o600, flag: "wx" });
     try {
@@ -40,13 +41,8 @@ export async function ensureTokenFile(path: string, onOpen?: () => void): Promis
 }
 
 async function readToken(path: string, onOpen: (() => void) | undefined): Promise<Secret | undefined> {
-  let text: string;
-  try {
-    text = (await readFile(path, "utf8")).trim();
-  } catch (error) {
-    if (systemCodeOf(error) === "ENOENT") return undefined;
-    throw error;
-  }
+  const text = (await unlessMissing(readFile(path, "utf8")))?.trim();
+  if (text === undefined) return undefined;
   if (text === "") {
     // After a power failure, a new file can be empty.
     await rm(path, { force: true });

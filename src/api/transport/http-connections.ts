@@ -7,7 +7,7 @@ import type { Duplex } from "node:stream";
 import { holderOfAddress, itemsOfLargestHolder } from "#base/shares.ts";
 
 export interface ConnectionLimits {
-  /** Without those of nodes. */
+  /** Connections of nodes do not count. */
   readonly maximumConnections: number;
   /** Connections of the cluster's nodes, each of which keeps one open. */
   readonly maximumNodeConnections: number;
@@ -19,7 +19,7 @@ export interface ConnectionLimits {
 
 /** The caller of a connection's last call. */
 export type ConnectionHolder =
-  /** Also before the first call. */
+  /** Every connection is a stranger's before its first call. */
   | { readonly kind: "stranger" }
   | { readonly kind: "user"; readonly name: string }
   /** It owns the listener, so its connections give way only while they are idle. */

@@ -89,7 +89,7 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
   const connections = createHttpConnections<Certified>(limits, onOverload);
   const bySocket = new WeakMap<Duplex, HttpConnection<Certified>>();
   const bySession = new WeakMap<Http2Session, HttpConnection<Certified>>();
-  /** By holder. Only administrators add users, so this stays small. */
+  /** Each holder has its own rate. Only administrators add users, so this stays small. */
   const resets = new Map<string, TokenBucket>();
   /** Node.js announces the session synchronously while it takes over the socket. */
   let takenOver: HttpConnection<Certified> | undefined;

@@ -70,7 +70,10 @@ interface BoundSocket {
   readonly inode: number;
 }
 
-/** Created under another name and renamed, so that it appears with its permissions and replaces a dead one. */
+/**
+ * The socket is created under another name and renamed, so that it appears with its permissions and replaces a dead
+ * one.
+ */
 async function bindSocket(path: string, onConnection: (socket: Socket) => void): Promise<BoundSocket> {
   const temporary = join(dirname(path), `.${randomUUID().slice(0, 8)}`);
   const server = createServer({ noDelay: true }, onConnection);

@@ -1,14 +1,10 @@
 /** Admits the tunnels of other nodes, and resets them when their node loses access. */
 import type { Socket } from "node:net";
+import type { TunnelListener } from "#peer/tunnel.ts";
 import type { CertificateHolder } from "#trust/certificate-holder.ts";
 
 /** Connections from other nodes that do not carry calls. */
-export interface NodeTunnels {
-  /** Protocol name (ALPN). */
-  readonly protocol: string;
-  /** @param raw the TCP connection below the encrypted one */
-  readonly accept: (encrypted: Socket, raw: Socket, nodeId: string) => void;
-}
+export type NodeTunnels = Pick<TunnelListener, "protocol" | "accept">;
 
 export interface TunnelGate {
   admit(tunnels: NodeTunnels, encrypted: Socket, raw: Socket, holder: CertificateHolder): void;

@@ -38,14 +38,14 @@ export interface TlsFront<Certified> {
 }
 
 export function createTlsFront<Certified>(options: TlsFrontOptions<Certified>): TlsFront<Certified> {
-  /** By the client's address and port, which are unique among open connections. */
+  /** The key is the client's address and port, which are unique among open connections. */
   const handshakes = new Map<string, (encrypted: TLSSocket) => void>();
   let material = options.material();
   const server = createServer({
     ...contextOf(material),
     ALPNProtocols: ["h2", "http/1.1", ...(options.otherProtocols ?? [])],
     requestCert: true,
-    // Checked below, so that the reason for a refusal is known.
+    // The certificate is checked below, so that the reason for a refusal is known.
     rejectUnauthorized: false,
   });
   server.on("secureConnection", (encrypted: TLSSocket) => {

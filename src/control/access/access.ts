@@ -14,7 +14,6 @@ import {
   type User,
 } from "#model/access/access.ts";
 import type { Authority } from "#model/access/authority.ts";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { describe, invalid, parseNodeId, parseUserName } from "#model/names.ts";
 import { allRights, describeGrants, type Grants, type UserRole, userRoles } from "#model/access/principal.ts";
@@ -30,7 +29,6 @@ import {
 } from "#store/repositories/access-repository.ts";
 import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import {
   deriveJoinToken,
   fingerprintOfAuthority,
@@ -39,8 +37,7 @@ import {
   type JoinToken,
   newTokenId,
 } from "#trust/join-token.ts";
-import type { CertificateIssuer } from "./certificate-issuer.ts";
-import { checkUserCount, createLogins, type Logins } from "./logins.ts";
+import { checkUserCount, createLogins, type Logins, type LoginsOptions } from "./logins.ts";
 import { beginOperation, type OperationSource, type RequestOptions } from "../request.ts";
 
 export interface CreateTokenInput {
@@ -86,66 +83,18 @@ export interface Access extends Logins {
   revokeUser(name: string, options?: RequestOptions & Pick<CreateTokenInput, "projects">): Promise<bigint>;
 }
 
-export interface AccessOptions extends OperationSource {
-  readonly repository: AccessRepository;
-  readonly issuer: CertificateIssuer;
-  readonly cache: Pick<WatchCache, "snapshot">;
-  readonly clock: Clock;
+export interface AccessOptions extends LoginsOptions, Omit<OperationSource, "clock"> {
   /** The authority by which callers of this node recognize the cluster. */
   readonly authorityFingerprint: () => string;
-  /** Of the key in this node's certificate. Tokens name it while a removed server can sign with the authority. */
+  /**
+   * Returns the fingerprint of the key in this node's certificate. Tokens name it while a removed server can sign with
+   * the authority.
+   */
   readonly serverFingerprint: () => string;
 }
 
 export function createAccess(accessOptions: AccessOptions): Access {
-  const { repository, issuer, cache, clock, authorityFingerprint } = accessOptions;
-
-  async function checkTokenCount(options?: CallOptions): Promise<void> {
-    const existing = await repository.tokens({ ...options, limit: accessLimits.tokens });
-    if (existing.length < accessLimits.tokens) return;
-    throw new BlixardError("TOO_MANY_REQUESTS", `there are ${existing.length} tokens already`, {
-      hint: "Revoke tokens that are no longer needed, or wait until they expire; `blixard cluster token list` shows them.",
-    });
-  }
-
-  /** `planUser`: determines the user that the token is for, if the user is written with it. */
-  async function writeToken(
-    what: string,
-    input: CreateTokenInput,
-    planUser: (nowMs: number) => Promise<RecordChange<User> | undefined>,
-    request?: RequestOptions,
-  ): Promise<TokenCreated & { readonly text: Secret }> {
-    const { role, name } = input;
-    const scope = parseScope(input);
-    const lifetimeMs = checkLifetime(input.lifetimeMs ?? DEFAULT_TOKEN_LIFETIME_MS);
-    const { nodes: authorities, replacement, removedServers } = await issuer.authorities(request);
-    if (replacement !== undefined) throw noTokensNow();
-    const known = authorityFingerprint();
-    const authority = authorities.find((each) => fingerprintOfAuthority(each) === known) ?? authorities[0];
-    if (authority === undefined) throw new Error("the cluster has no certificate authority");
-    const id = newTokenId();
-    const operation = beginOperation(accessOptions, request?.operationId, what, { role, name, lifetimeMs, ...scope });
-    const createTimeMs = operation.timeMs;
-    const token: AccessToken = {
-      id,
-      secretHash: hashTokenSecret(deriveJoinToken(authority, id).secret),
-      role,
-      ...scope,
-      name: name === undefined ? undefined : role === "node" ? parseNodeId(name, "name") : parseUserName(name),
-      createTimeMs,
-      expireTimeMs: createTimeMs + lifetimeMs,
-      use: undefined,
-    };
-    const plan = async (): Promise<RecordChange<User> | undefined> => {
-      await checkTokenCount(request);
-      const missing = scope.projects?.find((project) => !projectDirectoryOf(cache.snapshot()).has(project));
-      if (missing !== undefined) throw projectNotFound(missing);
-      return planUser(createTimeMs);
-    };
-    const created = await repository.createToken({ operation, what, token, plan }, request);
-    const named = removedServers.length === 0 ? {} : { authorityFingerprint: accessOptions.serverFingerprint() };
-    return { ...created, text: formatJoinToken({ ...textOf(created.token, authorities), ...named }) };
-  }
+  const { repository, cache, clock } = accessOptions;
 
   /** A token neither creates nor changes the user that it names. */
   async function requireUser(
@@ -169,13 +118,13 @@ export function createAccess(accessOptions: AccessOptions): Access {
   }
 
   return {
-    ...createLogins({ repository, issuer, cache, clock }),
+    ...createLogins(accessOptions),
     async createToken(input, request) {
       const { role, name } = input;
       const checkUser = async (): Promise<undefined> => {
         if (role !== "node" && name !== undefined) await requireUser(name, role, input, request);
       };
-      return writeToken("create a token", input, checkUser, request);
+      return writeToken(accessOptions, "create a token", input, checkUser, request);
     },
     listTokens: async (options) => {
       const tokens = await repository.tokens({ ...options, limit: accessLimits.tokens });
@@ -199,7 +148,7 @@ export function createAccess(accessOptions: AccessOptions): Access {
         checkProjectCount(grants.projects?.size ?? 0);
         return { previous, next: withGrants({ createTimeMs, keys: [], ...previous?.value, name, role }, grants) };
       };
-      const created = await writeToken(`create user ${name}`, { ...input, name }, planUser, request);
+      const created = await writeToken(accessOptions, `create user ${name}`, { ...input, name }, planUser, request);
       const { user } = created;
       if (user === undefined) throw new Error("a user was created, and the answer has none");
       return { ...created, user };
@@ -214,6 +163,55 @@ export function createAccess(accessOptions: AccessOptions): Access {
       return repository.revokeUser(operation, name, plan, request);
     },
   };
+}
+
+/** `planUser`: determines the user that the token is for, if the user is written with it. */
+async function writeToken(
+  accessOptions: AccessOptions,
+  what: string,
+  input: CreateTokenInput,
+  planUser: (nowMs: number) => Promise<RecordChange<User> | undefined>,
+  request?: RequestOptions,
+): Promise<TokenCreated & { readonly text: Secret }> {
+  const { repository, issuer, cache, authorityFingerprint } = accessOptions;
+  const { role, name } = input;
+  const scope = parseScope(input);
+  const lifetimeMs = checkLifetime(input.lifetimeMs ?? DEFAULT_TOKEN_LIFETIME_MS);
+  const { nodes: authorities, replacement, removedServers } = await issuer.authorities(request);
+  if (replacement !== undefined) throw noTokensNow();
+  const known = authorityFingerprint();
+  const authority = authorities.find((each) => fingerprintOfAuthority(each) === known) ?? authorities[0];
+  if (authority === undefined) throw new Error("the cluster has no certificate authority");
+  const id = newTokenId();
+  const operation = beginOperation(accessOptions, request?.operationId, what, { role, name, lifetimeMs, ...scope });
+  const createTimeMs = operation.timeMs;
+  const token: AccessToken = {
+    id,
+    secretHash: hashTokenSecret(deriveJoinToken(authority, id).secret),
+    role,
+    ...scope,
+    name: name === undefined ? undefined : role === "node" ? parseNodeId(name, "name") : parseUserName(name),
+    createTimeMs,
+    expireTimeMs: createTimeMs + lifetimeMs,
+    use: undefined,
+  };
+  const plan = async (): Promise<RecordChange<User> | undefined> => {
+    await checkTokenCount(repository, request);
+    const missing = scope.projects?.find((project) => !projectDirectoryOf(cache.snapshot()).has(project));
+    if (missing !== undefined) throw projectNotFound(missing);
+    return planUser(createTimeMs);
+  };
+  const created = await repository.createToken({ operation, what, token, plan }, request);
+  const named = removedServers.length === 0 ? {} : { authorityFingerprint: accessOptions.serverFingerprint() };
+  return { ...created, text: formatJoinToken({ ...textOf(created.token, authorities), ...named }) };
+}
+
+async function checkTokenCount(repository: AccessRepository, options?: CallOptions): Promise<void> {
+  const existing = await repository.tokens({ ...options, limit: accessLimits.tokens });
+  if (existing.length < accessLimits.tokens) return;
+  throw new BlixardError("TOO_MANY_REQUESTS", `there are ${existing.length} tokens already`, {
+    hint: "Revoke tokens that are no longer needed, or wait until they expire; `blixard cluster token list` shows them.",
+  });
 }
 
 /** Leaves out what is empty. @throws BlixardError INVALID_ARGUMENT */

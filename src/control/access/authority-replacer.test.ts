@@ -47,7 +47,7 @@ async function createCluster(scene: ReturnType<typeof createCacheScene>) {
       logger,
       repository: createReplacementRepository(store),
     });
-    const issuer = createCertificateIssuer({ ...common, repository, keptAuthority: replacer.keptAuthority });
+    const issuer = createCertificateIssuer({ ...common, repository, unsavedAuthority: replacer.unsavedAuthority });
     const certifyMember = async () =>
       issuer.forPeer(await issuer.readRequest(createKeyPair().publicKey, "node"), { nodeId, addresses: [] });
     return { ...replacer, issuer, certifyMember };

@@ -20,8 +20,8 @@ export interface AuthorityReplacer {
    */
   begin(options?: RequestOptions): Promise<bigint>;
   /** The authority with this certificate, if this server keeps its key outside the store. */
-  readonly keptAuthority: (certificatePem: string) => Authority | undefined;
-  /** For the server that is to keep the key: saves it when that is safe, and begins again if it is lost. */
+  readonly unsavedAuthority: (certificatePem: string) => Authority | undefined;
+  /** If this server holds the new key, this saves it when that is safe, and begins again if it is lost. */
   tendKey(state: AuthorityState, options?: CallOptions): Promise<void>;
   /** Begins again with a key that this server keeps, if a replacement is still waiting for another server's key. */
   takeOver(options?: CallOptions): Promise<void>;
@@ -38,26 +38,30 @@ export interface AuthorityReplacerOptions extends OperationSource {
 
 export function createAuthorityReplacer(replacerOptions: AuthorityReplacerOptions): AuthorityReplacer {
   const { repository, clusterId, nodeId, clock, logger } = replacerOptions;
-  /** By certificate. There can be several, because it is not always known whether a write has succeeded. */
-  const kept = new Map<string, Authority>();
-  const keptNewest = ({ peers }: AuthorityState): Authority | undefined => kept.get(peers.at(-1)?.certificatePem ?? "");
+  /**
+   * The authorities whose keys are only in memory, by certificate. There can be several, because it is not always known
+   * whether a write has succeeded.
+   */
+  const unsaved = new Map<string, Authority>();
+  const newestUnsaved = ({ peers }: AuthorityState): Authority | undefined =>
+    unsaved.get(peers.at(-1)?.certificatePem ?? "");
 
   async function beginHere(state: ClusterAuthorities): Promise<ClusterAuthorities> {
     const nowMs = clock.now();
     const successor = await createSuccessor("peers", { clusterId, nowMs });
-    kept.set(successor.certificatePem, successor);
+    unsaved.set(successor.certificatePem, successor);
     return beginReplacement(state, successor, { keyHolderId: nodeId, nowMs });
   }
 
   function isKeyDue(state: AuthorityState): boolean {
     const { keyHolderId, step } = state.replacement ?? {};
-    return keyHolderId === nodeId && (step === "peers_key" || keptNewest(state) === undefined);
+    return keyHolderId === nodeId && (step === "peers_key" || newestUnsaved(state) === undefined);
   }
 
   async function saveKey(state: ClusterAuthorities): Promise<ClusterAuthorities> {
     const { replacement } = state;
     if (replacement === undefined || !isKeyDue(state)) return state;
-    const authority = keptNewest(state);
+    const authority = newestUnsaved(state);
     if (authority === undefined) return beginHere(state);
     const peers = state.peers.slice(-1).map(({ signFromMs }) => ({ ...authority, signFromMs }));
     return { ...state, peers, replacement: { ...replacement, keyHolderId: undefined, hasLostKey: false } };
@@ -79,13 +83,13 @@ export function createAuthorityReplacer(replacerOptions: AuthorityReplacerOption
         replacement !== undefined && removedServers.every(({ isCovered }) => isCovered);
       return repository.begin(operation, async (state) => (isRunning(state) ? state : beginHere(state)), options);
     },
-    keptAuthority: (certificatePem) => kept.get(certificatePem),
+    unsavedAuthority: (certificatePem) => unsaved.get(certificatePem),
     async tendKey(state, options) {
       if (isKeyDue(state)) await repository.change(saveKey, options);
     },
     async takeOver(options) {
       const isElsewhere = (state: AuthorityState): boolean =>
-        state.replacement?.keyHolderId !== undefined && keptNewest(state) === undefined;
+        state.replacement?.keyHolderId !== undefined && newestUnsaved(state) === undefined;
       await repository.change(async (state) => (isElsewhere(state) ? beginHere(state) : state), options);
     },
     reconciler: {

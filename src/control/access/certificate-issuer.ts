@@ -31,7 +31,7 @@ export interface CertificateIssuer {
   readRequest(request: string | KeyObject, holder: "node" | "user"): Promise<CertificateRequest>;
   forNode(request: CertificateRequest, node: NodeSubject, options?: CallOptions): Promise<IssuedCertificate>;
   /**
-   * For traffic between etcd members, which has its own authority.
+   * Signs a certificate for traffic between etcd members, which has its own authority.
    * @throws BlixardError REPLACEMENT_IN_PROGRESS if only another server has its key
    */
   forPeer(request: CertificateRequest, node: NodeSubject, options?: CallOptions): Promise<IssuedCertificate>;
@@ -50,7 +50,7 @@ export interface CertificateIssuerOptions {
   /** Whether nobody but this node has a certificate of the cluster. Default: no. */
   readonly isAlone?: () => boolean;
   /** See `AuthorityReplacer`. Default: none. */
-  readonly keptAuthority?: (certificatePem: string) => Authority | undefined;
+  readonly unsavedAuthority?: (certificatePem: string) => Authority | undefined;
 }
 
 export function createCertificateIssuer(options: CertificateIssuerOptions): CertificateIssuer {
@@ -80,7 +80,7 @@ export function createCertificateIssuer(options: CertificateIssuerOptions): Cert
       peers.filter((each) => hasPrivateKey(each) || each === peers.at(-1)),
       nowMs,
     );
-    const signer = hasPrivateKey(authority) ? authority : options.keptAuthority?.(authority.certificatePem);
+    const signer = hasPrivateKey(authority) ? authority : options.unsavedAuthority?.(authority.certificatePem);
     if (signer !== undefined) return signer;
     throw new BlixardError("REPLACEMENT_IN_PROGRESS", `only node ${replacement?.keyHolderId} can certify a member now`);
   }

@@ -31,14 +31,14 @@ export interface Logins {
   /** @throws BlixardError TOKEN_INVALID, INVALID_ARGUMENT, TOO_MANY_REQUESTS, STORE_* */
   login(input: LoginInput, options?: CallOptions): Promise<Login>;
   /**
-   * Another certificate for an existing user.
+   * Issues another certificate for an existing user.
    * @param heldKey fingerprint of the caller's key. A later user with the same name does not have it
    * @throws BlixardError TOKEN_INVALID if the user was revoked; STORE_*
    */
   renew(userName: string, heldKey: string, key: string | KeyObject, options?: CallOptions): Promise<Login>;
   /**
-   * Another certificate for a key on record, after the authority of its certificate was replaced. That certificate
-   * proves nothing, because a thief may have the authority's key.
+   * Issues another certificate for a key on record, after the authority of its certificate was replaced. That
+   * certificate proves nothing, because a thief may have the authority's key.
    * @throws BlixardError CERTIFICATE_INVALID, STORE_*
    */
   move(userName: string, proof: MoveProof, options?: CallOptions): Promise<MovedLogin>;
@@ -130,7 +130,7 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
   };
 }
 
-/** Before a new user is written. @throws BlixardError TOO_MANY_REQUESTS */
+/** Call this before a new user is written. @throws BlixardError TOO_MANY_REQUESTS */
 export function checkUserCount(cache: Pick<WatchCache, "snapshot">): void {
   if (cache.snapshot().users.size < accessLimits.users) return;
   throw new BlixardError("TOO_MANY_REQUESTS", `there are ${accessLimits.users} users already`, {

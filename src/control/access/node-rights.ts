@@ -1,4 +1,4 @@
-/** What a node may do, by the cluster's own records. No lookup grows with the size of the cluster. */
+/** Decides what a node may do, by the cluster's own records. No lookup grows with the size of the cluster. */
 import { FORMER_SERVER_MS } from "#model/cluster/consensus.ts";
 import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";

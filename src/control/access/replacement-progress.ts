@@ -1,4 +1,4 @@
-/** Who has not yet taken part in a replacement of the certificate authorities. Pure. */
+/** Finds out who has not yet taken part in a replacement of the certificate authorities. Pure. */
 import type { CertifiedKey } from "#model/access/access.ts";
 import { type AuthorityState, type ReplacementStep, replacementSteps } from "#model/access/authority.ts";
 import { fulfils } from "#model/cluster/held-trust.ts";

@@ -46,7 +46,7 @@ export interface Membership {
    * @throws BlixardError NODE_NOT_FOUND if the node was removed; INVALID_ARGUMENT, STORE_*
    */
   reportTrust(nodeId: string, part: "trust" | "memberTrust", held: HeldTrust, options?: CallOptions): Promise<void>;
-  /** For this server itself, which needs no permission, because it has the store. */
+  /** Certifies this server itself, which needs no permission, because it has the store. */
   certifyOwnNode(input: RenewInput, options?: CallOptions): Promise<IssuedCertificate>;
 }
 

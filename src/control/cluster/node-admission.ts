@@ -25,24 +25,20 @@ import {
 } from "#kinds/volume.ts";
 import { qualifiedName } from "#model/project.ts";
 
-export interface SetNodeCordonedInput extends ChangeNodeInput {
-  readonly cordoned: boolean;
-}
-
 export interface ChangeNodeInput extends Request {
   readonly node: string;
 }
 
 export interface RemoveNodeInput extends ChangeNodeInput {
-  /** Also if the node has VMs. */
+  /** Removes the node even if it has VMs. */
   readonly force: boolean;
-  /** Also if it still answers, as a stolen machine does. Default false. */
+  /** Removes the node even if it still answers, as a stolen machine does. Default false. */
   readonly revoke?: boolean;
 }
 
 export interface NodeAdmission {
   /** @throws BlixardError INVALID_ARGUMENT, NODE_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
-  setNodeCordoned(input: SetNodeCordonedInput, signal?: AbortSignal): Promise<Node>;
+  setNodeCordoned(input: ChangeNodeInput & { readonly cordoned: boolean }, signal?: AbortSignal): Promise<Node>;
   /** Moves its VMs to other nodes. @throws BlixardError like `setNodeCordoned` */
   drainNode(input: ChangeNodeInput, signal?: AbortSignal): Promise<Node>;
   /** Declares that the machine will not return. @throws BlixardError like `setNodeCordoned`, NODE_IN_USE */
@@ -56,7 +52,7 @@ export interface NodeAdmissionOptions extends OperationSource {
   readonly telemetry: Telemetry;
 }
 
-/** Less than the deadline of a command. */
+/** The wait is shorter than the deadline of a command. */
 const LEASE_WAIT_MS = LEASE_TTL_MS + 5_000;
 const LEASE_POLL_MS = 200;
 

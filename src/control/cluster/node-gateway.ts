@@ -38,7 +38,7 @@ import type { VolumeRepository } from "#store/repositories/volume-repository.ts"
 
 export interface NodeGatewayOptions {
   readonly nodeId: string;
-  /** New for every start of the node's daemon. */
+  /** The ID is new for every start of the node's daemon. */
   readonly instanceId: string;
   readonly nodes: Pick<NodeRepository, "register" | "renew" | "confirmHeartbeat">;
   readonly assignments: Pick<AssignmentRepository, "list">;
@@ -50,7 +50,7 @@ export interface NodeGatewayOptions {
   readonly objects: Pick<ObjectDelivery, "watch">;
   readonly portRoutes: Pick<PortRoutes, "watch">;
   readonly clock: Pick<Clock, "now">;
-  /** Of all nodes together: after a restart of this server, they ask for their VMs at the same time. */
+  /** All nodes share these turns: after a restart of this server, they ask for their VMs at the same time. */
   readonly turns: Turns;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
 }
@@ -92,14 +92,16 @@ function requireReportedDisks(view: StoreView, vmId: string, epoch: number): voi
   throw new BlixardError("VM_STATE_CONFLICT", `${copy.toNodeId} has not reported its copy of the disks yet`);
 }
 
-/** Enough for an agent to know which of its images still exist. Templates contain the settings of their VMs. */
+/**
+ * The result is enough for an agent to know which of its images still exist. Templates contain the settings of their
+ * VMs.
+ */
 function withoutContent({ project, name, digest, createTimeMs, operationId }: ImageManifest): ImageManifest {
   return { project, name, digest, createTimeMs, operationId, files: [], commandLine: "", guestAgent: false };
 }
 
 export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
-  const { nodeId, instanceId, nodes, assignments, statuses, images, migrations, diskCopies, clock, cache, turns } =
-    options;
+  const { nodeId, instanceId, nodes, assignments, statuses, images, migrations, diskCopies, clock, cache } = options;
 
   function grant({ leaseId, ttlMs }: Pick<NodeLease, "leaseId" | "ttlMs">): LeaseGrant {
     const view = cache.snapshot();
@@ -115,37 +117,6 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       trust: view.authorities.nodes.length === 0 ? undefined : wantedTrust(view.authorities, "nodes"),
       awaitsTrustReport: awaitsTrustReport(view.authorities, view, nodeId),
     };
-  }
-
-  /**
-   * The list is read from the store, because the cache may lack the last decisions, and a node must not start a VM that
-   * has moved. Changes since then come from the cache.
-   */
-  async function* watchAssignments(signal: AbortSignal): AsyncGenerator<AssignmentEvent> {
-    let listed = 0n;
-    // A function, because a waiting generator keeps its variables, and a thousand nodes wait.
-    const readSnapshot = async (): Promise<AssignmentEvent> => {
-      const list = await assignments.list(nodeId, { signal });
-      listed = list.revision;
-      const reports = await statuses.list(nodeId, { signal });
-      return {
-        kind: "snapshot",
-        assignments: await flatMapInTurns(list.assignments, turns, (assignment) => assignment),
-        statuses: await flatMapInTurns(reports, turns, (status) => status),
-      };
-    };
-    for await (const change of cache.subscribe(signal, nodeId)) {
-      if (change.everything) {
-        yield await readSnapshot();
-      } else if (change.revision > listed) {
-        for (const vmId of change.vmIds) yield currentAssignment(vmId);
-      }
-    }
-  }
-
-  function currentAssignment(vmId: string): AssignmentEvent {
-    const assignment = cache.snapshot().assignment(nodeId, vmId)?.value;
-    return assignment === undefined ? { kind: "withdrawn", vmId } : { kind: "assigned", assignment };
   }
 
   /** The cache may not have the assignment yet that the node has got from the store. */
@@ -173,11 +144,12 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       // reaches the true leader, or a later one has started the lease again.
       await nodes.confirmHeartbeat(nodeId, leaseId);
       const { ttlMs } = await nodes.renew(leaseId);
-      const [isLong, mustBeLong] = [ttlMs >= PLANNED_ABSENCE_MS, isIndispensable(cache.snapshot(), nodeId)];
+      const isLong = ttlMs >= PLANNED_ABSENCE_MS;
+      const mustBeLong = isIndispensable(cache.snapshot(), nodeId);
       const granted = grant({ leaseId, ttlMs: isLong && !mustBeLong ? LEASE_TTL_MS : ttlMs });
       return { ...granted, registerAgain: isLong !== mustBeLong };
     },
-    watchAssignments,
+    watchAssignments: (signal) => watchAssignments(options, signal),
     async reportStatus({ status, sequence }, signal) {
       await statuses.report({ ...status, nodeId }, { instanceId, sequence }, { signal });
     },
@@ -208,4 +180,36 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     watchObjects: (signal) => options.objects.watch(nodeId, signal),
     watchPortRoutes: (signal) => options.portRoutes.watch(signal),
   };
+}
+
+/**
+ * The list is read from the store, because the cache may lack the last decisions, and a node must not start a VM that
+ * has moved. Changes since then come from the cache.
+ */
+async function* watchAssignments(options: NodeGatewayOptions, signal: AbortSignal): AsyncGenerator<AssignmentEvent> {
+  const { nodeId, assignments, statuses, cache, turns } = options;
+  let listed = 0n;
+  // This is a function, because a waiting generator keeps its variables, and a thousand nodes wait.
+  const readSnapshot = async (): Promise<AssignmentEvent> => {
+    const list = await assignments.list(nodeId, { signal });
+    listed = list.revision;
+    const reports = await statuses.list(nodeId, { signal });
+    return {
+      kind: "snapshot",
+      assignments: await flatMapInTurns(list.assignments, turns, (assignment) => assignment),
+      statuses: await flatMapInTurns(reports, turns, (status) => status),
+    };
+  };
+  for await (const change of cache.subscribe(signal, nodeId)) {
+    if (change.everything) {
+      yield await readSnapshot();
+    } else if (change.revision > listed) {
+      for (const vmId of change.vmIds) yield currentAssignment(cache.snapshot(), nodeId, vmId);
+    }
+  }
+}
+
+function currentAssignment(view: StoreView, nodeId: string, vmId: string): AssignmentEvent {
+  const assignment = view.assignment(nodeId, vmId)?.value;
+  return assignment === undefined ? { kind: "withdrawn", vmId } : { kind: "assigned", assignment };
 }

@@ -86,7 +86,7 @@ export function planVoters(snapshot: VotersSnapshot, limits: VoterLimits): Voter
   );
 }
 
-/** Enough to replace each of five voters. */
+/** This is enough to replace each of five voters. */
 const MAXIMUM_FORECAST_CHANGES = 20;
 
 /** The members after the changes that follow at once, if no machine fails or returns, and every new member starts. */

@@ -4,6 +4,8 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "#base/clock.ts";
+import { pause } from "#base/waiting.ts";
+import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
 import { answersOnEveryNode, type PortRoute } from "#model/vm/port-route.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { fixedPortsOf } from "#model/vm/vm-network.ts";
@@ -19,32 +21,20 @@ export interface PortRoutes {
 
 export interface PortRoutesOptions {
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
-  readonly clock: Pick<Clock, "delay">;
+  readonly clock: Clock;
 }
 
 const SETTLE_MS = 200;
 
 export function createPortRoutes({ cache, clock }: PortRoutesOptions): PortRoutes {
   let routes: readonly PortRoute[] | undefined;
-  const waiting = new Set<() => void>();
+  const watchers = new Set<WakeSignal>();
 
   function mayHaveChanged({ everything, nodeIds, vmIds }: StoreChange): boolean {
     if (everything || nodeIds.size > 0) return true;
     const { publishingVmIds } = cache.snapshot();
     const routed = new Set(routes?.map(({ vmId }) => vmId));
     return vmIds.values().some((vmId) => publishingVmIds.has(vmId) || routed.has(vmId));
-  }
-
-  function nextChange(signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        waiting.delete(wake);
-        signal.removeEventListener("abort", wake);
-        resolve();
-      };
-      waiting.add(wake);
-      signal.addEventListener("abort", wake, { once: true });
-    });
   }
 
   return {
@@ -54,16 +44,22 @@ export function createPortRoutes({ cache, clock }: PortRoutesOptions): PortRoute
         const next = planPortRoutes(cache.snapshot());
         if (!isDeepStrictEqual(next, routes)) {
           routes = next;
-          for (const wake of [...waiting]) wake();
+          for (const watcher of watchers) watcher.wake();
         }
-        await clock.delay(SETTLE_MS, signal).catch(() => undefined);
+        await pause(clock, SETTLE_MS, signal);
       }
     },
     async *watch(signal) {
       let seen: readonly PortRoute[] | undefined;
-      while (!signal.aborted) {
-        if (routes === seen) await nextChange(signal);
-        else if (routes !== undefined) yield (seen = routes);
+      const changed = createWakeSignal(clock);
+      watchers.add(changed);
+      try {
+        while (!signal.aborted) {
+          if (routes === seen) await changed.wait(signal);
+          else if (routes !== undefined) yield (seen = routes);
+        }
+      } finally {
+        watchers.delete(changed);
       }
     },
   };

@@ -32,7 +32,7 @@ export function watchSilentServers({ nodes, view, nodeId, clock, logger, tasks }
   });
 }
 
-/** At the moment when the next server would count as silent, because users wait for its VMs. */
+/** The next check is at the moment when the next server would count as silent, because users wait for its VMs. */
 function untilNextLook({ heartbeats }: Pick<StoreView, "heartbeats">, nowMs: number): number {
   const ahead = [...heartbeats.values()].flatMap(({ written }) =>
     written === undefined ? [] : [silentInMs(written, nowMs)].filter((leftMs) => leftMs > 0),

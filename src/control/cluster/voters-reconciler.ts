@@ -39,7 +39,7 @@ const BUSY_PERIOD_MS = 500;
 export function createVotersReconciler(options: VotersReconcilerOptions): Reconciler {
   const { consensus, servers, clock, telemetry } = options;
   const limits = options.limits ?? DEFAULT_LIMITS;
-  /** By member, in time of the monotonic clock. A new leader starts these times again. */
+  /** The monotonic time since which each member is unreachable. A new leader starts these times again. */
   const unreachableSinceMs = new Map<string, number>();
   let busy = false;
 

@@ -84,7 +84,7 @@ function placementEntry(event: PlacementEvent, { intent }: Vm): TimelineEntry {
   };
 }
 
-/** Only the last one is kept. */
+/** Only the last failed migration is stored. */
 function failedMigration({ intent, placement }: Vm): readonly TimelineEntry[] {
   const { migration } = placement ?? {};
   if (migration === undefined || migration.failure === "") return [];
@@ -203,7 +203,7 @@ function detailOf({ detail }: VmExit): readonly string[] {
 
 const endingKinds: ReadonlySet<VmOperationKind> = new Set(["stop", "restart", "suspend", "delete"]);
 
-/** Who ended it, or whether the node restarts it. */
+/** Says who ended it, or whether the node restarts it. */
 function whatFollowed(
   { intent }: Vm,
   before: VmExit | undefined,

@@ -19,7 +19,7 @@ const policyMessages: Readonly<Record<NodePolicyChange, (nodeId: string) => stri
   remove: (nodeId) => `removed ${nodeId}`,
 };
 
-/** Oldest first for each kind. */
+/** Within each kind, the oldest entry comes first. */
 export function nodeEntries(
   view: Pick<StoreView, "nodeHistories" | "policy">,
   nodeId: string,

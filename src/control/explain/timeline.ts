@@ -3,7 +3,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 
 export interface TimelineEntry {
   readonly timeMs: number;
-  /** Machine-readable. */
+  /** The kind is for programs to read. */
   readonly kind: string;
   /** Source of the entry. */
   readonly actor: string;
@@ -14,7 +14,7 @@ export interface TimelineEntry {
 
 export interface Explanation {
   readonly summary: string;
-  /** Oldest first. */
+  /** The oldest entry comes first. */
   readonly entries: readonly TimelineEntry[];
 }
 

@@ -33,8 +33,8 @@ export interface ControlLoopOptions {
 
 export interface ControlLoop {
   /**
-   * For `Leadership.start`. Resolves soon after `term.signal` is aborted, or when a write shows that the term has
-   * ended.
+   * Pass this to `Leadership.start`. Resolves soon after `term.signal` is aborted, or when a write shows that the term
+   * has ended.
    */
   act(term: LeaderTerm): Promise<void>;
   /** The last pass of each loop; none while this node does not lead. */
@@ -79,7 +79,7 @@ export function createControlLoop(options: ControlLoopOptions): ControlLoop {
   }
 
   async function runUntil(run: Run, term: LeaderTerm): Promise<void> {
-    /** Also in a cluster that changes all the time. */
+    /** The timer also fires in a cluster that changes all the time. */
     let timerMs = clock.monotonicMs();
     const { name } = run.reconciler;
     const warning = `the ${name} loop failed; retrying`;

@@ -17,13 +17,13 @@ export interface OperationReconcilerOptions {
 }
 
 const PERIOD_MS = 600_000;
-/** More than NTP corrects without setting the clock. */
+/** This is more than NTP corrects without setting the clock. */
 const CLOCK_CHANGE_MS = 60_000;
 export const MAXIMUM_OPERATION_BYTES = 2 ** 30;
 
 export function createOperationReconciler(options: OperationReconcilerOptions): Reconciler {
   const { operations, clock, logger, maximumBytes = MAXIMUM_OPERATION_BYTES } = options;
-  /** Of the projects for which it is shorter than usual. */
+  /** Only projects whose retention is shorter than usual have an entry. */
   const retentions = new Map<string, number>();
   const retentionOf = (project: string): number => retentions.get(project) ?? OPERATION_RETENTION_MS;
   let nextSweepMs = 0;

@@ -6,7 +6,7 @@ import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 export interface Reconciler {
-  /** In lower case, for metrics and logs. */
+  /** The name is in lower case, for metrics and logs. */
   readonly name: string;
   /** Names of the kinds whose objects wake it. Changes of VMs and nodes always do. */
   readonly kinds?: readonly string[];
@@ -29,7 +29,7 @@ export interface Reconciler {
 }
 
 export interface PassOutcome {
-  /** Of its last write: the next pass waits for it. Undefined: nothing was written. */
+  /** The next pass waits for this revision of the last write. Undefined: nothing was written. */
   readonly revision: bigint | undefined;
   readonly changes: LoopChanges;
 }
@@ -63,6 +63,6 @@ export interface ReconcilePass {
   readonly objectIds?: ReadonlySet<string> | undefined;
   /** Whether nodes may have changed. */
   readonly nodesChanged: boolean;
-  /** Of all reconcilers together. End it between two of many objects, for example with `flatMapInTurns`. */
+  /** All reconcilers share one turn. End it between two of many objects, for example with `flatMapInTurns`. */
   readonly turns: Turns;
 }

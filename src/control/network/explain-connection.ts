@@ -23,7 +23,7 @@ export interface ExplainedConnection {
   readonly steps: readonly Step[];
 }
 
-/** Of the VMs of a service. Rules are checked for all of them. */
+/** Only this many VMs of a service are tested. Rules are checked for all of them. */
 const MAXIMUM_TESTED_TARGETS = 8;
 
 export async function explainConnection(
@@ -51,7 +51,8 @@ const isUnknown = ({ result }: Step): boolean => result === "unknown";
 function summarize(wanted: WantedConnection, steps: readonly Step[]): string {
   const source = wanted.source === OUTSIDE ? "a client outside" : wanted.source.intent.name;
   const target = wanted.protocol === "icmp" ? wanted.host : `${wanted.host}:${portText(wanted)}`;
-  const [obstacle, doubt] = [steps.find(isBlocked), steps.find(isUnknown)];
+  const obstacle = steps.find(isBlocked);
+  const doubt = steps.find(isUnknown);
   const firstSentence = ({ message }: Step): string => message.split(". ")[0] ?? message;
   if (obstacle !== undefined) return `${source} cannot reach ${target}: ${firstSentence(obstacle)}`;
   return doubt === undefined

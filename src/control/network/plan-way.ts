@@ -49,7 +49,7 @@ export interface Target {
   readonly vm: Vm;
   readonly networkId: string;
   readonly port: number;
-  /** What is known about this VM alone. */
+  /** These steps concern this VM alone. */
   readonly steps: readonly Step[];
 }
 
@@ -98,7 +98,7 @@ function end(...steps: readonly Step[]): Way {
   return { steps, targets: [] };
 }
 
-/** As the name server of the network answers. */
+/** Resolves a name as the name server of the network does. */
 function resolve(view: View, network: ObjectOf<Network>, host: string): Named | undefined {
   const { id, name, project } = network.metadata;
   const holder = view.claims(addressScope(id)).get(host);

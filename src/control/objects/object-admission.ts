@@ -48,7 +48,7 @@ export interface ObjectAdmission {
 }
 
 interface ObjectAction<T extends KindMessage> {
-  /** With its arguments, because it tells requests with the same operation ID apart: `revert to 17`. */
+  /** The action includes its arguments, because it tells requests with the same operation ID apart: `revert to 17`. */
   readonly action: string;
   /** @throws BlixardError to refuse the request */
   plan(view: StoreView, before: ObjectOf<T>): ObjectOf<T>;
@@ -65,7 +65,7 @@ export interface ObjectAdmissionOptions extends AdmissionOptions {
   readonly repository: ObjectRepository;
   /** Creates a random UUID. */
   readonly newObjectId: () => string;
-  /** By the name of the kind: tries a new or changed spec in the outside world. Throws to refuse it. */
+  /** A kind's check tries a new or changed spec in the outside world. Throws to refuse it. */
   readonly checks?: Readonly<Record<string, ObjectCheck>>;
 }
 
@@ -80,7 +80,7 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
     const name = isObjectId(input.name) ? input.name : parseObjectName(kind.name, input.name);
     const project = projectOf(kind, input);
     const { labels, resetFields, removedLabels, replace, generation } = input;
-    // As text, because a digest does not tell 0 from an absent value.
+    // The fields become text, because a digest does not tell 0 from an absent value.
     const spec = kind.fields
       .filter((field) => isSet(input.spec, field))
       .map((field) => JSON.stringify([field.name, readField(input.spec, field)]));
@@ -171,7 +171,7 @@ export function requireRightToWeaken<T extends KindMessage>(
   if (field !== undefined) requireRight(principal, "delete-backups", `spec.${field}`, `make this change to ${object}`);
 }
 
-/** Without baggage, which belongs to its caller and is not shown to others. */
+/** A change has no baggage, which belongs to its caller and is not shown to others. */
 export function changeOf({ operationId, timeMs, caller, trace }: AdmittedOperation): Change {
   const ids = trace && { trace: { traceId: trace.traceId, spanId: trace.spanId, sampled: trace.sampled } };
   return create(ChangeSchema, { operationId, caller, time: timestampFromMs(Math.round(timeMs)), ...ids });

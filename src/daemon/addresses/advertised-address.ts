@@ -18,7 +18,7 @@ export interface MachineAddresses {
   readonly hostName: string;
   /** Interface of the default route, if there is one. */
   readonly defaultInterface: string | undefined;
-  /** By interface. */
+  /** The addresses of each interface. */
   readonly addresses: Readonly<
     Record<string, readonly (Pick<NetworkInterfaceInfo, "address" | "family" | "internal"> & { netmask?: string })[]>
   >;

@@ -4,7 +4,7 @@ import { copyPortsOf, tunnelPortsOf } from "#config/schema.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import { peerBindOf } from "./peer-listener.ts";
 
-/** Without the ports that the kernel chooses at each start. The node has them open, so nobody else can take them. */
+/** Leaves out the ports that the kernel chooses at each start. The node has them open, so nobody else can take them. */
 export function planOwnPorts(config: Config): readonly OwnPorts[] {
   const copies = copyPortsOf(config);
   const tunnels = tunnelPortsOf(config);

@@ -26,7 +26,8 @@ export async function planPeerListener(
   return {
     host: listening.address,
     port,
-    // Not by name: members check the address that they connect to, and certificates contain only IP addresses.
+    // A name would not work: members check the address that they connect to, and certificates contain only IP
+    // addresses.
     advertisedHost: advertisedHostOf(undefined, listening.address, machine),
     tls: { certificateAuthoritiesFile: authoritiesFile, certificateFile: identityFile, keyFile: identityFile },
   };

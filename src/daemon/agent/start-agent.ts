@@ -4,13 +4,18 @@
  */
 import type { networkInterfaces } from "node:os";
 import { createAgent, type Agent, type AgentOptions } from "#agent/agent.ts";
+import { createNodeBackups } from "#agent/backup/node-backups.ts";
+import type { NodeBackups } from "#agent/backups.ts";
 import type { AgentRegistration } from "#agent/control-plane.ts";
 import { observeNode } from "#agent/node/node-metrics.ts";
+import { deliveredAddresses } from "#agent/node/node-networks.ts";
 import type { MeasuredResources } from "#agent/node/node-resources.ts";
 import { observeVmUsage } from "#agent/usage/vm-usage-metrics.ts";
 import type { Archive } from "#backup/archive.ts";
+import { withCluster } from "#backup/with-cluster.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { NodeObjects } from "#agent/node/node-objects.ts";
+import { nodeAddressesKind } from "#kinds/network-members.ts";
 import { serviceKind } from "#kinds/service.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { recentUsage } from "#model/usage.ts";
@@ -26,7 +31,6 @@ import type { StartEnvironment } from "../node-environment.ts";
 import { observePeers } from "../telemetry/observe-peers.ts";
 import { followDelivered } from "./follow-delivered.ts";
 import { receiveGuestTelemetry } from "./receive-guest-telemetry.ts";
-import { startNodeBackups } from "./start-node-backups.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
 
 export interface AgentParts extends NodeRuntime, Pick<AgentOptions, "freePorts"> {
@@ -97,6 +101,29 @@ export async function startAgent(
   );
   const backups = startNodeBackups(environment, { ...parts, agent, objects }, lifecycle);
   return { agent, backups, networks, peerRights: createPeerRights(link, agent, objects) };
+}
+
+/** Starts the part of backups that needs this node's disks. */
+function startNodeBackups(
+  { identity, clock, telemetry }: StartEnvironment,
+  parts: AgentParts & { readonly agent: Agent; readonly objects: NodeObjects },
+  lifecycle: Lifecycle,
+): NodeBackups {
+  const { agent, runtime, images, archive, link, objects } = parts;
+  const addresses = () => (objects.list(nodeAddressesKind).size === 0 ? undefined : deliveredAddresses(objects));
+  const backups = createNodeBackups({
+    ...identity,
+    archive: withCluster(archive, addresses),
+    runtime,
+    images,
+    resolveImage: (name) => link.controlPlane.resolveImage(name),
+    findVm: (vmId) => agent.vms.find((vm) => vm.vmId === vmId),
+    clock,
+    tasks: telemetry.tasks,
+    telemetry,
+  });
+  lifecycle.started({ name: "backups", stop: () => backups.stop(), stopTimeoutMs: 5_000 });
+  return backups;
 }
 
 function registrationOf(

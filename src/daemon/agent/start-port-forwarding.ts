@@ -45,7 +45,7 @@ function portsOf({ assignment, machine }: Agent["vms"][number]): readonly Publis
   return isReceiver(assignment) && !opensPortsAtLaunch(network) ? [] : fixedPortsOf(network);
 }
 
-/** For the API's port, which carries the tunnels. */
+/** Pass the result to the API's port, which carries the tunnels. */
 export function acceptForwardedPorts(
   { telemetry }: StartEnvironment,
   agent: Pick<Agent, "vms">,

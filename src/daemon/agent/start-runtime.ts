@@ -39,7 +39,7 @@ export async function startRuntime(environment: RuntimeEnvironment, lifecycle: L
   const networks = await createNetworks(environment, egressGuard);
   const runtime = createRuntime(environment, networks, egressGuard);
   lifecycle.started({ name: "private networks", stop: () => networks.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
-  // Registered before the start, because a failed start may have created a guardian.
+  // The runtime is registered first, because a failed start may have created a guardian.
   lifecycle.started({ name: "runtime", stop: () => runtime.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
   // Both must have ended before an error is reported, so that they can be stopped.
   const starts = [runtime.start(), networks.start()] as const;

@@ -48,7 +48,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     peers,
     ownAddress: await planApiAddress(config, undefined),
     savedServers: await readServers(dataDir),
-    // One after the other, so that the newest list remains.
+    // The lists are written in order, so that the newest one remains.
     saveServers: (addresses) => void (saving = saving.then(() => saveServers(environment, addresses))),
   });
   const callers = checkCallers(environment, link, certificate);

@@ -13,7 +13,7 @@ import type { NodeEnvironment } from "../node-environment.ts";
 export interface KeptCertificate extends Pick<CertificateKeeperOptions, "renew" | "onChanged"> {
   /** `node` for the API port, `peer` for etcd. */
   readonly name: "node" | "peer";
-  /** The stored one. */
+  /** The certificate that is stored now. */
   readonly material: TrustMaterial;
 }
 

@@ -1,4 +1,6 @@
-/** What other nodes may fetch from this one or send to it. It follows from what the servers have told this node. */
+/**
+ * Decides what other nodes may fetch from this one or send to it. It follows from what the servers have told this node.
+ */
 import type { Agent } from "#agent/agent.ts";
 import type { NodeObjects } from "#agent/node/node-objects.ts";
 import type { PeerRights } from "#api/ports.ts";

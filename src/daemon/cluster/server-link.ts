@@ -30,7 +30,7 @@ import type { TrustFollowerOptions } from "./follow-trust.ts";
 export interface OwnServer {
   readonly controlPlane: ControlPlane;
   readonly view: () => StoreView;
-  /** Since when the view no longer follows the store. Undefined: it does. */
+  /** Returns the time since which the view no longer follows the store. Undefined: it does. */
   readonly outdatedSinceMs: () => number | undefined;
   readonly renewCertificate: CertificateKeeperOptions["renew"];
   readonly reportTrust: TrustFollowerOptions["report"];

@@ -31,7 +31,7 @@ const IN_USER_NAMESPACE =
   "In a user namespace, the node cannot make device nodes. Pass the device in with a group other than root's that may read and write it.";
 /** Other sources need a system call and a slow device for each reading. */
 const SLOW_CLOCK_SOURCES = ["hpet", "acpi_pm", "jiffies", "refined-jiffies"];
-/** Enough for a few images and their VMs. */
+/** This is enough for a few images and their VMs. */
 const LOW_SPACE_BYTES = 5 * 1024 ** 3;
 
 export function diagnoseHost(facts: HostFacts): readonly Check[] {

@@ -1,4 +1,6 @@
-/** What `node doctor` has found out about a host. `probe-host.ts` collects it, and `diagnose-host.ts` judges it. */
+/**
+ * The facts that `node doctor` collects about a host. `probe-host.ts` collects it, and `diagnose-host.ts` judges it.
+ */
 import type { GroupSupport } from "#guardian/protocol.ts";
 import type { KvmVerdict } from "#runtime/qemu/host/accelerator-probe.ts";
 import type { DiskAccess } from "#runtime/qemu/host/host-io.ts";
@@ -32,7 +34,7 @@ export interface Problem {
 
 export interface ToolFact {
   readonly name: string;
-  /** What does not work without it. Undefined: the node does not start. */
+  /** The feature that needs the tool. Undefined: the node does not start. */
   readonly neededFor: string | undefined;
   readonly found: { readonly path: string; readonly version?: string } | Problem;
 }
@@ -49,10 +51,10 @@ export interface KvmFacts {
 export type DeviceState = "usable" | "missing" | "closed" | "sandboxed";
 
 export interface GroupFacts {
-  /** At the top of the hierarchy. Undefined: the host does not use cgroup v2. */
+  /** The controllers at the top of the hierarchy. Undefined: the host does not use cgroup v2. */
   readonly controllers: GroupSupport["controllers"] | undefined;
   readonly isWritable: boolean;
-  /** What the guardian says, if one runs. */
+  /** The guardian's own report, if one runs. */
   readonly ofGuardian: GroupSupport | undefined;
 }
 

@@ -15,7 +15,7 @@ import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
 import type { Config } from "#config/config.ts";
 import { BlixardError } from "#base/errors.ts";
-import { systemCodeOf } from "#base/system-error.ts";
+import { unlessMissing } from "#base/system-error.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { readMembership, retireMember } from "#store/etcd/member/membership.ts";
 import { parseServerAddress } from "#trust/invitation.ts";
@@ -73,13 +73,8 @@ export function hasHadOtherNodes(dataDir: string): boolean {
 
 /** Empty if the cluster has no other server. @throws BlixardError DATA_DIRECTORY_CORRUPT */
 export async function readServers(dataDir: string): Promise<readonly string[]> {
-  let text: string;
-  try {
-    text = await readFile(fileIn(dataDir), "utf8");
-  } catch (error) {
-    if (systemCodeOf(error) === "ENOENT") return [];
-    throw error;
-  }
+  const text = await unlessMissing(readFile(fileIn(dataDir), "utf8"));
+  if (text === undefined) return [];
   const servers = matchJson(serversSchema, text)?.servers;
   if (servers !== undefined) return servers;
   throw new BlixardError("DATA_DIRECTORY_CORRUPT", `${fileIn(dataDir)} does not list servers`, {

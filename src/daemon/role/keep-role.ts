@@ -34,9 +34,9 @@ export interface Role {
  */
 const PATIENCE_MS = 4_000;
 const NEXT_TRY_MS = 10_000;
-/** After the cluster has removed or replaced the member. */
+/** This delay applies after the cluster has removed or replaced the member. */
 const NEXT_MEMBER_MS = 1_000;
-/** For all server parts. Each has its own limit, too. */
+/** This limit applies to all server parts together. Each has its own limit, too. */
 const STOP_TIMEOUT_MS = 25_000;
 
 /** A member with such a problem may work again later, and the rest of the node does not depend on it. */
@@ -163,7 +163,10 @@ async function readFirstRole(environment: StartEnvironment) {
   return { kind, needsOwnStore: servers.length === 0 || hasExternalStore };
 }
 
-/** For a server that knows others. @throws errors of `serving` that will not pass by themselves */
+/**
+ * A server that knows others need not wait long for its member.
+ * @throws errors of `serving` that will not pass by themselves
+ */
 async function waitBriefly({ config, clock, telemetry }: StartEnvironment, serving: Promise<void>): Promise<void> {
   const { logger } = telemetry;
   const isOver = serving.then(

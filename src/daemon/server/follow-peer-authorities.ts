@@ -12,10 +12,9 @@ import type { CertificateKeeper } from "#trust/certificate-keeper.ts";
 import { fingerprintOfAuthority } from "#trust/join-token.ts";
 
 export interface PeerAuthoritiesOptions {
-  /** Of the member's certificate. */
+  /** This renews the member's certificate. */
   readonly keeper: CertificateKeeper;
   readonly replacer: Pick<AuthorityReplacer, "tendKey">;
-  /** As the cache has them. */
   readonly cached: () => { readonly authorities: AuthorityState; readonly reported: HeldTrust | undefined };
   readonly readAuthorities: (signal: AbortSignal) => Promise<AuthorityState>;
   /** Undefined for an external store, which does not use these authorities. */

@@ -38,7 +38,8 @@ async function replicateMissing(
   signal: AbortSignal,
 ): Promise<void> {
   const manifests: readonly ImageManifest[] = [...cache.snapshot().images.values()].map(({ value }) => value);
-  // Not only by digest: each project's manifest is kept, so that it can be registered again if the store is lost.
+  // The digest alone would not do: each project's manifest is stored, so that it can be registered again if the store
+  // is lost.
   const keys = new Set(manifests.map(keyOfImage));
   for (const key of done) if (!keys.has(key)) done.delete(key);
   let failure: BlixardError | undefined;

@@ -1,5 +1,5 @@
 /**
- * One period of this node as a server. Its parts form three groups, because they end at different times:
+ * Runs one period of this node as a server. Its parts form three groups, because they end at different times:
  *
  *   member   the etcd process
  *   clients  the store client and its cache, which the API's calls use

@@ -40,8 +40,8 @@ export function createServerAccess(
     logger: telemetry.logger,
     newOperationId,
   });
-  const { keptAuthority } = replacer;
-  const issuer = createCertificateIssuer({ repository, clusterId, clock, isAlone, keptAuthority });
+  const { unsavedAuthority } = replacer;
+  const issuer = createCertificateIssuer({ repository, clusterId, clock, isAlone, unsavedAuthority });
   return {
     issuer,
     replacer,

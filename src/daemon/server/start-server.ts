@@ -4,11 +4,14 @@
  */
 import { type ApiServicesOptions, createApiServices, type LocalServicesOptions } from "#api/api-services.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
+import type { NodeClients } from "#api/ports.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
 import type { Reconciler } from "#control/loop/reconciler.ts";
+import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
+import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { createReconcilers } from "#control/create-reconcilers.ts";
 import { createNodeGateway, type NodeGatewayOptions } from "#control/cluster/node-gateway.ts";
@@ -50,8 +53,6 @@ import { BlixardError } from "#base/errors.ts";
 import type { Clock } from "#base/clock.ts";
 import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import { createTurns } from "#base/turns.ts";
-import { readKeptImages } from "#peer/kept-images.ts";
-import { readLeaderLoops } from "#peer/leader-loops.ts";
 import { diagnosePeer } from "#peer/node-doctor.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
@@ -88,6 +89,8 @@ export interface ServerStore extends Pick<NodeStore, "store" | "electionStore" |
 }
 
 export type ServerTrust = Omit<ServerAccess, "issuer"> & Pick<OwnServer, "renewCertificate" | "reportTrust">;
+
+const ANSWER_TIMEOUT_MS = 2_000;
 
 /**
  * @param duties they end when the node is no longer a server
@@ -147,7 +150,7 @@ export async function startServer(
   };
 }
 
-/** Not only with heartbeats: the cluster may remove this node's member as soon as there is another server. */
+/** Heartbeats would be too late: the cluster may remove this node's member as soon as there is another server. */
 async function followServers(cache: WatchCache, nodeId: string, link: ServerLink, signal: AbortSignal): Promise<void> {
   for await (const { everything, nodeIds } of cache.subscribe(signal)) {
     if (!everything && nodeIds.size === 0) continue;
@@ -273,15 +276,23 @@ function createNodeCalls(
   const { peers, mesh } = link;
   const { nodeId } = local;
   const addressOf = (id: string): string | undefined => view().node(id)?.apiAddress;
+  const nodeClient: NodeClients = (service, id, until) => {
+    const address = addressOf(id);
+    if (address !== undefined) return peers.client(service, address, until);
+    throw new BlixardError("NODE_UNREACHABLE", `${id} has no address for other nodes`);
+  };
   return {
     nodeLinks: () => mesh.links,
-    imagesAt: (address, signal) => readKeptImages(peers, address, signal),
-    nodeClient(service, id, until) {
-      const address = addressOf(id);
-      if (address !== undefined) return peers.client(service, address, until);
-      throw new BlixardError("NODE_UNREACHABLE", `${id} has no address for other nodes`);
+    async imagesAt(address, signal) {
+      const client = peers.client(MachineService, address);
+      return (await client.listKeptImages({}, { signal, timeoutMs: ANSWER_TIMEOUT_MS })).digests;
     },
-    planes: createClusterNetworks({ nodeId, local: local.localPlane, peers, addressOf }),
+    nodeClient,
+    planes: createClusterNetworks({
+      nodeId,
+      local: local.localPlane,
+      clientOf: (id) => nodeClient(NodeNetworkService, id),
+    }),
     machines: createClusterMachines({
       local: local.localMachines,
       peers,
@@ -301,7 +312,9 @@ function createNodeCalls(
     async leaderLoops(signal) {
       const leaderId = view().leader(CONTROL_ROLE)?.nodeId;
       if (leaderId === nodeId) return controlLoops().map(loopToMessage);
-      return leaderId === undefined ? [] : readLeaderLoops(peers, addressOf(leaderId), signal);
+      if (leaderId === undefined) return [];
+      const client = nodeClient(MachineService, leaderId);
+      return (await client.listControlLoops({}, { signal, timeoutMs: ANSWER_TIMEOUT_MS })).controlLoops;
     },
   } satisfies Partial<ApiServicesOptions>;
 }

@@ -94,7 +94,7 @@ function otherServers(
     );
 }
 
-/** As the leader has decided. What a node says about itself does not count. */
+/** The leader's decision counts. What a node says about itself does not count. */
 function hasMember({ serverParts }: Pick<StoreView, "serverParts">, nodeId: string): boolean {
   return serverParts.get(nodeId)?.value.invitation !== undefined;
 }

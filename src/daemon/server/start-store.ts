@@ -45,13 +45,13 @@ export interface NodeStore {
   /** Undefined for an external store. */
   readonly consensus: Consensus | undefined;
   /**
-   * For the election of the leader. With an embedded store, it uses only this node's own member, because a leader
-   * changes the consensus through it.
+   * The election of the leader uses this client. With an embedded store, it uses only this node's own member, because a
+   * leader changes the consensus through it.
    */
   readonly electionStore: KeyValueStore;
   /**
-   * For heartbeats of nodes. It also uses only the own member: during an election, `store` may turn to the server that
-   * has failed, and wait for it. Nodes ask other servers by themselves.
+   * Heartbeats of nodes use this client. It also uses only the own member: during an election, `store` may turn to the
+   * server that has failed, and wait for it. Nodes ask other servers by themselves.
    */
   readonly heartbeatStore: KeyValueStore;
   /** Undefined for an external store. */

@@ -22,7 +22,7 @@ export function reportCertificates(
   metrics.bind(nodeCertificateExpirationTimestamp, { "blixard.certificate.role": role }).set(Math.min(...expirations));
 }
 
-/** For certificates that are no longer used. Nobody renews them, so they would trigger the alert. */
+/** Call this for certificates that are no longer used. Nobody renews them, so they would trigger the alert. */
 export function forgetCertificates(metrics: Metrics, role: CertificateRole): void {
   metrics.bind(nodeCertificateExpirationTimestamp, { "blixard.certificate.role": role }).remove();
 }

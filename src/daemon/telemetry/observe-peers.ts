@@ -10,7 +10,7 @@ const INTERVAL_MS = 5_000;
 export function observePeers(telemetry: Telemetry, nodeId: string, mesh: MeshHealth): Disposable {
   let isClockWrong = false;
 
-  /** Once, not at each ping. */
+  /** Logs only when the clock becomes wrong or right, not at each ping. */
   function reportClock(): void {
     const offsetMs = compareClocks(nodeId, mesh.links).get(nodeId) ?? 0;
     const wasWrong = isClockWrong;

@@ -18,7 +18,7 @@ import type { MetricsListener } from "./metrics-listener.ts";
 import { telemetryOptionsOf } from "./telemetry-options.ts";
 
 /**
- * For use without a node: checks only the destinations and backends of a configuration, from this process.
+ * Checks the destinations and backends of a configuration from this process, without a node.
  * @throws BlixardError CONFIG_UNREADABLE if a certificate cannot be read
  */
 export async function* diagnoseConfig(

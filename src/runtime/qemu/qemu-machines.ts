@@ -119,7 +119,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
   async function recoverMachine(report: GuestReport, client: GuardianClient): Promise<RecoveredMachine> {
     const note = noteOf(report);
     const machine = add(report, note);
-    if (note.isKeptFromHost) await closeEgressAgain(report, note, client, options);
+    if (note.isEgressGuarded) await closeEgressAgain(report, note, client, options);
     let isWatched = false;
     const connect = async (): Promise<void> => {
       await machine.connect(await currentClient());

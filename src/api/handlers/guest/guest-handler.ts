@@ -34,7 +34,7 @@ import { limitData, readStart } from "./guest-requests.ts";
 import { readFiles, writeFiles } from "./transfer-files.ts";
 
 export interface NodeGuestHandlerOptions {
-  /** Those on this node. */
+  /** The guests on this node. */
   readonly guests: Guests;
   readonly clock: Clock;
 }

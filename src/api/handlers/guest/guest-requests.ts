@@ -1,4 +1,4 @@
-/** What the calls about commands and files share when they read their requests. */
+/** Reads the requests of calls about commands and files. */
 import { BlixardError } from "#base/errors.ts";
 import { MAXIMUM_GUEST_DATA_BYTES } from "#model/vm/guest-command.ts";
 
@@ -17,7 +17,7 @@ export async function readStart<R extends StreamedRequest>(
   if (first.done === true || first.value.message.case !== "start") {
     throw outOfOrder("the first message is not `start`");
   }
-  // Without `return`, so that one loop can stop, and another one go on.
+  // The iterator has no `return`, so that one loop can stop, and another one go on.
   const rest: AsyncIterableIterator<R> = { next: () => iterator.next(), [Symbol.asyncIterator]: () => rest };
   return { first: first.value, start: first.value.message.value, rest };
 }

@@ -22,9 +22,9 @@ import { timeToMessage } from "#wire/common-codec.ts";
 import { limitData, outOfOrder, readStart } from "./guest-requests.ts";
 
 const MAXIMUM_DEPTH = 256;
-/** As in Linux. */
+/** Linux has the same limit. */
 const MAXIMUM_LINKS = 40;
-/** For the directories that were found, but not entered yet. */
+/** This limits the memory for the directories that were found, but not entered yet. */
 const MAXIMUM_WAITING_BYTES = 16 * 2 ** 20;
 const DIRECTORY_OVERHEAD_BYTES = 128;
 /** The end of the year 9999, as for a Timestamp. */
@@ -34,7 +34,7 @@ const kinds = { file: FileKind.FILE, directory: FileKind.DIRECTORY, link: FileKi
 const writableKinds = new Set<FileKind>([FileKind.UNSPECIFIED, FileKind.FILE, FileKind.DIRECTORY, FileKind.LINK]);
 
 interface Found {
-  /** Below the path of the call. */
+  /** This path is relative to the path of the call. */
   readonly path: string;
   readonly info: GuestFileInfo;
   readonly depth: number;
@@ -138,7 +138,7 @@ async function followLinks(files: GuestFiles, first: string, signal: AbortSignal
   for (let links = 0; links <= MAXIMUM_LINKS && path.length <= MAXIMUM_GUEST_PATH_BYTES; links++) {
     const info = await files.stat(path, signal);
     if (info.kind !== "link" || info.target === undefined) return info;
-    // Not `join`, which would remove ".." without knowing the links before it.
+    // `join` would remove ".." without knowing the links before it.
     path = info.target.startsWith("/") ? info.target : below(posix.dirname(path), info.target);
   }
   throw new BlixardError("GUEST_REQUEST_FAILED", `${first} leads through too many links`, { hint: "Check the path." });

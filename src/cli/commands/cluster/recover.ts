@@ -42,10 +42,10 @@ export const clusterRecover = defineCommand({
     const onMessage = (message: string): void => {
       io.stderr.write(`${printable(message)}\n`).catch(() => undefined);
     };
-    const { name, vmCount, keptAt } = await recoverCluster({ config, snapshotFile, signal, onMessage });
+    const { name, vmCount, oldDataPath } = await recoverCluster({ config, snapshotFile, signal, onMessage });
     await say(
       `Cluster ${name} is recovered in ${dataDir}, with ${countText(vmCount, "VM")}. Start this node now, then the others.`,
     );
-    if (keptAt !== undefined) await say(`The data from before is in ${keptAt}.`);
+    if (oldDataPath !== undefined) await say(`The data from before is in ${oldDataPath}.`);
   },
 });

@@ -22,8 +22,8 @@ export const nodeJoin = defineCommand({
     const invitation = await readInvitation(token, io.workingDirectory);
     const { joinWhileStopped } = await import("#daemon/join-cluster.ts");
     const choosesBind = entries.find(({ path }) => path === "node.bind")?.origin.kind === "default";
-    const { nodeId, keptAt } = await joinWhileStopped({ config, invitation, version, choosesBind });
+    const { nodeId, oldDataPath } = await joinWhileStopped({ config, invitation, version, choosesBind });
     await io.stdout.write(`Node ${nodeId} has joined the cluster. Start it now.\n`);
-    if (keptAt !== undefined) await io.stdout.write(`Its data from before is in ${printable(keptAt)}.\n`);
+    if (oldDataPath !== undefined) await io.stdout.write(`Its data from before is in ${printable(oldDataPath)}.\n`);
   },
 });

@@ -14,7 +14,7 @@ import { findTool } from "#process/find-tool.ts";
 import type { ExportedDisk } from "../../disk-backups.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { diskFileName, ensureDisks } from "../disks/vm-disks.ts";
-import { serveDisks } from "./disk-server.ts";
+import { serveDisks } from "./storage-daemon.ts";
 import { SCRATCH_FOLDER } from "./scratch-space.ts";
 
 const BLOCK_BYTES = 2 ** 20;

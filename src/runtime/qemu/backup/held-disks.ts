@@ -1,4 +1,4 @@
-/** What holds the disks of a VM at one moment: its QEMU, or a server of their own. */
+/** The disks of a VM, held at one moment by its QEMU or by a server of their own. */
 import { BlixardError } from "#base/errors.ts";
 import type { DiskReading } from "../../disk-backups.ts";
 

@@ -29,7 +29,10 @@ import {
 import { trackChanges } from "./track-changes.ts";
 
 export interface MachineBackups {
-  /** One at a time. @throws BlixardError VM_STATE_CONFLICT, DISK_FULL, HYPERVISOR_FAILED */
+  /**
+   * Only one backup can hold the disks at a time.
+   * @throws BlixardError VM_STATE_CONFLICT, DISK_FULL, HYPERVISOR_FAILED
+   */
   hold(tracking: ReadRequest["tracking"]): Promise<HeldDisks>;
   /** Ends a reading, and refuses new ones until `work` is done. @param reason for example "a snapshot" */
   without<T>(reason: string, work: () => Promise<T>): Promise<T>;

@@ -18,7 +18,7 @@ import { ensureDisks, exists, OVERLAY_NAME, withStorageErrors } from "../disks/v
 import { requireVolume } from "../disks/volume-files.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { UEFI_VARIABLES } from "../plan/qemu-plan.ts";
-import { serveDisks } from "./disk-server.ts";
+import { serveDisks } from "./storage-daemon.ts";
 import { UEFI_PART } from "./scratch-space.ts";
 
 /** Names come from the target, and become names of files. */

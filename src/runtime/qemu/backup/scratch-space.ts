@@ -1,5 +1,5 @@
 /** The temporary files of a reading. They share a file system with the disks of guests, and must never fill it. */
-import { chmod, chown, copyFile, mkdir, open, readdir, rm, stat } from "node:fs/promises";
+import { chmod, chown, copyFile, mkdir, readdir, rm, stat } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
@@ -7,11 +7,15 @@ import type { PartSource } from "#model/backup/archive.ts";
 import { connectNbd } from "#nbd/nbd-client.ts";
 import { readSpace } from "#process/free-space.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
+import { createSparseFile } from "../disks/sparse-file.ts";
 import { exists, withStorageErrors } from "../disks/vm-disks.ts";
 import { UEFI_VARIABLES } from "../plan/qemu-plan.ts";
-import { type DiskServer, serveDisks } from "./disk-server.ts";
+import { type StorageDaemon, serveDisks } from "./storage-daemon.ts";
 
-/** In QEMU's working directory. It exists from before a reading changes anything until all of it is undone. */
+/**
+ * The folder is in QEMU's working directory. It exists from before a reading changes anything until all of it is
+ * undone.
+ */
 export const SCRATCH_FOLDER = "backup";
 export const UEFI_PART = "firmware/uefi-variables";
 
@@ -46,21 +50,15 @@ export async function serveScratchFiles(
   sizesBytes: ReadonlyMap<string, number>,
 ): Promise<ScratchFiles> {
   const folder = join(files.directory.guest, SCRATCH_FOLDER);
-  const [names, socketPath] = [[...sizesBytes.keys()], join(folder, SOCKET)];
+  const names = [...sizesBytes.keys()];
+  const socketPath = join(folder, SOCKET);
   const user = files.host.confinement.userOf(files.vmId);
-  const giveToQemu = async (path: string): Promise<void> => user && chown(path, user.uid, user.gid);
-  await withStorageErrors(async () => {
-    for (const [name, sizeBytes] of sizesBytes) {
-      await using file = await open(join(folder, name), "w", 0o600);
-      await file.truncate(sizeBytes);
-      await giveToQemu(join(folder, name));
-    }
-  });
+  for (const [name, sizeBytes] of sizesBytes) await createSparseFile(join(folder, name), sizeBytes, user);
   await using opening = new AsyncDisposableStack();
   const served = { folder, names, base: undefined, isWritable: true, areRaw: true, socketPath };
   const server = opening.use(await serveDisks(files, served));
   await chmod(socketPath, 0o600);
-  await giveToQemu(socketPath);
+  if (user !== undefined) await chown(socketPath, user.uid, user.gid);
   await awaitAnswer(server, names[0]);
   const opened = opening.move();
   return {
@@ -74,7 +72,7 @@ export async function serveScratchFiles(
 }
 
 /** The guest would stand still while its QEMU waits for the server to start. */
-async function awaitAnswer(server: DiskServer, name: string | undefined): Promise<void> {
+async function awaitAnswer(server: StorageDaemon, name: string | undefined): Promise<void> {
   if (name === undefined) return;
   const { socketPath, exportName } = server.addressOf(name);
   try {
@@ -88,7 +86,7 @@ async function awaitAnswer(server: DiskServer, name: string | undefined): Promis
   }
 }
 
-/** What the guest has written besides its disks. */
+/** A guest writes these variables besides its disks. */
 export async function copyFirmwareVariables(directory: string): Promise<readonly PartSource[]> {
   if (!(await exists(join(directory, UEFI_VARIABLES)))) return [];
   const path = join(directory, SCRATCH_FOLDER, UEFI_VARIABLES);

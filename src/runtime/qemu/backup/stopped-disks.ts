@@ -9,7 +9,7 @@ import type { VmDescription } from "#model/vm/vm.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { readLastDescription } from "../disks/vm-description.ts";
 import { diskFileName, diskMissing, diskNameOf, exists, OVERLAY_NAME, readVirtualSize } from "../disks/vm-disks.ts";
-import { serveDisks, type ServedDisks } from "./disk-server.ts";
+import { serveDisks, type ExportedFiles } from "./storage-daemon.ts";
 import type { HeldDisks } from "./held-disks.ts";
 import { copyFirmwareVariables, makeScratchFolder } from "./scratch-space.ts";
 
@@ -60,7 +60,7 @@ async function findBase(
   { directory }: VmFiles,
   { vmName, imageDigest }: VmDescription,
   image: MaterializedImage,
-): Promise<ServedDisks["base"]> {
+): Promise<ExportedFiles["base"]> {
   if (await exists(directory.base)) return { path: directory.base, format: "raw" };
   // Over another image, the disk would be corrupt.
   if (imageDigest === image.digest && image.disk !== undefined) return image.disk;

@@ -39,20 +39,20 @@ export async function trackChanges(
   // QEMU lists the newest first. If a daemon ended during a backup, the oldest belongs to the last complete one.
   const base = found.findLast(({ name }) => name !== SETTLED)?.name;
   const [earlierId = "", earlierMark = ""] = base?.slice(prefix.length).split("/") ?? [];
-  const kept = found.filter(({ name }) => name === base);
+  const bases = found.filter(({ name }) => name === base);
   for (const bitmap of found.filter(({ name }) => name !== base)) await execute("block-dirty-bitmap-remove", bitmap);
   for (const node of nodes)
     await execute("block-dirty-bitmap-add", { node, name: own, granularity: GRANULARITY_BYTES });
   return {
     hint: { mark, since: base === undefined ? undefined : { backupId: earlierId, mark: earlierMark } },
     async settle(node) {
-      if (!kept.some((bitmap) => bitmap.node === node)) return undefined;
+      if (!bases.some((bitmap) => bitmap.node === node)) return undefined;
       await execute("block-dirty-bitmap-add", { node, name: SETTLED, granularity: GRANULARITY_BYTES, disabled: true });
       await execute("block-dirty-bitmap-merge", { node, target: SETTLED, bitmaps: [base] });
       return SETTLED;
     },
     async end(isComplete) {
-      const outdated = isComplete ? kept : nodes.map((node) => ({ node, name: own }));
+      const outdated = isComplete ? bases : nodes.map((node) => ({ node, name: own }));
       for (const bitmap of outdated) await succeeds(execute("block-dirty-bitmap-remove", bitmap));
     },
   };

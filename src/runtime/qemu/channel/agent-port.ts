@@ -62,10 +62,10 @@ export interface AgentPortOptions {
   readonly onFault: (fault: ChannelFault) => void;
 }
 
-/** More than a hello. */
-const KEPT_BYTES = 128;
+/** A hello may span two chunks, so this is more than its length. */
+const OVERLAP_BYTES = 128;
 const COST_OF_SESSION_BYTES = 2 ** 20;
-/** More than the largest requests of all streams. */
+/** This is more than the largest requests of all streams. */
 const MAXIMUM_UNSENT_BYTES = 32 * 2 ** 20;
 const PING_AFTER_MS = 15_000;
 /** A guest without KVM on a busy host may need this long. */
@@ -78,7 +78,7 @@ export class AgentPort {
   #greeting: string | undefined;
   #session: Session | undefined;
   #unread: Buffer = Buffer.alloc(0);
-  /** Since the last hello, or since they were counted as a fault. */
+  /** The count begins again with each hello, and when it is reported as a fault. */
   #skippedBytes = 0;
 
   constructor(options: AgentPortOptions) {
@@ -104,7 +104,7 @@ export class AgentPort {
     this.#connection.write(helloLine(this.#greeting));
   }
 
-  /** For a guest without a session. */
+  /** This works without a session. */
   sendPowerOff(): void {
     this.#connection.write(`${POWER_OFF_LINE}\n`);
   }
@@ -140,11 +140,12 @@ export class AgentPort {
 
   /** Returns whether the session has begun. */
   #findEcho(): boolean {
-    const [bytes, id] = [this.#unread, this.#greeting];
+    const bytes = this.#unread;
+    const id = this.#greeting;
     const echo = id === undefined ? -1 : bytes.indexOf(helloLine(id));
-    this.#skip(echo === -1 ? Math.max(0, bytes.length - KEPT_BYTES) : echo);
+    this.#skip(echo === -1 ? Math.max(0, bytes.length - OVERLAP_BYTES) : echo);
     if (id === undefined || echo === -1) {
-      this.#unread = Buffer.from(bytes.subarray(-KEPT_BYTES));
+      this.#unread = Buffer.from(bytes.subarray(-OVERLAP_BYTES));
       return false;
     }
     this.#unread = bytes.subarray(echo + helloLine(id).length);
@@ -259,7 +260,7 @@ class Session implements AgentSession {
     this.#isWatched = true;
     let silentMs = 0;
     while ((await pause(clock, PING_AFTER_MS, this.signal)) && this.#counts.process + this.#counts.request > 0) {
-      // Counted in steps, because the daemon itself may have been held up.
+      // The silence is counted in steps, because the daemon itself may have been held up.
       silentMs = this.#wasHeard || isBusy() ? 0 : silentMs + PING_AFTER_MS;
       this.#wasHeard = false;
       if (silentMs >= MAXIMUM_SILENCE_MS) return onSilence();

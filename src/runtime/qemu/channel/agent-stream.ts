@@ -71,7 +71,7 @@ export class AgentStream {
     return this.#result.promise;
   }
 
-  /** What `result` rejects with, or undefined. */
+  /** The error with which `result` rejects, or undefined. */
   get failure(): unknown {
     return this.#failure;
   }
@@ -87,7 +87,7 @@ export class AgentStream {
     this.fail(reason);
   }
 
-  /** For the session: the stream has ended with it. */
+  /** The session calls this when it ends. */
   fail(reason: unknown): void {
     if (this.#hasEnded) return;
     this.#failure = reason;
@@ -96,7 +96,7 @@ export class AgentStream {
     this.#end();
   }
 
-  /** For the session. False: the frame breaks the protocol. */
+  /** The session calls this for each frame. False: the frame breaks the protocol. */
   receive({ type, lane, payload }: Frame): boolean {
     const output = this.#outputs[lane - 1];
     if (type === "data") return output?.receive(payload) ?? false;
@@ -164,7 +164,7 @@ class OutputLane extends Readable {
     if (this.#isFinished || this.#owedBytes > WINDOW_BYTES) return false;
     if (this.destroyed) this.#grantOwed();
     else {
-      // A copy, because one byte would keep the whole buffer that it came in.
+      // The data is copied, because one byte would keep the whole buffer that it came in.
       this.#tail = Buffer.concat([this.#tail, data]);
       if (this.readableLength === 0 || this.#tail.length >= LEAST_PIECE_BYTES) this.#pushTail();
     }

@@ -28,7 +28,7 @@ function unknownRequest(): BlixardError {
   });
 }
 
-/** What a request is about, by the step in which the guest may fail: `{ file: "/etc/motd" }`. */
+/** Names what a request is about, by the step in which the guest may fail: `{ file: "/etc/motd" }`. */
 export type Subjects = Readonly<Record<string, string>>;
 
 /** @param words what follows "error" in a result: the number of the error in Linux, and the step that has failed */

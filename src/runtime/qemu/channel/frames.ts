@@ -77,7 +77,7 @@ export function decodeFrame(
   return { frame, sizeBytes: end + TRAILER_BYTES };
 }
 
-/** As much of the data as one frame may carry: at least one byte, and never the start of a line. */
+/** Returns as much of the data as one frame may carry: at least one byte, and never the start of a line. */
 export function firstPieceOf(data: Buffer, maximumBytes: number): Buffer {
   const piece = data.subarray(0, Math.min(maximumBytes, MAXIMUM_DATA_BYTES));
   const line = piece.indexOf(LINE_START);

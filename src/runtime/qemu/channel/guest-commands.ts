@@ -1,5 +1,6 @@
 /** Runs commands in a guest. images/agent/commands.c is the other end. */
 import { BlixardError } from "#base/errors.ts";
+import { LimitedBuffer } from "#base/limited-buffer.ts";
 import type { GuestCommand, GuestProcess, GuestProcessExit, TerminalSize } from "../../guest-channel.ts";
 import type { StreamRequest } from "./agent-port.ts";
 import type { AgentStream } from "./agent-stream.ts";
@@ -44,14 +45,17 @@ function limitSize({ columns, rows }: TerminalSize): TerminalSize {
   return { columns: limit(columns, 80), rows: limit(rows, 24) };
 }
 
-/** As wait(2) reports it. */
+/** The status has the format of wait(2). */
 export function parseWaitStatus([text = ""]: readonly string[]): GuestProcessExit {
   if (!/^\d{1,5}$/.test(text)) throw interrupted("the guest has not said how the command ended");
   const signal = Number(text) & 0x7f;
   return signal === 0 ? { kind: "exited", code: (Number(text) >> 8) & 0xff } : { kind: "killed", signal };
 }
 
-/** For the agent's own workers and hooks. @throws BlixardError GUEST_REQUEST_FAILED, and the errors of the stream */
+/**
+ * Waits for one of the agent's own workers or hooks.
+ * @throws BlixardError GUEST_REQUEST_FAILED, and the errors of the stream
+ */
 export async function requireSuccess(stream: AgentStream, what: string): Promise<void> {
   const exit = parseWaitStatus(await stream.result);
   if (exit.kind === "exited" && exit.code === 0) return;
@@ -61,9 +65,7 @@ export async function requireSuccess(stream: AgentStream, what: string): Promise
 
 /** The beginning of an output as text. Resolves when it has ended. */
 export async function readStart(output: AsyncIterable<Buffer>, maximumBytes: number): Promise<string> {
-  let start = Buffer.alloc(0);
-  for await (const chunk of output) {
-    if (start.length < maximumBytes) start = Buffer.concat([start, chunk]).subarray(0, maximumBytes);
-  }
-  return start.toString();
+  const start = new LimitedBuffer(maximumBytes);
+  for await (const chunk of output) start.add(chunk);
+  return start.bytes.toString();
 }

@@ -26,7 +26,7 @@ export async function acceptConnections(
       const stream = session.open({ kind: "connection", words: ["accept"] });
       await stream.started;
       const connection = toDuplex(stream);
-      // Not the stream's end: its last bytes may wait for the listener much longer.
+      // The stream's end would be too early: its last bytes may wait for the listener much longer.
       const closed = new Promise((resolve) => connection.once("close", resolve));
       listener(connection);
       accepted.resolve(undefined);

@@ -45,9 +45,9 @@ export interface AgentLinkOptions {
   /** The agent refused the new identity. */
   readonly onRenewalFailed: (error: unknown) => void;
   readonly onFault: (fault: ChannelFault) => void;
-  /** For the users of the VM. */
+  /** The users of the VM see this warning. */
   readonly onWarning: (message: string) => void;
-  /** For the log of the node. */
+  /** This warning goes to the log of the node. */
   readonly warn: (message: string, error: unknown) => void;
 }
 
@@ -89,7 +89,7 @@ export class AgentLink implements GuestChannel {
     this.#clock = createGuestClock(async (...words) => ask(this.#requireSession(), ...words), clock);
   }
 
-  /** For a guest from a template: resolves when the first attempt to renew its identity has ended. */
+  /** Resolves when the first attempt to renew the identity of a guest from a template has ended. */
   get renewed(): Promise<void> {
     return this.#renewed.promise;
   }

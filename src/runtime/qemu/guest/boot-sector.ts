@@ -4,11 +4,12 @@
  * run.
  */
 import type { Clock } from "#base/clock.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
 
 export interface BootSectorWatchOptions {
   readonly clock: Clock;
-  readonly execute: (command: string, args?: Readonly<Record<string, unknown>>) => Promise<unknown>;
+  readonly execute: Execute;
   /** End of the guest's console output. */
   readonly readLastOutput: () => Promise<string>;
 }

@@ -32,7 +32,7 @@ export class GuestAgent {
     this.#options = options;
   }
 
-  /** That of the latest connection. */
+  /** The port of the latest connection. */
   get port(): AgentPort | undefined {
     return this.#port;
   }
@@ -49,7 +49,6 @@ export class GuestAgent {
     });
   }
 
-  /** An `OpenStream`. */
   readonly open = async (request: StreamRequest, signal: AbortSignal): Promise<AgentStream> => {
     const session = await this.#awaitSession(signal);
     signal.throwIfAborted();

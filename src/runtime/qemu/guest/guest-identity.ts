@@ -1,4 +1,4 @@
-/** What a guest that continues from a template gets instead of what all guests of that template have in common. */
+/** Gives a guest from a template its own identity, in place of the one that all guests of that template share. */
 import { randomBytes, randomUUID } from "node:crypto";
 import { vmDigest } from "#process/vm-digest.ts";
 import type { GuestLease } from "#network/guest-interface.ts";
@@ -14,7 +14,7 @@ export interface GuestIdentity extends Partial<GuestLease> {
   /** Undefined: it has no network. */
   readonly macAddress: string | undefined;
   readonly bootId: string;
-  /** For the guest's random numbers: at most 128 hexadecimal digits. */
+  /** The seed of the guest's random numbers has at most 128 hexadecimal digits. */
   readonly seed: string;
 }
 
@@ -39,7 +39,7 @@ export function renewalRequest(identity: GuestIdentity, timeMs: number): readonl
   return ["renew", String(Math.round(timeMs)), seed, bootId, hostname, machineId, ...optional];
 }
 
-/** What takes the place of a boot. */
+/** Describes the start from a saved state as if it were a boot. */
 export function describeContinuation(
   bootId: string,
   machine: InstanceMachine,

@@ -20,7 +20,7 @@ import { notPaused, type PauseEffect, type PauseEvent, stepPause } from "./pause
 import { query } from "../monitor/qmp-query.ts";
 
 export interface GuestPause {
-  /** Paused, or being saved. */
+  /** The guest is paused, or is being saved. */
   readonly isHalted: boolean;
   onEvent(event: QmpEvent): void;
   pause(): Promise<void>;
@@ -36,7 +36,7 @@ export interface GuestPause {
   whileHalted(work: () => Promise<void>): Promise<void>;
   /** Halts the guest and does `work`. The guest stays halted, unless this fails. */
   halt(work: HaltedWork): Promise<void>;
-  /** The same, but `work` itself halts the guest. The guest must run. */
+  /** Works like `halt`, but `work` itself halts the guest. The guest must run. */
   leave(work: HaltedWork): Promise<void>;
   /** Finds out why a guest is halted that an earlier daemon started. */
   adopt(activity: GuestActivity): Promise<void>;
@@ -64,81 +64,91 @@ export interface GuestPauseOptions {
   readonly onBroken: () => void;
 }
 
+interface SavingHalts extends Pick<GuestPause, "whileFrozen" | "whileHalted" | "halt" | "leave"> {
+  /** While the guest is being saved, this returns a promise for the end of that. */
+  saving(): Promise<void> | undefined;
+}
+
+type PauseDriver = ReturnType<typeof createPauseDriver>;
+
 const RETRY = { initialMs: 1_000, maximumMs: 30_000 };
 // QEMU repeats failed writes at once, so a persistent error shows within this time.
 const PROOF_MS = 500;
 
 export function createGuestPause(options: GuestPauseOptions): GuestPause {
-  const { vmId, tasks, clock, execute, hasEnded, report, onRunning } = options;
+  const { vmId, tasks, clock, execute, onRunning } = options;
   const task = { name: "hypervisor", vmId } as const;
-  let state = notPaused;
-  /** The last attempts to resume a blocked guest. */
-  let retries: { readonly stop: AbortController; readonly ended: Promise<void> } | undefined;
-  /** Set while the guest is saved. */
-  let saving: Promise<void> | undefined;
+  const driver = createPauseDriver(options);
+  const { state, dispatch, run, cancelRetries } = driver;
+  const { saving, ...halts } = createSavingHalts(options, driver);
 
-  /** The last attempt to run the guest. */
-  let starting: Promise<unknown> = Promise.resolve();
   /** The next halt was requested here. */
   let isPausing = false;
   /** QEMU resumes a guest by itself when a migration fails. Its last event can be newer than its answer to a query. */
   let hasResumed = false;
 
-  /** The only function that changes the state. */
-  function dispatch(event: PauseEvent): void {
-    const next = stepPause(state, event);
-    state = next.state;
-    for (const effect of next.effects ?? []) perform(effect);
-  }
-
-  function perform({ kind, ...details }: PauseEffect): void {
-    switch (kind) {
-      case "report_paused":
-        return report({ kind: "paused", timeMs: clock.now(), ...details });
-      case "report_resumed":
-        report({ kind: "resumed", timeMs: clock.now() });
-        return onRunning();
-      case "start_retries": {
-        const stop = new AbortController();
-        retries = { stop, ended: tasks.run(task, () => retry(stop.signal)).ended };
-      }
-    }
-  }
-
-  async function run(): Promise<void> {
-    dispatch({ kind: "continuing" });
-    starting = options.beforeRunning().then(() => execute("cont"));
-    await starting;
-  }
-
   /** The event does not say why the guest was halted, so QEMU is asked. A halt without a known cause waits for that. */
   async function onHalted(): Promise<void> {
-    const isExplained = isPausing || state.expectsHalt || state.fault !== undefined;
+    const isExplained = isPausing || state().expectsHalt || state().fault !== undefined;
     if (isExplained) dispatch({ kind: "halted" });
     const activity = await readActivity(execute).catch(() => "halted" as const);
     if (activity === "broken") options.onBroken();
     else if (!isExplained && activity !== "running" && !hasResumed) dispatch({ kind: "halted" });
   }
 
-  /** Ends when the guest runs again, or when the signal is aborted. */
-  async function retry(signal: AbortSignal): Promise<void> {
-    for (let failures = 0; state.phase.kind === "blocked";) {
-      const isFull = state.phase.fault.reason === "disk_full";
-      if (!(await pause(clock, backoffMs(failures, RETRY), signal))) return;
-      if ((isFull && !(await options.hasRoom())) || signal.aborted) continue;
-      const isAccepted = await succeeds(run());
-      if (!(await pause(clock, PROOF_MS, signal))) return;
-      dispatch({ kind: "retried", isAccepted });
-      failures++;
-    }
-  }
+  return {
+    ...halts,
+    get isHalted() {
+      return state().phase.kind !== "running" || saving() !== undefined;
+    },
+    onEvent({ name, data }) {
+      const fault = name === "BLOCK_IO_ERROR" ? parseDiskFault(data, options.disks) : undefined;
+      if (fault !== undefined) dispatch({ kind: "disk_failed", fault });
+      if (name === "STOP" || name === "RESUME") hasResumed = name === "RESUME";
+      if (name === "STOP") tasks.run(task, onHalted);
+      if (name === "SUSPEND") tasks.run(task, () => execute("system_wakeup"));
+      if (name === "RESUME") dispatch({ kind: "continued" });
+    },
+    async pause() {
+      await saving();
+      const wasBlocked = state().phase.kind === "blocked";
+      await cancelRetries();
+      isPausing = true;
+      await execute("stop").finally(() => (isPausing = false));
+      if (wasBlocked) options.report({ kind: "paused", timeMs: clock.now() });
+    },
+    async resume() {
+      await saving();
+      const { kind } = state().phase;
+      if (kind === "blocked") return;
+      await run();
+      // A guest that was sent to another host, but stays, is halted without being paused.
+      if (kind === "running") onRunning();
+    },
+    async resumeAnyway(timeoutMs) {
+      const saved = saving();
+      if (saved !== undefined) await atMost(clock, timeoutMs, saved);
+      await cancelRetries();
+      if (state().phase.kind === "paused") await run();
+    },
+    run,
+    async adopt(activity) {
+      if (activity === "broken") return options.onBroken();
+      if (activity === "asleep") return void (await execute("system_wakeup"));
+      if (activity === "waiting_for_disk") {
+        dispatch({ kind: "disk_failed", fault: findDiskFault(await query(execute, "query-block"), options.disks) });
+      }
+      if (activity !== "running" && !hasResumed) dispatch({ kind: "halted" });
+    },
+    close: driver.close,
+  };
+}
 
-  /** Waits for an attempt to resume the guest: otherwise, the guest could run after it was paused. */
-  async function cancelRetries(): Promise<void> {
-    retries?.stop.abort();
-    await retries?.ended;
-    dispatch({ kind: "retries_cancelled" });
-  }
+/** Halts the guest while it is saved. Users do not see these halts as pauses. */
+function createSavingHalts({ execute, hasEnded, onRunning }: GuestPauseOptions, driver: PauseDriver): SavingHalts {
+  const { state, dispatch, run, cancelRetries } = driver;
+  /** Set while the guest is saved. */
+  let saving: Promise<void> | undefined;
 
   /** Another caller may have waited, too. */
   async function untilSaved(): Promise<void> {
@@ -171,39 +181,7 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
   }
 
   return {
-    get isHalted() {
-      return state.phase.kind !== "running" || saving !== undefined;
-    },
-    onEvent({ name, data }) {
-      const fault = name === "BLOCK_IO_ERROR" ? parseDiskFault(data, options.disks) : undefined;
-      if (fault !== undefined) dispatch({ kind: "disk_failed", fault });
-      if (name === "STOP" || name === "RESUME") hasResumed = name === "RESUME";
-      if (name === "STOP") tasks.run(task, onHalted);
-      if (name === "SUSPEND") tasks.run(task, () => execute("system_wakeup"));
-      if (name === "RESUME") dispatch({ kind: "continued" });
-    },
-    async pause() {
-      await saving;
-      const wasBlocked = state.phase.kind === "blocked";
-      await cancelRetries();
-      isPausing = true;
-      await execute("stop").finally(() => (isPausing = false));
-      if (wasBlocked) perform({ kind: "report_paused" });
-    },
-    async resume() {
-      await saving;
-      const { kind } = state.phase;
-      if (kind === "blocked") return;
-      await run();
-      // A guest that was sent to another host, but stays, is halted without being paused.
-      if (kind === "running") onRunning();
-    },
-    async resumeAnyway(timeoutMs) {
-      if (saving !== undefined) await atMost(clock, timeoutMs, saving);
-      await cancelRetries();
-      if (state.phase.kind === "paused") await run();
-    },
-    run,
+    saving: () => saving,
     whileFrozen: (agent, work) =>
       whileSaving(async () => {
         await agent.freeze();
@@ -217,10 +195,10 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
     async whileHalted(work) {
       await untilSaved();
       await whileSaving(async () => {
-        const wasBlocked = state.phase.kind === "blocked";
+        const wasBlocked = state().phase.kind === "blocked";
         await cancelRetries();
-        await succeeds(starting);
-        if (state.phase.kind === "paused" && !wasBlocked) return work();
+        await succeeds(driver.starting());
+        if (state().phase.kind === "paused" && !wasBlocked) return work();
         try {
           await execute("stop");
           await work();
@@ -232,7 +210,7 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
     },
     async halt(work) {
       await saving;
-      const mayRun = state.phase.kind !== "paused";
+      const mayRun = state().phase.kind !== "paused";
       await cancelRetries();
       await whileSaving(async () => {
         // An earlier daemon crashed while it saved the guest.
@@ -243,17 +221,69 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
     },
     async leave(work) {
       await saving;
-      if (state.phase.kind !== "running") throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
+      if (state().phase.kind !== "running") throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
       await whileSaving(() => work(execute), true);
     },
-    async adopt(activity) {
-      if (activity === "broken") return options.onBroken();
-      if (activity === "asleep") return void (await execute("system_wakeup"));
-      if (activity === "waiting_for_disk") {
-        dispatch({ kind: "disk_failed", fault: findDiskFault(await query(execute, "query-block"), options.disks) });
-      }
-      if (activity !== "running" && !hasResumed) dispatch({ kind: "halted" });
-    },
-    close: () => retries?.stop.abort(),
   };
+}
+
+/** Holds the state of `pause-state.ts`, and performs its effects. */
+function createPauseDriver(options: GuestPauseOptions) {
+  const { vmId, tasks, clock, execute, report, onRunning } = options;
+  const task = { name: "hypervisor", vmId } as const;
+  let state = notPaused;
+  /** The last attempts to resume a blocked guest. */
+  let retries: { readonly stop: AbortController; readonly ended: Promise<void> } | undefined;
+  /** The last attempt to run the guest. */
+  let starting: Promise<unknown> = Promise.resolve();
+
+  /** The only function that changes the state. */
+  function dispatch(event: PauseEvent): void {
+    const next = stepPause(state, event);
+    state = next.state;
+    for (const effect of next.effects ?? []) perform(effect);
+  }
+
+  function perform({ kind, ...details }: PauseEffect): void {
+    switch (kind) {
+      case "report_paused":
+        return report({ kind: "paused", timeMs: clock.now(), ...details });
+      case "report_resumed":
+        report({ kind: "resumed", timeMs: clock.now() });
+        return onRunning();
+      case "start_retries": {
+        const stop = new AbortController();
+        retries = { stop, ended: tasks.run(task, () => retry(stop.signal)).ended };
+      }
+    }
+  }
+
+  async function run(): Promise<void> {
+    dispatch({ kind: "continuing" });
+    starting = options.beforeRunning().then(() => execute("cont"));
+    await starting;
+  }
+
+  /** Ends when the guest runs again, or when the signal is aborted. */
+  async function retry(signal: AbortSignal): Promise<void> {
+    for (let failures = 0; state.phase.kind === "blocked";) {
+      const isFull = state.phase.fault.reason === "disk_full";
+      if (!(await pause(clock, backoffMs(failures, RETRY), signal))) return;
+      if ((isFull && !(await options.hasRoom())) || signal.aborted) continue;
+      const isAccepted = await succeeds(run());
+      if (!(await pause(clock, PROOF_MS, signal))) return;
+      dispatch({ kind: "retried", isAccepted });
+      failures++;
+    }
+  }
+
+  /** Waits for an attempt to resume the guest: otherwise, the guest could run after it was paused. */
+  async function cancelRetries(): Promise<void> {
+    retries?.stop.abort();
+    await retries?.ended;
+    dispatch({ kind: "retries_cancelled" });
+  }
+
+  const close = (): void => retries?.stop.abort();
+  return { state: () => state, starting: () => starting, dispatch, run, cancelRetries, close };
 }

@@ -8,7 +8,7 @@
 import type { DiskFault } from "../../runtime.ts";
 
 export interface PauseState {
-  /** As it was reported. */
+  /** The phase that was last reported. */
   readonly phase:
     | { readonly kind: "running" | "paused" }
     /** The guest waits for its disk, and is retried. */

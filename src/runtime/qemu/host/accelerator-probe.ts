@@ -15,7 +15,7 @@ import { kvmProbeCode } from "./kvm-probe-rom.ts";
 import type { RunProbe } from "./guardian-probes.ts";
 
 export interface ProbeGuestOptions {
-  /** Absolute path. */
+  /** The path must be absolute. */
   readonly qemuPath: string;
   /** Existing folder for the guest's ROM, which is removed afterwards. Users that run guests must have access to it. */
   readonly directory: string;
@@ -138,7 +138,7 @@ async function writeRom(parent: string): Promise<AsyncDisposable & { readonly pa
     directory = await mkdtemp(join(parent, "kvm-probe-"));
     const path = join(directory, "rom");
     await writeFile(path, createProbeRom());
-    // Independent of the umask, because QEMU may run as another user.
+    // The mode is independent of the umask, because QEMU may run as another user.
     await chmod(path, 0o644);
     return { path, [Symbol.asyncDispose]: remove };
   } catch (cause) {

@@ -29,7 +29,7 @@ export interface AcceleratorOptions {
 }
 
 const FIRST_TIMEOUT_MS = 5_000;
-/** For tests in the background, and after a timeout: a busy host would miss the short limit again and again. */
+/** This limit applies in the background, and after a timeout: a busy host would miss the short one again and again. */
 const LATER_TIMEOUT_MS = 30_000;
 /** VMs start with the node, and would be emulated until their next boot. So the node rather starts this much later. */
 const PATIENCE_MS = 20_000;

@@ -20,7 +20,7 @@ export interface Confinement {
 
 export interface VmRules extends Omit<JailRules, "user" | "groups" | "resolverDir"> {
   /** It runs in a group whose connections the egress guard checks. */
-  readonly isKeptFromHost?: boolean;
+  readonly isEgressGuarded?: boolean;
   /** It is the relay of a disk copy, which needs no file of the VM, and so has another user. */
   readonly isRelay?: boolean;
 }
@@ -43,17 +43,17 @@ export function createConfinement({ tools, directories }: ConfinementOptions): C
       confine: (_, program, rules) => jailProgram(program, { niceness: NICENESS, ...rules, user: undefined }, tools),
     };
   }
-  // Reported when the node starts, not with the first VM.
+  // A missing tool is reported when the node starts, not with the first VM.
   for (const name of JAIL_TOOLS) findTool(name, tools);
   const users = openUserIds("guests", directories.usersDir);
   const userOf = (vmId: string): GuestUser => users.userOf(join(directories.vmsDir, vmId));
   return {
     userOf,
     egressGroupOf: (vmId) => egressGroupOf(userOf(vmId)),
-    confine(vmId, program, { isKeptFromHost = false, isRelay = false, ...rules }) {
+    confine(vmId, program, { isEgressGuarded = false, isRelay = false, ...rules }) {
       const own = userOf(vmId);
       if (rules.folder !== undefined) handOver(rules.folder, own);
-      const gid = isKeptFromHost ? egressGroupOf(own) : own.gid;
+      const gid = isEgressGuarded ? egressGroupOf(own) : own.gid;
       const user = isRelay ? companionOf(own, "relays") : { ...own, gid };
       const resolverDir = rules.network === "host" ? copyResolver(directories.runDir) : undefined;
       return jailProgram(program, { niceness: NICENESS, ...rules, user, resolverDir }, tools);

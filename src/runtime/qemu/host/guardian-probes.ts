@@ -79,7 +79,8 @@ export function createGuardianProbes({ runDir, client, clock, tasks }: GuardianP
         if (inTime === undefined) await kill();
         const exit = inTime ?? (await atMost(clock, KILL_WAIT_MS, ended));
         signal?.throwIfAborted();
-        const [stdout, stderr] = [exit?.channelTails["serial"] ?? "", exit?.stderrTail ?? ""];
+        const stdout = exit?.channelTails["serial"] ?? "";
+        const stderr = exit?.stderrTail ?? "";
         return { code: exit?.code, stdout, stderr, timedOut: inTime === undefined };
       } finally {
         waiting.delete(id);

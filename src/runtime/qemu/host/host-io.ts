@@ -5,7 +5,7 @@ import type { JailedProgram } from "#process/jail/jail.ts";
 import { runCommand } from "#process/run.ts";
 
 export interface DiskAccess {
-  /** Past the host's page cache (O_DIRECT). The guest has its own cache. */
+  /** QEMU bypasses the host's page cache (O_DIRECT). The guest has its own cache. */
   readonly isDirect: boolean;
   readonly aio: "io_uring" | "threads";
   /** The files count as memory of the process that writes them (tmpfs). */

@@ -24,7 +24,7 @@ export interface MachineTypeInput {
 
 export interface MachineTypeChoice {
   readonly machineType: "q35" | "microvm";
-  /** For the guest's `tsc_early_khz=`. Always set for an emulated microvm, and never with KVM. */
+  /** The guest gets this as `tsc_early_khz=`. Always set for an emulated microvm, and never with KVM. */
   readonly tscKhz: number | undefined;
 }
 
@@ -49,7 +49,7 @@ export function planMachineType({ configured, accelerator, tscKhz }: MachineType
 }
 
 /**
- * For an emulated VM that asks for microvm, whatever the node's own choice is.
+ * Checks an emulated VM that asks for microvm, whatever the node's own choice is.
  * @param commandLine of the guest's kernel, which may contain the frequency already
  * @throws BlixardError HYPERVISOR_FAILED if the guest could hang
  */
@@ -65,7 +65,7 @@ export function requireTscFrequency(tscKhz: number | undefined, commandLine: str
 }
 
 /**
- * In kHz. Undefined if the kernel log is unreadable or does not contain it. Reads at most 20,000 records, without
+ * Undefined if the kernel log is unreadable or does not contain it. Reads at most 20,000 records, without
  * waiting.
  */
 export function readHostTscKhz(kernelLogPath = "/dev/kmsg"): number | undefined {

@@ -27,7 +27,7 @@ async function readQemuVersion(qemuPath: string): Promise<string> {
   return parseQemuVersion(text);
 }
 
-/** From "QEMU emulator version 7.2.22 (Debian …)". */
+/** Parses a line such as "QEMU emulator version 7.2.22 (Debian …)". */
 export function parseQemuVersion(text: string): string {
   const match = /version (\d+)\.(\d+)(\.\d+)?/.exec(text);
   if (match === null) {

@@ -17,7 +17,7 @@ export interface SealedMemory {
   stop(): Promise<void>;
 }
 
-/** For the next guest of the template. */
+/** An unused copy stays this long for the next guest of the template. */
 const KEEP_MS = 60_000;
 
 export function createSealedMemory(host: { tools: FindToolOptions; clock: Clock; tasks: Tasks }): SealedMemory {

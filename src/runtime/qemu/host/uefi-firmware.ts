@@ -23,7 +23,8 @@ export function findUefiFirmware({ cacheDir }: Pick<FindToolOptions, "cacheDir">
   const roots = ["/", ...(cacheDir === undefined ? [] : [join(cacheDir, "root")])];
   for (const root of roots) {
     for (const place of PLACES) {
-      const [codePath, variablesPath] = [join(root, place.codePath), join(root, place.variablesPath)];
+      const codePath = join(root, place.codePath);
+      const variablesPath = join(root, place.variablesPath);
       if (existsSync(codePath) && existsSync(variablesPath)) return { codePath, variablesPath };
     }
   }

@@ -49,7 +49,7 @@ export async function launchVm(
   host: OfferingHost,
   signal: AbortSignal,
 ): Promise<QemuMachine> {
-  // First of all, because the cluster no longer counts on this memory, even if the launch fails.
+  // This comes first, because the cluster no longer counts on this memory, even if the launch fails.
   if (asked.forgetsMemory && asked.arriving === undefined) await forgetSuspension(directory);
   const { request, disks } = await timePhase("disks", host, async () => {
     const hasNewRoot = await replaceRootDisk({ vmId: asked.vmId, directory, host }, asked, () =>

@@ -162,7 +162,7 @@ function planNote(
     tapName: network.tapName,
     bridge: spec.network.kind === "bridge" ? spec.network.bridge : undefined,
     isInPrivateNetwork: spec.network.kind === "private",
-    isKeptFromHost: hasEgress(request) && host.egressGuard !== undefined,
+    isEgressGuarded: hasEgress(request) && host.egressGuard !== undefined,
     egressRanges: egressRangesOf(spec.network),
     groupLimits: planGroupLimits(plan, { cpuLimit: spec.cpuLimit, reservedMemoryBytes: host.reservedMemoryBytes }),
     machine: { plan, saved: { ...hardware, devices: plan.devices }, replacedBootMs: saved?.bootMs },
@@ -191,13 +191,13 @@ function planCommand(
     devices: saved?.devicesPath,
   };
   const { networkNamespace: namespacePath, needsHostNetwork, publishedPorts } = network;
-  const hasLowPorts = note.isKeptFromHost && publishedPorts.some(({ hostPort }) => hostPort < 1024);
+  const hasLowPorts = note.isEgressGuarded && publishedPorts.some(({ hostPort }) => hostPort < 1024);
   const qemu = host.confinement.confine(vmId, host.qemuPath, {
     folder: directory.guest,
     network: namespacePath === undefined ? (needsHostNetwork ? "host" : "none") : { namespacePath },
     devices: planHostDevices(plan),
     capabilities: hasLowPorts ? ["net_bind_service"] : [],
-    isKeptFromHost: note.isKeptFromHost,
+    isEgressGuarded: note.isEgressGuarded,
     usesIoUring: plan.diskAccess?.aio === "io_uring",
   });
   // It only matters whether the image has a disk.

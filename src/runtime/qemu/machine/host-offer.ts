@@ -1,6 +1,7 @@
 /**
- * What this host offers to new guests: accelerator, version of QEMU, machine type and processor. It changes while the
- * node runs, when KVM becomes usable or QEMU is upgraded. QEMU is asked about the processor once for each version.
+ * Tracks what this host offers to new guests: accelerator, version of QEMU, machine type and processor. It changes
+ * while the node runs, when KVM becomes usable or QEMU is upgraded. QEMU is asked about the processor once for each
+ * version.
  */
 import { readFileSync } from "node:fs";
 import { BlixardError, causeChain } from "#base/errors.ts";
@@ -24,7 +25,7 @@ export interface HostOffers {
   start(): Promise<HostOffer["capabilities"]>;
   /** Running guests keep their QEMU, and new ones get the installed one. */
   current(): Promise<HostOffer>;
-  /** For a guest that was saved without KVM, which it cannot get before it boots. */
+  /** Returns the offer for a guest that was saved without KVM, which it cannot get before it boots. */
   emulated(): Promise<HostOffer>;
   stop(): Promise<void>;
 }
@@ -34,37 +35,18 @@ const UPGRADE_CHECK_MS = 60_000;
 const BOOT_SECONDS = 180;
 
 export function createHostOffers(options: HostOptions, host: LaunchHost, run: RunProbe): HostOffers {
-  const { clock, qemuPath, readVersion } = host;
+  const { clock, readVersion } = host;
   const { logger } = host.telemetry;
   const stopped = new AbortController();
   const { signal } = stopped;
-  // Early, because the kernel's log forgets it.
+  // This is read early, because the kernel's log forgets it.
   const hostTscKhz = readHostTscKhz();
+  const { askQemu, probe } = createHostProbes(host, options.runDir, run, signal);
   const processors = new Map<string, Promise<Processor>>();
   let choice: AcceleratorChoice;
   let capabilities: HostOffer["capabilities"] | undefined;
   let background: Promise<unknown> | undefined;
   let missingLimits = "";
-
-  const jailFor = (accelerator: "kvm" | "tcg"): Jail => confineProbe(host, planHostDevices({ accelerator })).jail;
-
-  async function askQemu(accelerator: "kvm" | "tcg"): Promise<Processor> {
-    let answer: Promise<Processor> | undefined;
-    const { stderr } = await run({
-      command: qemuPath,
-      args: processorQueryArguments(accelerator),
-      jail: jailFor(accelerator),
-      timeoutMs: QUERY_TIMEOUT_MS,
-      signal,
-      async talk(stream) {
-        const { execute } = await connectQmp({ stream, session: "probe", onEvent: () => undefined });
-        await (answer = readProcessor(execute));
-        await execute("quit");
-      },
-    });
-    if (answer !== undefined) return answer;
-    throw new BlixardError("HYPERVISOR_FAILED", `QEMU did not describe the processor: ${stderr.trim() || "no answer"}`);
-  }
 
   function processorOf(accelerator: "kvm" | "tcg", version: string): Promise<Processor> {
     const key = `${accelerator} ${version}`;
@@ -72,19 +54,6 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
     processors.set(key, processor);
     processor.catch(() => processors.delete(key));
     return processor;
-  }
-
-  async function probe(timeoutMs: number): Promise<KvmVerdict> {
-    try {
-      const guest = { qemuPath, directory: options.runDir, jail: jailFor("kvm"), run, timeoutMs, clock, signal };
-      return judgeProbe(await runProbeGuest("kvm", guest));
-    } catch (error) {
-      return {
-        usable: false,
-        problem: "no_answer",
-        reason: `KVM could not be tested: ${causeChain(error).join(": ")}`,
-      };
-    }
   }
 
   async function offerOf(chosen: AcceleratorChoice): Promise<HostOffer> {
@@ -151,4 +120,43 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
       await Promise.allSettled([background, upgrades.stop(), ...processors.values()]);
     },
   };
+}
+
+/** Runs short QEMU processes that describe the processor and test KVM. */
+function createHostProbes(host: LaunchHost, directory: string, run: RunProbe, signal: AbortSignal) {
+  const { clock, qemuPath } = host;
+  const jailFor = (accelerator: "kvm" | "tcg"): Jail => confineProbe(host, planHostDevices({ accelerator })).jail;
+
+  async function askQemu(accelerator: "kvm" | "tcg"): Promise<Processor> {
+    let answer: Promise<Processor> | undefined;
+    const { stderr } = await run({
+      command: qemuPath,
+      args: processorQueryArguments(accelerator),
+      jail: jailFor(accelerator),
+      timeoutMs: QUERY_TIMEOUT_MS,
+      signal,
+      async talk(stream) {
+        const { execute } = await connectQmp({ stream, session: "probe", onEvent: () => undefined });
+        await (answer = readProcessor(execute));
+        await execute("quit");
+      },
+    });
+    if (answer !== undefined) return answer;
+    throw new BlixardError("HYPERVISOR_FAILED", `QEMU did not describe the processor: ${stderr.trim() || "no answer"}`);
+  }
+
+  async function probe(timeoutMs: number): Promise<KvmVerdict> {
+    try {
+      const guest = { qemuPath, directory, jail: jailFor("kvm"), run, timeoutMs, clock, signal };
+      return judgeProbe(await runProbeGuest("kvm", guest));
+    } catch (error) {
+      return {
+        usable: false,
+        problem: "no_answer",
+        reason: `KVM could not be tested: ${causeChain(error).join(": ")}`,
+      };
+    }
+  }
+
+  return { askQemu, probe };
 }

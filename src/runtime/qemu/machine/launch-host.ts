@@ -1,4 +1,4 @@
-/** What the QEMU runtime knows about its host when it launches, saves or suspends guests. */
+/** Describes what the QEMU runtime knows about its host when it launches, saves or suspends guests. */
 import { chmod, mkdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
@@ -19,7 +19,7 @@ import type { RenewalQueue } from "../guest/renewal-queue.ts";
 import type { SealedMemory } from "../host/sealed-memory.ts";
 import { createVersionReader } from "../host/qemu-version.ts";
 
-/** What new guests get at one moment. See `host-offer.ts`. */
+/** The host offers this to new guests at one moment. See `host-offer.ts`. */
 export interface HostOffer {
   readonly capabilities: RuntimeCapabilities & Pick<SavedMachine, "accelerator" | "machineType">;
 }

@@ -10,19 +10,26 @@ import type { AgentLink } from "../guest/agent-link.ts";
 import { watchBootSector } from "../guest/boot-sector.ts";
 import type { GuestPause } from "../guest/guest-pause.ts";
 import { deletePreviousRoots } from "../disks/root-disk.ts";
-import { writeReadiness } from "../guest/guest-readiness.ts";
+import { readReadiness, writeReadiness } from "../guest/guest-readiness.ts";
 import { waitForPort } from "../guest/port-watch.ts";
 import { waitForQemuGuestAgent } from "../guest/qemu-guest-agent.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import type { HypervisorLink } from "../monitor/hypervisor-link.ts";
-import { loadState } from "../monitor/state-stream.ts";
+import { loadState, settleRunState } from "../monitor/state-stream.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { stateAddress } from "../plan/qemu-arguments.ts";
 import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";
 import { awaitGuest } from "../transfer/receive-guest.ts";
 import type { MachineEnd } from "./machine-end.ts";
-import type { MachineEffect, MachineInput } from "./machine-state.ts";
+import {
+  awaitsChannel,
+  type MachineEffect,
+  type MachineInput,
+  type MachineState,
+  planAdoption,
+} from "./machine-state.ts";
 import { query } from "../monitor/qmp-query.ts";
+import type { MachineVolumes } from "./machine-volumes.ts";
 
 export interface MachineParts {
   readonly instanceId: string;
@@ -39,6 +46,7 @@ export interface MachineParts {
   readonly tasks: Tasks;
   readonly vmId: string;
   readonly openChannel: (name: string) => Promise<Duplex>;
+  readonly state: () => MachineState;
   readonly dispatch: (input: MachineInput) => void;
   readonly warn: (message: string, error: unknown) => void;
 }
@@ -104,8 +112,35 @@ async function watchFirmware({ clock, link, directory, lifetime, dispatch }: Mac
   if (hangs) dispatch({ kind: "failed", reason: "not_bootable" });
 }
 
+/** Starts the virtual CPUs. */
+export async function beginMachine(parts: MachineParts): Promise<void> {
+  parts.dispatch({ kind: "beginning" });
+  await parts.pause.run();
+  parts.dispatch({ kind: "begun" });
+  await findOpenChannels(parts);
+}
+
+export async function adoptMachine(parts: MachineParts, volumes: MachineVolumes): Promise<void> {
+  const { instanceId, directory, link, clock, lifetime } = parts;
+  const known = await readReadiness(directory.readiness, instanceId);
+  const activity = await settleRunState({ execute: link.execute, clock, signal: lifetime.signal });
+  switch (planAdoption(parts.state(), activity, known)) {
+    case "kill":
+      return void (await parts.end.kill("start_failed"));
+    case "begin":
+      await assembleMachine(parts);
+      return beginMachine(parts);
+    case "watch":
+      await volumes.refresh();
+      parts.dispatch({ kind: "adopted", known });
+      await findOpenChannels(parts);
+      return parts.pause.adopt(activity);
+  }
+}
+
 /** The guest may have opened channels while no daemon was connected. */
-export async function findOpenChannels({ link, dispatch }: MachineParts): Promise<void> {
+export async function findOpenChannels({ link, state, dispatch }: MachineParts): Promise<void> {
+  if (!awaitsChannel(state())) return;
   const devices = await query(link.execute, "query-chardev");
   for (const { label, "frontend-open": isOpen } of devices) {
     if (isOpen) dispatch({ kind: "channel_opened", label });

@@ -14,7 +14,7 @@ interface LimitedMachine {
   readonly guardian: GuardianClient;
 }
 
-/** As `Machine.setLimits`. */
+/** Implements `Machine.setLimits`. */
 export async function applyLimits(machine: LimitedMachine, limits: VmLimits): Promise<string | undefined> {
   const { instanceId, note, guardian } = machine;
   const { cpuLimit } = limits;

@@ -1,6 +1,6 @@
 /**
- * What the daemon knows about one machine, as a value, and what it does about each event. Pure. `machine-effects.ts`
- * has the effects, and `qemu-machine.ts` holds the state.
+ * Describes what the daemon knows about one machine, as a value, and what it does about each event. Pure.
+ * `machine-effects.ts` has the effects, and `qemu-machine.ts` holds the state.
  *
  *   created ──begun, or adopted──► booting ──the expected sign──► ready
  *      └──────────────────────────────┴────────────────────────────┴──exited, or let go──► no more effects
@@ -18,12 +18,12 @@ export interface MachineState {
   readonly note: InstanceNote;
   readonly startTimeMs: number;
   /** `let_go`: the daemon stops, and the guest keeps running. */
-  readonly life: "watched" | "ended" | "let_go";
+  readonly phase: "watched" | "ended" | "let_go";
   /** Time at which the virtual CPUs started. Unix time in ms. */
   readonly beginTimeMs: number;
   /** Everything that indicates that the guest is ready, even if it is not sufficient. */
   readonly signs: ReadonlySet<ReadinessSource>;
-  /** As the guest's agent reported it. */
+  /** The boot as the guest's agent reported it. */
   readonly boot: GuestBoot | undefined;
   readonly ready: Readiness | undefined;
 }
@@ -47,7 +47,7 @@ export type MachineInput =
 
 export type MachineEffect =
   | { readonly kind: "report"; readonly event: MachineEvent }
-  /** For the next daemon. */
+  /** Records the readiness for the next daemon. */
   | { readonly kind: "record"; readonly readiness: Readiness }
   | { readonly kind: "greet_agent" | "correct_clock" | "watch_firmware" | "watch_port" | "watch_qemu_agent" }
   | { readonly kind: "kill"; readonly reason: ExitReason }
@@ -61,12 +61,12 @@ export interface MachineStep {
 
 export function newMachineState(note: InstanceNote, startTimeMs: number): MachineState {
   const unready = { signs: new Set<ReadinessSource>(), boot: undefined, ready: undefined };
-  return { note, startTimeMs, life: "watched", beginTimeMs: startTimeMs, ...unready };
+  return { note, startTimeMs, phase: "watched", beginTimeMs: startTimeMs, ...unready };
 }
 
 /** @param timeMs Unix time */
 export function stepMachine(state: MachineState, input: MachineInput, timeMs: number): MachineStep {
-  if (state.life !== "watched") return stepTo(state);
+  if (state.phase !== "watched") return stepTo(state);
   switch (input.kind) {
     case "beginning":
       return stepTo({ ...state, beginTimeMs: timeMs });
@@ -96,13 +96,13 @@ export function stepMachine(state: MachineState, input: MachineInput, timeMs: nu
     case "failed":
       return stepTo(state, { kind: "kill", reason: input.reason });
     case "exited":
-      return stepTo({ ...state, life: "ended" }, { kind: "close", exit: input.exit });
+      return stepTo({ ...state, phase: "ended" }, { kind: "close", exit: input.exit });
     case "let_go":
-      return stepTo({ ...state, life: "let_go" }, { kind: "close" });
+      return stepTo({ ...state, phase: "let_go" }, { kind: "close" });
   }
 }
 
-/** What to do with a guest that an earlier daemon started, which may have crashed at any moment. */
+/** Decides what to do with a guest that an earlier daemon started, which may have crashed at any moment. */
 export function planAdoption(
   state: MachineState,
   activity: GuestActivity,

@@ -47,7 +47,9 @@ export async function readThrottledSeconds(pid: number | undefined): Promise<num
   return micros === undefined ? undefined : Number(micros) / 1e6;
 }
 
-/** Only of the virtual CPUs: other threads come and go, and take their totals along. Source: scheduler/sched-stats. */
+/**
+ * Only the virtual CPUs count: other threads come and go, and take their totals along. Source: scheduler/sched-stats.
+ */
 async function readWaitSeconds({ pid, execute }: MeasuredMachine): Promise<number | undefined> {
   const threadIds = new Set((await query(execute, "query-cpus-fast")).map((cpu) => cpu["thread-id"]));
   let nanos = 0;

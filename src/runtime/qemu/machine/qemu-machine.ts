@@ -1,5 +1,5 @@
 /**
- * One QEMU process as a `Machine`. It uses QEMU's monitor and the guest's agent through the guardian. Only the
+ * Presents one QEMU process as a `Machine`. It uses QEMU's monitor and the guest's agent through the guardian. Only the
  * guardian's report means that the guest has ended.
  *
  *   monitor, agent, probes, guardian ──► input ──stepMachine──► state + effects ──performEffect──► more inputs …
@@ -25,13 +25,12 @@ import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { hasRoom } from "../disks/vm-disks.ts";
 import { AgentLink } from "../guest/agent-link.ts";
 import { createGuestPause, type HaltedWork } from "../guest/guest-pause.ts";
-import { bestReadiness, readReadiness } from "../guest/guest-readiness.ts";
+import { bestReadiness } from "../guest/guest-readiness.ts";
 import type { RenewingGuest } from "../guest/renewal-queue.ts";
 import type { GuestUser } from "../host/confinement.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { createHypervisorLink } from "../monitor/hypervisor-link.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
-import { settleRunState } from "../monitor/state-stream.ts";
 import type { ConnectedGuest } from "../monitor/stay-connected.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { AGENT_CHANNEL } from "../plan/qemu-plan.ts";
@@ -39,8 +38,10 @@ import { createConnectionTransfer } from "../transfer/connection-transfer.ts";
 import { createGuestMigration } from "../transfer/guest-migration.ts";
 import { planVmExit } from "./exit-cause.ts";
 import {
+  adoptMachine,
   askToPowerOff,
   assembleMachine,
+  beginMachine,
   findOpenChannels,
   type MachineParts,
   performEffect,
@@ -48,15 +49,7 @@ import {
 import { createMachineEnd } from "./machine-end.ts";
 import { applyLimits } from "./machine-limits.ts";
 import { createMachineSnapshots, type MachineSnapshots } from "./machine-snapshots.ts";
-import {
-  awaitsChannel,
-  bootMsOf,
-  type MachineInput,
-  type MachineState,
-  newMachineState,
-  planAdoption,
-  stepMachine,
-} from "./machine-state.ts";
+import { bootMsOf, type MachineInput, type MachineState, newMachineState, stepMachine } from "./machine-state.ts";
 import { readMachineUsage, readThrottledSeconds } from "./machine-usage.ts";
 import { openConsole } from "./vm-console.ts";
 import { createMachineVolumes, type MachineVolumes } from "./machine-volumes.ts";
@@ -126,44 +119,10 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
   let state = newMachineState(note, startTimeMs);
   const beforeRunning = (): Promise<void> => options.beforeRunning().then(() => diskCopy.beforeRunning());
   const parts = createParts({ ...options, beforeRunning }, () => state, dispatch);
-  const { link, pause, agent, end, openChannel, warn } = parts;
+  const { link, pause, agent, end } = parts;
   const { execute } = link;
   const lifetime = parts.lifetime.signal;
-  const place = { directory: directory.guest, user: options.user, basePath: directory.base };
-  const shared = { note, place, execute, openChannel, clock, tasks: parts.tasks, lifetime };
-  const network = note.isInPrivateNetwork ? options.privateNetworks : undefined;
-  const connections =
-    network && createConnectionTransfer({ vmId, network, channel: () => note.disks.length + 1, clock, warn });
-
-  const files = { vmId, directory, host: options.host };
-  const snapshots = createMachineSnapshots({ ...shared, guest: agent, isHalted: () => pause.isHalted });
-  const backups = createMachineBackups({
-    ...shared,
-    files,
-    disks: () => disksOf(note),
-    whileFrozen: snapshots.whileFrozen,
-    thaw: snapshots.thaw,
-    whileHalted: pause.whileHalted,
-  });
-  const migration = createGuestMigration({
-    ...shared,
-    connections,
-    holdPort: agent.hold,
-    pause,
-    readiness: readinessOf(() => state),
-    begin,
-    warn,
-  });
-  const diskCopy: DiskMirror = createDiskMirror({
-    ...shared,
-    files,
-    instanceId,
-    hypervisor: report.identity,
-    disks: () => disksOf(note),
-    whileHalted: pause.whileHalted,
-    exclusively: (work) => backups.without("a change of the copy", work),
-    report: (event) => parts.events.push(event),
-  });
+  const { snapshots, backups, migration, diskCopy } = createTransfers(options, parts);
 
   /** The only function that changes the state. */
   function dispatch(input: MachineInput): void {
@@ -174,30 +133,6 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
 
   function withQuietPort(work: HaltedWork): HaltedWork {
     return (halted) => agent.hold().then(() => work(halted));
-  }
-
-  async function begin(): Promise<void> {
-    dispatch({ kind: "beginning" });
-    await pause.run();
-    dispatch({ kind: "begun" });
-    if (awaitsChannel(state)) await findOpenChannels(parts);
-  }
-
-  async function adopt(): Promise<void> {
-    const known = await readReadiness(directory.readiness, instanceId);
-    const activity = await settleRunState({ execute, clock, signal: lifetime });
-    switch (planAdoption(state, activity, known)) {
-      case "kill":
-        return void (await end.kill("start_failed"));
-      case "begin":
-        await assembleMachine(parts);
-        return begin();
-      case "watch":
-        await volumes.refresh();
-        dispatch({ kind: "adopted", known });
-        if (awaitsChannel(state)) await findOpenChannels(parts);
-        return pause.adopt(activity);
-    }
   }
 
   return {
@@ -221,18 +156,18 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
 
     async connect(guardian) {
       const wasConnected = await link.connect(guardian);
-      if (wasConnected && awaitsChannel(state)) await findOpenChannels(parts);
+      if (wasConnected) await findOpenChannels(parts);
     },
     disconnect: link.disconnect,
     get disconnected() {
       return link.disconnected;
     },
     assemble: () => assembleMachine(parts),
-    begin,
+    begin: () => beginMachine(parts),
     renewed: agent.renewed,
-    adopt,
+    adopt: () => adoptMachine(parts, volumes),
     async whileFrozen(work) {
-      if (state.ready === undefined || pause.isHalted || state.life === "ended") {
+      if (state.ready === undefined || pause.isHalted || state.phase === "ended") {
         throw new BlixardError("VM_STATE_CONFLICT", "only a guest that is ready and runs can be saved", {
           hint: "Wait until the VM is running, then try again.",
         });
@@ -252,6 +187,73 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     volumes,
     snapshots,
     backups,
+    migration,
+    diskCopy,
+    guest: agent,
+    pause: pause.pause,
+    resume: pause.resume,
+    shutdown: end.shutdown,
+    kill: end.kill,
+    setLimits: async (limits) => applyLimits({ instanceId, note, execute, guardian: await client() }, limits),
+    async usage() {
+      const pid = state.phase === "ended" ? undefined : report.identity?.pid;
+      return { ...(await readMachineUsage({ vmId, pid, note, execute })), uptimeSeconds: ageSecondsOf(report) };
+    },
+    throttledSeconds: () => readThrottledSeconds(report.identity?.pid),
+    ssh: (signal) => agent.ssh(signal),
+    async console(signal) {
+      return openConsole({ client: await client(), vmId, instanceId, logDir: directory.root, signal });
+    },
+  };
+}
+
+/** Creates the parts that copy the guest's disks or memory. They must give way to each other. */
+function createTransfers(
+  options: QemuMachineOptions,
+  parts: MachineParts,
+): Pick<QemuMachine, "snapshots" | "backups" | "migration" | "diskCopy"> {
+  const { vmId, instanceId, note, directory, clock, pause, agent, openChannel, warn } = parts;
+  const { execute } = parts.link;
+  const lifetime = parts.lifetime.signal;
+  const place = { directory: directory.guest, user: options.user, basePath: directory.base };
+  const shared = { note, place, execute, openChannel, clock, tasks: parts.tasks, lifetime };
+  const network = note.isInPrivateNetwork ? options.privateNetworks : undefined;
+  const connections =
+    network && createConnectionTransfer({ vmId, network, channel: () => note.disks.length + 1, clock, warn });
+
+  const files = { vmId, directory, host: options.host };
+  const snapshots = createMachineSnapshots({ ...shared, guest: agent, isHalted: () => pause.isHalted });
+  const backups = createMachineBackups({
+    ...shared,
+    files,
+    disks: () => disksOf(note),
+    whileFrozen: snapshots.whileFrozen,
+    thaw: snapshots.thaw,
+    whileHalted: pause.whileHalted,
+  });
+  const migration = createGuestMigration({
+    ...shared,
+    connections,
+    holdPort: agent.hold,
+    pause,
+    readiness: readinessOf(parts.state),
+    begin: () => beginMachine(parts),
+    warn,
+  });
+  const diskCopy: DiskMirror = createDiskMirror({
+    ...shared,
+    files,
+    instanceId,
+    hypervisor: options.report.identity,
+    disks: () => disksOf(note),
+    whileHalted: pause.whileHalted,
+    exclusively: (work) => backups.without("a change of the copy", work),
+    report: (event) => parts.events.push(event),
+  });
+  return {
+    snapshots,
+    backups,
+    diskCopy,
     migration: {
       ...migration,
       get state() {
@@ -263,22 +265,6 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
         if (disks?.hasCopy === true) await diskCopy.requireComplete();
         return haltTimeMs;
       },
-    },
-    diskCopy,
-    guest: agent,
-    pause: pause.pause,
-    resume: pause.resume,
-    shutdown: end.shutdown,
-    kill: end.kill,
-    setLimits: async (limits) => applyLimits({ instanceId, note, execute, guardian: await client() }, limits),
-    async usage() {
-      const pid = state.life === "ended" ? undefined : report.identity?.pid;
-      return { ...(await readMachineUsage({ vmId, pid, note, execute })), uptimeSeconds: ageSecondsOf(report) };
-    },
-    throttledSeconds: () => readThrottledSeconds(report.identity?.pid),
-    ssh: (signal) => agent.ssh(signal),
-    async console(signal) {
-      return openConsole({ client: await client(), vmId, instanceId, logDir: directory.root, signal });
     },
   };
 }
@@ -294,7 +280,7 @@ function createParts(
   const { logger, tasks } = options.telemetry;
   const attributes = { "blixard.vm.id": vmId, "blixard.vm.instance_id": instanceId };
   const warn = (message: string, error: unknown): void => logger.warn(message, attributes, error);
-  const hasEnded = (): boolean => state().life === "ended";
+  const hasEnded = (): boolean => state().phase === "ended";
   const events = createMachineEvents();
   const lifetime = new AbortController();
   const link = createHypervisorLink({
@@ -371,6 +357,7 @@ function createParts(
     lifetime,
     clock,
     openChannel,
+    state,
     dispatch,
     warn,
   };

@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import { readSerialLog } from "#guardian/serial-log.ts";
 import type { Clock } from "#base/clock.ts";
-import { systemCodeOf } from "#base/system-error.ts";
+import { unlessMissing } from "#base/system-error.ts";
 import { pause, succeeds } from "#base/waiting.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import type { LogFiles } from "../../log-files.ts";
@@ -89,13 +89,4 @@ async function* followOnce(client: GuardianClient, vmId: string, logDir: string,
 
 async function namesIn(directory: string): Promise<readonly string[]> {
   return (await unlessMissing(readdir(directory))) ?? [];
-}
-
-async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
-  try {
-    return await work;
-  } catch (error) {
-    if (systemCodeOf(error) === "ENOENT") return undefined;
-    throw error;
-  }
 }

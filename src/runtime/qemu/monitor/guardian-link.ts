@@ -34,7 +34,7 @@ export interface GuardianLinkOptions {
 }
 
 const RETRY = { initialMs: 100, maximumMs: 5_000 };
-// Longer than a guardian needs to start, but short enough for callers.
+// This is longer than a guardian needs to start, but short enough for callers.
 const WAIT_MS = 10_000;
 
 export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
@@ -52,7 +52,7 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
       ensured.client.close();
       throw unavailable();
     }
-    // Before anyone can use it to start a guest.
+    // The deadline is set before anyone can start a guest.
     if (deadline !== undefined) await ensured.client.fence(deadline.uptimeSeconds);
     current = ensured.client;
     connected.set(1);

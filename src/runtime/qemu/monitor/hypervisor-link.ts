@@ -68,12 +68,7 @@ async function openChannels(guardian: Pick<GuardianClient, "openChannel">, insta
     });
     return { monitor, agent, closed };
   } catch (error) {
-    for (const channel of opening) {
-      channel.then(
-        (stream) => stream.destroy(),
-        () => undefined,
-      );
-    }
+    for (const channel of opening) channel.then((stream) => stream.destroy()).catch(() => undefined);
     throw error;
   }
 }

@@ -9,7 +9,7 @@ import type { Execute } from "./qmp-client.ts";
 
 /** Disposing of it leaves the server running. */
 export interface NbdServer extends AsyncDisposable {
-  /** Short, and valid for all processes of the node's user until this is disposed of. */
+  /** The path is short, and valid for all processes of the node's user until this is disposed of. */
   readonly socketPath: string;
 }
 

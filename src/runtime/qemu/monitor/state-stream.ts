@@ -25,7 +25,7 @@ interface StateOptions {
 export interface SaveStateOptions extends StateOptions {
   /** QEMU's working directory. */
   readonly directory: string;
-  /** As whom QEMU runs; undefined: as us. */
+  /** The user of QEMU. Undefined: the node's own user. */
   readonly user: GuestUser | undefined;
   readonly path: string;
   readonly maximumBytes: number;

@@ -27,7 +27,7 @@ const RETRY = { initialMs: 2_000, maximumMs: 30_000 };
 const EXPECTED_FAILURES = 2;
 
 /**
- * For a guest that an earlier daemon started. If it does not answer now, calls to it fail until it does.
+ * Connects to a guest that an earlier daemon started. If it does not answer now, calls to it fail until it does.
  * @returns after the first attempt
  */
 export async function connectAgain(options: StayConnectedOptions): Promise<void> {

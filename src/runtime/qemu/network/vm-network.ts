@@ -1,7 +1,8 @@
 /** Prepares a VM's network on the host: published ports, and its tap interface. */
 import { createSocket } from "node:dgram";
+import { once } from "node:events";
 import { existsSync } from "node:fs";
-import { createServer } from "node:net";
+import { type AddressInfo, createServer } from "node:net";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { type OwnPorts, requireNotReserved } from "#model/cluster/own-ports.ts";
@@ -25,7 +26,7 @@ export interface VmNetworkPlan {
   readonly network: QemuNetwork | undefined;
   /** Includes the chosen ports. */
   readonly publishedPorts: readonly PublishedPort[];
-  /** Removed after the VM has ended. */
+  /** The interface is removed after the VM has ended. */
   readonly tapName: string | undefined;
   /** QEMU opens ports or interfaces of the host itself. */
   readonly needsHostNetwork: boolean;
@@ -52,7 +53,7 @@ export interface EnsureNetworkOptions {
   readonly signal?: AbortSignal;
 }
 
-// What QEMU's user network gives every guest.
+// QEMU's user network gives every guest these addresses.
 export const userNetworkAddresses = { guest: "10.0.2.15", gateway: "10.0.2.2", nameServer: "10.0.2.3" };
 const IP_TIMEOUT_MS = 10_000;
 
@@ -108,7 +109,7 @@ async function choosePorts(ports: readonly PublishedPort[]): Promise<readonly Pu
   return held.map(({ port }) => port);
 }
 
-/** Only replaces 0. */
+/** Replaces 0 by free ports, and does not check the others. */
 async function chooseFreePorts(ports: readonly PublishedPort[]): Promise<readonly PublishedPort[]> {
   const chosen = [...(await choosePorts(ports.filter(({ hostPort }) => hostPort === 0)))];
   return ports.map((port) => (port.hostPort === 0 ? (chosen.shift() ?? port) : port));
@@ -120,9 +121,17 @@ interface HeldPort {
 }
 
 async function holdPort(wanted: PublishedPort): Promise<HeldPort> {
+  const { protocol, hostPort, hostAddress } = wanted;
   try {
-    const { port, release } = await (wanted.protocol === "tcp" ? holdTcpPort(wanted) : holdUdpPort(wanted));
-    return { port: { ...wanted, hostPort: port }, release };
+    // Clients may already try the port. Their connections would delay its release, and nobody would handle their errors.
+    const holder =
+      protocol === "tcp"
+        ? createServer((socket) => socket.destroy()).listen(hostPort, hostAddress)
+        : createSocket("udp4").bind(hostPort, hostAddress);
+    holder.on("error", () => undefined);
+    await once(holder, "listening");
+    const { port } = holder.address() as AddressInfo;
+    return { port: { ...wanted, hostPort: port }, release: () => holder[Symbol.asyncDispose]() };
   } catch (cause) {
     throw portTaken([wanted], cause);
   }
@@ -134,30 +143,6 @@ export function portTaken(ports: readonly PublishedPort[], cause: unknown): Blix
     cause,
     field: "spec.network.user.ports",
     hint: "Use another host port, or 0 for a free port. Guests may not be allowed to use ports below 1024.",
-  });
-}
-
-function holdTcpPort(wanted: PublishedPort): Promise<{ port: number; release: () => Promise<void> }> {
-  return new Promise((resolve, reject) => {
-    // Clients may already try the port. Their connections would delay its release, and nobody would handle their errors.
-    const server = createServer((socket) => socket.destroy());
-    server.on("error", reject);
-    server.listen(wanted.hostPort, wanted.hostAddress, () => {
-      const address = server.address();
-      const port = typeof address === "object" && address !== null ? address.port : wanted.hostPort;
-      resolve({ port, release: () => new Promise((released) => server.close(() => released())) });
-    });
-  });
-}
-
-function holdUdpPort(wanted: PublishedPort): Promise<{ port: number; release: () => Promise<void> }> {
-  return new Promise((resolve, reject) => {
-    const socket = createSocket("udp4");
-    socket.on("error", reject);
-    socket.bind(wanted.hostPort, wanted.hostAddress, () => {
-      const { port } = socket.address();
-      resolve({ port, release: () => new Promise((released) => socket.close(() => released())) });
-    });
   });
 }
 

@@ -1,4 +1,4 @@
-/** What the control group of a guest allows, and what to say if the host cannot enforce it. Pure. */
+/** Decides what the control group of a guest allows, and what to say if the host cannot enforce it. Pure. */
 import type { GroupLimits, GroupSupport } from "#guardian/protocol.ts";
 import type { QemuPlan } from "./qemu-plan.ts";
 
@@ -12,7 +12,7 @@ const overheadBytes = {
   perVcpu: 8 * MEBIBYTE,
   /** The tables of qcow2 (`diskTables`), and the buffers of a copy and a migration. */
   perDisk: 192 * MEBIBYTE,
-  /** Without KVM: the cache of translated code, and its index. */
+  /** Without KVM, QEMU has a cache of translated code, and its index. */
   emulator: 384 * MEBIBYTE,
 };
 /** Page tables of the host and of KVM, KVM's reverse maps, and the bitmaps of a migration. */
@@ -24,7 +24,7 @@ const WEIGHT_PER_VCPU = 100;
  */
 const RESERVE_KEPT_FROM_GUESTS = 1 / 2;
 
-/** For a machine that has got more disks since it was launched. */
+/** Raises the limits of a machine that has got more disks since it was launched. */
 export function withMoreDisks(limits: GroupLimits, count: number): GroupLimits {
   const memoryBytes = Math.min(
     limits.memoryBytes + overheadBytes.perDisk * Math.max(0, count),

@@ -72,7 +72,7 @@ export function deviceArguments({ generationId, watchdog, balloon }: GuestDevice
   ].flatMap((device) => ["-device", device]);
 }
 
-/** What to append to the options of any tap (`-netdev`) and of its interface in the guest (`-device`). */
+/** Returns what to append to the options of any tap (`-netdev`) and of its interface in the guest (`-device`). */
 export function tapOptions({ networkQueues, vhost }: GuestDevices): { netdev: string; device: string } {
   const hasQueues = networkQueues > 1;
   return {

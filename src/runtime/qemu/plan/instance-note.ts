@@ -34,15 +34,15 @@ export interface InstanceNote {
   /** Its guest arrives, and its disks are here already. */
   readonly arrivesOnCopy: boolean;
   readonly tapName: string | undefined;
-  /** To which the tap interface is attached. */
+  /** The tap interface is attached to this bridge. */
   readonly bridge: string | undefined;
   /** Its tap interface is not on the host. */
   readonly isInPrivateNetwork: boolean;
   /** It has egress, and the kernel blocks its connections to this host. */
-  readonly isKeptFromHost: boolean;
+  readonly isEgressGuarded: boolean;
   /** The private ranges that its egress reaches. */
   readonly egressRanges: readonly string[];
-  /** As they were at its start. */
+  /** The limits with which the guest started. */
   readonly groupLimits: GroupLimits;
   /** Data for creating a template. */
   readonly machine: InstanceMachine;

@@ -41,9 +41,9 @@ export function planKernelCommandLine({
     // The kernel checks at its start whether the timer interrupts it in time. Without KVM, it panics on a busy host.
     ...(words.includes("no_timer_check") ? [] : ["no_timer_check"]),
     ...(tscKhz === undefined ? [] : [`tsc_early_khz=${tscKhz}`]),
-    // Supported by Linux 6.0 and later, and by all versions of systemd.
+    // These are supported by Linux 6.0 and later, and by all versions of systemd.
     ...(hostname === undefined ? [] : [`hostname=${hostname}`, `systemd.hostname=${hostname}`]),
-    // For container images and the demo image, which otherwise all have the same address.
+    // Container images and the demo image would otherwise all have the same address.
     ...(isBridged && !words.some((word) => word.startsWith("blixard.network=")) ? ["blixard.network=dhcp"] : []),
   ];
   const commandLine = [...own, ...words, ...(forInit.length === 0 ? [] : ["--", ...forInit])].join(" ");

@@ -1,6 +1,6 @@
 /**
- * On which machines a saved guest can continue. QEMU refuses some others, but accepts a processor with fewer features,
- * on which the guest would crash. So all that matters is compared before.
+ * Decides on which machines a saved guest can continue. QEMU refuses some others, but accepts a processor with fewer
+ * features, on which the guest would crash. So all that matters is compared before.
  */
 import { BlixardError } from "#base/errors.ts";
 import {
@@ -30,12 +30,15 @@ export interface MachineHost {
 }
 
 export interface MachineRequest extends Pick<SavedMachine, "machineType" | "hasBaggage"> {
-  /** From the VM's spec. Empty: the user has named none. */
+  /** The model from the VM's spec. Empty: the user has named none. */
   readonly cpu: string;
   readonly commonCpu?: string | undefined;
 }
 
-/** What a guest gets that boots on this host. @throws BlixardError HYPERVISOR_FAILED if it cannot have its processor */
+/**
+ * Plans the machine of a guest that boots on this host.
+ * @throws BlixardError HYPERVISOR_FAILED if it cannot have its processor
+ */
 export function planBootMachine(host: MachineHost, wanted: MachineRequest): BareMachine {
   const { accelerator, hypervisorVersion, tscKhz = 0 } = host.capabilities;
   const { machineType, hasBaggage } = wanted;
@@ -61,7 +64,7 @@ function chooseProcessor({ capabilities }: MachineHost, { cpu, commonCpu }: Mach
   });
 }
 
-/** What a saved guest has on this host, which must suit it. */
+/** Plans the machine of a saved guest on this host, which must suit it. */
 export function planContinuedMachine({ capabilities }: MachineHost, saved: BareMachine): BareMachine {
   const { processor, tscKhz = 0 } = capabilities;
   return { ...saved, cpu: processor === undefined ? saved.cpu : planContinuedCpu(processor, saved), tscKhz };

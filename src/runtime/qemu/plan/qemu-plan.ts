@@ -1,4 +1,5 @@
-/** What QEMU is started with for a VM, and the descriptors that the guardian opens for it. Pure. */
+/** Describes what QEMU is started with for a VM, and the descriptors that the guardian opens for it. Pure. */
+import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { Device } from "#process/jail/own-devices.ts";
 import type { DiskFirmware, DiskFormat, GuestDevices } from "#model/image/image.ts";
 import type { GuestLease } from "#network/guest-interface.ts";
@@ -69,7 +70,7 @@ export type SavedMemory =
 export interface QemuDisk {
   /** Serial number in the guest, at most 20 characters. */
   readonly name: string;
-  /** Relative to the working directory. */
+  /** The name is relative to the working directory. */
   readonly fileName: string;
   readonly format: DiskFormat;
   /** Image below an overlay, one of the opened files. */
@@ -84,25 +85,18 @@ export type QemuNetwork =
   | {
       readonly kind: "user";
       readonly macAddress: string;
-      readonly forwards: readonly PortForward[];
+      readonly forwards: readonly PublishedPort[];
       readonly egress?: boolean;
     }
   | {
       readonly kind: "tap";
       readonly macAddress: string;
       readonly interfaceName: string;
-      /** Only in a private network. The guest learns it from the device. */
+      /** Only a private network sets the MTU. The guest learns it from the device. */
       readonly mtuBytes?: number;
-      /** Only in a private network. A guest from a template gets it with its identity. */
+      /** Only a private network has leases. A guest from a template gets it with its identity. */
       readonly lease?: GuestLease;
     };
-
-export interface PortForward {
-  readonly protocol: "tcp" | "udp";
-  readonly hostAddress: string;
-  readonly hostPort: number;
-  readonly guestPort: number;
-}
 
 /** Channels that the guardian holds, in the order of their descriptors. */
 export function planChannels({ hasSeed }: Pick<QemuPlan, "hasSeed">): readonly string[] {

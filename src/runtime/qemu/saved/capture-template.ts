@@ -16,11 +16,13 @@ import { createReadStream } from "node:fs";
 import { chmod, mkdir, open, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
+import { BlixardError, withContext } from "#base/errors.ts";
 import type { ImageFileRole } from "#model/image/image.ts";
 import { succeeds } from "#base/waiting.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import type { GuestSave } from "../../runtime.ts";
+import { createSparseFile } from "../disks/sparse-file.ts";
+import type { GuestUser } from "../host/confinement.ts";
 import { cancelBlockJob, awaitBlockJob } from "../transfer/block-jobs.ts";
 import { loadState, MAXIMUM_DEVICE_BYTES, saveState } from "../monitor/state-stream.ts";
 import { BALLOON_PATH } from "../plan/guest-devices.ts";
@@ -145,7 +147,7 @@ async function saveStream(
   const { clock } = host;
   try {
     await machine.whileFrozen(async () => {
-      if (plan.devices.balloon) await requireUnusedBalloon(execute);
+      if (plan.devices.balloon) await requireUnusedBalloon(machine);
       if (hasDisk) {
         // An earlier daemon may have ended while it saved the guest.
         await cancelBlockJob({ execute, clock }, COPY, COPY);
@@ -168,39 +170,26 @@ async function saveStream(
     if (hasDisk) await rename(copyPath, join(directory.save, COPY));
   } catch (error) {
     if (hasDisk) await cancelBlockJob({ execute, clock }, COPY, COPY);
-    throw explainAgent(machine.note.vmName, error);
+    throw error;
   } finally {
     if (hasDisk) await rm(copyPath, { force: true });
   }
 }
 
 /** The kernel of a clone would wait for the missing device for ever. */
-async function requireUnusedBalloon(execute: Execute): Promise<void> {
+async function requireUnusedBalloon({ execute, note: { vmName } }: QemuMachine): Promise<void> {
   const { started } = await query(execute, "x-query-virtio-status", { path: `${BALLOON_PATH}/virtio-backend` });
-  if (started) throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the agent refused to remove the guest's balloon");
-}
-
-function explainAgent(vmName: string, error: unknown): unknown {
-  if (!/refused/.test(toBlixardError(error).message) || toBlixardError(error).code !== "GUEST_CHANNEL_UNAVAILABLE")
-    return error;
-  return new BlixardError("TEMPLATE_UNSUPPORTED", `the agent of VM ${vmName} cannot prepare its guest for a template`, {
-    cause: error,
+  if (!started) return;
+  throw new BlixardError("TEMPLATE_UNSUPPORTED", `the agent of VM ${vmName} cannot prepare its guest for a template`, {
+    cause: new Error("the agent refused to remove the guest's balloon"),
     hint: "Import the image again with this version of Blixard, and make the template from a new VM.",
   });
 }
 
-async function startDiskCopy(
-  execute: Execute,
-  path: string,
-  user: { uid: number; gid: number } | undefined,
-): Promise<void> {
+async function startDiskCopy(execute: Execute, path: string, user: GuestUser | undefined): Promise<void> {
   const nodes = await query(execute, "query-named-block-nodes", { flat: true });
   const sizeBytes = nodes.find((node) => node["node-name"] === diskNode(0))?.image?.["virtual-size"] ?? 0;
-  await withStorageErrors(async () => {
-    await using file = await open(path, "w", 0o600);
-    await file.truncate(sizeBytes);
-    if (user !== undefined) await file.chown(user.uid, user.gid);
-  });
+  await createSparseFile(path, sizeBytes, user);
   const file = { driver: "file", filename: COPY };
   await execute("blockdev-add", { driver: "raw", "node-name": COPY, discard: "unmap", "detect-zeroes": "unmap", file });
   const job = { "job-id": COPY, device: diskNode(0), target: COPY, sync: "full", "auto-dismiss": false };
@@ -214,11 +203,7 @@ async function shareMemory(
   { plan, saved }: InstanceMachine,
 ): Promise<void> {
   const user = host.confinement.userOf(machine.vmId);
-  await withStorageErrors(async () => {
-    await using memory = await open(join(directory.save, MEMORY), "w", 0o600);
-    await memory.truncate(plan.memoryBytes);
-    if (user !== undefined) await memory.chown(user.uid, user.gid);
-  });
+  await createSparseFile(join(directory.save, MEMORY), plan.memoryBytes, user);
   const { baggage, readyCommand, container, seed } = directory;
   const paths = { devices: join(directory.save, "stream"), baggage, readyCommand, container, seed };
   await using files = new AsyncDisposableStack();
@@ -278,10 +263,7 @@ async function shareMemory(
   }
 }
 
-/**
- * The same devices, but connected to nothing.
- * @param tapName if the guest has a tap interface: QEMU then refuses its state for any other kind
- */
+/** Plans the same devices, connected to nothing. A tap stays, because QEMU refuses its state for any other kind. */
 function planCopy(plan: QemuPlan): QemuPlan {
   const macAddress = plan.network?.macAddress ?? "";
   const loose = { kind: "user", macAddress, forwards: [] } as const;

@@ -14,12 +14,15 @@ export interface PreparedGuestInput {
   readonly image: MaterializedImage;
   readonly spec: VmSpec;
   readonly host: MachineHost;
-  /** What the VM gets on this node if it boots. */
+  /** The VM gets this machine on this node if it boots. */
   readonly offered: BareMachine;
   readonly warmStart: boolean;
 }
 
-/** The same for all VMs that can continue from the same prepared guest. Undefined: the VM needs none. */
+/**
+ * Returns a key that is the same for all VMs that can continue from the same prepared guest. Undefined: the VM needs
+ * none.
+ */
 export function planPreparedGuest({ image, spec, host, offered, warmStart }: PreparedGuestInput): string | undefined {
   const { guest } = image;
   const isWanted =

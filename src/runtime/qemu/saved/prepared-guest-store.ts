@@ -56,12 +56,12 @@ export function createPreparedGuestStore(directory: string, clock: Clock): Prepa
       await rm(partial, { recursive: true, force: true });
       await mkdir(partial, { recursive: true, mode: 0o700 });
       for (const { role, path } of files) {
-        const kept = join(partial, role);
-        await rename(path, kept);
-        if (process.getuid?.() === 0) await chown(kept, 0, 0);
+        const stored = join(partial, role);
+        await rename(path, stored);
+        if (process.getuid?.() === 0) await chown(stored, 0, 0);
         // The hypervisors of all VMs open the files again, each as its own user. Others cannot reach them.
-        await chmod(kept, 0o444);
-        await using file = await open(kept, "r");
+        await chmod(stored, 0o444);
+        await using file = await open(stored, "r");
         await markUnchanged(file);
         await file.sync();
       }

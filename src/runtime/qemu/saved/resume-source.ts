@@ -15,7 +15,7 @@ import type { VmDirectory } from "../host/vm-directory.ts";
 export interface ResumeSource extends Suspension {
   readonly memory: "private" | "state" | "arriving";
   readonly devicesPath: string | undefined;
-  /** Only of a template. */
+  /** Only a template has a memory file. */
   readonly memoryPath?: string;
 }
 

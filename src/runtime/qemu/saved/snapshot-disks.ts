@@ -21,7 +21,7 @@ export interface SnapshotDisksOptions {
   /** Undefined: no guest runs. */
   readonly machine: Pick<QemuMachine, "snapshots"> | undefined;
   readonly host: Pick<LaunchHost, "confinement" | "tools" | "telemetry">;
-  /** For a guest whose disks have a copy. */
+  /** A guest whose disks have a copy needs this. */
   readonly around?: AroundSnapshot | undefined;
 }
 

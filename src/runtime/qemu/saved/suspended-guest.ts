@@ -6,7 +6,7 @@ import { readFile, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { SavedGuest } from "#model/image/image.ts";
-import { systemCodeOf } from "#base/system-error.ts";
+import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile, syncDirectory, syncFile } from "#process/durable-file.ts";
 import { MAXIMUM_DEVICE_BYTES, saveState } from "../monitor/state-stream.ts";
@@ -52,7 +52,7 @@ export async function suspendGuest(machine: QemuMachine, directory: VmDirectory,
   );
 }
 
-/** Also true if the record cannot be read. */
+/** A guest counts as suspended even if its record cannot be read. */
 export async function isSuspended({ suspension }: Pick<VmDirectory, "suspension">): Promise<boolean> {
   return succeeds(stat(suspension));
 }
@@ -77,13 +77,8 @@ export async function readSuspension({ suspension }: Pick<VmDirectory, "suspensi
   }
 }
 
-/** Durable, because a crash of the host must not bring back old memory over newer disks. */
+/** The deletion is durable, because a crash of the host must not bring back old memory over newer disks. */
 export async function forgetSuspension(directory: Pick<VmDirectory, "suspension" | "memory">): Promise<void> {
-  try {
-    await rm(directory.suspension);
-    await syncDirectory(dirname(directory.suspension));
-  } catch (error) {
-    if (systemCodeOf(error) !== "ENOENT") throw error;
-  }
+  await unlessMissing(rm(directory.suspension).then(() => syncDirectory(dirname(directory.suspension))));
   await rm(directory.memory, { force: true });
 }

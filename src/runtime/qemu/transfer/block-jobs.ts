@@ -17,7 +17,10 @@ export interface BlockJobOptions {
 
 const POLL_MS = 50;
 
-/** What to copy of a disk. The other host has the image below an overlay, unless that is a file of this host alone. */
+/**
+ * Decides what to copy of a disk. The other host has the image below an overlay, unless that is a file of this host
+ * alone.
+ */
 export async function syncModeOf(index: number, { basePath }: Pick<GuestPlace, "basePath">): Promise<"top" | "full"> {
   return index === 0 && !(await succeeds(stat(basePath))) ? "top" : "full";
 }

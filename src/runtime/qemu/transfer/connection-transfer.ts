@@ -26,7 +26,7 @@ export interface ConnectionTransfer {
 export interface ConnectionTransferOptions {
   readonly vmId: string;
   readonly network: GuestInterfaces;
-  /** One that neither the memory nor a disk uses. */
+  /** Returns a channel that neither the memory nor a disk uses. */
   readonly channel: () => number;
   readonly clock: Clock;
   readonly warn: (message: string, error: unknown) => void;

@@ -1,5 +1,5 @@
 /**
- * What happens to a guest that changes its memory faster than the network carries it. Pure.
+ * Decides what happens to a guest that changes its memory faster than the network carries it. Pure.
  *
  * QEMU takes more and more of the guest's CPU time away (`auto-converge`), and the allowed pause grows with each pass
  * over the memory, up to a limit. If that is not enough, the migration fails, and the guest runs on at full speed.
@@ -15,7 +15,7 @@ const MAXIMUM_VAIN_PASSES = 200;
 /** A large guest needs many passes, so they only count while the rest does not shrink to this share. */
 const CLOSER = 0.9;
 
-/** For `migrate-set-parameters`. QEMU's own steps of 10 % need twice as many passes. */
+/** These are arguments of `migrate-set-parameters`. QEMU's own steps of 10 % need twice as many passes. */
 export const convergenceParameters = {
   "downtime-limit": PAUSE_PER_PASS_MS,
   "cpu-throttle-initial": 20,
@@ -32,11 +32,11 @@ export interface Progress {
 
 export interface Convergence {
   readonly passes: number;
-  /** What remained when the migration last came closer to its end. */
+  /** This much remained when the migration last came closer to its end. */
   readonly remainingBytes: number;
   /** Passes since then. */
   readonly vainPasses: number;
-  /** Those of them that ended while the guest was slowed down as far as possible. */
+  /** The number of these passes that ended while the guest was slowed down as far as possible. */
   readonly throttledPasses: number;
   readonly allowedPauseMs: number;
   /** Why the migration is given up. */

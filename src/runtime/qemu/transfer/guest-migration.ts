@@ -18,7 +18,7 @@ export interface GuestMigrationOptions {
   readonly execute: Execute;
   readonly pause: Pick<GuestPause, "leave">;
   readonly readiness: { readonly isReady: boolean; readonly bootMs: number };
-  /** Only in a private network. */
+  /** Only a guest in a private network takes its connections along. */
   readonly connections: ConnectionTransfer | undefined;
   /** See `SendGuestOptions`. */
   readonly holdPort: () => Promise<void>;

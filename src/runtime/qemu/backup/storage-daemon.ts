@@ -9,11 +9,10 @@ import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { diskFileName, OVERLAY_NAME } from "../disks/vm-disks.ts";
 
-export interface ServedDisks {
-  /** That contains their files. */
+export interface ExportedFiles {
   readonly folder: string;
   readonly names: readonly string[];
-  /** Below the root disk. */
+  /** The image below the root disk. */
   readonly base: Pick<MaterializedDisk, "path" | "format"> | undefined;
   readonly isWritable: boolean;
   /** The names are those of raw files. Default: they are those of a VM's disks. */
@@ -23,7 +22,7 @@ export interface ServedDisks {
 }
 
 /** Disposing of it kills the server. What was written and flushed stays. */
-export interface DiskServer extends AsyncDisposable {
+export interface StorageDaemon extends AsyncDisposable {
   addressOf(name: string): NbdAddress;
   readonly process: ChildHandle;
 }
@@ -31,7 +30,7 @@ export interface DiskServer extends AsyncDisposable {
 const DESCRIPTORS = { listener: 3, base: 4 };
 
 /** @throws BlixardError TOOL_MISSING */
-export async function serveDisks({ vmId, directory, host }: VmFiles, disks: ServedDisks): Promise<DiskServer> {
+export async function serveDisks({ vmId, directory, host }: VmFiles, disks: ExportedFiles): Promise<StorageDaemon> {
   const program = findTool("qemu-storage-daemon", host.tools);
   // A reader of an earlier server must not find this one.
   const session = randomUUID();
@@ -63,7 +62,7 @@ export async function serveDisks({ vmId, directory, host }: VmFiles, disks: Serv
   };
 }
 
-function planExport(disks: ServedDisks, name: string, node: string, exportName: string): string[] {
+function planExport(disks: ExportedFiles, name: string, node: string, exportName: string): string[] {
   const { isWritable, areRaw = false } = disks;
   const driver = areRaw ? { driver: "file", filename: name, discard: "unmap" } : planQcow2(disks, name);
   return [
@@ -75,7 +74,7 @@ function planExport(disks: ServedDisks, name: string, node: string, exportName: 
   ];
 }
 
-function planQcow2({ base }: ServedDisks, name: string): object {
+function planQcow2({ base }: ExportedFiles, name: string): object {
   const baseFile = { driver: "file", filename: `/proc/self/fd/${DESCRIPTORS.base}`, "read-only": true };
   // Never use the backing file that the header of a disk names.
   const backing =
