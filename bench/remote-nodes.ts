@@ -19,7 +19,7 @@ import { createClusterRepository } from "#store/repositories/cluster-repository.
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { aStatus } from "#test/support/store-fixtures.ts";
-import { requestCertificate } from "#trust/certificate-keeper.ts";
+import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";

@@ -4,7 +4,7 @@ import { createClient, type Transport } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
-import { requestCertificate } from "#trust/certificate-keeper.ts";
+import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { parseInvitation, type ServerAddress } from "#trust/invitation.ts";
 import { recogniseCluster } from "#trust/recognise-cluster.ts";

@@ -29,7 +29,7 @@ import { freePort } from "#test/support/free-port.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { requestCertificate } from "#trust/certificate-keeper.ts";
+import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { issueNodeCertificate, issueUserCertificate, type IssueOptions } from "#trust/certificates.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";

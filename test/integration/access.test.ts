@@ -23,7 +23,7 @@ import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { anImage, aRegistration, aStatus } from "#test/support/store-fixtures.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { requestCertificate } from "#trust/certificate-keeper.ts";
+import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { readTrustMaterial, trustFilesIn, type TrustMaterial, writeTrustMaterial } from "#trust/trust-material.ts";
 
 const watchVms = { "rpc.system.name": "connectrpc", "rpc.method": "blixard.v1.VmService/WatchVms" } as const;

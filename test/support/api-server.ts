@@ -70,7 +70,7 @@ import { createTraceRuleRepository } from "#store/repositories/trace-rule-reposi
 import { createVmRepository, type VmRepository } from "#store/repositories/vm-repository.ts";
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import type { LogLevel, Tracing } from "#telemetry/port.ts";
-import { requestCertificate } from "#trust/certificate-keeper.ts";
+import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { createCheckedKeys } from "#trust/checked-keys.ts";
 import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { NodePlanes } from "#network/network-plane.ts";

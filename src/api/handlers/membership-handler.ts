@@ -9,7 +9,7 @@ import type { Clock } from "#base/clock.ts";
 import { invalid } from "#model/names.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
+import type { IssuedCertificate } from "#trust/certificate-renewer.ts";
 import type { PeerIdentity } from "#trust/spiffe-id.ts";
 import { grantsToMessage } from "#wire/enum-codec.ts";
 import { callingKey, callingNode } from "../call/call.ts";

@@ -3,7 +3,7 @@ import { hostname, userInfo } from "node:os";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { formatServerAddress, parseInvitation } from "#trust/invitation.ts";
 import { recogniseCluster } from "#trust/recognise-cluster.ts";
-import { requestCertificate } from "#trust/certificate-keeper.ts";
+import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { checkContextName, chooseContextName } from "../client/context-name.ts";
 import { openContextFiles, parseContextName } from "../client/contexts.ts";
 import { NodeConnection } from "../client/node-connection.ts";

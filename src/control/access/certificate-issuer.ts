@@ -12,7 +12,7 @@ import type { AccessRepository } from "#store/repositories/access-repository.ts"
 import { settle } from "#store/kv/compare-and-swap.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";
 import { bundleAuthorities, signingAuthority, updateAuthorities } from "#trust/authority-rotation.ts";
-import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
+import type { IssuedCertificate } from "#trust/certificate-renewer.ts";
 import { AUTHORITY_LIFETIME_MS, issueNodeCertificate, issueUserCertificate } from "#trust/certificates.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
 import { certificateLifetimesMs } from "#trust/plan-renewal.ts";

@@ -9,7 +9,7 @@ import type { AccessRepository } from "#store/repositories/access-repository.ts"
 import { settle } from "#store/kv/compare-and-swap.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
+import type { IssuedCertificate } from "#trust/certificate-renewer.ts";
 import { checkToken, parseJoinToken } from "#trust/join-token.ts";
 import { signingAuthority } from "#trust/authority-rotation.ts";
 import { type MoveProof, readProvenKey } from "#trust/succession.ts";

@@ -10,7 +10,7 @@ import type { AccessRepository, AccessChange } from "#store/repositories/access-
 import { settle } from "#store/kv/compare-and-swap.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
+import type { IssuedCertificate } from "#trust/certificate-renewer.ts";
 import { MAXIMUM_CERTIFIED_ADDRESSES } from "#trust/certificates.ts";
 import { checkToken, parseJoinToken } from "#trust/join-token.ts";
 import type { CertificateIssuer, CertificateRequest, NodeSubject } from "../access/certificate-issuer.ts";

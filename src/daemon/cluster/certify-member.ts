@@ -2,7 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
-import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
+import type { IssuedCertificate } from "#trust/certificate-renewer.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 
 /**

@@ -8,7 +8,7 @@ import { roleOfKey } from "#control/access/role-of-key.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { checkKeys } from "#peer/check-keys.ts";
 import { createPeerConnections } from "#peer/peer-connections.ts";
-import type { CertificateKeeper, CertificateKeeperOptions } from "#trust/certificate-keeper.ts";
+import type { CertificateRenewer, CertificateRenewerOptions } from "#trust/certificate-renewer.ts";
 import { type CheckedKeys, createCheckedKeys } from "#trust/checked-keys.ts";
 import { readTrustMaterial, trustFilesIn, type TrustMaterial } from "#trust/trust-material.ts";
 import { createTrustedConnections, type TrustedConnections } from "#trust/trusted-connections.ts";
@@ -17,7 +17,7 @@ import { readServers, writeServers } from "../files/cluster-place.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { createTrustFollower } from "./follow-trust.ts";
-import { createKeeper } from "./keep-certificate.ts";
+import { createRenewer } from "./renew-certificate.ts";
 import { createServerLink, type ServerLink } from "./server-link.ts";
 
 /** Its `follow` also learns the authorities from each heartbeat, and on an agent that access has changed. */
@@ -39,7 +39,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   const { config, identity, telemetry, clock } = environment;
   const { clusterId } = identity;
   const { dataDir } = config.node;
-  let keeper: CertificateKeeper | undefined;
+  let renewer: CertificateRenewer | undefined;
   let saving = Promise.resolve();
 
   const { watch, recheck: onChanged } = createTrustedConnections(() => certificate().authoritiesPem);
@@ -54,7 +54,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   const callers = checkCallers(environment, link, certificate);
   callers.start();
   const trustFollower = createTrustFollower({
-    keeper: () => keeper,
+    renewer: () => renewer,
     report: (trust, signal) =>
       link.server?.reportTrust(trust, signal) ??
       peers.client(MembershipService, link.servers.current).reportTrust({ trust }, { signal }),
@@ -65,11 +65,11 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   lifecycle.started({ name: "link to the cluster", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
 
   function certificate(): TrustMaterial {
-    if (keeper === undefined) throw new BlixardError("CERTIFICATE_INVALID", "this node has no certificate yet");
-    return keeper.material;
+    if (renewer === undefined) throw new BlixardError("CERTIFICATE_INVALID", "this node has no certificate yet");
+    return renewer.material;
   }
 
-  const renew: CertificateKeeperOptions["renew"] = async (certificateRequest, signal) => {
+  const renew: CertificateRenewerOptions["renew"] = async (certificateRequest, signal) => {
     if (link.server !== undefined) return link.server.renewCertificate(certificateRequest, signal);
     const request = { certificateRequest, addresses: [...(await ownAddresses(config))] };
     const issued = await peers.client(MembershipService, link.servers.current).renew(request, { signal });
@@ -77,10 +77,10 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   };
 
   /** Renewals start only when the role is known, because it decides who renews the certificate. */
-  const startRenewals = (): void => keeper?.start();
+  const startRenewals = (): void => renewer?.start();
 
   async function stop(): Promise<void> {
-    await Promise.all([callers.stop(), trustFollower.stop(), keeper?.stop()]);
+    await Promise.all([callers.stop(), trustFollower.stop(), renewer?.stop()]);
     peers.close();
     await saving;
   }
@@ -104,15 +104,15 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     },
     certificate,
     async setCertificate(material) {
-      const earlier = keeper;
-      keeper = createKeeper(environment, { name: "node", material, renew, onChanged });
+      const earlier = renewer;
+      renewer = createRenewer(environment, { name: "node", material, renew, onChanged });
       onChanged();
       await earlier?.stop();
     },
     async loadCertificate() {
-      if (keeper === undefined) {
+      if (renewer === undefined) {
         const material = await readCertificate(join(dataDir, "trust"));
-        keeper ??= createKeeper(environment, { name: "node", material, renew, onChanged });
+        renewer ??= createRenewer(environment, { name: "node", material, renew, onChanged });
       }
       startRenewals();
     },

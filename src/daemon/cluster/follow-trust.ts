@@ -5,12 +5,12 @@ import { createWakeSignal } from "#base/wake-signal.ts";
 import { fulfils, type HeldTrust } from "#model/cluster/held-trust.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heldTrust } from "#trust/authority-replacement.ts";
-import type { CertificateKeeper } from "#trust/certificate-keeper.ts";
+import type { CertificateRenewer } from "#trust/certificate-renewer.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { translateRpcErrors } from "#wire/rpc-error.ts";
 
 export interface TrustFollowerOptions {
-  readonly keeper: () => CertificateKeeper | undefined;
+  readonly renewer: () => CertificateRenewer | undefined;
   readonly report: (held: HeldTrust, signal: AbortSignal) => Promise<unknown>;
   readonly clock: Clock;
   readonly tasks: Tasks;
@@ -23,14 +23,14 @@ export interface TrustFollower extends Pick<Repetition, "start" | "stop"> {
 /** The next heartbeat ends the delay. */
 const RETRY_MS = 60_000;
 
-export function createTrustFollower({ keeper, report, clock, tasks }: TrustFollowerOptions): TrustFollower {
+export function createTrustFollower({ renewer, report, clock, tasks }: TrustFollowerOptions): TrustFollower {
   const wake = createWakeSignal(clock);
   const helds = new WeakMap<TrustMaterial, HeldTrust>();
   let last: LeaseGrant | undefined;
   const warning = "this node could not take over the cluster's certificate authorities";
   const task = { name: "node_authorities", warning, clock, backoff: RETRY_MS, wake } as const;
   const { start, stop } = tasks.repeat(task, async (signal) => {
-    const current = keeper();
+    const current = renewer();
     const grant = last;
     if (current === undefined || grant?.trust === undefined) return Infinity;
     const held = (): HeldTrust => helds.getOrInsertComputed(current.material, heldTrust);

@@ -9,7 +9,7 @@ import type { Config } from "#config/config.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
-import { isRefused, joinCluster } from "#peer/join-cluster.ts";
+import { isRefused, joinCluster, type JoinOptions } from "#peer/join-cluster.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { giveUpMember } from "#store/etcd/member/membership.ts";
 import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
@@ -27,11 +27,7 @@ import { JOINED_FILE, readServers, writeServers } from "../files/cluster-place.t
 import { ownAddresses } from "../addresses/advertised-address.ts";
 import { ownTrustFiles } from "../files/tls-files.ts";
 
-export interface JoinRequest {
-  /** `TOKEN@HOST:PORT` */
-  readonly invitation: string;
-  readonly nodeId: string;
-  readonly version: string;
+export interface JoinRequest extends Pick<JoinOptions, "invitation" | "nodeId" | "version"> {
   /** The cluster that the node belongs to. Undefined: none. */
   readonly clusterId?: string;
 }

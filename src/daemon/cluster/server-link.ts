@@ -21,7 +21,7 @@ import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
 import { createServerList, type ServerList } from "#peer/server-list.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { CertificateKeeperOptions } from "#trust/certificate-keeper.ts";
+import type { CertificateRenewerOptions } from "#trust/certificate-renewer.ts";
 import { parseServerAddress } from "#trust/invitation.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import type { TrustFollowerOptions } from "./follow-trust.ts";
@@ -32,7 +32,7 @@ export interface OwnServer {
   readonly view: () => StoreView;
   /** Returns the time since which the view no longer follows the store. Undefined: it does. */
   readonly outdatedSinceMs: () => number | undefined;
-  readonly renewCertificate: CertificateKeeperOptions["renew"];
+  readonly renewCertificate: CertificateRenewerOptions["renew"];
   readonly reportTrust: TrustFollowerOptions["report"];
   readonly services: (local: LocalServicesOptions, ownAddress: () => string) => readonly ServedService[];
 }

@@ -309,8 +309,8 @@ async function runTool(
 ): Promise<RunResult | undefined> {
   try {
     const path = findTool(name, tools);
-    const [command, all] =
-      wrapper === undefined ? [path, args] : [findTool(wrapper, tools), [...wrapperArgs, path, ...args]];
+    const command = wrapper === undefined ? path : findTool(wrapper, tools);
+    const all = wrapper === undefined ? args : [...wrapperArgs, path, ...args];
     const environment = toolEnvironment(path, tools);
     return await runCommand({ command, args: all, environment, timeoutMs: COMMAND_TIMEOUT_MS, signal });
   } catch (error) {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
 import { ensureDataDirectory, ensureNodeIdentity } from "./data-directory.ts";
-import { requestCertificate } from "#trust/certificate-keeper.ts";
+import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { createAuthority, issueNodeCertificate } from "#trust/certificates.ts";
 import { trustFilesIn, writeTrustMaterial } from "#trust/trust-material.ts";
 import { readCertificateRequest } from "#trust/x509.ts";

@@ -1,7 +1,7 @@
 /** Prepares the consensus member that the cluster has added for this node. */
 import type { MemberInvitation } from "#model/cluster/consensus.ts";
 import { acceptInvitation } from "#store/etcd/member/membership.ts";
-import { requestCertificate } from "#trust/certificate-keeper.ts";
+import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { writeTrustMaterial } from "#trust/trust-material.ts";
 import { ownAddresses } from "../addresses/advertised-address.ts";
 import { certifyMember } from "../cluster/certify-member.ts";

@@ -8,12 +8,12 @@ import { fulfils, type HeldTrust } from "#model/cluster/held-trust.ts";
 import type { ReloadAuthorities } from "#store/etcd/member/authority-reloader.ts";
 import { heldTrust, wantedTrust } from "#trust/authority-replacement.ts";
 import { bundleAuthorities } from "#trust/authority-rotation.ts";
-import type { CertificateKeeper } from "#trust/certificate-keeper.ts";
+import type { CertificateRenewer } from "#trust/certificate-renewer.ts";
 import { fingerprintOfAuthority } from "#trust/join-token.ts";
 
 export interface PeerAuthoritiesOptions {
   /** This renews the member's certificate. */
-  readonly keeper: CertificateKeeper;
+  readonly renewer: CertificateRenewer;
   readonly replacer: Pick<AuthorityReplacer, "tendKey">;
   readonly cached: () => { readonly authorities: AuthorityState; readonly reported: HeldTrust | undefined };
   readonly readAuthorities: (signal: AbortSignal) => Promise<AuthorityState>;
@@ -30,19 +30,19 @@ const INTERVAL_MS = 60_000;
 const BUSY_INTERVAL_MS = 1_000;
 
 export function followPeerAuthorities(options: PeerAuthoritiesOptions): Repetition {
-  const { keeper, replacer, cached, reload, wake, clock, tasks } = options;
+  const { renewer, replacer, cached, reload, wake, clock, tasks } = options;
 
   /** It reads the store, because a cache that lags behind could bring a dropped authority back. */
   async function updateFiles(signal: AbortSignal): Promise<void> {
     const state = await options.readAuthorities(signal);
-    const { issuer } = heldTrust(keeper.material);
+    const { issuer } = heldTrust(renewer.material);
     const isIssuerGood =
       ["", issuer].includes(wantedTrust(state, "peers").issuer) &&
       state.peers.map(fingerprintOfAuthority).includes(issuer);
-    if (!isIssuerGood) return keeper.recertify(signal);
+    if (!isIssuerGood) return renewer.recertify(signal);
     // The certificate stays, because there may be no key that can sign one which the other members accept.
     const authoritiesPem = bundleAuthorities(state.peers);
-    await keeper.recertify(signal, async () => ({ certificatePem: keeper.material.certificatePem, authoritiesPem }));
+    await renewer.recertify(signal, async () => ({ certificatePem: renewer.material.certificatePem, authoritiesPem }));
   }
 
   const warning = "the consensus member could not take over the cluster's certificate authorities";
@@ -53,8 +53,8 @@ export function followPeerAuthorities(options: PeerAuthoritiesOptions): Repetiti
     if (authorities.peers.length === 0) return BUSY_INTERVAL_MS;
     await replacer.tendKey(authorities, { signal });
     if (reload === undefined) return replacement === undefined ? INTERVAL_MS : BUSY_INTERVAL_MS;
-    if (!fulfils(heldTrust(keeper.material), wantedTrust(authorities, "peers"))) await updateFiles(signal);
-    const held = heldTrust(keeper.material);
+    if (!fulfils(heldTrust(renewer.material), wantedTrust(authorities, "peers"))) await updateFiles(signal);
+    const held = heldTrust(renewer.material);
     // Without a key that they trust, a new member cannot finish joining before the others have restarted.
     const isInUse = await reload(signal, replacement?.hasLostKey);
     if (replacement === undefined) return INTERVAL_MS;

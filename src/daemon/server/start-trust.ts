@@ -9,7 +9,7 @@ import { BlixardError } from "#base/errors.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import { issuerFingerprintOf, type NodeSubject } from "#control/access/certificate-issuer.ts";
 import type { ClusterAuthorities } from "#model/access/authority.ts";
-import { type IssuedCertificate, requestCertificate } from "#trust/certificate-keeper.ts";
+import { type IssuedCertificate, requestCertificate } from "#trust/certificate-renewer.ts";
 import { bundleAuthorities } from "#trust/authority-rotation.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
 import { identifyPeer } from "#trust/identify-peer.ts";
@@ -17,7 +17,7 @@ import { readIntactTrustMaterial, type TrustMaterial, writeTrustMaterial } from 
 import { ownAddresses } from "../addresses/advertised-address.ts";
 import { certifyMember } from "../cluster/certify-member.ts";
 import type { ClusterLink } from "../cluster/cluster-link.ts";
-import { createKeeper } from "../cluster/keep-certificate.ts";
+import { createRenewer } from "../cluster/renew-certificate.ts";
 import { ownTrustFiles } from "../files/tls-files.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
@@ -77,10 +77,10 @@ export async function startTrust(
     await replacer.takeOver();
     return ensure("peer", renew);
   });
-  const keeper = createKeeper(environment, { name: "peer", material, renew });
+  const renewer = createRenewer(environment, { name: "peer", material, renew });
   const wake = createWakeSignal(clock);
   const following = followPeerAuthorities({
-    keeper,
+    renewer,
     replacer,
     cached: () => ({
       authorities: cache.snapshot().authorities,
@@ -94,11 +94,11 @@ export async function startTrust(
     tasks: telemetry.tasks,
   });
   const stop = async (): Promise<void> => {
-    await Promise.all([keeper.stop(), following.stop()]);
+    await Promise.all([renewer.stop(), following.stop()]);
     forgetCertificates(environment.telemetry.metrics, "peer");
   };
   lifecycle.started({ name: "peer certificate", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
-  keeper.start();
+  renewer.start();
   following.start();
   function onAccessChanged(): void {
     wake.wake();

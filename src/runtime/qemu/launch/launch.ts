@@ -14,6 +14,7 @@ import { readDeviceState } from "#process/jail/own-devices.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import { startWithCopy } from "../copy/mirror-state.ts";
+import { machineNameOf } from "../plan/qemu-arguments.ts";
 import { buildCloudInitSeed } from "./cloud-init-seed.ts";
 import { containerSettings } from "../seed/container-settings.ts";
 import type { QemuDisk, QemuPlan } from "../plan/qemu-plan.ts";
@@ -21,7 +22,7 @@ import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { descriptionOf, readLastDescription, writeVmDescription } from "../disks/vm-description.ts";
 import { onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
-import { hasEgress, hostnameOf, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
+import { hasEgress, hostnameOf, type Launch, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
 import { findResumeSource } from "../saved/resume-source.ts";
 import { planStartError } from "./start-error.ts";
@@ -59,14 +60,15 @@ export async function launchVm(
     return { request: based, disks: await makeDisks(based, { directory, hasNewRoot }, host, signal) };
   });
   if (request.copy !== undefined) await startWithCopy(directory, request.instanceId, request.copy, disks);
+  const launch = { request, directory, host, signal };
   const saved = await findResumeSource(request, directory, host);
   if (saved?.memoryPath === undefined || planContinuation(saved.machine, host).opensMemoryReadOnly === true) {
-    return launchOnDisks(request, directory, host, { disks, saved }, signal);
+    return launchOnDisks(launch, { disks, saved });
   }
   const used = Promise.withResolvers<unknown>();
   try {
     const sealed = { ...saved, memoryPath: await host.sealedMemory.lend(saved.memoryPath, used.promise) };
-    const machine = await launchOnDisks(request, directory, host, { disks, saved: sealed }, signal);
+    const machine = await launchOnDisks(launch, { disks, saved: sealed });
     used.resolve(machine.ended);
     return machine;
   } finally {
@@ -75,21 +77,19 @@ export async function launchVm(
 }
 
 async function launchOnDisks(
-  request: LaunchRequest,
-  directory: VmDirectory,
-  host: OfferingHost,
+  launch: Launch,
   { disks, saved }: Pick<MadeParts, "disks" | "saved">,
-  signal: AbortSignal,
 ): Promise<QemuMachine> {
+  const { request, host, signal } = launch;
   const diskAccess = disks.length === 0 ? undefined : await host.diskAccess();
   const queues = networkQueuesOf({ spec: request.spec, saved });
   const isBooting = saved === undefined && request.arriving === undefined;
   for (let attempt = 1; ; attempt++) {
     signal.throwIfAborted();
-    const network = await timePhase("network", host, () => makeNetwork(request, host, { queues, isBooting }, signal));
+    const network = await timePhase("network", host, () => makeNetwork(launch, { queues, isBooting }));
     try {
       const parts = { disks, diskAccess, network, saved };
-      return await timePhase("vmm_spawn", host, () => startMachine(request, directory, host, parts, signal));
+      return await timePhase("vmm_spawn", host, () => startMachine(launch, parts));
     } catch (error) {
       if (network.tapName !== undefined) await removeTap(network.tapName, host.tools).catch(() => undefined);
       if (network.networkNamespace !== undefined)
@@ -176,10 +176,8 @@ async function describeVm(directory: VmDirectory, request: LaunchRequest): Promi
 }
 
 async function makeNetwork(
-  request: LaunchRequest,
-  host: OfferingHost,
+  { request, host, signal }: Launch,
   guest: { readonly queues: number; readonly isBooting: boolean },
-  signal: AbortSignal,
 ): Promise<VmNetworkPlan> {
   const { vmId, spec } = request;
   const { confinement, egressGuard } = host;
@@ -214,22 +212,15 @@ async function makeNetwork(
   });
 }
 
-async function startMachine(
-  request: LaunchRequest,
-  directory: VmDirectory,
-  host: OfferingHost,
-  made: MadeParts,
-  signal: AbortSignal,
-): Promise<QemuMachine> {
+async function startMachine(launch: Launch, made: MadeParts): Promise<QemuMachine> {
+  const { request, directory, host, signal } = launch;
   const { tracing } = host.telemetry;
   const { saved } = made;
   // It boots from the disks of a template, or arrives with its own. So it will never continue from the template.
   const isBeyondTemplate = saved === undefined ? request.image.guest !== undefined : saved.memory === "arriving";
   if (isBeyondTemplate) await replaceDurableFile(directory.continued, "");
-  const { plan, note, command } = planLaunch(request, directory, host, { ...made, hasVhost: await hasVhost(host) });
-  await tracing.span(vmFiles, { attributes: vmAttributes(request) }, () =>
-    writeGuestFiles(request, directory, host, made, plan),
-  );
+  const { plan, note, command } = planLaunch({ ...launch, ...made, hasVhost: await hasVhost(host) });
+  await tracing.span(vmFiles, { attributes: vmAttributes(request) }, () => writeGuestFiles(launch, made, plan));
   if (request.arriving !== undefined) {
     await makeArrivalDirectory(directory.guest, host.confinement.userOf(request.vmId));
   }
@@ -240,9 +231,9 @@ async function startMachine(
   });
   const machine = host.addMachine(report, note);
   try {
-    const attributes = { ...vmAttributes(request), ...describe(request, host, command), "process.pid": machine.pid };
+    const attributes = { ...vmAttributes(request), ...describe(request, host, plan), "process.pid": machine.pid };
     await tracing.span(qemuSpawn, { attributes }, () => connectOrFail(machine, client, signal));
-    if (saved?.memory === "private") await beginInTurn(request, machine, host, signal);
+    if (saved?.memory === "private") await beginInTurn(launch, machine);
     else if (request.arriving === undefined) await machine.begin();
     return machine;
   } catch (error) {
@@ -257,7 +248,7 @@ async function startMachine(
   }
 }
 
-async function beginInTurn(request: LaunchRequest, machine: QemuMachine, host: OfferingHost, signal: AbortSignal) {
+async function beginInTurn({ request, host, signal }: Launch, machine: QemuMachine): Promise<void> {
   const { clock, renewals, telemetry } = host;
   const queued = { vm: request, reason: "free_cpu", parent: request.trace, startTimeMs: clock.now() } as const;
   await renewals.begin(machine, signal);
@@ -272,13 +263,7 @@ async function hasVhost({ capabilities, client }: OfferingHost): Promise<boolean
 }
 
 /** Files for the guest, which only the user of its hypervisor may read. */
-async function writeGuestFiles(
-  request: LaunchRequest,
-  directory: VmDirectory,
-  host: OfferingHost,
-  made: MadeParts,
-  plan: QemuPlan,
-): Promise<void> {
+async function writeGuestFiles({ request, directory, host }: Launch, made: MadeParts, plan: QemuPlan): Promise<void> {
   const { vmId, spec, trace } = request;
   const files = [
     [directory.baggage, plan.hasBaggage ? (trace?.baggage ?? "") : undefined],
@@ -346,15 +331,14 @@ async function connectOrAwaitEnd(machine: QemuMachine, client: GuardianClient, f
   }
 }
 
-function describe({ instanceId, spec }: LaunchRequest, { capabilities }: OfferingHost, { argv }: GuestCommand) {
-  const machine = argv[argv.indexOf("-machine") + 1];
+function describe({ instanceId, spec }: LaunchRequest, { capabilities }: OfferingHost, plan: QemuPlan) {
   return {
     "blixard.vm.instance_id": instanceId,
     "blixard.vm.vcpu_count": spec.vcpus,
     "blixard.vm.memory_size": spec.memoryBytes,
     "blixard.runtime.driver": "qemu",
     "blixard.runtime.accelerator": capabilities.accelerator,
-    "blixard.runtime.machine_type": machine?.split(",")[0],
+    "blixard.runtime.machine_type": machineNameOf(plan),
     "blixard.runtime.hypervisor_version": capabilities.hypervisorVersion,
   } as const;
 }

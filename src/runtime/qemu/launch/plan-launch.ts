@@ -41,6 +41,14 @@ import { egressRangesOf } from "#model/vm/vm-network.ts";
 /** QEMU aborted in some tests, so only the setup that passed all of them gets a thread for its disks. */
 export const FIRST_VERSION_WITH_DISK_THREAD = 9;
 
+/** Every step of a launch gets this. */
+export interface Launch {
+  readonly request: LaunchRequest;
+  readonly directory: VmDirectory;
+  readonly host: OfferingHost;
+  readonly signal: AbortSignal;
+}
+
 export interface MadeParts {
   readonly disks: readonly QemuDisk[];
   readonly diskAccess: DiskAccess | undefined;
@@ -49,7 +57,7 @@ export interface MadeParts {
   readonly saved: ResumeSource | undefined;
 }
 
-interface MachineParts extends MadeParts {
+interface LaunchInput extends Omit<Launch, "signal">, MadeParts {
   readonly hasVhost: boolean;
 }
 
@@ -60,16 +68,11 @@ export interface LaunchPlan {
 }
 
 /** @throws BlixardError IMAGE_INVALID; HYPERVISOR_FAILED; TOOL_MISSING if the firmware is not installed */
-export function planLaunch(
-  request: LaunchRequest,
-  directory: VmDirectory,
-  host: OfferingHost,
-  parts: MachineParts,
-): LaunchPlan {
-  const hardware = planHardware(request, host, parts.saved?.machine);
-  const plan = planMachine(request, host, parts, hardware);
-  const note = planNote(request, host, parts, plan, hardware);
-  return { plan, note, command: planCommand(request, directory, host, parts, plan, note) };
+export function planLaunch(input: LaunchInput): LaunchPlan {
+  const hardware = planHardware(input.request, input.host, input.saved?.machine);
+  const plan = planMachine(input, hardware);
+  const note = planNote(input, plan, hardware);
+  return { plan, note, command: planCommand(input, plan, note) };
 }
 
 function planHardware(request: LaunchRequest, host: OfferingHost, saved: SavedMachine | undefined): BareMachine {
@@ -83,12 +86,8 @@ function planHardware(request: LaunchRequest, host: OfferingHost, saved: SavedMa
   return planBootMachine(host, { machineType, cpu: spec.cpu, commonCpu, hasBaggage: trace?.baggage !== undefined });
 }
 
-function planMachine(
-  request: LaunchRequest,
-  host: OfferingHost,
-  { disks, diskAccess, network, saved, hasVhost }: MachineParts,
-  hardware: BareMachine,
-): QemuPlan {
+function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
+  const { request, host, disks, diskAccess, network, saved, hasVhost } = input;
   const { vmId, vmName, spec, image, trace } = request;
   if (image.kernelPath === undefined && image.disk === undefined) {
     throw new BlixardError("IMAGE_INVALID", `image ${spec.image} has neither a kernel nor a disk`);
@@ -124,13 +123,8 @@ function planMachine(
   };
 }
 
-function planNote(
-  request: LaunchRequest,
-  host: OfferingHost,
-  { disks, network, saved }: MachineParts,
-  plan: QemuPlan,
-  hardware: BareMachine,
-): InstanceNote {
+function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): InstanceNote {
+  const { request, host, disks, network, saved } = input;
   const { spec, image, vmName } = request;
   const hasKernel = image.kernelPath !== undefined;
   const tscKhz = plan.machineType === "microvm" ? host.capabilities.tscKhz : undefined;
@@ -169,14 +163,8 @@ function planNote(
   };
 }
 
-function planCommand(
-  request: LaunchRequest,
-  directory: VmDirectory,
-  host: OfferingHost,
-  { network, saved }: MachineParts,
-  plan: QemuPlan,
-  note: InstanceNote,
-): GuestCommand {
+function planCommand(input: LaunchInput, plan: QemuPlan, note: InstanceNote): GuestCommand {
+  const { request, directory, host, network, saved } = input;
   const { vmId, instanceId, spec, image } = request;
   const paths = {
     uefi: needsUefi(image) ? findUefiFirmware(host.tools).codePath : undefined,

@@ -22,7 +22,7 @@ const WEIGHT_PER_VCPU = 100;
  * The VMs of a full node have all memory but the reserve, so their hypervisors live on the reserve. If the node kept all
  * of it, a guest would be killed as soon as all of them have used their memory, however large the reserve is.
  */
-const RESERVE_KEPT_FROM_GUESTS = 1 / 2;
+const PROTECTED_SHARE_OF_RESERVE = 1 / 2;
 
 /** Raises the limits of a machine that has got more disks since it was launched. */
 export function withMoreDisks(limits: GroupLimits, count: number): GroupLimits {
@@ -45,7 +45,7 @@ export function planGroupLimits(
     (plan.accelerator === "tcg" ? overheadBytes.emulator : 0);
   return {
     cpuLimit: given.cpuLimit,
-    reservedMemoryBytes: Math.floor(given.reservedMemoryBytes * RESERVE_KEPT_FROM_GUESTS),
+    reservedMemoryBytes: Math.floor(given.reservedMemoryBytes * PROTECTED_SHARE_OF_RESERVE),
     // Otherwise, the guest would be killed for writing to its disks.
     memoryBytes: plan.diskAccess?.isInMemory === true ? Number.MAX_SAFE_INTEGER : memoryBytes,
     cpuWeight: WEIGHT_PER_VCPU * plan.vcpus,

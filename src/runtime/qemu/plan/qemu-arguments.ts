@@ -79,13 +79,17 @@ function uuidArguments(vmId: string): string[] {
   return /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(vmId) ? ["-uuid", vmId] : [];
 }
 
+export function machineNameOf({ machineType, machineVersion }: QemuPlan): string {
+  return machineType === "q35" && machineVersion !== undefined ? `pc-q35-${machineVersion}` : machineType;
+}
+
 function machineArguments(plan: QemuPlan): string[] {
-  const { accelerator, machineType, machineVersion, kernel } = plan;
+  const { accelerator, machineType, kernel } = plan;
   // With PCI, microvm has the same devices as q35 and also reports panics. Without graphics, firmware and boot loaders
   // write to the serial console, so the log shows why a disk does not boot.
-  const q35 = machineVersion === undefined ? "q35" : `pc-q35-${machineVersion}`;
-  const withDisk = usesUefi(plan) ? `${q35},graphics=off,pflash0=uefi,pflash1=uefi-variables` : `${q35},graphics=off`;
-  const type = machineType === "microvm" ? MICROVM : kernel === undefined ? withDisk : q35;
+  const name = machineNameOf(plan);
+  const withDisk = usesUefi(plan) ? `${name},graphics=off,pflash0=uefi,pflash1=uefi-variables` : `${name},graphics=off`;
+  const type = machineType === "microvm" ? MICROVM : kernel === undefined ? withDisk : name;
   const hasFile = plan.memory?.kind === "private" || plan.memory?.kind === "shared";
   const machine = hasFile ? `${type},memory-backend=${memoryNameOf(plan)}` : type;
   const accel = accelerator === "kvm" ? "kvm" : `tcg,tb-size=${TCG_CACHE_MIB}`;

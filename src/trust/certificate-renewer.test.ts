@@ -8,7 +8,7 @@ import { createManualClock, type ManualClock } from "#test/support/manual-clock.
 import { createTrustedCluster, type TrustedCluster } from "#test/support/trust-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
-import { createCertificateKeeper, type CertificateKeeper } from "./certificate-keeper.ts";
+import { createCertificateRenewer, type CertificateRenewer } from "./certificate-renewer.ts";
 import { issueNodeCertificate } from "./certificates.ts";
 import { planRenewal } from "./plan-renewal.ts";
 import {
@@ -26,7 +26,7 @@ describe("a certificate is renewed", () => {
   let clock: ManualClock;
   let cluster: TrustedCluster;
   let material: TrustMaterial;
-  let keeper: CertificateKeeper;
+  let renewer: CertificateRenewer;
   let failures: number;
   let isClusterDown: boolean;
   let issuerAheadMs: number;
@@ -41,12 +41,12 @@ describe("a certificate is renewed", () => {
     saved = [];
     await hold(90 * DAY_MS);
   });
-  afterEach(() => keeper.stop());
+  afterEach(() => renewer.stop());
 
   /** The node has such a certificate, and gets others like it. */
   async function hold(lifetimeMs: number): Promise<void> {
     material = await cluster.node("node-1", lifetimeMs);
-    keeper = createCertificateKeeper({
+    renewer = createCertificateRenewer({
       material,
       clock,
       tasks: strictTasks(),
@@ -69,32 +69,32 @@ describe("a certificate is renewed", () => {
       save: async (next) => void saved.push(next),
       onFailure: () => void failures++,
     });
-    keeper.start();
+    renewer.start();
   }
 
   it("after two thirds of its lifetime, with a new key, which is stored", async () => {
     await clock.advance(59 * DAY_MS);
-    assert.equal(keeper.material, material);
+    assert.equal(renewer.material, material);
     await clock.advance(1.5 * DAY_MS);
-    await waitFor("a new certificate", () => keeper.material !== material);
-    assert.deepEqual(saved, [keeper.material]);
-    assert.notEqual(keeper.material.privateKeyPem.reveal(), material.privateKeyPem.reveal());
-    const { validToDate } = new X509Certificate(keeper.material.certificatePem);
+    await waitFor("a new certificate", () => renewer.material !== material);
+    assert.deepEqual(saved, [renewer.material]);
+    assert.notEqual(renewer.material.privateKeyPem.reveal(), material.privateKeyPem.reveal());
+    const { validToDate } = new X509Certificate(renewer.material.certificatePem);
     assert.ok(validToDate.getTime() > clock.now() + 89 * DAY_MS);
   });
 
   it("as often if it is valid for years, because the node learns of new authorities with it", async () => {
-    await keeper.stop();
+    await renewer.stop();
     await hold(3_000 * DAY_MS);
     await clock.advance(61 * DAY_MS);
-    await waitFor("a new certificate", () => keeper.material !== material);
+    await waitFor("a new certificate", () => renewer.material !== material);
   });
 
   it("within minutes if the clock was set ahead and the certificate has expired", async () => {
     clock.setTime(clock.now() + 200 * DAY_MS);
     await clock.advance(300_000);
-    await waitFor("a new certificate", () => keeper.material !== material);
-    const { validToDate } = new X509Certificate(keeper.material.certificatePem);
+    await waitFor("a new certificate", () => renewer.material !== material);
+    const { validToDate } = new X509Certificate(renewer.material.certificatePem);
     assert.ok(clock.now() < validToDate.getTime());
   });
 
@@ -110,7 +110,7 @@ describe("a certificate is renewed", () => {
     issuerAheadMs = -20_000 * DAY_MS;
     await clock.advance(61 * DAY_MS);
     await waitFor("an attempt", () => failures > 0);
-    assert.equal(keeper.material, material);
+    assert.equal(renewer.material, material);
     issuerAheadMs = 0;
     await clock.advance(3_600_000);
     await waitFor("a new certificate", () => saved.length === 1);
@@ -123,7 +123,7 @@ describe("a certificate is renewed", () => {
       await clock.advance(1_000);
       return failures >= 2;
     });
-    assert.equal(keeper.material, material);
+    assert.equal(renewer.material, material);
     isClusterDown = false;
     await waitFor("a new certificate", async () => {
       await clock.advance(1_000);

@@ -1,16 +1,16 @@
 /** Keeps one of this node's certificates valid while the node runs, and shows when it expires. */
 import type { Telemetry } from "#telemetry/port.ts";
 import {
-  type CertificateKeeper,
-  type CertificateKeeperOptions,
-  createCertificateKeeper,
-} from "#trust/certificate-keeper.ts";
+  type CertificateRenewer,
+  type CertificateRenewerOptions,
+  createCertificateRenewer,
+} from "#trust/certificate-renewer.ts";
 import { type TrustMaterial, writeTrustMaterial } from "#trust/trust-material.ts";
 import { ownTrustFiles } from "../files/tls-files.ts";
 import { reportCertificates } from "../telemetry/certificate-expirations.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 
-export interface KeptCertificate extends Pick<CertificateKeeperOptions, "renew" | "onChanged"> {
+export interface OwnCertificate extends Pick<CertificateRenewerOptions, "renew" | "onChanged"> {
   /** `node` for the API port, `peer` for etcd. */
   readonly name: "node" | "peer";
   /** The certificate that is stored now. */
@@ -18,14 +18,14 @@ export interface KeptCertificate extends Pick<CertificateKeeperOptions, "renew" 
 }
 
 /** The caller starts and stops it. */
-export function createKeeper(
+export function createRenewer(
   { config, clock, random, telemetry }: NodeEnvironment & { readonly telemetry: Telemetry },
-  { name, material, renew, onChanged }: KeptCertificate,
-): CertificateKeeper {
+  { name, material, renew, onChanged }: OwnCertificate,
+): CertificateRenewer {
   const report = ({ certificatePem }: TrustMaterial): void =>
     reportCertificates(telemetry.metrics, name, [certificatePem]);
   report(material);
-  return createCertificateKeeper({
+  return createCertificateRenewer({
     material,
     clock,
     tasks: telemetry.tasks,

@@ -13,7 +13,7 @@ export interface IssuedCertificate {
   readonly authoritiesPem: string;
 }
 
-export interface CertificateKeeperOptions {
+export interface CertificateRenewerOptions {
   readonly material: TrustMaterial;
   readonly clock: Clock;
   readonly tasks: Tasks;
@@ -28,14 +28,14 @@ export interface CertificateKeeperOptions {
   readonly onFailure: (error: BlixardError, expireTimeMs: number) => void;
 }
 
-export interface CertificateKeeper {
+export interface CertificateRenewer {
   /** The current one: another object after each renewal. */
   readonly material: TrustMaterial;
   /**
    * Renews the certificate now, because the authorities have changed. The key stays, so every node knows it already.
    * @param renew default: that of the options
    */
-  recertify(signal: AbortSignal, renew?: CertificateKeeperOptions["renew"]): Promise<void>;
+  recertify(signal: AbortSignal, renew?: CertificateRenewerOptions["renew"]): Promise<void>;
   start(): void;
   stop(): Promise<void>;
 }
@@ -55,7 +55,7 @@ export async function requestCertificate<T extends IssuedCertificate>(
 const LOOK_AGAIN_MS = 300_000;
 const RETRY = { initialMs: 10_000, maximumMs: 3_600_000 };
 
-export function createCertificateKeeper(options: CertificateKeeperOptions): CertificateKeeper {
+export function createCertificateRenewer(options: CertificateRenewerOptions): CertificateRenewer {
   const { clock, random, tasks } = options;
   let material = options.material;
   let expireTimeMs = expireTimeOf(material);
