@@ -10,10 +10,10 @@ import type { LogChunk, Machines, ReadLogOptions } from "#agent/machines.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import { parseSavedMachine } from "#wire/template-codec.ts";
-import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
 import { readPart } from "#wire/mapping.ts";
 import { vmSnapshotMapping } from "#wire/vm-snapshot-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
+import { logChunkMapping, readLogMapping } from "./log-messages.ts";
 
 type Peers = Pick<PeerConnections, "client" | "transferClient">;
 
@@ -96,25 +96,15 @@ async function saveRemoteGuest(peers: Peers, address: string, vmId: string, sign
 async function* readRemoteLog(
   peers: Peers,
   address: string,
-  { vmId, follow, tailBytes, tailLines, after, earlier = [] }: ReadLogOptions & { readonly vmId: string },
+  request: ReadLogOptions & { readonly vmId: string },
   signal: AbortSignal,
 ): AsyncGenerator<LogChunk> {
-  const request = {
-    vmId,
-    follow,
-    tailBytes: BigInt(tailBytes),
-    ...(tailLines === undefined ? {} : { tailLines }),
-    ...(after && { after: logPositionToMessage(after) }),
-    earlier: earlier.map((stay) => ({ ...stay, epoch: BigInt(stay.epoch) })),
-  };
   const ended = new AbortController();
   try {
     // Logs that users follow must not fill the connection on which the nodes call each other.
-    const client = peers.client(MachineService, address, follow ? ended.signal : undefined);
-    const chunks = client.readLog(request, { signal, timeoutMs: 0 });
-    for await (const { data, skippedBytes, end, missingNodeId } of chunks) {
-      yield { data, skippedBytes: Number(skippedBytes), end: end && logPositionFromMessage(end), missingNodeId };
-    }
+    const client = peers.client(MachineService, address, request.follow ? ended.signal : undefined);
+    const chunks = client.readLog(readLogMapping.toWire(request), { signal, timeoutMs: 0 });
+    for await (const chunk of chunks) yield logChunkMapping.fromWire(chunk);
   } catch (error) {
     throw fromRpcError(error);
   } finally {

@@ -10,10 +10,10 @@ import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
-import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
 import { savedMachineMapping } from "#wire/template-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 import { acceptTunnels, formatGreeting, readGreeting, type TunnelListener } from "./tunnel.ts";
+import { logPartMapping, logPieceMapping } from "./log-messages.ts";
 
 const GUEST_TUNNEL_PROTOCOL = "blixard-guest";
 
@@ -44,10 +44,10 @@ export function createPeerNodes(peers: PeerConnections): PeerNodes {
       }
     },
     async appendLog(vmId, address, piece, signal) {
-      const request = { vmId, ...(piece && { piece: logPositionToMessage(piece) }) };
+      const request = { vmId, piece: piece && logPieceMapping.toWire(piece) };
       const { appendLog } = peers.client(MachineService, address);
       const { parts } = await translateRpcErrors(() => appendLog(request, { signal, timeoutMs: APPEND_TIMEOUT_MS }));
-      return parts.map((part) => ({ ...logPositionFromMessage(part), isComplete: part.isComplete }));
+      return parts.map(logPartMapping.fromWire);
     },
     connect:
       (vmId, { toNodeId, toAddress }) =>

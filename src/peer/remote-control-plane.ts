@@ -17,8 +17,8 @@ import { timeToMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import { translateRpcErrors, translateStreamErrors } from "#wire/rpc-error.ts";
 import type { DeliveredObject, ObjectUpdate } from "#kinds/delivered-object.ts";
 import { assignmentMapping } from "#wire/vm-codec.ts";
-import { imageMapping } from "#wire/image-codec.ts";
-import { leaseGrantMapping, registrationMapping } from "#wire/node-codec.ts";
+import { deletedImageMapping, imageMapping } from "#wire/image-codec.ts";
+import { leaseGrantMapping, portRouteMapping, registrationMapping } from "#wire/node-codec.ts";
 import { readPart } from "#wire/mapping.ts";
 import { vmStatusMapping } from "#wire/vm-status-codec.ts";
 import { streamRequests } from "./request-stream.ts";
@@ -88,13 +88,7 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
         return readPart(imageMapping, image);
       }),
     listImageDeletions: () =>
-      translateRpcErrors(async () =>
-        (await client.listImageDeletions({})).images.map(({ project, name, digest }) => ({
-          project,
-          name,
-          digest,
-        })),
-      ),
+      translateRpcErrors(async () => (await client.listImageDeletions({})).images.map(deletedImageMapping.fromWire)),
     listImages: () =>
       translateRpcErrors(async () => {
         const images = [];
@@ -106,15 +100,7 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
     watchObjects: (signal) => toUpdates(watch(client.watchObjects, signal)),
     async *watchPortRoutes(signal) {
       for await (const { routes } of watch(client.watchPortRoutes, signal)) {
-        yield routes.map(({ vmId, vmName, epoch, nodeId, nodeAddress, hostAddress, hostPort }) => ({
-          vmId,
-          vmName,
-          epoch: Number(epoch),
-          nodeId,
-          nodeAddress,
-          hostAddress,
-          hostPort,
-        }));
+        yield routes.map(portRouteMapping.fromWire);
       }
     },
   };

@@ -4,7 +4,8 @@ import {
   ImageRecordSchema,
   SavedGuestRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { ImageFile, ImageManifest, SavedGuest } from "#model/image/image.ts";
+import type { ImageFile, ImageManifest, ImageReference, SavedGuest } from "#model/image/image.ts";
+import { DeletedImageSchema } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { diskFirmwareCodec, diskFormatCodec, imageFileRoleCodec } from "./enum-codec.ts";
 import { type Codec, orFail, orUndefined, required } from "./field-rules.ts";
 import { mapModel } from "./mapping.ts";
@@ -32,3 +33,5 @@ export const imageMapping = mapModel<ImageManifest>().to(ImageRecordSchema, {
     machine: required(savedMachineMapping),
   }),
 });
+
+export const deletedImageMapping = mapModel<ImageReference>().to(DeletedImageSchema);

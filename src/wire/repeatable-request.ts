@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { clone, create, type DescMessage, type MessageInitShape } from "@bufbuild/protobuf";
 
-/** The same request, with an operation ID if its type has one and the caller did not choose one. */
+/** Returns the same request, with an operation ID if its type has one and the caller did not choose one. */
 export function toRepeatableRequest<I extends DescMessage>(schema: I, input: MessageInitShape<I>): MessageInitShape<I> {
   if (!schema.fields.some(({ name }) => name === "operation_id")) return input;
   const message = clone(schema, create(schema, input)) as { operationId?: string };

@@ -6,7 +6,7 @@ const MAXIMUM_REFUSED_KEYS = 32;
 /** With an external store, every node can be a server, and headers have a limit. */
 const MAXIMUM_SERVERS = 16;
 
-/** `host:port` of each server. Empty if the node did not send them. */
+/** Returns `host:port` of each server, or none if the node did not send them. */
 export function readServersHeader(header: Headers): readonly string[] {
   return (header.get(SERVERS_HEADER) ?? "").split(",", MAXIMUM_SERVERS).filter((server) => server !== "");
 }
@@ -15,7 +15,7 @@ export function writeServersHeader(header: Headers, servers: readonly string[]):
   if (servers.length > 0) header.set(SERVERS_HEADER, servers.slice(0, MAXIMUM_SERVERS).join(","));
 }
 
-/** Fingerprints. Empty if the node did not send any. */
+/** Returns the fingerprints, or none if the node did not send any. */
 export function readRefusedKeysHeader(header: Headers): readonly string[] {
   return (header.get(REFUSED_KEYS_HEADER) ?? "").split(",", MAXIMUM_REFUSED_KEYS).filter((key) => key !== "");
 }

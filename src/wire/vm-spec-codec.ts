@@ -8,7 +8,6 @@ import {
   type Disk as DiskMessage,
   DiskSchema,
   DiskVolumeSchema,
-  type VmNetwork as NetworkMessage,
   type VmSpec as VmSpecMessage,
   VmSpecSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -21,7 +20,6 @@ import {
   type VmFieldName,
   type VmSpecValues,
 } from "#model/vm/vm-fields.ts";
-import type { VmNetwork } from "#model/vm/vm-network.ts";
 import { decideVmSpec, type VmSpecInput, withoutSecrets } from "#model/vm/vm-spec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { networkFromMessage, networkInputFromMessage, networkToMessage } from "./vm-network-codec.ts";
@@ -133,11 +131,7 @@ function conversionOf(property: string, field: VmField): Conversion {
         toInput: (disks: readonly DiskMessage[]) => disks.map(diskInputFromMessage),
       };
     case "network":
-      return {
-        toMessage: (network: VmNetwork) => networkToMessage(network),
-        fromMessage: (network?: NetworkMessage) => networkFromMessage(network),
-        toInput: (network?: NetworkMessage) => networkInputFromMessage(network),
-      };
+      return { toMessage: networkToMessage, fromMessage: networkFromMessage, toInput: networkInputFromMessage };
   }
 }
 

@@ -5,7 +5,6 @@ import { durationMs } from "@bufbuild/protobuf/wkt";
 import type { ServiceImpl } from "@connectrpc/connect";
 import {
   type AccessService,
-  type Token,
   TokenSchema,
   type User as UserMessage,
   UserSchema,
@@ -21,6 +20,7 @@ import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { optionalTimeToMessage, timeToMessage } from "#wire/common-codec.ts";
 import { grantsToMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
+import { mapModel } from "#wire/mapping.ts";
 import { callingKey, callKey } from "../call/call.ts";
 
 export interface ClusterContact {
@@ -138,19 +138,11 @@ function refuseRole(roles: readonly string[]): never {
   throw invalid("role", "the role is missing, or cannot be assigned", `Use one of ${roles.join(", ")}.`);
 }
 
-function toTokenMessage(token: AccessToken): Token {
-  return create(TokenSchema, {
-    tokenId: token.id,
-    role: tokenRoleCodec.toWire(token.role),
-    neverServer: token.neverServer === true,
-    projects: [...(token.projects ?? [])],
-    rights: [...(token.rights ?? [])],
-    name: token.name ?? "",
-    createTime: timeToMessage(token.createTimeMs),
-    expireTime: timeToMessage(token.expireTimeMs),
-    usedBy: token.use?.name ?? "",
-  });
-}
+const toTokenMessage = mapModel<AccessToken>().oneWayTo(TokenSchema, {
+  tokenId: { property: "id" },
+  role: tokenRoleCodec,
+  usedBy: { property: "use", toWire: (use: { readonly name: string }) => use.name },
+});
 
 function toUserMessage(user: User, nowMs: number): UserMessage {
   const { name, createTimeMs, keys } = user;

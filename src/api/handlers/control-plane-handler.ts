@@ -26,8 +26,8 @@ import type { DeliveredObject } from "#kinds/delivered-object.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { volumeChangeKinds } from "#model/vm/vm-volumes.ts";
 import { assignmentMapping } from "#wire/vm-codec.ts";
-import { imageMapping } from "#wire/image-codec.ts";
-import { leaseGrantMapping, registrationMapping } from "#wire/node-codec.ts";
+import { deletedImageMapping, imageMapping } from "#wire/image-codec.ts";
+import { leaseGrantMapping, portRouteMapping, registrationMapping } from "#wire/node-codec.ts";
 import { vmStatusMapping } from "#wire/vm-status-codec.ts";
 import { callingNode, callKey, isCalledByServer } from "../call/call.ts";
 import { toConnectError } from "../call/errors.ts";
@@ -126,7 +126,7 @@ export function createControlPlaneHandler(
       return { image: imageMapping.toWire(await portOf(context).resolveImage(name)) };
     },
     async listImageDeletions(_request, context) {
-      return { images: (await portOf(context).listImageDeletions()).map((image) => ({ ...image })) };
+      return { images: (await portOf(context).listImageDeletions()).map(deletedImageMapping.toWire) };
     },
     async *listImages(_request, context) {
       for (const image of await portOf(context).listImages()) yield { image: imageMapping.toWire(image) };
@@ -136,7 +136,7 @@ export function createControlPlaneHandler(
     },
     async *watchPortRoutes(_request, context) {
       for await (const routes of portOf(context).watchPortRoutes(context.signal)) {
-        yield { routes: routes.map((route) => ({ ...route, epoch: BigInt(route.epoch) })) };
+        yield { routes: routes.map(portRouteMapping.toWire) };
       }
     },
   };

@@ -4,12 +4,14 @@ import { durationMs } from "@bufbuild/protobuf/wkt";
 import type { ServiceImpl } from "@connectrpc/connect";
 import {
   CheckOutcome,
-  DiagnoseTelemetryResponseSchema,
   type DiagnoseTelemetryResponse,
+  DiagnoseTelemetryResponseSchema,
+  TelemetryCheckSchema,
   type TelemetryService,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { invalid } from "#model/names.ts";
-import { durationToMessage } from "#wire/common-codec.ts";
+import { createEnumCodec } from "#wire/enum-codec.ts";
+import { mapModel } from "#wire/mapping.ts";
 import type { TelemetryCheck, TelemetryDoctor, TelemetryDoctorEvent } from "../ports.ts";
 
 export interface DiagnoseTelemetryOptions {
@@ -20,12 +22,8 @@ const DEFAULT_TIMEOUT_MS = 30_000;
 const MINIMUM_TIMEOUT_MS = 1_000;
 const MAXIMUM_TIMEOUT_MS = 5 * 60_000;
 
-const outcomes: Readonly<Record<TelemetryCheck["outcome"], CheckOutcome>> = {
-  ok: CheckOutcome.OK,
-  warning: CheckOutcome.WARNING,
-  failed: CheckOutcome.FAILED,
-  skipped: CheckOutcome.SKIPPED,
-};
+const outcomeCodec = createEnumCodec(CheckOutcome);
+const checkToMessage = mapModel<TelemetryCheck>().oneWayTo(TelemetryCheckSchema, { outcome: outcomeCodec });
 
 export function createDiagnoseTelemetry({
   doctor,
@@ -48,10 +46,11 @@ export function diagnosisToMessage(event: TelemetryDoctorEvent): DiagnoseTelemet
     DiagnoseTelemetryResponseSchema,
     event.kind === "check"
       ? { event: { case: "check", value: checkToMessage(event.check) } }
-      : { event: { case: "diagnosis", value: { ...event.summary, outcome: outcomes[event.summary.outcome] } } },
+      : {
+          event: {
+            case: "diagnosis",
+            value: { ...event.summary, outcome: outcomeCodec.toWire(event.summary.outcome) },
+          },
+        },
   );
-}
-
-function checkToMessage(check: TelemetryCheck) {
-  return { ...check, outcome: outcomes[check.outcome], duration: durationToMessage(check.durationMs) };
 }

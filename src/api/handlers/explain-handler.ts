@@ -1,17 +1,12 @@
 /** ExplainService: the timelines of VMs and nodes. */
-import { create } from "@bufbuild/protobuf";
 import type { ServiceImpl } from "@connectrpc/connect";
-import {
-  type ExplainService,
-  type TimelineEntry as TimelineEntryMessage,
-  TimelineEntrySchema,
-} from "#gen/api/blixard/v1/explain_pb.ts";
+import { type ExplainService, TimelineEntrySchema } from "#gen/api/blixard/v1/explain_pb.ts";
 import { backupEntries } from "#control/backup/explain-backups.ts";
 import { explainNode } from "#control/explain/explain-node.ts";
 import { explainVm } from "#control/explain/explain-vm.ts";
 import { inOrder, type TimelineEntry } from "#control/explain/timeline.ts";
-import { timeToMessage } from "#wire/common-codec.ts";
 import { findNode, findVm } from "#store/cache/find.ts";
+import { mapModel } from "#wire/mapping.ts";
 import { type DrainSource, readDrain } from "./read-drain.ts";
 
 export function createExplainHandler(source: DrainSource): ServiceImpl<typeof ExplainService> {
@@ -34,13 +29,6 @@ export function createExplainHandler(source: DrainSource): ServiceImpl<typeof Ex
   };
 }
 
-function toMessage({ timeMs, kind, actor, message, reasons, trace }: TimelineEntry): TimelineEntryMessage {
-  return create(TimelineEntrySchema, {
-    time: timeToMessage(timeMs),
-    kind,
-    actor,
-    message,
-    reasons: [...reasons],
-    traceId: trace?.traceId ?? "",
-  });
-}
+const toMessage = mapModel<TimelineEntry>().oneWayTo(TimelineEntrySchema, {
+  traceId: { property: "trace", toWire: (trace: { readonly traceId: string }) => trace.traceId },
+});

@@ -1,6 +1,6 @@
 /** MachineService: guests and traces of this node, for servers, and for nodes that share a VM or a volume with it. */
 import type { ServiceImpl } from "@connectrpc/connect";
-import type { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
+import { type MachineService, SavedFileSchema, SaveGuestHeaderSchema } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { parseSavedMachine, savedMachineMapping } from "#wire/template-codec.ts";
@@ -13,11 +13,12 @@ import type { TraceQuery } from "#model/telemetry/trace-search.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { snapshotChangeKinds } from "#model/vm/vm-snapshot.ts";
-import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
 import { loopToMessage, taskToMessage } from "#wire/node-message.ts";
 import type { Machines } from "#agent/machines.ts";
 import type { NodeDiagnosis } from "#peer/node-doctor.ts";
 import { vmSnapshotMapping } from "#wire/vm-snapshot-codec.ts";
+import { logChunkMapping, logPartMapping, logPieceMapping, readLogMapping } from "#peer/log-messages.ts";
+import { mapModel } from "#wire/mapping.ts";
 import type { GuestReceiver, PeerRights, TraceReader } from "../ports.ts";
 import { callingNode, isCalledByServer } from "../call/call.ts";
 import { attachConsole } from "./attach-console.ts";
@@ -37,43 +38,33 @@ export interface MachineHandlerOptions {
   readonly clock: Pick<Clock, "now">;
 }
 
+type GuestSave = Awaited<ReturnType<Machines["saveGuest"]>>;
+
+const fileToMessage = mapModel<GuestSave["files"][number]>().oneWayTo(SavedFileSchema, { role: imageFileRoleCodec });
+const headerToMessage = mapModel<GuestSave & GuestSave["guest"]>().oneWayTo(SaveGuestHeaderSchema, {
+  machine: savedMachineMapping,
+  files: { toWire: fileToMessage },
+});
+
 export function createMachineHandler(options: MachineHandlerOptions): ServiceImpl<typeof MachineService> {
   const { localMachines: machines, traces, images, peerRights } = options;
   return {
     listFailingTasks: () => ({ tasks: options.tasks.failing().map(taskToMessage) }),
     listControlLoops: () => ({ controlLoops: options.controlLoops?.().map(loopToMessage) ?? [] }),
-    async *readLog({ vmId, follow, tailBytes, tailLines, after, earlier }, { signal }) {
-      const request = {
-        follow,
-        tailBytes: Number(tailBytes),
-        tailLines,
-        after: after && logPositionFromMessage(after),
-        earlier: earlier.map(({ epoch, nodeId, isExpected }) => ({ epoch: Number(epoch), nodeId, isExpected })),
-      };
-      for await (const { data, skippedBytes, end, missingNodeId } of machines.readLog(vmId, request, signal)) {
-        yield { data, skippedBytes: BigInt(skippedBytes), end: end && logPositionToMessage(end), missingNodeId };
-      }
+    async *readLog(request, { signal }) {
+      const { vmId, ...wanted } = readLogMapping.fromWire(request);
+      for await (const chunk of machines.readLog(vmId, wanted, signal)) yield logChunkMapping.toWire(chunk);
     },
     async appendLog({ vmId, piece }) {
-      const known = piece && { ...logPositionFromMessage(piece), data: piece.data, isLast: piece.isLast };
-      return { parts: (await machines.appendLog(vmId, known)).map(logPositionToMessage) };
+      const parts = await machines.appendLog(vmId, piece && logPieceMapping.fromWire(piece));
+      return { parts: parts.map(logPartMapping.toWire) };
     },
     openConsole: (requests, { signal }) =>
       attachConsole(requests, signal, ({ vm }, until) => machines.openConsole(vm, until)),
     openSsh: (requests, { signal }) => attachConsole(requests, signal, ({ vm }, until) => machines.openSsh(vm, until)),
     async *saveGuest({ vmId }, { signal }) {
       await using saved = await machines.saveGuest(vmId, signal);
-      const { machine, bootMs } = saved.guest;
-      const files = saved.files.map(({ role, sizeBytes }) => ({
-        role: imageFileRoleCodec.toWire(role),
-        sizeBytes: BigInt(sizeBytes),
-      }));
-      const header = {
-        machine: savedMachineMapping.toWire(machine),
-        bootMs: Math.round(bootMs),
-        files,
-        hasSentTelemetry: saved.hasSentTelemetry === true,
-      };
+      const header = headerToMessage({ ...saved, ...saved.guest });
       yield { message: { case: "header" as const, value: header } };
       for await (const value of saved.data) yield { message: { case: "data" as const, value } };
     },

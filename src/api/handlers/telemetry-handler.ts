@@ -1,13 +1,12 @@
 /** TelemetryService: traces from the memory of the nodes, and spans from clients. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
-import { create } from "@bufbuild/protobuf";
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import {
+  GetCardinalityResponseSchema,
   type GetTraceRequest,
   type RecordSpansRequest,
   type SearchTracesRequest,
   type TelemetryService,
-  type TraceRule as TraceRuleMessage,
   TraceRuleSchema,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -23,9 +22,9 @@ import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import { joinSummaries, type TraceQuery, traceSearchLimits } from "#model/telemetry/trace-search.ts";
 import type { OtherTraces } from "#peer/other-traces.ts";
 import { hasRole, ownProjects, type Principal, selectProjects } from "#model/access/principal.ts";
-import { timeToMessage } from "#wire/common-codec.ts";
+import { mapModel } from "#wire/mapping.ts";
 import { callerOf, principalOf, requestOf } from "../call/call.ts";
-import type { CardinalityForecast, CardinalityReader, TraceReader } from "../ports.ts";
+import type { CardinalityReader, TraceReader } from "../ports.ts";
 import { createDiagnoseTelemetry, type DiagnoseTelemetryOptions } from "./diagnose-telemetry.ts";
 import { createLogLevelHandler, type LogLevelHandlerOptions } from "./log-level-handler.ts";
 import { readTrace } from "./machine-handler.ts";
@@ -187,34 +186,16 @@ function createCardinalityHandler({
 }: CardinalityHandlerOptions): Pick<ServiceImpl<typeof TelemetryService>, "getCardinality"> {
   return {
     getCardinality(request) {
-      const { metrics, series, samples, vms, forecast } = cardinality.read({
+      const report = cardinality.read({
         additionalVms: request.additionalVms || DEFAULT_ADDITIONAL_VMS,
         additionalAttributeValues: request.additionalAttributeValues || DEFAULT_ADDITIONAL_ATTRIBUTE_VALUES,
       });
-      return {
-        metrics: metrics.map((metric) => ({
-          ...metric,
-          overflows: BigInt(metric.overflows),
-          attributes: [...metric.attributes],
-          forecast: forecastToMessage(metric.forecast),
-        })),
-        series: BigInt(series),
-        samples: BigInt(samples),
-        vms,
-        forecast: forecastToMessage(forecast),
-      };
+      return cardinalityToMessage(report);
     },
   };
 }
 
-function forecastToMessage(forecast: CardinalityForecast) {
-  const { seriesWithAdditionalVms, seriesWithAdditionalAttribute, vmsUntilLimit } = forecast;
-  return {
-    seriesWithAdditionalVms: BigInt(seriesWithAdditionalVms),
-    seriesWithAdditionalAttribute: BigInt(seriesWithAdditionalAttribute),
-    ...(vmsUntilLimit === undefined ? {} : { vmsUntilLimit: BigInt(vmsUntilLimit) }),
-  };
-}
+const cardinalityToMessage = mapModel<ReturnType<CardinalityReader["read"]>>().oneWayTo(GetCardinalityResponseSchema);
 
 // --- TelemetryService: trace rules. `control/` makes all decisions.
 
@@ -250,14 +231,4 @@ function createTraceRulesHandler({ traceRules }: TraceRulesHandlerOptions): Trac
   };
 }
 
-function ruleToMessage(rule: TraceRule): TraceRuleMessage {
-  return create(TraceRuleSchema, {
-    ruleId: rule.id,
-    vmId: rule.vmId,
-    project: rule.project,
-    vmName: rule.vmName,
-    createTime: timeToMessage(rule.createTimeMs),
-    expireTime: timeToMessage(rule.expireTimeMs),
-    traceId: rule.traceId ?? "",
-  });
-}
+const ruleToMessage = mapModel<TraceRule>().oneWayTo(TraceRuleSchema, { ruleId: { property: "id" } });

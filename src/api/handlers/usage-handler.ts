@@ -40,6 +40,7 @@ import { findVm } from "#store/cache/find.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { durationToMessage, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { translateRpcErrors } from "#wire/rpc-error.ts";
+import { mapModel } from "#wire/mapping.ts";
 import { principalOf } from "../call/call.ts";
 import type { NodeClients } from "../ports.ts";
 
@@ -273,7 +274,4 @@ function parseHistoryMs({ history }: HistoryRequest): number {
   throw invalid("history", "nodes do not keep figures for this long", "Ask for at most 6 hours.");
 }
 
-function pointToMessage({ timeMs, ...figures }: UsagePoint): UsageMessage {
-  const known = Object.entries(figures).filter(([, value]) => value !== undefined);
-  return create(UsageSchema, { ...Object.fromEntries(known), time: timeToMessage(timeMs) });
-}
+const pointToMessage = mapModel<UsagePoint>().oneWayTo(UsageSchema);
