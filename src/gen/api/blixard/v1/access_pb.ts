@@ -64,7 +64,7 @@ export type Token = Message<"blixard.v1.Token"> & {
   projects: string[];
 
   /**
-   * As in User.
+   * This has the same meaning as in User.
    *
    * @generated from field: repeated string rights = 8;
    */
@@ -95,7 +95,8 @@ export type User = Message<"blixard.v1.User"> & {
   name: string;
 
   /**
-   * In the whole cluster: VIEWER, OPERATOR or ADMIN. Unspecified: the user has roles only in projects.
+   * This role applies in the whole cluster: VIEWER, OPERATOR or ADMIN. Unspecified: the user has roles only in
+   * projects.
    *
    * @generated from field: blixard.v1.CallerRole role = 2;
    */
@@ -128,7 +129,7 @@ export type User = Message<"blixard.v1.User"> & {
   projects: { [key: string]: CallerRole };
 
   /**
-   * As in `Grants`.
+   * This has the same meaning as in `Grants`.
    *
    * @generated from field: repeated string rights = 7;
    */
@@ -305,14 +306,14 @@ export type CreateUserRequest = Message<"blixard.v1.CreateUserRequest"> & {
   role: CallerRole;
 
   /**
-   * Of the token; see CreateTokenRequest.
+   * The user's token is valid for this long; see CreateTokenRequest.
    *
    * @generated from field: google.protobuf.Duration token_lifetime = 3;
    */
   tokenLifetime?: Duration | undefined;
 
   /**
-   * As in CreateTokenRequest.
+   * This has the same meaning as in CreateTokenRequest.
    *
    * @generated from field: string operation_id = 4;
    */
@@ -491,7 +492,8 @@ export const LoginRequestSchema: GenMessage<LoginRequest> = /*@__PURE__*/
  */
 export type RenewLoginRequest = Message<"blixard.v1.RenewLoginRequest"> & {
   /**
-   * As in LoginRequest. Empty: the new certificate is for the key of the caller's present one.
+   * This has the same meaning as in LoginRequest. Empty: the new certificate is for the key of the caller's present
+   * one.
    *
    * @generated from field: string certificate_request = 1;
    */
@@ -510,14 +512,14 @@ export const RenewLoginRequestSchema: GenMessage<RenewLoginRequest> = /*@__PURE_
  */
 export type RenewLoginResponse = Message<"blixard.v1.RenewLoginResponse"> & {
   /**
-   * PEM: the certificate and its certificate authority.
+   * This PEM text holds the certificate and its certificate authority.
    *
    * @generated from field: string certificate = 1;
    */
   certificate: string;
 
   /**
-   * PEM: the certificate authorities to trust.
+   * This PEM text holds the certificate authorities to trust.
    *
    * @generated from field: string authorities = 2;
    */
@@ -543,7 +545,7 @@ export const RenewLoginResponseSchema: GenMessage<RenewLoginResponse> = /*@__PUR
  */
 export type MoveLoginRequest = Message<"blixard.v1.MoveLoginRequest"> & {
   /**
-   * Of the user.
+   * The login belongs to the user with this name.
    *
    * @generated from field: string name = 1;
    */
@@ -557,7 +559,7 @@ export type MoveLoginRequest = Message<"blixard.v1.MoveLoginRequest"> & {
   publicKey: string;
 
   /**
-   * By that key, over "blixard move login to " and the fingerprint of the new authority. ECDSA with SHA-256, base64url.
+   * That key signs "blixard move login to " and the fingerprint of the new authority. ECDSA with SHA-256, base64url.
    *
    * @generated from field: string signature = 3;
    */
@@ -576,7 +578,7 @@ export const MoveLoginRequestSchema: GenMessage<MoveLoginRequest> = /*@__PURE__*
  */
 export type MoveLoginResponse = Message<"blixard.v1.MoveLoginResponse"> & {
   /**
-   * PEM: the certificate and its certificate authority.
+   * This PEM text holds the certificate and its certificate authority.
    *
    * @generated from field: string certificate = 1;
    */
@@ -604,14 +606,14 @@ export const MoveLoginResponseSchema: GenMessage<MoveLoginResponse> = /*@__PURE_
  */
 export type Succession = Message<"blixard.v1.Succession"> & {
   /**
-   * PEM of the successor.
+   * This PEM text holds the successor's certificate.
    *
    * @generated from field: string certificate = 1;
    */
   certificate: string;
 
   /**
-   * By the predecessor, over "blixard successor " and the successor's fingerprint. ECDSA with SHA-256, base64url.
+   * The predecessor signs "blixard successor " and the successor's fingerprint. ECDSA with SHA-256, base64url.
    *
    * @generated from field: string signature = 2;
    */
@@ -630,14 +632,14 @@ export const SuccessionSchema: GenMessage<Succession> = /*@__PURE__*/
  */
 export type LoginResponse = Message<"blixard.v1.LoginResponse"> & {
   /**
-   * PEM: the certificate and its certificate authority.
+   * This PEM text holds the certificate and its certificate authority.
    *
    * @generated from field: string certificate = 1;
    */
   certificate: string;
 
   /**
-   * PEM: the certificate authorities to trust.
+   * This PEM text holds the certificate authorities to trust.
    *
    * @generated from field: string authorities = 2;
    */

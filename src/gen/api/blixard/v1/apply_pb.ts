@@ -40,7 +40,7 @@ export type DiffRequest = Message<"blixard.v1.DiffRequest"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * For declarations that name none. Only in the first message. Empty: the caller's default.
+   * Declarations that name no project belong to this one. Only in the first message. Empty: the caller's default.
    *
    * @generated from field: string project = 3;
    */
@@ -93,7 +93,7 @@ export type ApplyRequest = Message<"blixard.v1.ApplyRequest"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * As in DiffRequest.
+   * This has the same meaning as in DiffRequest.
    *
    * @generated from field: string project = 3;
    */
@@ -129,7 +129,8 @@ export const ApplyResponseSchema: GenMessage<ApplyResponse> = /*@__PURE__*/
  */
 export type ApplyHeader = Message<"blixard.v1.ApplyHeader"> & {
   /**
-   * Of the file without its path, or of the folder with a final "/". The history of each changed object shows it.
+   * This is the name of the file without its path, or of the folder with a final "/". The history of each changed
+   * object shows it.
    *
    * @generated from field: string name = 1;
    */
@@ -165,7 +166,7 @@ export type ApplyHeader = Message<"blixard.v1.ApplyHeader"> & {
   deferPruning: boolean;
 
   /**
-   * As in UpdateVmRequest.
+   * This has the same meaning as in UpdateVmRequest.
    *
    * @generated from field: bool replace_root_disk = 6;
    */
@@ -221,7 +222,7 @@ export type Declaration = Message<"blixard.v1.Declaration"> & {
   name: string;
 
   /**
-   * Empty: that of the request.
+   * The default is the project of the request.
    *
    * @generated from field: string project = 2;
    */
@@ -261,7 +262,7 @@ export type Declaration = Message<"blixard.v1.Declaration"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * As `ApplyHeader.name`, for one file of a folder.
+   * This names one file of a folder, in the form of `ApplyHeader.name`.
    *
    * @generated from field: string file = 7;
    */
@@ -287,7 +288,7 @@ export type VmDeclaration = Message<"blixard.v1.VmDeclaration"> & {
   spec?: VmSpec | undefined;
 
   /**
-   * Instead of `spec.image`.
+   * The VM starts from this template instead of `spec.image`.
    *
    * @generated from field: string template = 2;
    */
@@ -357,7 +358,7 @@ export const ObjectDeclarationSchema: GenMessage<ObjectDeclaration> = /*@__PURE_
  */
 export type ApplyPlan = Message<"blixard.v1.ApplyPlan"> & {
   /**
-   * In the order in which they are made. Unchanged objects are left out.
+   * The changes are listed in the order in which they are made. Unchanged objects are left out.
    *
    * @generated from field: repeated blixard.v1.PlannedChange changes = 1;
    */
@@ -433,7 +434,7 @@ export type PlannedChange = Message<"blixard.v1.PlannedChange"> & {
   declaration?: number | undefined;
 
   /**
-   * For updates.
+   * An update changes these fields.
    *
    * @generated from field: repeated blixard.v1.FieldChange fields = 6;
    */
@@ -479,7 +480,7 @@ export const PlannedChangeSchema: GenMessage<PlannedChange> = /*@__PURE__*/
  */
 export type FieldChange = Message<"blixard.v1.FieldChange"> & {
   /**
-   * As in JSON, for example "memoryBytes".
+   * The name is written as in JSON, for example "memoryBytes".
    *
    * @generated from field: string name = 1;
    */
@@ -498,7 +499,7 @@ export type FieldChange = Message<"blixard.v1.FieldChange"> & {
   secret: boolean;
 
   /**
-   * For the environment: names of the variables that differ.
+   * If the field is the environment, these variables differ.
    *
    * @generated from field: repeated string variables = 4;
    */
@@ -517,21 +518,21 @@ export const FieldChangeSchema: GenMessage<FieldChange> = /*@__PURE__*/
  */
 export type ApplyProblem = Message<"blixard.v1.ApplyProblem"> & {
   /**
-   * As in PlannedChange.
+   * This has the same meaning as in PlannedChange.
    *
    * @generated from field: optional uint32 declaration = 1;
    */
   declaration?: number | undefined;
 
   /**
-   * For example "spec.memoryBytes". Empty: the whole object.
+   * The path of the field, for example "spec.memoryBytes". Empty: the whole object.
    *
    * @generated from field: string field = 2;
    */
   field: string;
 
   /**
-   * From the table of errors.
+   * The code comes from the table of errors.
    *
    * @generated from field: string code = 3;
    */

@@ -72,7 +72,7 @@ export type Backup = Message<"blixard.v1.Backup"> & {
   policy: string;
 
   /**
-   * Of all its disks, as the guest sees them.
+   * The total size of all its disks, as the guest sees them.
    *
    * @generated from field: uint64 size_bytes = 9;
    */
@@ -215,7 +215,7 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
   doneBytes: bigint;
 
   /**
-   * 0: unknown.
+   * The total is 0 if it is unknown.
    *
    * @generated from field: uint64 total_bytes = 14;
    */
@@ -253,7 +253,7 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
   failure?: BackupFailure | undefined;
 
   /**
-   * For "restore" and "test".
+   * Only jobs of the kinds "restore" and "test" have this.
    *
    * @generated from field: blixard.v1.BackupRestore restore = 20;
    */
@@ -294,7 +294,7 @@ export const BackupFailureSchema: GenMessage<BackupFailure> = /*@__PURE__*/
  */
 export type BackupRestore = Message<"blixard.v1.BackupRestore"> & {
   /**
-   * Of the new VM.
+   * The new VM gets this name.
    *
    * @generated from field: string name = 1;
    */
@@ -306,7 +306,7 @@ export type BackupRestore = Message<"blixard.v1.BackupRestore"> & {
   stopped: boolean;
 
   /**
-   * As in RestoreBackupRequest.
+   * This has the same meaning as in RestoreBackupRequest.
    *
    * @generated from field: blixard.v1.VmNetwork network = 3;
    */
@@ -325,7 +325,7 @@ export type BackupRestore = Message<"blixard.v1.BackupRestore"> & {
   volumes: { [key: string]: string };
 
   /**
-   * Those that the caller had.
+   * The caller had these rights.
    *
    * @generated from field: repeated string rights = 6;
    */
@@ -424,7 +424,7 @@ export type ListBackupsRequest = Message<"blixard.v1.ListBackupsRequest"> & {
   allProjects: boolean;
 
   /**
-   * Empty: all targets.
+   * By default, the list covers all targets.
    *
    * @generated from field: string target = 5;
    */
@@ -467,7 +467,8 @@ export type ListBackupsResponse = Message<"blixard.v1.ListBackupsResponse"> & {
   nextPageToken: string;
 
   /**
-   * With `refresh`: why targets or single backups could not be read. Such a target is listed as it was last seen.
+   * With `refresh`, these say why targets or single backups could not be read. Such a target is listed as it was last
+   * seen.
    *
    * @generated from field: repeated string problems = 3;
    */
@@ -495,14 +496,14 @@ export type BackupReference = Message<"blixard.v1.BackupReference"> & {
   name: string;
 
   /**
-   * Empty: all targets of the project.
+   * By default, all targets of the project are searched.
    *
    * @generated from field: string target = 2;
    */
   target: string;
 
   /**
-   * With the name of a VM: its newest backup at or before this time.
+   * With the name of a VM, this selects its newest backup at or before this time.
    *
    * @generated from field: google.protobuf.Timestamp time = 3;
    */
@@ -558,7 +559,7 @@ export type RestoreBackupRequest = Message<"blixard.v1.RestoreBackupRequest"> & 
   operationId: string;
 
   /**
-   * Of the new VM. Empty: the name in the backup.
+   * The new VM gets this name. Empty: the name in the backup.
    *
    * @generated from field: string name = 4;
    */
@@ -647,7 +648,7 @@ export type DeleteBackupRequest = Message<"blixard.v1.DeleteBackupRequest"> & {
   operationId: string;
 
   /**
-   * Empty: all targets of the project.
+   * By default, all targets of the project are searched.
    *
    * @generated from field: string target = 4;
    */
@@ -666,7 +667,7 @@ export const DeleteBackupRequestSchema: GenMessage<DeleteBackupRequest> = /*@__P
  */
 export type PruneBackupsRequest = Message<"blixard.v1.PruneBackupsRequest"> & {
   /**
-   * Of the target. May be empty if the project has only one.
+   * The target with this name is pruned. May be empty if the project has only one.
    *
    * @generated from field: string name = 1;
    */
@@ -854,7 +855,7 @@ export type ExportVmResponse = Message<"blixard.v1.ExportVmResponse"> & {
     case: "disk";
   } | {
     /**
-     * At most 1 MiB.
+     * One message carries at most 1 MiB.
      *
      * @generated from field: bytes data = 2;
      */
@@ -880,7 +881,7 @@ export type ExportedDisk = Message<"blixard.v1.ExportedDisk"> & {
   name: string;
 
   /**
-   * Of the file.
+   * The exported file has this size.
    *
    * @generated from field: uint64 size_bytes = 2;
    */
@@ -988,7 +989,7 @@ export const BackupService: GenService<{
     output: typeof BackupJobSchema;
   },
   /**
-   * Also frees the space that no other backup needs. It needs the right "delete-backups".
+   * Deletes a backup, and frees the space that no other backup needs. It needs the right "delete-backups".
    *
    * @generated from rpc blixard.v1.BackupService.DeleteBackup
    */
@@ -1008,7 +1009,7 @@ export const BackupService: GenService<{
     output: typeof BackupJobSchema;
   },
   /**
-   * Oldest first. Of the jobs that have ended, the last few of each VM are kept.
+   * Lists the jobs, oldest first. Of the jobs that have ended, the last few of each VM are kept.
    *
    * @generated from rpc blixard.v1.BackupService.ListBackupJobs
    */

@@ -131,7 +131,7 @@ export type BackupPolicyStatus = Message<"blixard.v1.BackupPolicyStatus"> & {
   selectedCount: number;
 
   /**
-   * Of them, those whose last backup by this policy has failed.
+   * The last backup by this policy has failed for this many of the VMs.
    *
    * @generated from field: uint32 failed_count = 2;
    */
@@ -143,7 +143,7 @@ export type BackupPolicyStatus = Message<"blixard.v1.BackupPolicyStatus"> & {
   lastRunTime?: Timestamp | undefined;
 
   /**
-   * Absent if it selects no VM.
+   * The time is absent if the policy selects no VM.
    *
    * @generated from field: google.protobuf.Timestamp next_run_time = 4;
    */
@@ -176,7 +176,7 @@ export type CreateBackupPolicyRequest = Message<"blixard.v1.CreateBackupPolicyRe
   name: string;
 
   /**
-   * Empty: the caller's default.
+   * If this is empty, the caller's default project applies.
    *
    * @generated from field: string project = 2;
    */

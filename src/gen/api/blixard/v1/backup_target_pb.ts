@@ -72,7 +72,7 @@ export type BackupTargetSpec = Message<"blixard.v1.BackupTargetSpec"> & {
   noEncryption: boolean;
 
   /**
-   * Empty: Amazon S3.
+   * The default is Amazon S3.
    *
    * @generated from field: string s3_endpoint = 4;
    */
@@ -167,7 +167,7 @@ export type CreateBackupTargetRequest = Message<"blixard.v1.CreateBackupTargetRe
   name: string;
 
   /**
-   * Empty: the caller's default.
+   * If this is empty, the caller's default project applies.
    *
    * @generated from field: string project = 2;
    */

@@ -111,7 +111,7 @@ export const ReplaceAuthoritiesRequestSchema: GenMessage<ReplaceAuthoritiesReque
  */
 export type ReplaceAuthoritiesResponse = Message<"blixard.v1.ReplaceAuthoritiesResponse"> & {
   /**
-   * Of the store. An answer of GetAuthorities with a lower one is from before this request.
+   * This is a revision of the store. An answer of GetAuthorities with a lower one is from before this request.
    *
    * @generated from field: uint64 revision = 1;
    */
@@ -209,14 +209,14 @@ export type GetAuthoritiesResponse = Message<"blixard.v1.GetAuthoritiesResponse"
   pendingUsers: string[];
 
   /**
-   * As in GetClusterStatusResponse.
+   * This has the same meaning as in GetClusterStatusResponse.
    *
    * @generated from field: repeated string removed_servers = 11;
    */
   removedServers: string[];
 
   /**
-   * Of the store.
+   * This is a revision of the store.
    *
    * @generated from field: uint64 revision = 12;
    */
@@ -429,7 +429,7 @@ export const ControlLoopErrorSchema: GenMessage<ControlLoopError> = /*@__PURE__*
  */
 export type ClusterMember = Message<"blixard.v1.ClusterMember"> & {
   /**
-   * In hexadecimal.
+   * The ID is in hexadecimal.
    *
    * @generated from field: string member_id = 1;
    */
@@ -481,7 +481,7 @@ export type ClusterMember = Message<"blixard.v1.ClusterMember"> & {
   alarms: string[];
 
   /**
-   * Empty if unknown.
+   * The ID is empty if the node is unknown.
    *
    * @generated from field: string node_id = 11;
    */

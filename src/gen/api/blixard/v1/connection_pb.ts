@@ -27,14 +27,14 @@ export type ExplainConnectionRequest = Message<"blixard.v1.ExplainConnectionRequ
   vm: string;
 
   /**
-   * Empty: the caller's default.
+   * If this is empty, the caller's default project applies.
    *
    * @generated from field: string project = 2;
    */
   project: string;
 
   /**
-   * As the guest would write it: a short or full name, or an address.
+   * The host is given as the guest would write it: a short or full name, or an address.
    *
    * @generated from field: string host = 3;
    */
@@ -79,7 +79,7 @@ export type ExplainConnectionResponse = Message<"blixard.v1.ExplainConnectionRes
   summary: string;
 
   /**
-   * In the order of the way.
+   * The steps are in the order in which a packet passes them.
    *
    * @generated from field: repeated blixard.v1.ConnectionStep steps = 3;
    */
@@ -150,7 +150,7 @@ export type InspectNetworkRequest = Message<"blixard.v1.InspectNetworkRequest"> 
   name: string;
 
   /**
-   * Empty: the caller's default.
+   * If this is empty, the caller's default project applies.
    *
    * @generated from field: string project = 2;
    */
@@ -176,7 +176,7 @@ export type InspectNetworkResponse = Message<"blixard.v1.InspectNetworkResponse"
   nodes: NetworkOnNode[];
 
   /**
-   * Of the last minutes: first the refused ones, then by their bytes. At most 1,000.
+   * These are the flows of the last minutes: first the refused ones, then by their bytes. At most 1,000.
    *
    * @generated from field: repeated blixard.v1.Flow flows = 2;
    */
@@ -265,7 +265,7 @@ export type Flow = Message<"blixard.v1.Flow"> & {
   refused: boolean;
 
   /**
-   * From the source to the target.
+   * This many packets went from the source to the target.
    *
    * @generated from field: uint64 packets = 6;
    */

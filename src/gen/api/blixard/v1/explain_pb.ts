@@ -55,7 +55,7 @@ export type TimelineEntry = Message<"blixard.v1.TimelineEntry"> & {
   reasons: string[];
 
   /**
-   * Empty if there is no trace.
+   * The ID is empty if there is no trace.
    *
    * @generated from field: string trace_id = 6;
    */
@@ -117,7 +117,7 @@ export type ExplainVmResponse = Message<"blixard.v1.ExplainVmResponse"> & {
   summary: string;
 
   /**
-   * Oldest first. The cluster keeps the newest of each kind.
+   * The oldest entry comes first. The cluster keeps the newest of each kind.
    *
    * @generated from field: repeated blixard.v1.TimelineEntry entries = 4;
    */
@@ -163,7 +163,7 @@ export type ExplainNodeResponse = Message<"blixard.v1.ExplainNodeResponse"> & {
   summary: string;
 
   /**
-   * Oldest first. The cluster keeps the newest of each kind.
+   * The oldest entry comes first. The cluster keeps the newest of each kind.
    *
    * @generated from field: repeated blixard.v1.TimelineEntry entries = 3;
    */

@@ -41,7 +41,7 @@ export type Command = Message<"blixard.v1.Command"> & {
   user: string;
 
   /**
-   * Working directory. Default: that of a container image, or else the user's home.
+   * The command runs in this directory. Default: that of a container image, or else the user's home.
    *
    * @generated from field: string directory = 4;
    */
@@ -98,7 +98,7 @@ export type CommandExit = Message<"blixard.v1.CommandExit"> & {
   code: number;
 
   /**
-   * Such as "SIGKILL". Empty if the command has ended by itself.
+   * The name of the signal, such as "SIGKILL". Empty if the command has ended by itself.
    *
    * @generated from field: string signal = 2;
    */
@@ -127,7 +127,7 @@ export type ExecRequest = Message<"blixard.v1.ExecRequest"> & {
     case: "start";
   } | {
     /**
-     * At most 1 MiB.
+     * One message carries at most 1 MiB.
      *
      * @generated from field: bytes stdin = 2;
      */
@@ -158,7 +158,7 @@ export type ExecRequest = Message<"blixard.v1.ExecRequest"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * Only in the first message. See MethodScope.
+   * The project is read only from the first message. See MethodScope.
    *
    * @generated from field: string project = 15;
    */
@@ -184,7 +184,7 @@ export type ExecStart = Message<"blixard.v1.ExecStart"> & {
   vm: string;
 
   /**
-   * With a terminal and without arguments: the user's shell.
+   * With a terminal and without arguments, the user's shell runs.
    *
    * @generated from field: blixard.v1.Command command = 2;
    */
@@ -253,7 +253,7 @@ export const ExecResponseSchema: GenMessage<ExecResponse> = /*@__PURE__*/
  */
 export type ExecStarted = Message<"blixard.v1.ExecStarted"> & {
   /**
-   * For SignalCommand.
+   * SignalCommand takes this ID.
    *
    * @generated from field: string command_id = 1;
    */
@@ -279,14 +279,14 @@ export type SignalCommandRequest = Message<"blixard.v1.SignalCommandRequest"> & 
   vm: string;
 
   /**
-   * From ExecStarted.
+   * The ID comes from ExecStarted.
    *
    * @generated from field: string command_id = 2;
    */
   commandId: string;
 
   /**
-   * Such as "SIGINT".
+   * The name of the signal, such as "SIGINT".
    *
    * @generated from field: string signal = 3;
    */
@@ -337,7 +337,7 @@ export type RunCommandRequest = Message<"blixard.v1.RunCommandRequest"> & {
   command?: Command | undefined;
 
   /**
-   * At most 1 MiB.
+   * One message carries at most 1 MiB.
    *
    * @generated from field: bytes stdin = 3;
    */
@@ -413,14 +413,15 @@ export type FileEntry = Message<"blixard.v1.FileEntry"> & {
   kind: FileKind;
 
   /**
-   * Permission bits. Default: those of the file that is replaced, or else 0644; for a directory 0755.
+   * The mode holds the permission bits. Default: those of the file that is replaced, or else 0644; for a directory
+   * 0755.
    *
    * @generated from field: optional uint32 mode = 3;
    */
   mode?: number | undefined;
 
   /**
-   * Only for a link.
+   * Only a link has a target.
    *
    * @generated from field: string target = 4;
    */
@@ -468,7 +469,7 @@ export type ReadFilesRequest = Message<"blixard.v1.ReadFilesRequest"> & {
   path: string;
 
   /**
-   * As for a command.
+   * The user is chosen as for a command.
    *
    * @generated from field: string user = 3;
    */
@@ -550,7 +551,7 @@ export type FileFailure = Message<"blixard.v1.FileFailure"> & {
   path: string;
 
   /**
-   * Such as "permission denied".
+   * The reason for the failure, such as "permission denied".
    *
    * @generated from field: string message = 2;
    */
@@ -604,7 +605,7 @@ export type WriteFilesRequest = Message<"blixard.v1.WriteFilesRequest"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * Only in the first message. See MethodScope.
+   * The project is read only from the first message. See MethodScope.
    *
    * @generated from field: string project = 15;
    */
@@ -637,7 +638,7 @@ export type WriteFilesStart = Message<"blixard.v1.WriteFilesStart"> & {
   path: string;
 
   /**
-   * As for a command. This user owns what is written.
+   * The user is chosen as for a command. This user owns what is written.
    *
    * @generated from field: string user = 3;
    */
@@ -742,7 +743,7 @@ export const GuestService: GenService<{
     output: typeof SignalCommandResponseSchema;
   },
   /**
-   * Like Exec, with one request and one response. The call takes at most one hour.
+   * Works like Exec, with one request and one response. The call takes at most one hour.
    *
    * @generated from rpc blixard.v1.GuestService.RunCommand
    */

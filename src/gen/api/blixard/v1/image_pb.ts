@@ -37,7 +37,7 @@ export type ImportImageRequest = Message<"blixard.v1.ImportImageRequest"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * Only in the first message. See MethodScope.
+   * The project is read only from the first message. See MethodScope.
    *
    * @generated from field: string project = 15;
    */
@@ -92,7 +92,7 @@ export type ImportImageHeader = Message<"blixard.v1.ImportImageHeader"> & {
   source?: ImageSource | undefined;
 
   /**
-   * As in Metadata.
+   * This has the same meaning as in Metadata.
    *
    * @generated from field: string applied_from = 7;
    */
@@ -196,7 +196,7 @@ export type ImportImageFile = Message<"blixard.v1.ImportImageFile"> & {
   sha512: string;
 
   /**
-   * Disks only. Default: UEFI when nothing else can start the disk.
+   * Only disks have a firmware. Default: UEFI when nothing else can start the disk.
    *
    * @generated from field: blixard.v1.DiskFirmware firmware = 5;
    */
@@ -297,7 +297,7 @@ export type Image = Message<"blixard.v1.Image"> & {
   shared: boolean;
 
   /**
-   * Absent for the demo image, and if the importer did not say it.
+   * The source is absent for the demo image, and if the importer did not say it.
    *
    * @generated from field: blixard.v1.ImageSource source = 16;
    */
@@ -350,7 +350,7 @@ export type ImageFile = Message<"blixard.v1.ImageFile"> & {
   virtualSizeBytes: bigint;
 
   /**
-   * Disks only.
+   * Only disks have a firmware.
    *
    * @generated from field: blixard.v1.DiskFirmware firmware = 7;
    */
@@ -481,7 +481,7 @@ export const ListCatalogImagesRequestSchema: GenMessage<ListCatalogImagesRequest
  */
 export type ListCatalogImagesResponse = Message<"blixard.v1.ListCatalogImagesResponse"> & {
   /**
-   * At most 500.
+   * The list has at most 500 images.
    *
    * @generated from field: repeated blixard.v1.CatalogImage images = 1;
    */
@@ -505,7 +505,7 @@ export type CatalogImage = Message<"blixard.v1.CatalogImage"> & {
   name: string;
 
   /**
-   * For people, e.g. "Debian 13 (trixie)".
+   * People see this title, e.g. "Debian 13 (trixie)".
    *
    * @generated from field: string title = 2;
    */

@@ -85,21 +85,21 @@ export const MethodRulesSchema: GenMessage<MethodRules> = /*@__PURE__*/
  */
 export type Grants = Message<"blixard.v1.Grants"> & {
   /**
-   * In the whole cluster, and so in every project. Unspecified: none.
+   * This role applies in the whole cluster, and so in every project. Unspecified: none.
    *
    * @generated from field: blixard.v1.CallerRole role = 1;
    */
   role: CallerRole;
 
   /**
-   * In single projects, by their names.
+   * These roles apply in single projects, by their names.
    *
    * @generated from field: map<string, blixard.v1.CallerRole> projects = 2;
    */
   projects: { [key: string]: CallerRole };
 
   /**
-   * Such as "host-ports". docs/how-to/projects.md has the table of rights.
+   * The names of the rights, such as "host-ports". docs/how-to/projects.md has the table of rights.
    *
    * @generated from field: repeated string rights = 3;
    */
@@ -130,21 +130,22 @@ export const MethodScope = {
   UNSPECIFIED: 0,
 
   /**
-   * In the whole cluster, although the request names a project.
+   * The caller needs the role in the whole cluster, although the request names a project.
    *
    * @generated from enum value: METHOD_SCOPE_CLUSTER = 1;
    */
   CLUSTER: 1,
 
   /**
-   * In at least one project. The method itself shows and changes only what the caller's roles allow.
+   * The caller needs the role in at least one project. The method itself shows and changes only what the caller's roles
+   * allow.
    *
    * @generated from enum value: METHOD_SCOPE_ANY_PROJECT = 2;
    */
   ANY_PROJECT: 2,
 
   /**
-   * In the whole cluster. The right "nodes" replaces the role.
+   * The caller needs the role in the whole cluster. The right "nodes" replaces the role.
    *
    * @generated from enum value: METHOD_SCOPE_NODES = 3;
    */
@@ -183,7 +184,7 @@ export const CallerRole = {
   PUBLIC: 1,
 
   /**
-   * May read.
+   * A viewer may read.
    *
    * @generated from enum value: CALLER_ROLE_VIEWER = 2;
    */
@@ -204,14 +205,14 @@ export const CallerRole = {
   ADMIN: 4,
 
   /**
-   * Only nodes of the cluster.
+   * Only nodes of the cluster have this role.
    *
    * @generated from enum value: CALLER_ROLE_NODE = 5;
    */
   NODE: 5,
 
   /**
-   * Only nodes that are servers.
+   * Only nodes that are servers have this role.
    *
    * @generated from enum value: CALLER_ROLE_SERVER = 6;
    */

@@ -54,7 +54,7 @@ export const NetworkSchema: GenMessage<Network> = /*@__PURE__*/
  */
 export type NetworkSpec = Message<"blixard.v1.NetworkSpec"> & {
   /**
-   * For example "10.9.0.0/16". Empty: the server chooses one.
+   * The range of the network's addresses, for example "10.9.0.0/16". Empty: the server chooses one.
    *
    * @generated from field: string range = 1;
    */
@@ -169,7 +169,7 @@ export type CreateNetworkRequest = Message<"blixard.v1.CreateNetworkRequest"> & 
   name: string;
 
   /**
-   * Empty: the caller's default.
+   * If this is empty, the caller's default project applies.
    *
    * @generated from field: string project = 2;
    */

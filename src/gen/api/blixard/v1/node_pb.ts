@@ -158,7 +158,7 @@ export type Node = Message<"blixard.v1.Node"> & {
   lacksKvm: boolean;
 
   /**
-   * Only in the reply to GetNode. Absent if the node has not reported it.
+   * Only the reply to GetNode has the processor. Absent if the node has not reported it.
    *
    * @generated from field: blixard.v1.Processor processor = 23;
    */
@@ -193,7 +193,7 @@ export const NodeSchema: GenMessage<Node> = /*@__PURE__*/
  */
 export type Processor = Message<"blixard.v1.Processor"> & {
   /**
-   * For example "AuthenticAMD".
+   * The ID of the vendor, for example "AuthenticAMD".
    *
    * @generated from field: string vendor = 1;
    */
@@ -226,7 +226,7 @@ export const ProcessorSchema: GenMessage<Processor> = /*@__PURE__*/
  */
 export type ProcessorModel = Message<"blixard.v1.ProcessorModel"> & {
   /**
-   * With its version, for example "EPYC-v2".
+   * The name includes the version, for example "EPYC-v2".
    *
    * @generated from field: string name = 1;
    */
@@ -387,7 +387,7 @@ export const GetNodeResponseSchema: GenMessage<GetNodeResponse> = /*@__PURE__*/
  */
 export type FailingTask = Message<"blixard.v1.FailingTask"> & {
   /**
-   * For example "vm_supervisor".
+   * The name of the task, for example "vm_supervisor".
    *
    * @generated from field: string name = 1;
    */
@@ -401,7 +401,7 @@ export type FailingTask = Message<"blixard.v1.FailingTask"> & {
   subject: string;
 
   /**
-   * Empty unless it works on a VM.
+   * The ID is empty unless the task works on a VM.
    *
    * @generated from field: string vm_id = 3;
    */
@@ -415,7 +415,7 @@ export type FailingTask = Message<"blixard.v1.FailingTask"> & {
   failures: number;
 
   /**
-   * For example "NODE_UNREACHABLE".
+   * The code of the last error, for example "NODE_UNREACHABLE".
    *
    * @generated from field: string error_code = 5;
    */
@@ -654,7 +654,7 @@ export type SwitchOff = Message<"blixard.v1.SwitchOff"> & {
   safe: boolean;
 
   /**
-   * Why not. Those that need an operator come first. At most 50.
+   * These say why it is not safe. Those that need an operator come first. At most 50.
    *
    * @generated from field: repeated blixard.v1.SwitchOffObstacle obstacles = 2;
    */
@@ -788,14 +788,14 @@ export const DiagnoseNodeRequestSchema: GenMessage<DiagnoseNodeRequest> = /*@__P
  */
 export type DiagnoseNodeResponse = Message<"blixard.v1.DiagnoseNodeResponse"> & {
   /**
-   * Those of `node doctor`.
+   * These are the checks of `node doctor`.
    *
    * @generated from field: repeated blixard.v1.TelemetryCheck host_checks = 1;
    */
   hostChecks: TelemetryCheck[];
 
   /**
-   * Those of `telemetry doctor`.
+   * These are the checks of `telemetry doctor`.
    *
    * @generated from field: repeated blixard.v1.TelemetryCheck telemetry_checks = 2;
    */
@@ -949,7 +949,7 @@ export const NodeService: GenService<{
     output: typeof CordonNodeResponseSchema;
   },
   /**
-   * Also ends a drain.
+   * Lets the node take VMs again, and ends a drain.
    *
    * @generated from rpc blixard.v1.NodeService.UncordonNode
    */

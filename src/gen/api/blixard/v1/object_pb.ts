@@ -31,7 +31,7 @@ export const file_blixard_v1_object: GenFile = /*@__PURE__*/
  */
 export type Metadata = Message<"blixard.v1.Metadata"> & {
   /**
-   * A UUID. An object that is deleted and created again has another one.
+   * The ID is a UUID. An object that is deleted and created again has another one.
    *
    * @generated from field: string id = 1;
    */
@@ -50,7 +50,7 @@ export type Metadata = Message<"blixard.v1.Metadata"> & {
   project: string;
 
   /**
-   * At most 64; keys of at most 63 characters, values of at most 253.
+   * There are at most 64 labels, with keys of at most 63 characters and values of at most 253.
    *
    * @generated from field: map<string, string> labels = 4;
    */
@@ -133,7 +133,7 @@ export const ChangeSchema: GenMessage<Change> = /*@__PURE__*/
  */
 export type ObjectReference = Message<"blixard.v1.ObjectReference"> & {
   /**
-   * For example "project" or "vm".
+   * The kind of the object, for example "project" or "vm".
    *
    * @generated from field: string kind = 1;
    */
@@ -174,7 +174,7 @@ export type GetObjectRequest = Message<"blixard.v1.GetObjectRequest"> & {
   name: string;
 
   /**
-   * Empty: the caller's default.
+   * If this is empty, the caller's default project applies.
    *
    * @generated from field: string project = 2;
    */
@@ -205,7 +205,7 @@ export type ListObjectsRequest = Message<"blixard.v1.ListObjectsRequest"> & {
   pageToken: string;
 
   /**
-   * Empty: the caller's default.
+   * If this is empty, the caller's default project applies.
    *
    * @generated from field: string project = 3;
    */
@@ -238,7 +238,7 @@ export const ListObjectsRequestSchema: GenMessage<ListObjectsRequest> = /*@__PUR
  */
 export type WatchObjectsRequest = Message<"blixard.v1.WatchObjectsRequest"> & {
   /**
-   * Empty: the caller's default.
+   * If this is empty, the caller's default project applies.
    *
    * @generated from field: string project = 1;
    */
@@ -278,7 +278,7 @@ export type DeleteObjectRequest = Message<"blixard.v1.DeleteObjectRequest"> & {
   name: string;
 
   /**
-   * Empty: the caller's default.
+   * If this is empty, the caller's default project applies.
    *
    * @generated from field: string project = 2;
    */

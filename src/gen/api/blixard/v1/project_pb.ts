@@ -154,7 +154,7 @@ export type ProjectSpec = Message<"blixard.v1.ProjectSpec"> & {
   otlpHeaders: string[];
 
   /**
-   * Absent: as much as `max_disk_bytes`.
+   * The default is `max_disk_bytes`.
    *
    * @generated from field: optional uint64 max_kept_bytes = 8;
    */
@@ -166,14 +166,14 @@ export type ProjectSpec = Message<"blixard.v1.ProjectSpec"> & {
   maxBackupBytes?: bigint | undefined;
 
   /**
-   * Absent: 1,000.
+   * The default is 1,000.
    *
    * @generated from field: optional uint32 max_objects = 10;
    */
   maxObjects?: number | undefined;
 
   /**
-   * Absent: 256 MiB.
+   * The default is 256 MiB.
    *
    * @generated from field: optional uint64 max_record_bytes = 11;
    */

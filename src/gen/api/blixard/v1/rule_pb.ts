@@ -143,7 +143,7 @@ export type CreateRuleRequest = Message<"blixard.v1.CreateRuleRequest"> & {
   name: string;
 
   /**
-   * Empty: the caller's default.
+   * If this is empty, the caller's default project applies.
    *
    * @generated from field: string project = 2;
    */

@@ -125,7 +125,7 @@ export type ServiceAssigned = Message<"blixard.v1.ServiceAssigned"> & {
   networkId: string;
 
   /**
-   * In the network's range.
+   * The address is in the network's range.
    *
    * @generated from field: string address = 2;
    */
@@ -216,7 +216,7 @@ export type CreateServiceRequest = Message<"blixard.v1.CreateServiceRequest"> & 
   name: string;
 
   /**
-   * Empty: the caller's default.
+   * If this is empty, the caller's default project applies.
    *
    * @generated from field: string project = 2;
    */

@@ -41,7 +41,7 @@ export type GetTraceRequest = Message<"blixard.v1.GetTraceRequest"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * With `vm`: "create" (default), "latest", "move" (the last move to another node), or an operation ID.
+   * With `vm`, this is "create" (default), "latest", "move" (the last move to another node), or an operation ID.
    *
    * @generated from field: string operation = 3;
    */
@@ -72,7 +72,8 @@ export type GetTraceResponse = Message<"blixard.v1.GetTraceResponse"> & {
   traceId: string;
 
   /**
-   * Sorted by start time. Also those of applications, and of their traces that began during this boot or command.
+   * The spans are sorted by start time. Also those of applications, and of their traces that began during this boot or
+   * command.
    *
    * @generated from field: repeated blixard.v1.Span spans = 2;
    */
@@ -176,7 +177,7 @@ export const SearchTracesRequestSchema: GenMessage<SearchTracesRequest> = /*@__P
  */
 export type SearchTracesResponse = Message<"blixard.v1.SearchTracesResponse"> & {
   /**
-   * Newest first.
+   * The newest trace comes first.
    *
    * @generated from field: repeated blixard.v1.TraceSummary traces = 1;
    */
@@ -436,7 +437,7 @@ export const SpanLinkSchema: GenMessage<SpanLink> = /*@__PURE__*/
  */
 export type RecordSpansRequest = Message<"blixard.v1.RecordSpansRequest"> & {
   /**
-   * At most 256.
+   * A request has at most 256 spans.
    *
    * @generated from field: repeated blixard.v1.Span spans = 1;
    */
@@ -505,7 +506,7 @@ export const GetCardinalityRequestSchema: GenMessage<GetCardinalityRequest> = /*
  */
 export type GetCardinalityResponse = Message<"blixard.v1.GetCardinalityResponse"> & {
   /**
-   * Sorted by number of series, highest first.
+   * The metrics are sorted by number of series, highest first.
    *
    * @generated from field: repeated blixard.v1.MetricCardinality metrics = 1;
    */
@@ -967,7 +968,7 @@ export const ListTraceRulesRequestSchema: GenMessage<ListTraceRulesRequest> = /*
  */
 export type ListTraceRulesResponse = Message<"blixard.v1.ListTraceRulesResponse"> & {
   /**
-   * Sorted by end time, earliest first.
+   * The rules are sorted by end time, earliest first.
    *
    * @generated from field: repeated blixard.v1.TraceRule rules = 1;
    */

@@ -77,7 +77,7 @@ export type Template = Message<"blixard.v1.Template"> & {
   fromImage: boolean;
 
   /**
-   * As in Image.
+   * This has the same meaning as in Image.
    *
    * @generated from field: string project = 14;
    */
@@ -145,7 +145,7 @@ export type SavedMachine = Message<"blixard.v1.SavedMachine"> & {
   baggage: boolean;
 
   /**
-   * Empty for the default processor of emulated guests, which every node can run.
+   * The vendor is empty for the default processor of emulated guests, which every node can run.
    *
    * @generated from field: string cpu_vendor = 7;
    */
@@ -254,7 +254,7 @@ export type CreateTemplateRequest = Message<"blixard.v1.CreateTemplateRequest"> 
   project: string;
 
   /**
-   * As in Metadata.
+   * This has the same meaning as in Metadata.
    *
    * @generated from field: string applied_from = 16;
    */

@@ -44,7 +44,7 @@ export type Usage = Message<"blixard.v1.Usage"> & {
   cpuWait?: number | undefined;
 
   /**
-   * In CPUs: time in which its CPU limit held it back.
+   * The time in which the CPU limit held the guest back, in CPUs.
    *
    * @generated from field: optional double cpu_throttled = 4;
    */
@@ -58,7 +58,7 @@ export type Usage = Message<"blixard.v1.Usage"> & {
   memoryBytes?: number | undefined;
 
   /**
-   * As the guest reports it, without caches.
+   * The guest reports that it uses this much memory, without caches.
    *
    * @generated from field: optional double guest_memory_bytes = 6;
    */
@@ -94,7 +94,7 @@ export type Usage = Message<"blixard.v1.Usage"> & {
   diskLatencySeconds?: number | undefined;
 
   /**
-   * As the guest sees the direction.
+   * The directions are those that the guest sees.
    *
    * @generated from field: optional double network_receive_bytes_per_second = 12;
    */
@@ -114,7 +114,7 @@ export const UsageSchema: GenMessage<Usage> = /*@__PURE__*/
   messageDesc(file_blixard_v1_usage, 0);
 
 /**
- * Oldest first, with one point for each step. Points without figures are gaps.
+ * A history has one point for each step, oldest first. Points without figures are gaps.
  *
  * @generated from message blixard.v1.UsageHistory
  */
@@ -176,7 +176,7 @@ export type VmUsage = Message<"blixard.v1.VmUsage"> & {
   memoryLimitBytes: number;
 
   /**
-   * Of the last interval.
+   * The figures cover the last interval.
    *
    * @generated from field: blixard.v1.Usage usage = 7;
    */
@@ -191,7 +191,7 @@ export const VmUsageSchema: GenMessage<VmUsage> = /*@__PURE__*/
   messageDesc(file_blixard_v1_usage, 2);
 
 /**
- * As the guest reports it.
+ * The guest reports these figures.
  *
  * @generated from message blixard.v1.FileSystemUsage
  */
@@ -246,7 +246,7 @@ export type NodeUsage = Message<"blixard.v1.NodeUsage"> & {
   runningVms: number;
 
   /**
-   * Of the last interval.
+   * The figures cover the last interval.
    *
    * @generated from field: blixard.v1.Usage usage = 5;
    */
@@ -310,7 +310,7 @@ export type GetVmUsageResponse = Message<"blixard.v1.GetVmUsageResponse"> & {
   fileSystems: FileSystemUsage[];
 
   /**
-   * Also from nodes that the VM has left.
+   * The history includes nodes that the VM has left.
    *
    * @generated from field: blixard.v1.UsageHistory history = 3;
    */
@@ -341,14 +341,14 @@ export type ListVmUsageRequest = Message<"blixard.v1.ListVmUsageRequest"> & {
   limit: number;
 
   /**
-   * Only the VMs on this node.
+   * Lists only the VMs on this node.
    *
    * @generated from field: string node_id = 3;
    */
   nodeId: string;
 
   /**
-   * Only these VMs. At most 1,000.
+   * Lists only these VMs. At most 1,000.
    *
    * @generated from field: repeated string vm_ids = 4;
    */
@@ -381,7 +381,7 @@ export const ListVmUsageRequestSchema: GenMessage<ListVmUsageRequest> = /*@__PUR
  */
 export type ListVmUsageResponse = Message<"blixard.v1.ListVmUsageResponse"> & {
   /**
-   * Highest first.
+   * The VM with the highest usage comes first.
    *
    * @generated from field: repeated blixard.v1.VmUsage vms = 1;
    */
@@ -484,7 +484,7 @@ export const ListNodeUsageRequestSchema: GenMessage<ListNodeUsageRequest> = /*@_
  */
 export type ListNodeUsageResponse = Message<"blixard.v1.ListNodeUsageResponse"> & {
   /**
-   * Highest first.
+   * The node with the highest usage comes first.
    *
    * @generated from field: repeated blixard.v1.NodeUsage nodes = 1;
    */
@@ -517,7 +517,7 @@ export const ListNodeUsageResponseSchema: GenMessage<ListNodeUsageResponse> = /*
  */
 export const UsageOrder = {
   /**
-   * By CPU.
+   * Sorts by CPU.
    *
    * @generated from enum value: USAGE_ORDER_UNSPECIFIED = 0;
    */

@@ -59,7 +59,7 @@ export type VmSpec = Message<"blixard.v1.VmSpec"> & {
   network?: VmNetwork | undefined;
 
   /**
-   * At most 8, in addition to the image's own disk.
+   * A VM has at most 8 disks in addition to the image's own.
    *
    * @generated from field: repeated blixard.v1.Disk disks = 6;
    */
@@ -78,7 +78,7 @@ export type VmSpec = Message<"blixard.v1.VmSpec"> & {
   acceptDiskLoss: boolean;
 
   /**
-   * At most 64; keys of at most 63 characters, values of at most 253.
+   * There are at most 64 labels, with keys of at most 63 characters and values of at most 253.
    *
    * @generated from field: map<string, string> labels = 9;
    */
@@ -128,7 +128,7 @@ export type VmSpec = Message<"blixard.v1.VmSpec"> & {
   rootDisk: RootDisk;
 
   /**
-   * Default: spread.
+   * The default is to spread VMs.
    *
    * @generated from field: blixard.v1.PlacementStrategy placement = 16;
    */
@@ -295,7 +295,7 @@ export type VmSpec = Message<"blixard.v1.VmSpec"> & {
   protect?: boolean | undefined;
 
   /**
-   * Default: on.
+   * Telemetry is on by default.
    *
    * @generated from field: blixard.v1.GuestTelemetry guest_telemetry = 47;
    */
@@ -407,7 +407,7 @@ export const UserNetworkSchema: GenMessage<UserNetwork> = /*@__PURE__*/
  */
 export type PublishedPort = Message<"blixard.v1.PublishedPort"> & {
   /**
-   * Default 127.0.0.1.
+   * The default is 127.0.0.1.
    *
    * @generated from field: string host_address = 1;
    */
@@ -528,7 +528,7 @@ export type Disk = Message<"blixard.v1.Disk"> & {
   path: string;
 
   /**
-   * Set by the server for the disks that `volumes` names. Requests may contain such disks, which are ignored.
+   * This is set by the server for the disks that `volumes` names. Requests may contain such disks, which are ignored.
    *
    * @generated from field: blixard.v1.DiskVolume volume = 6;
    */
@@ -702,14 +702,14 @@ export type Vm = Message<"blixard.v1.Vm"> & {
   lastMove?: VmMove | undefined;
 
   /**
-   * Present while the guest moves to another node, and after that has failed.
+   * The migration is present while the guest moves to another node, and after that has failed.
    *
    * @generated from field: blixard.v1.VmMigration migration = 12;
    */
   migration?: VmMigration | undefined;
 
   /**
-   * Only for VMs with two disk copies.
+   * Only VMs with two disk copies have this.
    *
    * @generated from field: blixard.v1.VmDiskCopy disk_copy = 13;
    */
@@ -817,14 +817,14 @@ export type BackupCheck = Message<"blixard.v1.BackupCheck"> & {
   time?: Timestamp | undefined;
 
   /**
-   * Empty: the backup has passed.
+   * This is empty if the backup has passed.
    *
    * @generated from field: string failure = 2;
    */
   failure: string;
 
   /**
-   * For a test of a restore: from the start of the guest until it was ready.
+   * In a test of a restore, the guest took this long from its start until it was ready.
    *
    * @generated from field: google.protobuf.Duration ready_after = 3;
    */
@@ -1021,7 +1021,7 @@ export type DiskScrub = Message<"blixard.v1.DiskScrub"> & {
   time?: Timestamp | undefined;
 
   /**
-   * Empty: both copies are equal.
+   * The list is empty if both copies are equal.
    *
    * @generated from field: repeated blixard.v1.DiskDifference differences = 2;
    */
@@ -1047,7 +1047,7 @@ export type DiskDifference = Message<"blixard.v1.DiskDifference"> & {
   disk: string;
 
   /**
-   * In whole blocks of 4 KiB.
+   * The difference is counted in whole blocks of 4 KiB.
    *
    * @generated from field: uint64 bytes = 2;
    */
@@ -1266,7 +1266,7 @@ export type VmStatus = Message<"blixard.v1.VmStatus"> & {
   publishedPorts: PublishedPort[];
 
   /**
-   * For pending VMs: why each considered node was rejected.
+   * For a pending VM, these say why each considered node was rejected.
    *
    * @generated from field: repeated blixard.v1.PlacementRefusal refusals = 13;
    */
@@ -1278,7 +1278,7 @@ export type VmStatus = Message<"blixard.v1.VmStatus"> & {
   lastExit?: VmExit | undefined;
 
   /**
-   * For VMs that wait for a restart: time of the next attempt.
+   * A VM that waits for a restart makes its next attempt at this time.
    *
    * @generated from field: google.protobuf.Timestamp next_restart_time = 15;
    */
@@ -1313,7 +1313,7 @@ export type VmStatus = Message<"blixard.v1.VmStatus"> & {
   snapshots: string[];
 
   /**
-   * Absent while no guest runs.
+   * The machine is absent while no guest runs.
    *
    * @generated from field: blixard.v1.GuestMachine machine = 20;
    */
@@ -1375,7 +1375,7 @@ export type VmCheck = Message<"blixard.v1.VmCheck"> & {
   message: string;
 
   /**
-   * Since when it passes or fails.
+   * The check has passed or failed since this time.
    *
    * @generated from field: google.protobuf.Timestamp time = 5;
    */
@@ -1675,7 +1675,7 @@ export type VmFilter = Message<"blixard.v1.VmFilter"> & {
   states: VmState[];
 
   /**
-   * Absent: VMs on any node, or on none. An empty ID and an unknown node are errors.
+   * If this is absent, VMs on any node or on none match. An empty ID and an unknown node are errors.
    *
    * @generated from field: optional string node_id = 3;
    */
@@ -1749,7 +1749,7 @@ export type SearchVmsRequest = Message<"blixard.v1.SearchVmsRequest"> & {
   hasSnapshots: boolean;
 
   /**
-   * Only those that SummarizeVms counts as troubles.
+   * Finds only the VMs that SummarizeVms counts as troubles.
    *
    * @generated from field: bool has_trouble = 5;
    */
@@ -1775,7 +1775,7 @@ export type SearchVmsRequest = Message<"blixard.v1.SearchVmsRequest"> & {
   pageSize: number;
 
   /**
-   * From 0. Beyond the end, it means the last page.
+   * Pages count from 0. Beyond the end, it means the last page.
    *
    * @generated from field: uint32 page = 9;
    */
@@ -1813,7 +1813,7 @@ export type SearchVmsResponse = Message<"blixard.v1.SearchVmsResponse"> & {
   vms: Vm[];
 
   /**
-   * On all pages.
+   * This many VMs match on all pages.
    *
    * @generated from field: uint32 match_count = 2;
    */
@@ -1947,7 +1947,7 @@ export type WatchVmsRequest = Message<"blixard.v1.WatchVmsRequest"> & {
   filter?: VmFilter | undefined;
 
   /**
-   * Only this VM, by name or ID.
+   * Watches only this VM, by name or ID.
    *
    * @generated from field: optional string vm = 2;
    */
@@ -2401,8 +2401,8 @@ export type ScrubVmRequest = Message<"blixard.v1.ScrubVmRequest"> & {
   vm: string;
 
   /**
-   * Instead of comparing: make a copy that differs equal to the disks on which the guest runs. What it contains until then
-   * is kept as older disks, which only a user deletes.
+   * Instead of comparing, makes a copy that differs equal to the disks on which the guest runs. What it contains until
+   * then is kept as older disks, which only a user deletes.
    *
    * @generated from field: bool repair = 2;
    */
@@ -2848,7 +2848,7 @@ export type AttachVmConsoleRequest = Message<"blixard.v1.AttachVmConsoleRequest"
     case: "vm";
   } | {
     /**
-     * At most 64 KiB.
+     * One message carries at most 64 KiB.
      *
      * @generated from field: bytes input = 2;
      */
@@ -2857,7 +2857,7 @@ export type AttachVmConsoleRequest = Message<"blixard.v1.AttachVmConsoleRequest"
   } | { case: undefined; value?: undefined };
 
   /**
-   * Only in the first message. See MethodScope.
+   * The project is read only from the first message. See MethodScope.
    *
    * @generated from field: string project = 15;
    */
@@ -2903,7 +2903,7 @@ export type ConnectVmSshRequest = Message<"blixard.v1.ConnectVmSshRequest"> & {
     case: "vm";
   } | {
     /**
-     * At most 64 KiB.
+     * One message carries at most 64 KiB.
      *
      * @generated from field: bytes input = 2;
      */
@@ -2912,7 +2912,7 @@ export type ConnectVmSshRequest = Message<"blixard.v1.ConnectVmSshRequest"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * Only in the first message. See MethodScope.
+   * The project is read only from the first message. See MethodScope.
    *
    * @generated from field: string project = 15;
    */
@@ -3082,7 +3082,7 @@ export const ListVmSnapshotsRequestSchema: GenMessage<ListVmSnapshotsRequest> = 
  */
 export type ListVmSnapshotsResponse = Message<"blixard.v1.ListVmSnapshotsResponse"> & {
   /**
-   * Oldest first.
+   * The oldest snapshot comes first.
    *
    * @generated from field: repeated blixard.v1.VmSnapshot snapshots = 1;
    */
@@ -3514,14 +3514,14 @@ export const MachineType = {
   UNSPECIFIED: 0,
 
   /**
-   * Like a PC. For disks that boot by themselves, and kernels that need a BIOS.
+   * This machine is like a PC. For disks that boot by themselves, and kernels that need a BIOS.
    *
    * @generated from enum value: MACHINE_TYPE_Q35 = 1;
    */
   Q35: 1,
 
   /**
-   * Starts faster. For images with a kernel.
+   * This machine starts faster. For images with a kernel.
    *
    * @generated from enum value: MACHINE_TYPE_MICROVM = 2;
    */
@@ -3604,7 +3604,7 @@ export const ReadinessSourceSchema: GenEnum<ReadinessSource> = /*@__PURE__*/
  */
 export const VmOrder = {
   /**
-   * By project, then by name.
+   * Sorts by project, then by name.
    *
    * @generated from enum value: VM_ORDER_UNSPECIFIED = 0;
    */
@@ -3623,7 +3623,7 @@ export const VmOrder = {
   NODE: 2,
 
   /**
-   * Newest first.
+   * The newest VM comes first.
    *
    * @generated from enum value: VM_ORDER_AGE = 3;
    */
@@ -3753,7 +3753,7 @@ export const SnapshotGuestSchema: GenEnum<SnapshotGuest> = /*@__PURE__*/
   enumDesc(file_blixard_v1_vm, 11);
 
 /**
- * Virtual machines. Requests set the desired state; the status contains the observed state.
+ * Manages virtual machines. Requests set the desired state; the status contains the observed state.
  *
  * @generated from service blixard.v1.VmService
  */

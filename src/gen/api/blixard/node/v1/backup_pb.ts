@@ -26,7 +26,7 @@ export const file_blixard_node_v1_backup: GenFile = /*@__PURE__*/
  */
 export type CheckTargetRequest = Message<"blixard.node.v1.CheckTargetRequest"> & {
   /**
-   * With its secrets.
+   * The target includes its secrets.
    *
    * @generated from field: blixard.v1.BackupTargetSpec target = 1;
    */
@@ -65,14 +65,14 @@ export const CheckTargetResponseSchema: GenMessage<CheckTargetResponse> = /*@__P
  */
 export type Transfer = Message<"blixard.node.v1.Transfer"> & {
   /**
-   * Of the kind "backup", "restore" or "test".
+   * The job is of the kind "backup", "restore" or "test".
    *
    * @generated from field: blixard.v1.BackupJob job = 1;
    */
   job?: BackupJob | undefined;
 
   /**
-   * With its secrets.
+   * The target includes its secrets.
    *
    * @generated from field: blixard.v1.BackupTargetSpec target = 2;
    */
@@ -86,14 +86,14 @@ export type Transfer = Message<"blixard.node.v1.Transfer"> & {
   vmId: string;
 
   /**
-   * For a backup. The node adds the image.
+   * Only a backup has settings. The node adds the image.
    *
    * @generated from field: blixard.node.v1.BackupSettings settings = 4;
    */
   settings?: BackupSettings | undefined;
 
   /**
-   * For a backup: of the image that `settings` belong to.
+   * In a backup, `settings` belong to the image with this digest.
    *
    * @generated from field: string image_digest = 5;
    */
@@ -139,14 +139,14 @@ export type TransferReport = Message<"blixard.node.v1.TransferReport"> & {
   totalBytes: bigint;
 
   /**
-   * Only in the last report of a transfer that has succeeded.
+   * This is set only in the last report of a transfer that has succeeded.
    *
    * @generated from field: bool is_complete = 5;
    */
   isComplete: boolean;
 
   /**
-   * With it, for a backup.
+   * The last report of a backup describes the result.
    *
    * @generated from field: blixard.v1.Backup backup = 6;
    */
@@ -200,7 +200,7 @@ export type ExportDisksRequest = Message<"blixard.node.v1.ExportDisksRequest"> &
   vmId: string;
 
   /**
-   * As in blixard.v1.ExportVmRequest.
+   * This has the same meaning as in blixard.v1.ExportVmRequest.
    *
    * @generated from field: repeated string disks = 2;
    */
@@ -221,7 +221,7 @@ export const ExportDisksRequestSchema: GenMessage<ExportDisksRequest> = /*@__PUR
  */
 export type BackupSettings = Message<"blixard.node.v1.BackupSettings"> & {
   /**
-   * With its secrets.
+   * The spec includes its secrets.
    *
    * @generated from field: blixard.v1.VmSpec spec = 1;
    */
@@ -276,7 +276,7 @@ export type BackupImage = Message<"blixard.node.v1.BackupImage"> & {
   firmware: string;
 
   /**
-   * As a guest sees it.
+   * A guest sees the disk with this size.
    *
    * @generated from field: uint64 disk_bytes = 5;
    */

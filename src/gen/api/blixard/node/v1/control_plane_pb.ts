@@ -26,7 +26,7 @@ export const file_blixard_node_v1_control_plane: GenFile = /*@__PURE__*/
  */
 export type RegisterNodeRequest = Message<"blixard.node.v1.RegisterNodeRequest"> & {
   /**
-   * Fresh for every start of the node's daemon.
+   * Every start of the node's daemon has a new ID.
    *
    * @generated from field: string instance_id = 1;
    */
@@ -113,7 +113,7 @@ export type LeaseGrant = Message<"blixard.node.v1.LeaseGrant"> & {
   leaseId: string;
 
   /**
-   * Counted from when the request was sent.
+   * The lease lasts this long from when the request was sent.
    *
    * @generated from field: uint64 ttl_ms = 2;
    */
@@ -262,7 +262,7 @@ export const AssignmentSnapshotSchema: GenMessage<AssignmentSnapshot> = /*@__PUR
  */
 export type ReportStatusRequest = Message<"blixard.node.v1.ReportStatusRequest"> & {
   /**
-   * With the instance and the number of the report.
+   * The status must include its order.
    *
    * @generated from field: blixard.store.v1.VmStatusRecord status = 1;
    */
@@ -317,7 +317,7 @@ export type EndMigrationRequest = Message<"blixard.node.v1.EndMigrationRequest">
   vmId: string;
 
   /**
-   * Of the migration.
+   * The epoch identifies the migration.
    *
    * @generated from field: uint64 epoch = 2;
    */
@@ -331,7 +331,7 @@ export type EndMigrationRequest = Message<"blixard.node.v1.EndMigrationRequest">
   failure: string;
 
   /**
-   * Since when it is halted.
+   * The guest has been halted since this time.
    *
    * @generated from field: google.protobuf.Timestamp halt_time = 4;
    */
@@ -708,7 +708,7 @@ export type PortRoute = Message<"blixard.node.v1.PortRoute"> & {
   vmName: string;
 
   /**
-   * Grows with every placement of the VM.
+   * The epoch grows with every placement of the VM.
    *
    * @generated from field: uint64 epoch = 3;
    */

@@ -15,7 +15,8 @@ export const file_blixard_node_v1_guest: GenFile = /*@__PURE__*/
   fileDesc("ChtibGl4YXJkL25vZGUvdjEvZ3Vlc3QucHJvdG8SD2JsaXhhcmQubm9kZS52MTLmAgoQTm9kZUd1ZXN0U2VydmljZRJHCgRFeGVjEhcuYmxpeGFyZC52MS5FeGVjUmVxdWVzdBoYLmJsaXhhcmQudjEuRXhlY1Jlc3BvbnNlIgj6yhgECAYgASgBMAESXAoNU2lnbmFsQ29tbWFuZBIgLmJsaXhhcmQudjEuU2lnbmFsQ29tbWFuZFJlcXVlc3QaIS5ibGl4YXJkLnYxLlNpZ25hbENvbW1hbmRSZXNwb25zZSIG+soYAggGElQKCVJlYWRGaWxlcxIcLmJsaXhhcmQudjEuUmVhZEZpbGVzUmVxdWVzdBodLmJsaXhhcmQudjEuUmVhZEZpbGVzUmVzcG9uc2UiCPrKGAQIBiABMAESVQoKV3JpdGVGaWxlcxIdLmJsaXhhcmQudjEuV3JpdGVGaWxlc1JlcXVlc3QaHi5ibGl4YXJkLnYxLldyaXRlRmlsZXNSZXNwb25zZSIG+soYAggGKAFiBnByb3RvMw", [file_blixard_v1_guest, file_blixard_v1_method_rules]);
 
 /**
- * Like blixard.v1.GuestService, for the guests of the node that is called. Requests name their VM by its ID.
+ * This service works like blixard.v1.GuestService, for the guests of the node that is called. Requests name their VM by
+ * its ID.
  *
  * @generated from service blixard.node.v1.NodeGuestService
  */

@@ -190,7 +190,7 @@ export const PingResponseSchema: GenMessage<PingResponse> = /*@__PURE__*/
  */
 export type ReadChunkRequest = Message<"blixard.node.v1.ReadChunkRequest"> & {
   /**
-   * Hex.
+   * The checksum is in hexadecimal.
    *
    * @generated from field: string sha256 = 1;
    */
@@ -236,14 +236,14 @@ export type ReadLogRequest = Message<"blixard.node.v1.ReadLogRequest"> & {
   follow: boolean;
 
   /**
-   * Only the last bytes; 0 for all that is kept.
+   * Returns only this many bytes from the end, or with 0 all that is kept.
    *
    * @generated from field: uint64 tail_bytes = 3;
    */
   tailBytes: bigint;
 
   /**
-   * Only the last lines.
+   * Returns only this many lines from the end.
    *
    * @generated from field: optional uint32 tail_lines = 4;
    */
@@ -283,7 +283,7 @@ export type LogPosition = Message<"blixard.node.v1.LogPosition"> & {
   epoch: bigint;
 
   /**
-   * From the beginning of the part.
+   * The offset counts from the beginning of the part.
    *
    * @generated from field: uint64 offset = 2;
    */
@@ -755,7 +755,7 @@ export type ReceiveGuestRequest = Message<"blixard.node.v1.ReceiveGuestRequest">
   vmId: string;
 
   /**
-   * Of the migration.
+   * The epoch identifies the migration.
    *
    * @generated from field: uint64 epoch = 2;
    */
@@ -804,7 +804,7 @@ export type ReadTraceRequest = Message<"blixard.node.v1.ReadTraceRequest"> & {
   traceId: string;
 
   /**
-   * Whose guests count.
+   * The response includes the spans of guests in these projects.
    *
    * @generated from field: blixard.node.v1.ProjectChoice guests = 2;
    */
@@ -819,7 +819,7 @@ export const ReadTraceRequestSchema: GenMessage<ReadTraceRequest> = /*@__PURE__*
   messageDesc(file_blixard_node_v1_machine, 34);
 
 /**
- * Absent: none.
+ * An absent choice selects no project.
  *
  * @generated from message blixard.node.v1.ProjectChoice
  */
@@ -864,7 +864,7 @@ export type ReadTraceResponse = Message<"blixard.node.v1.ReadTraceResponse"> & {
   exported: boolean;
 
   /**
-   * Those that guests sent, and their children from the host.
+   * These are the spans that guests sent, and their children from the host.
    *
    * @generated from field: repeated blixard.v1.Span guest_spans = 4;
    */
@@ -879,7 +879,7 @@ export const ReadTraceResponseSchema: GenMessage<ReadTraceResponse> = /*@__PURE_
   messageDesc(file_blixard_node_v1_machine, 36);
 
 /**
- * As in SearchTracesRequest.
+ * The fields have the same meaning as in SearchTracesRequest.
  *
  * @generated from message blixard.node.v1.FindTracesRequest
  */

@@ -98,14 +98,14 @@ export const JoinRequestSchema: GenMessage<JoinRequest> = /*@__PURE__*/
  */
 export type JoinResponse = Message<"blixard.node.v1.JoinResponse"> & {
   /**
-   * PEM: the certificate and its authority.
+   * This PEM text holds the certificate and its certificate authority.
    *
    * @generated from field: string certificate = 1;
    */
   certificate: string;
 
   /**
-   * PEM: whom to trust.
+   * This PEM text holds the certificate authorities to trust.
    *
    * @generated from field: string authorities = 2;
    */
@@ -259,7 +259,7 @@ export const ReportTrustResponseSchema: GenMessage<ReportTrustResponse> = /*@__P
  */
 export type CheckKeysRequest = Message<"blixard.node.v1.CheckKeysRequest"> & {
   /**
-   * At most 2,048.
+   * A request has at most 2,048 keys.
    *
    * @generated from field: repeated blixard.node.v1.PresentedKey keys = 1;
    */

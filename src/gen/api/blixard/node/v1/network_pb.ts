@@ -155,7 +155,7 @@ export type NodeAddresses = Message<"blixard.node.v1.NodeAddresses"> & {
   addresses: string[];
 
   /**
-   * UDP.
+   * The tunnels use these UDP ports.
    *
    * @generated from field: repeated uint32 tunnel_ports = 2;
    */

@@ -66,7 +66,7 @@ export type SnapshotHeader = Message<"blixard.store.v1.SnapshotHeader"> & {
   clusterName: string;
 
   /**
-   * Of Blixard.
+   * This version of Blixard wrote the snapshot.
    *
    * @generated from field: string version = 3;
    */
@@ -78,7 +78,7 @@ export type SnapshotHeader = Message<"blixard.store.v1.SnapshotHeader"> & {
   createTime?: Timestamp | undefined;
 
   /**
-   * As in ClusterRecord.
+   * This has the same meaning as in ClusterRecord.
    *
    * @generated from field: uint32 store_format = 5;
    */
@@ -141,7 +141,7 @@ export type SnapshotEnd = Message<"blixard.store.v1.SnapshotEnd"> & {
   entryCount: bigint;
 
   /**
-   * Of everything before this part.
+   * The checksum covers everything before this part.
    *
    * @generated from field: bytes sha256 = 2;
    */
