@@ -31,8 +31,11 @@ const LIBRARIES = ["package-lock.json"];
 const PROGRAM = [...LIBRARIES, "{bin,images,src}/**", "scripts/{build.ts,setup/**}", "test/**/*.{c,go,jsonl,py,txt}"];
 const DOCUMENTS = [...PROGRAM, "*.md", "docs/**"];
 const DEPLOYMENT = [...PROGRAM, "{deploy,telemetry}/**", "docs/how-to/**", "scripts/{package,stack}/**"];
+/** The threads of the simulator load more than its tests import. */
+const SIMULATOR = [...LIBRARIES, "src/**", "test/{simulation,support}/**"];
 
 const UNITS = { level: "quick", limitMinutes: 30, reads: LIBRARIES } as const;
+const SEEDS = { level: "gate", limitMinutes: 120, reads: SIMULATOR, slots: Infinity } as const;
 const PROCESSES = { limitMinutes: 20, reads: PROGRAM } as const;
 const GUESTS = { ...PROCESSES, hasGuests: true } as const;
 const CLUSTERS = { ...GUESTS, limitMinutes: 40, slots: 2 } as const;
@@ -61,6 +64,8 @@ export const SUITES: readonly Suite[] = [
   { ...UNITS, files: ["images/{agent,kvm-probe}/build.test.ts"], level: "ci", reads: PROGRAM, needs: ["compiler"] },
   { ...UNITS, files: ["src/{backup,telemetry}/**"], sharedProcess: "units-of-backups-and-telemetry" },
   { ...UNITS, files: ["src/**"], sharedProcess: "units" },
+  { ...SEEDS, files: filesIn("test/simulation", "planted-bugs") },
+  { ...UNITS, files: filesIn("test/simulation", "simulator"), reads: SIMULATOR },
   { ...UNITS, files: ["test/simulation/**"], sharedProcess: "simulations" },
   { ...UNITS, files: ["test/*"], sharedProcess: "tools", reads: EVERYTHING },
   { ...UNITS, files: ["{bench,images,scripts}/**", "test/**/support/**"], sharedProcess: "tools", reads: DEPLOYMENT },
@@ -135,7 +140,6 @@ export const VARIANTS: Readonly<Record<string, Pick<Suite, "files" | "level"> & 
       ...filesIn("test/cluster", "faults", "kills", "private-networks"),
       ...filesIn("test/e2e", "kill"),
       ...filesIn("test/integration", "backup-faults"),
-      ...filesIn("test/simulation", "volume-faults"),
     ],
     level: "gate",
     limitMinutes: 120,
@@ -145,7 +149,6 @@ export const VARIANTS: Readonly<Record<string, Pick<Suite, "files" | "level"> & 
       BLIXARD_TEST_KILLS: "50",
       BLIXARD_TEST_MOVES: "30",
       BLIXARD_TEST_OPERATIONS: "200",
-      BLIXARD_TEST_RUNS: "50",
     },
   },
   "many-faults": {
@@ -153,6 +156,11 @@ export const VARIANTS: Readonly<Record<string, Pick<Suite, "files" | "level"> & 
     level: "gate",
     limitMinutes: 120,
     environment: { BLIXARD_TEST_FAULTS: "200" },
+  },
+  "many-seeds": {
+    ...SEEDS,
+    files: filesIn("test/simulation", "simulator"),
+    environment: { BLIXARD_TEST_RUNS: "1000", BLIXARD_TEST_THREADS: "2" },
   },
   "five-nodes": {
     files: filesIn("test/cluster", "elections", "faults", "guests", "kills", "maintenance"),

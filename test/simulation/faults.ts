@@ -5,6 +5,7 @@ import { TRASH_MS } from "#model/vm/vm-intent.ts";
 import { isVolume } from "./checker/ledger.ts";
 import { pickAny, pickVm, type Scene } from "./workload/operation.ts";
 import { allow } from "./workload/permits.ts";
+import { loseQuorum } from "./world/cluster.ts";
 import type { SimulatedMachine } from "./world/machine.ts";
 import { STORE } from "./world/remote-store.ts";
 
@@ -129,17 +130,7 @@ export const faults: Readonly<Record<string, Fault>> = {
   },
   quorum: {
     weight: 1,
-    begin({ cluster }) {
-      const heal = cluster.network.cut(
-        [STORE],
-        cluster.machines.map(({ id }) => id),
-      );
-      let timer = cluster.scheduler.after(0, function keepLeases(): void {
-        cluster.store.restartLeases();
-        timer = cluster.scheduler.after(1000, keepLeases);
-      });
-      return { text: "the store has no quorum, so no lease expires", end: () => (timer.cancel(), heal()) };
-    },
+    begin: ({ cluster }) => ({ text: "the store has no quorum, so no lease expires", end: loseQuorum(cluster) }),
   },
   loss: {
     weight: 3,

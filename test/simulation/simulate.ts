@@ -13,6 +13,7 @@ import { auditCluster } from "./audit/audit.ts";
 import { checkData } from "./checker/data-checker.ts";
 import { createLedger } from "./checker/ledger.ts";
 import { checkMoments } from "./checker/moment-checker.ts";
+import { checkRecords } from "./checker/record-checker.ts";
 import { checkStore } from "./checker/store-checker.ts";
 import { faults } from "./faults.ts";
 import { operationGroups } from "./workload/all-operations.ts";
@@ -53,6 +54,7 @@ export async function simulate(seed: number, onLine?: (line: string) => void): P
     caller: createCaller(cluster),
     data: checkData(cluster, ledger),
     moments: checkMoments(cluster, ledger),
+    records: checkRecords(cluster),
     storeSnapshot: undefined,
   };
   checkStore(cluster);

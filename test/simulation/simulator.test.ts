@@ -8,10 +8,11 @@ import type { RunResult } from "./simulate.ts";
 import { operationGroups, publicMethods } from "./workload/all-operations.ts";
 
 const RUNS = Number(process.env["BLIXARD_TEST_RUNS"] ?? 12);
+const THREADS = Number(process.env["BLIXARD_TEST_THREADS"] ?? 1);
 
 async function run(seeds: readonly number[]): Promise<readonly RunResult[]> {
   const results: RunResult[] = [];
-  await explore({ seeds: seeds.values(), threads: 1, onResult: (result) => results.push(result) });
+  await explore({ seeds: seeds.values(), threads: THREADS, onResult: (result) => results.push(result) });
   return results;
 }
 
@@ -19,7 +20,8 @@ test("the cluster keeps its promises through random requests and faults, and a s
   const first = testSeed();
   const results = await run([...Array.from({ length: RUNS }, (_, index) => first + index), first]);
   for (const result of results) assert.ok(result.failure === undefined, describeFailure(result));
-  assert.equal(results.at(-1)?.digest, results[0]?.digest);
+  const [once, again] = results.filter(({ seed }) => seed === first);
+  assert.equal(again?.digest, once?.digest);
   assert.equal(new Set(results.map(({ digest }) => digest)).size, RUNS);
 });
 

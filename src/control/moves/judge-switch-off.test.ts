@@ -1,4 +1,4 @@
-/** The consensus. `test/simulation/drain.test.ts` covers VMs and disk copies. */
+/** The consensus. `test/simulation/scenarios/drain.test.ts` covers VMs and disk copies. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";

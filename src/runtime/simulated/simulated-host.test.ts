@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
-import { createLife } from "#test/simulation/support/life.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { aLaunchRequest } from "#test/support/simulated-hosts.ts";
 import type { CopyRoute, LaunchRequest, Machine } from "../runtime.ts";
@@ -25,11 +24,17 @@ function createPair() {
       onEvent: (event) => events.push(event),
     });
     reachable.set(nodeId, host);
-    const life = createLife();
-    const runtime = host.createRuntime(life.clock(clock));
+    let isKilled = false;
+    const runtime = host.createRuntime({
+      ...clock,
+      async delay(delayMs, signal) {
+        await clock.delay(delayMs, signal);
+        if (isKilled) await new Promise(() => undefined);
+      },
+    });
     return {
       host,
-      life,
+      killDaemon: () => void (isKilled = true),
       runtime,
       async launch(changes: Partial<LaunchRequest> = {}): Promise<Machine> {
         const machine = await runtime.launch({ ...request, ...changes }, never);
@@ -115,8 +120,8 @@ test("writes reach the copy without the daemons, until the copy is closed", asyn
   const machine = await here.launch();
   here.write(1);
   await beginCopy(machine);
-  here.life.end();
-  there.life.end();
+  here.killDaemon();
+  there.killDaemon();
   here.write(2);
   assert.deepEqual([there.data().content, lastSynced()], [2, 2]);
   await there.host.createRuntime(clock).closeCopy("vm");

@@ -18,9 +18,17 @@ export async function auditCluster(scene: Scene): Promise<void> {
   await repairNodes(scene);
   await removeObstacles(scene);
   await settle(scene, { quietMs: QUIET_MS });
+  scene.records.checkAtRest();
   await rescueData(scene);
   await openEveryDisk(scene);
   await deleteEverything(scene);
+  await checkRemains(scene);
+}
+
+async function checkRemains({ cluster, records }: Scene): Promise<void> {
+  if ((await records.findRemains()).length > 0) await cluster.clock.delay(QUIET_MS);
+  for (const left of await records.findRemains())
+    cluster.history.violate(`${left} is left after everything was deleted`);
 }
 
 async function repairNodes(scene: Scene): Promise<void> {

@@ -29,6 +29,8 @@ export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boo
       if (view.placements.get(vmId)?.value.nodeId !== id && !isOrphan) owe(vmId, `${id} still has a guest of ${vmId}`);
     }
   }
+  for (const { vmId, nodeId } of cluster.wasRecovered ? [] : view.orphans())
+    owe(vmId, `${nodeId} has an orphan, ${vmId}`);
   for (const volume of view.objects(volumeKind)) {
     const { id } = volume.metadata;
     const { state, vm, hasAllCopies, message } = statusOfVolume(view, volume);
@@ -60,10 +62,14 @@ function debtOfVm(cluster: SimulatedCluster, vm: Vm, isHurt: boolean): string | 
   if (isBeingDeleted(intent)) return is("is not deleted yet");
   if (status.state === "pending") return hasNoPlace(vm) ? undefined : is("has no node");
   if (status.observedGeneration < intent.generation) return is("has not followed its last request");
+  if (status.observedRestartGeneration < intent.restartGeneration && status.state === "running")
+    return is("was not restarted");
   const guest = cluster.machines.find(({ id }) => id === placement?.nodeId)?.host.guests.get(intent.id);
   const guestStates = { running: "ready", paused: "halted", stopped: undefined, failed: undefined } as const;
   if (!Object.hasOwn(guestStates, status.state) || status.nextRestartTimeMs !== undefined) return is("has not settled");
   if (guest?.state !== guestStates[status.state as "running"]) return is(`has a guest that is ${guest?.state}`);
+  if (guest === undefined && intent.desiredState !== "stopped" && intent.spec.restartPolicy === "always")
+    return is("should always run");
   // A guest may shut down by itself, and a restart policy may give up.
   const hasEndedByItself = guest === undefined && intent.desiredState !== "stopped";
   if (status.state !== intent.desiredState && !hasEndedByItself && status.state !== "failed")

@@ -1,13 +1,8 @@
 /** A job runs once, wherever its VM goes afterwards. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { createClient } from "@connectrpc/connect";
-import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
-import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
-import { RestartPolicy, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { createCaller } from "../workload/calls.ts";
-import { importRequests } from "../workload/object-operations.ts";
-import { ADMIN, createSimulatedCluster } from "../world/cluster.ts";
+import { RestartPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { SimulatedMachine } from "../world/machine.ts";
+import { scenario } from "./scene.ts";
 
 const ends = [
   { cause: "completed", state: "stopped", reason: "program_completed" },
@@ -15,28 +10,26 @@ const ends = [
 ] as const;
 
 for (const { cause, state, reason } of ends) {
-  test(`neither a drain nor a lost node runs a job again that is ${state}, but a start does`, async () => {
-    const cluster = await createSimulatedCluster({ seed: 1, nodes: 4, servers: 1 });
-    const vms = createClient(VmService, cluster.transportTo("node-1", ADMIN));
-    const nodes = createClient(NodeService, cluster.transportTo("node-1", ADMIN));
-    const job = () => cluster.view().findVm("job") ?? assert.fail("the VM exists");
-    const home = () => cluster.machines.find(({ id }) => id === job().status.nodeId) ?? assert.fail("it has a node");
-    const after = (action: unknown) => cluster.scheduler.run(Promise.all([action, cluster.clock.delay(60_000)]));
-    await after(cluster.machines.map((machine) => machine.start()));
-    await after(createCaller(cluster).call(ImageService.method.importImage, importRequests("small", "default")));
-    await after(nodes.drainNode({ node: "node-1" }));
-    await after(vms.createVm({ name: "job", spec: { image: "small", restartPolicy: RestartPolicy.NEVER } }));
-    await after(home().host.guests.get(job().intent.id)?.end(cause));
+  scenario(
+    `neither a drain nor a lost node runs a job again that is ${state}, but a start does`,
+    { nodes: 4, servers: 1 },
+    async (scene) => {
+      const drain = ({ id }: SimulatedMachine) => scene.nodes.drainNode({ node: id });
+      const lose = async (machine: SimulatedMachine) => machine.powerOff();
+      await drain(scene.machine("node-1"));
+      await scene.createVm("job", { restartPolicy: RestartPolicy.NEVER });
+      await scene.settle(scene.endGuest("job", cause));
 
-    for (const leave of [() => nodes.drainNode({ node: home().id }), () => home().powerOff()]) {
-      const left = home().id;
-      await after(leave());
-      assert.notEqual(home().id, left);
-      assert.partialDeepStrictEqual(job().status, { state, reason });
-    }
+      for (const leave of [drain, lose]) {
+        const left = await scene.machineOf("job");
+        await leave(left);
+        await scene.pass(60_000);
+        assert.notEqual((await scene.vm("job")).nodeId, left.id);
+        await scene.expectVm("job", { state, reason });
+      }
 
-    await after(vms.startVm({ vm: "job" }));
-    assert.equal(job().status.state, "running");
-    assert.deepEqual(cluster.history.violations, []);
-  });
+      await scene.change("start", "job");
+      await scene.expectVm("job", { state: "running" });
+    },
+  );
 }

@@ -84,10 +84,11 @@ describe("a VM with two disk copies", () => {
     async (scene) => {
       const { first, second } = await scene.createCopiedVm();
       async function secondsWithoutCopy(): Promise<number> {
-        const startMs = scene.cluster.clock.now();
         scene.damage(second, "corrupt");
+        await scene.until("the next check of the copy", async () => (await copyOf(scene)).state !== "complete");
+        const startMs = scene.cluster.clock.now();
         await scene.until("the next copy", async () => (await copyOf(scene)).state === "copying");
-        const seconds = (scene.cluster.clock.now() - startMs) / 1000;
+        const seconds = Math.ceil((scene.cluster.clock.now() - startMs) / 1000);
         await scene.pass(10_000);
         await expectPlaces(scene, first, second);
         return seconds;

@@ -27,13 +27,13 @@ import { MEBIBYTE } from "../workload/operation.ts";
 import { giveUp } from "../workload/permits.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import type { Credentials } from "../world/api-listener.ts";
-import { ADMIN, createSimulatedCluster, type SimulatedCluster } from "../world/cluster.ts";
+import { ADMIN, type ClusterOptions, createSimulatedCluster, type SimulatedCluster } from "../world/cluster.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { STORE } from "../world/remote-store.ts";
 import { type Hypervisor, withHardware } from "./hardware.ts";
 
-interface SceneOptions {
-  /** All of them are servers. Default: 3. */
+interface SceneOptions extends Pick<ClusterOptions, "servers" | "scheduler" | "store"> {
+  /** Default: 3. */
   readonly nodes?: number;
   /** Each node gets one of these. */
   readonly hypervisors?: readonly Hypervisor[];
@@ -76,12 +76,14 @@ const DURATIONS_MS: Readonly<Record<SimulatedWork, number>> = {
 export function scenario(name: string, ...rest: [Story] | [SceneOptions, Story]): void {
   const options = rest.length === 2 ? rest[0] : {};
   const story = rest.length === 2 ? rest[1] : rest[0];
-  test(name, async () => {
-    const scene = await createScene(options);
-    const { scheduler, history } = scene.cluster;
-    await scheduler.run(Promise.race([setUp(scene).then(() => story(scene)), history.violated]));
-    if (history.violations.length > 0) assert.fail(history.explain().join("\n"));
-  });
+  test(name, () => play(options, story));
+}
+
+export async function play(options: SceneOptions, story: Story): Promise<void> {
+  const scene = await createScene(options);
+  const { scheduler, history } = scene.cluster;
+  await scheduler.run(Promise.race([setUp(scene).then(() => story(scene)), history.violated]));
+  if (history.violations.length > 0) assert.fail(history.explain().join("\n"));
 }
 
 export class Scene {
@@ -242,10 +244,15 @@ export function contentsOn({ host }: SimulatedMachine): readonly number[] {
   return [...files.values()].toSorted((left, right) => left - right);
 }
 
-async function createScene({ hypervisors, nodes = hypervisors?.length ?? 3 }: SceneOptions): Promise<Scene> {
+async function createScene({
+  hypervisors,
+  nodes = hypervisors?.length ?? 3,
+  ...options
+}: SceneOptions): Promise<Scene> {
   const quirks: Quirks = {};
   const telemetry = createMemoryTelemetry({ now: () => cluster.clock.now() });
   const cluster: SimulatedCluster = await createSimulatedCluster({
+    ...options,
     seed: 1,
     nodes,
     telemetry,
@@ -281,7 +288,8 @@ function withQuirks(runtime: Runtime, quirks: Quirks): Runtime {
 async function setUp(scene: Scene): Promise<void> {
   const { cluster, machines, ledger } = scene;
   for (const machine of machines) machine.start();
-  await scene.pass(10_000);
+  await scene.until("all daemons", () => machines.every(({ daemon }) => daemon !== undefined));
+  await scene.pass(5000);
   await scene.importImage();
   cluster.scheduler.after(0, function write(): void {
     for (const guest of machines.flatMap(({ host }) => [...host.guests.values()]))

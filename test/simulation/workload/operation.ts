@@ -9,6 +9,7 @@ import type { SeededRandom } from "#test/support/seeded-random.ts";
 import type { DataChecker } from "../checker/data-checker.ts";
 import type { Ledger } from "../checker/ledger.ts";
 import type { MomentChecker } from "../checker/moment-checker.ts";
+import type { RecordChecker } from "../checker/record-checker.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 import type { CallOptions, Caller, Outcome, Request } from "./calls.ts";
 
@@ -19,6 +20,7 @@ export interface Scene {
   readonly ledger: Ledger;
   readonly data: DataChecker;
   readonly moments: MomentChecker;
+  readonly records: RecordChecker;
   /** The last snapshot of the store that a user has saved. */
   storeSnapshot: readonly Uint8Array[] | undefined;
 }

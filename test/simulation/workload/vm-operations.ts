@@ -131,7 +131,13 @@ export const vmOperations: readonly Operation[] = [
     const volumes = freeVolumes(scene, project).filter(() => random.chance(0.3));
     const lifetime = random.chance(0.05) && { lifetime: { seconds: 90n } };
     const spec = { ...randomSpec(scene, project), volumes, ...lifetime };
-    return { request: { name, project, spec, stopped: random.chance(0.1) }, locks: [name] };
+    return {
+      request: { name, project, spec, stopped: random.chance(0.1) },
+      locks: [name],
+      announce: () => (outcome) => {
+        if (outcome.kind === "done") scene.records.checkCreated(outcome.answers[0]?.vm?.id ?? "");
+      },
+    };
   }),
   changeState(method.startVm, 12, "running", (vm) => !isRunning(vm)),
   changeState(method.stopVm, 6, "stopped", (vm) => !isStopped(vm)),

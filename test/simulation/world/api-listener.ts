@@ -16,7 +16,7 @@ import {
 } from "@connectrpc/connect";
 import { type Call, callKey } from "#api/call/call.ts";
 import { type ClusterNews, createCallInterceptor } from "#api/call/call-interceptor.ts";
-import { rulesOnNode } from "#api/call/method-rules.ts";
+import { type CallRules, rulesOnNode } from "#api/call/method-rules.ts";
 import { toConnectError } from "#api/call/errors.ts";
 import { CALLER_HEADER } from "#api/call/forwarded-caller.ts";
 import type { ServedService } from "#api/routes.ts";
@@ -60,6 +60,7 @@ type Handler = (input: unknown, context: HandlerContext) => unknown;
 export function createApiListener(options: ApiListenerOptions): ApiListener {
   const { process, acceptTunnel, telemetry, identify } = options;
   const services = new Map(options.services.map((service) => [service.descriptor, service]));
+  const knownRules = new Map<DescMethod, CallRules>();
   const intercept = createCallInterceptor(telemetry.logger, options.news);
 
   async function answer(incoming: IncomingCall): Promise<UnaryResponse | StreamResponse> {
@@ -67,7 +68,9 @@ export function createApiListener(options: ApiListenerOptions): ApiListener {
     const service = services.get(method.parent);
     const handler = (service?.implementation as Record<string, Handler> | undefined)?.[method.localName];
     if (handler === undefined) throw new ConnectError(`the node has no method ${method.name}`, Code.Unimplemented);
-    const call = admit(incoming, service?.forwarded?.has(method.localName) === true, identify);
+    const isForwarded = service?.forwarded?.has(method.localName) === true;
+    const rules = knownRules.getOrInsertComputed(method, () => rulesOnNode(method, isForwarded));
+    const call = admit(incoming, rules, identify);
     const context = contextOf(incoming, call);
     const common = { ...context, header, contextValues: context.values };
     const request =
@@ -86,9 +89,8 @@ export function createApiListener(options: ApiListenerOptions): ApiListener {
 }
 
 /** @throws ConnectError if the caller's role does not allow the call */
-function admit(incoming: IncomingCall, isForwarded: boolean, identify: ApiListenerOptions["identify"]): Call {
+function admit(incoming: IncomingCall, rules: CallRules, identify: ApiListenerOptions["identify"]): Call {
   const { method, abort } = incoming;
-  const rules = rulesOnNode(method, isForwarded);
   const { credentials, forwardedBy } = readCaller(incoming);
   const certificate = credentials.kind === "user" ? credentials.certificate : undefined;
   const principal = identify(credentials);

@@ -35,6 +35,9 @@ interface Receiver {
 
 type HeadersInit = ConstructorParameters<typeof Headers>[0];
 
+/** Every connection ends with it, and a new error for each would be slow. */
+const CALLER_GONE = new ConnectError("the caller is gone", Code.Canceled);
+
 export function createTransport(options: TransportOptions): Transport {
   return {
     async unary(method, signal, timeoutMs, header, input) {
@@ -75,7 +78,7 @@ function beginCall(options: TransportOptions, { method, signal, input, ...call }
     const abort = new AbortController();
     const remainingMs = (): number | undefined => deadlineMs && Math.max(1, deadlineMs - scheduler.nowMs);
     end.onBroken = () => {
-      abort.abort(new ConnectError("the caller is gone", Code.Canceled));
+      abort.abort(CALLER_GONE);
       requests.end(abort.signal.reason);
     };
     const answer = listener.answer({ method, credentials, header, messages: requests, abort, timeoutMs: remainingMs });

@@ -15,15 +15,22 @@ export interface SimulatedTargets {
   readonly places: Map<string, Map<string, SimulatedBackup>>;
   /** Calls fail with this, and transfers do in their middle. */
   fault: ErrorCode | undefined;
-  durationOf: (work: "transfer" | "request") => number;
+  durationOf: (work: "transfer" | "request" | "listing") => number;
+  /** So many times, a backup has begun to write. */
+  begunWrites: number;
   /** Called when a backup is complete. */
   onWritten: (backup: SimulatedBackup) => void;
 }
 
 export function createSimulatedArchive(targets: SimulatedTargets, host: SimulatedHost, clock: Clock): Archive {
+  function refuseDuringFault(): void {
+    if (targets.fault !== undefined) throw new BlixardError(targets.fault, "the target has a fault");
+  }
+
   async function reach(access: TargetAccess, { signal }: ArchiveCall): Promise<Map<string, SimulatedBackup>> {
     await clock.delay(targets.durationOf("request"), signal);
-    if (targets.fault !== undefined) throw new BlixardError(targets.fault, "the target has a fault");
+    // A full target can still be read, and its backups can be deleted.
+    if (targets.fault !== "BACKUP_TARGET_FULL") refuseDuringFault();
     const backups = targets.places.get(placeOf(access));
     if (backups === undefined) throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", "the target is gone");
     return backups;
@@ -49,18 +56,20 @@ export function createSimulatedArchive(targets: SimulatedTargets, host: Simulate
     },
     async list(access, call) {
       const backups = [...(await reach(access, call)).values()].toSorted((left, right) => right.timeMs - left.timeMs);
-      await clock.delay(targets.durationOf("request"), call.signal);
+      await clock.delay(targets.durationOf("listing"), call.signal);
       return { backups, unreadable: [] };
     },
     get,
     async write(access, { description, settings, parts }, call) {
       const earlier = (await reach(access, call)).get(description.id);
       if (earlier !== undefined) return earlier;
+      targets.begunWrites++;
       const contents = new Map<string, number>();
       for (const [index, part] of parts.entries()) {
         await transferPart(call, index, parts.length);
         if (part.kind === "disk") contents.set(part.name, host.readPart(part));
       }
+      refuseDuringFault();
       const sizes = { dataBytes: parts.length, readBytes: parts.length, addedBytes: parts.length, durationMs: 0 };
       const listed = parts.map(({ name, kind, sizeBytes }) => ({ name, kind, sizeBytes }));
       const backup = { ...description, ...sizes, settings, parts: listed, contents };

@@ -15,6 +15,7 @@ import type {
 } from "#runtime/simulated/simulated-host.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
 import { restoreSnapshot } from "#store/snapshot-file.ts";
 import type { Telemetry } from "#telemetry/port.ts";
@@ -37,13 +38,17 @@ import { createProcess } from "./process.ts";
 import { STORE } from "./remote-store.ts";
 import { createScheduler, type Scheduler } from "./scheduler.ts";
 
+type ClusterStore = KeyValueStore & Pick<MemoryKeyValueStore, "restartLeases">;
+
 export interface ClusterOptions {
   readonly seed: number;
   /** They are named node-1, node-2 and so on. */
   readonly nodes: number;
   /** The first nodes are servers. Default: all. */
   readonly servers?: number;
-  readonly capacity?: NodeResources;
+  /** A real store needs a scheduler with real time. Default: both are simulated. */
+  readonly store?: ClusterStore;
+  readonly scheduler?: Scheduler;
   readonly telemetry?: Telemetry;
   readonly hosts?: Pick<SimulatedHostOptions, "durationOf" | "isSilent" | "refusesMemory">;
   readonly wrapRuntime?: (runtime: Runtime, nodeId: string) => Runtime;
@@ -57,7 +62,7 @@ export interface SimulatedCluster {
   readonly network: Network<ApiListener>;
   readonly targets: SimulatedTargets;
   readonly machines: readonly SimulatedMachine[];
-  readonly store: MemoryKeyValueStore;
+  readonly store: ClusterStore;
   /** The store has gone back to a snapshot, so it has forgotten requests that it had confirmed. */
   readonly wasRecovered: boolean;
   /** The users' clock, which is always right. */
@@ -98,7 +103,7 @@ const LONGEST_MS: Readonly<Record<SimulatedWork, number>> = {
 /** Its machines are on, and their daemons have not started yet. */
 export async function createSimulatedCluster(options: ClusterOptions): Promise<SimulatedCluster> {
   await computeCryptoInline();
-  const scheduler = createScheduler();
+  const scheduler = options.scheduler ?? createScheduler();
   const random = createSeededRandom(options.seed);
   const history = createHistory(scheduler, options.onLine);
   const network = createNetwork<ApiListener>(scheduler, random);
@@ -109,7 +114,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
   const observers = new Set<ClusterObserver>();
   const hostFaults: SimulatedCluster["hostFaults"] = {};
   let wasRecovered = false;
-  let store = createMemoryKeyValueStore({ clock });
+  let store = options.store ?? createMemoryKeyValueStore({ clock });
   let cache = await scheduler.run(watchStore(store, clock, observers));
   const surroundings: Surroundings = {
     scheduler,
@@ -122,6 +127,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
       places: new Map(),
       fault: undefined,
       durationOf: (work) => random.between(1, work === "transfer" ? 15_000 : 300),
+      begunWrites: 0,
       onWritten: () => undefined,
     },
     firstServers: serverIds.map((id) => `${id}:${API_PORT}`),
@@ -134,7 +140,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
       id,
       ipAddress: `10.0.0.${index + 1}`,
       isServer: serverIds.includes(id),
-      capacity: options.capacity ?? CAPACITY,
+      capacity: CAPACITY,
       others: [...ids, STORE, USERS],
       wrapRuntime: (runtime) => options.wrapRuntime?.(runtime, id) ?? runtime,
       host: {
@@ -186,8 +192,23 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
   };
 }
 
+/** No node can read or write, and no lease expires, until the result is called. */
+export function loseQuorum(cluster: SimulatedCluster): () => void {
+  const { network, scheduler, machines } = cluster;
+  const nodeIds = machines.map(({ id }) => id);
+  const heal = network.cut([STORE], nodeIds);
+  let timer = scheduler.after(0, function keepLeases(): void {
+    cluster.store.restartLeases();
+    timer = scheduler.after(1000, keepLeases);
+  });
+  return () => {
+    timer.cancel();
+    heal();
+  };
+}
+
 async function watchStore(
-  store: MemoryKeyValueStore,
+  store: KeyValueStore,
   clock: Clock,
   observers: ReadonlySet<ClusterObserver>,
 ): Promise<WatchCache> {
