@@ -328,7 +328,8 @@ describe("a target that misbehaves", () => {
 
   it("is left without a lock by a backup that is cancelled", async (context) => {
     const { folder, root, target } = await aScene(context);
-    const [hold, cancelling] = [holdAt("put", "chunks/"), new AbortController()];
+    const hold = holdAt("put", "chunks/");
+    const cancelling = new AbortController();
     const writing = interceptedArchive(hold.intercept).write(
       target,
       await aRequest(folder, "one", chunksOf("a")),

@@ -8,7 +8,8 @@ import { withinRoots } from "./within-roots.ts";
 
 test("a folder target lies below a root, and never in the node's data directory", async (context) => {
   const base = await temporaryFolder(context);
-  const [root, dataDirectory] = [join(base, "mnt"), join(base, "data")];
+  const root = join(base, "mnt");
+  const dataDirectory = join(base, "data");
   await Promise.all([mkdir(root), mkdir(dataDirectory)]);
   await symlink(dataDirectory, join(root, "link"));
   const prepare = (path: string, ...roots: string[]) =>

@@ -59,7 +59,10 @@ export function largestOf<T>(holders: Iterable<T>, sizeOf: (holder: T) => number
   let largestSize = Number.NEGATIVE_INFINITY;
   for (const holder of holders) {
     const size = sizeOf(holder);
-    if (size > largestSize) [largest, largestSize] = [holder, size];
+    if (size > largestSize) {
+      largest = holder;
+      largestSize = size;
+    }
   }
   return largest;
 }

@@ -39,7 +39,8 @@ test("a task that is cancelled while it waits uses no slot", async () => {
 
 test("a holder gets half of the slots, and the tasks of others overtake those that it has queued", async () => {
   const slots = createSlots(4);
-  const [started, gate] = [[] as string[], Promise.withResolvers<void>()];
+  const started = [] as string[];
+  const gate = Promise.withResolvers<void>();
   const run = (holder: string) =>
     slots.run(new AbortController().signal, () => (started.push(holder), gate.promise), holder);
   const work = ["greedy", "greedy", "greedy", "greedy", "greedy", "shop", "shop", "blog"].map(run);

@@ -222,7 +222,8 @@ test("each variable that is not applicable causes at most one warning, with the 
 
 test("an empty variable counts as unset", () => {
   const environment = Object.fromEntries(otelVariables.map(({ name }): [string, string] => [name, " "]));
-  const [empty, none] = [effectOf(environment), effectOf({})];
+  const empty = effectOf(environment);
+  const none = effectOf({});
   assert.deepEqual(empty.warnings, []);
   for (const path of keys.keys()) assert.deepEqual(empty.entry(path), none.entry(path));
 });

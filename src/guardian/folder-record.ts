@@ -28,7 +28,8 @@ export async function refuseCopyInUse(stateDir: string): Promise<void> {
   if (origin === undefined) return;
   const guardians = findGuardians(origin.identity);
   if (guardians.length === 0) return;
-  const [here, there] = [dirname(stateDir), dirname(origin.path)];
+  const here = dirname(stateDir);
+  const there = dirname(origin.path);
   const isMoved = readDirectoryIdentity(stateDir) === origin.identity;
   const giveUp = `kill ${guardians.join(" ")}`;
   throw new BlixardError("DATA_DIRECTORY_COPIED", describe({ here, there, isMoved }), {

@@ -109,7 +109,8 @@ test("an import whose name was refused leaves no files", async (context) => {
 });
 
 test("a running sweep spares what an import has held since it began, and an import waits for what it is removing", async () => {
-  const [listed, removing] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const listed = Promise.withResolvers<void>();
+  const removing = Promise.withResolvers<void>();
   const events: string[] = [];
   const collector = createGarbageCollector(async (isHeld) => {
     await listed.promise;

@@ -51,7 +51,8 @@ export function createGarbageCollector(sweep: Sweep, tasks: Tasks): GarbageColle
     const task = { name: "image_cleanup", warning: "could not remove image data that is no longer needed" } as const;
     current = { ...seen, ended: tasks.run(task, () => sweep(isHeld)).ended };
     running = current.ended.then(() => {
-      [running, current] = [undefined, undefined];
+      running = undefined;
+      current = undefined;
       sweepIfWanted();
       return running;
     });

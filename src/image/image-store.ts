@@ -192,7 +192,8 @@ export function toMaterialized(manifest: ImageManifest, pathOf: (file: ImageFile
     return file === undefined ? undefined : pathOf(file);
   };
   const disk = byRole.get("disk");
-  const [memory, devices] = [byRole.get("memory"), byRole.get("devices")];
+  const memory = byRole.get("memory");
+  const devices = byRole.get("devices");
   const isTemplate = manifest.guest !== undefined && memory !== undefined && devices !== undefined;
   return {
     digest: manifest.digest,

@@ -46,7 +46,8 @@ export function projectOf(kind: Kind, { name, project = "" }: ObjectTarget): str
 
 /** An ID finds only objects of the target's project. @throws BlixardError OBJECT_NOT_FOUND, INVALID_ARGUMENT */
 export function findObject<T extends KindMessage>(view: KindView, kind: Kind<T>, target: ObjectTarget): ObjectOf<T> {
-  const [name, project] = [target.name, projectOf(kind, target)];
+  const name = target.name;
+  const project = projectOf(kind, target);
   const found = isObjectId(name)
     ? view.objectById(kind, name)
     : view.object(kind, project, parseObjectName(nounOf(kind.name), name));
@@ -63,7 +64,8 @@ export function planCreate<T extends KindMessage>(
 ): ObjectPlan<T> {
   const name = parseObjectName(nounOf(kind.name), input.name);
   const project = projectOf(kind, input);
-  const [labels, spec] = [parseLabels(input.labels), parseSpec(kind, input.spec)];
+  const labels = parseLabels(input.labels);
+  const spec = parseSpec(kind, input.spec);
   if (view.object(kind, project, name) !== undefined) throw objectNameTaken({ kind: kind.name, project, name });
   const { appliedFrom = "" } = input;
   const history = { generation: 1, created: change, updated: change, appliedFrom };
@@ -120,7 +122,8 @@ export function planDelete<T extends KindMessage>(
 
 function findGeneration<T extends KindMessage>(view: KindView, kind: Kind<T>, target: ObjectTarget): ObjectOf<T> {
   const object = findObject(view, kind, target);
-  const [actual, expected] = [object.metadata.generation, target.generation ?? 0];
+  const actual = object.metadata.generation;
+  const expected = target.generation ?? 0;
   if (expected !== 0 && expected !== actual) throw objectChanged(nameOf(kind, object), actual, expected);
   return object;
 }

@@ -115,9 +115,14 @@ export const projectKind = defineKind({
     const { vmCount, vcpus, memoryBytes, diskBytes } = view.usageOf(metadata.name);
     const held = (holding: keyof HoldingQuotas): number => view.holdingOf(metadata.name, holding);
     return {
-      ...{ vms: vmCount, vcpus, memoryBytes: BigInt(memoryBytes), diskBytes: BigInt(diskBytes) },
-      ...{ keptBytes: BigInt(held("keptBytes")), backupBytes: BigInt(held("backupBytes")) },
-      ...{ objects: held("objectCount"), recordBytes: BigInt(held("recordBytes")) },
+      vms: vmCount,
+      vcpus,
+      memoryBytes: BigInt(memoryBytes),
+      diskBytes: BigInt(diskBytes),
+      keptBytes: BigInt(held("keptBytes")),
+      backupBytes: BigInt(held("backupBytes")),
+      objects: held("objectCount"),
+      recordBytes: BigInt(held("recordBytes")),
     };
   },
   details({ spec, status }) {

@@ -36,19 +36,27 @@ const resourceNames = Object.keys(resources) as readonly Resource[];
 
 const holdings = {
   keptBytes: {
-    ...{ noun: "snapshots, kept disks and saved memory", option: "--max-kept", format: approximateSize },
+    noun: "snapshots, kept disks and saved memory",
+    option: "--max-kept",
+    format: approximateSize,
     advice: "Delete a snapshot, resume a suspended VM, or empty the trash with `blixard trash purge NAME`.",
   },
   backupBytes: {
-    ...{ noun: "backups", option: "--max-backups", format: approximateSize },
+    noun: "backups",
+    option: "--max-backups",
+    format: approximateSize,
     advice: "Delete a backup, or let a policy keep fewer.",
   },
   objectCount: {
-    ...{ noun: "objects", option: "--max-objects", format: String },
+    noun: "objects",
+    option: "--max-objects",
+    format: String,
     advice: "Delete an image, a volume, a network or another object.",
   },
   recordBytes: {
-    ...{ noun: "records in the store", option: "--max-records", format: approximateSize },
+    noun: "records in the store",
+    option: "--max-records",
+    format: approximateSize,
     advice: "Delete VMs or objects, and empty the trash. Labels and user data take the most room.",
   },
 } as const;

@@ -132,7 +132,8 @@ async function negotiate(connection: Duplex, reader: ByteReader, exportName: str
     connection.write(Buffer.concat([Buffer.from(GREETING.slice(8)), uint32(option), counted(Buffer.concat(fields))]));
     for (;;) {
       const header = await reader.read(20);
-      const [type, length] = [header.readUInt32BE(12), header.readUInt32BE(16)];
+      const type = header.readUInt32BE(12);
+      const length = header.readUInt32BE(16);
       if (length > MAXIMUM_OPTION_BYTES) throw new Error("a reply is too long");
       const data = await reader.read(length);
       if (type >= OPTION_REPLY.firstError) throw new Error(`it refused: ${textOf(data)}`);
@@ -177,7 +178,8 @@ function createSender(connection: Duplex, reader: ByteReader) {
       if (header.readUInt32BE(0) !== MAGIC.structuredReply || length > MAXIMUM_PAYLOAD_BYTES) {
         throw new Error("a reply is invalid");
       }
-      const [type, payload] = [header.readUInt16BE(6), await reader.read(length)];
+      const type = header.readUInt16BE(6);
+      const payload = await reader.read(length);
       if (type >= CHUNK.firstError) {
         request.failure ??= refused(payload.readUInt32BE(0), textOf(payload.subarray(6, 6 + payload.readUInt16BE(4))));
       } else if (type !== CHUNK.none) request.onChunk?.(type, payload);

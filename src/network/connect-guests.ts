@@ -40,7 +40,8 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
   }
 
   function require(vmId: string): { readonly network: KeptNetwork; readonly member: NetworkMember } {
-    const [network, member] = [networkOf(vmId), localOf(vmId)];
+    const network = networkOf(vmId);
+    const member = localOf(vmId);
     if (network === undefined || member === undefined) throw unavailable(vmId);
     return { network, member };
   }

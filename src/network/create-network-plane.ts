@@ -75,7 +75,13 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   function activate() {
     const all = (): KeptNetwork[] => [...networks.values(), ...leaving.keys()];
     const tunnels = createTunnels({
-      ...{ nodeId, port: options.tunnel.vxlan, privateKey, directory, search, toolsIn, logger },
+      nodeId,
+      port: options.tunnel.vxlan,
+      privateKey,
+      directory,
+      search,
+      toolsIn,
+      logger,
       host: toolsIn(options.hostNamespacePath),
       neighbors: () => state.neighbors,
       isNeeded: (isEncrypted) => all().some(({ view }) => view.network.isEncrypted === isEncrypted),
@@ -113,7 +119,15 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       ([{ view: old }]) => old.network.id === id || old.network.tunnelId === tunnelId,
     );
     const network = keepNetwork(view, {
-      ...{ directory, tunnels, edge, search, toolsIn, checkIntervalMs, clock, random: options.random, logger },
+      directory,
+      tunnels,
+      edge,
+      search,
+      toolsIn,
+      checkIntervalMs,
+      clock,
+      random: options.random,
+      logger,
       limits: options.limits,
       whenFree: Promise.all(inTheWay.map(([, removal]) => removal)).then(() => undefined),
       onApplied() {
@@ -173,7 +187,10 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
     },
     update: (change) => telemetry.tracing.run(undefined, () => update(change)),
     guests: connectGuests({
-      ...{ networks, memberOf: state.member, edge, clock },
+      networks,
+      memberOf: state.member,
+      edge,
+      clock,
       nextUpdate: () => updated.promise,
       unsupported: () => (support?.kind === "unsupported" ? support.reason : undefined),
     }),

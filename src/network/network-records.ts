@@ -11,11 +11,18 @@ import { replaceVolatileFile } from "#process/durable-file.ts";
 import type { NetworkChange } from "./network-plane.ts";
 import type { Neighbors } from "./plan/neighbors.ts";
 
-const [text, optionalText] = [z.string(), z.optional(z.string())];
+const text = z.string();
+const optionalText = z.optional(z.string());
 const networkSchema = z.object({
   network: z.object({
-    ...{ id: text, name: text, project: text, range: text },
-    ...{ tunnelId: z.int(), egress: z.boolean(), egressRanges: z.array(text), isEncrypted: z.boolean() },
+    id: text,
+    name: text,
+    project: text,
+    range: text,
+    tunnelId: z.int(),
+    egress: z.boolean(),
+    egressRanges: z.array(text),
+    isEncrypted: z.boolean(),
   }),
   members: z.array(z.object({ id: text, name: text, address: text, nodeId: optionalText, nextNodeId: optionalText })),
 });

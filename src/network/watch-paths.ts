@@ -43,8 +43,10 @@ export function watchPaths({ namespacePath, view, search, clock, tasks, onChange
     const nodeIds = new Set(members.values().map((member) => member.nodeId));
     const targets = [...neighbors.values()].filter(({ id }) => id !== nodeId && nodeIds.has(id));
     const answers = await probes.round(targets, ROUND_MS, signal);
-    const [before, earlier] = [reports, history];
-    [reports, history] = [new Map(), new Map()];
+    const before = reports;
+    const earlier = history;
+    reports = new Map();
+    history = new Map();
     for (const { target, state: latest } of answers) {
       const states = [...(earlier.get(target.id) ?? []), latest].slice(-ROUNDS_FOR_VERDICT);
       history.set(target.id, states);

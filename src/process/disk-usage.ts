@@ -16,12 +16,14 @@ const MAXIMUM_DEPTH = 256;
 
 /** Does not follow links. Ignores what disappears meanwhile. */
 export async function measureDiskUsage(directory: string): Promise<DiskUsage> {
-  let [blocks, entries] = [0, 0];
+  let blocks = 0;
+  let entries = 0;
 
   async function measure(opening: Promise<ForeignFolder>, depth: number): Promise<void> {
     await using folder = await opening.catch(() => undefined);
     if (folder === undefined) return;
-    const [names, below] = [await folder.list().catch(() => []), new Set<string>()];
+    const names = await folder.list().catch(() => []);
+    const below = new Set<string>();
     await forEachConcurrently(names, CONCURRENT_CALLS, async (name) => {
       const facts = await folder.at(name, (path) => lstat(path)).catch(() => undefined);
       blocks += facts?.blocks ?? 0;

@@ -139,7 +139,8 @@ function firstFreeDescriptor({ extra = [] }: SpawnOptions): number {
 /** Gives bubblewrap its filter, and learns the PID of the program. If bubblewrap fails before, the handle is its own. */
 async function enterSandbox(child: ChildProcess, outer: ChildHandle, options: SpawnOptions): Promise<ChildHandle> {
   const free = firstFreeDescriptor(options);
-  const [information, rules] = [ownEnd(child, free), ownEnd(child, free + 1)];
+  const information = ownEnd(child, free);
+  const rules = ownEnd(child, free + 1);
   rules?.end(Buffer.from(options.jail?.sandbox?.filter ?? "", "base64"), () => rules.destroy());
   // A short program may end before the caller has begun to read its output, which Node.js would then discard.
   const [stdout, stderr] = [outer.stdout, outer.stderr].map(
@@ -191,7 +192,8 @@ function wrapCommand(options: SpawnOptions): [string, ...string[]] {
   if (options.niceness !== undefined) wrapped.push("nice", "-n", String(options.niceness), "--");
   wrapped.push(...(options.jail?.wrapper ?? []));
   if (options.jail?.sandbox !== undefined) {
-    const [{ args, filter }, free] = [options.jail.sandbox, firstFreeDescriptor(options)];
+    const { args, filter } = options.jail.sandbox;
+    const free = firstFreeDescriptor(options);
     wrapped.push(hasInit(options) ? "--die-with-parent" : "--as-pid-1");
     wrapped.push("--info-fd", `${free}`, ...(filter === undefined ? [] : ["--seccomp", `${free + 1}`]), ...args);
   }

@@ -11,7 +11,10 @@ import { createTraceReader } from "./trace-reader.ts";
 
 const recorder = createRecorder({
   resource: { attributes: { "service.name": "blixard" } },
-  ...{ samplingRatio: 0, slowThresholdsMs: {}, exportSpan: () => undefined, now: Date.now },
+  samplingRatio: 0,
+  slowThresholdsMs: {},
+  exportSpan: () => undefined,
+  now: Date.now,
 });
 const guests = createGuestTraces(Date, { end: () => undefined });
 
@@ -44,8 +47,15 @@ guests
 
 async function search(given: Partial<TraceQuery>): Promise<readonly string[]> {
   const found = await createTraceReader(recorder, guests).search({
-    ...{ projects: undefined, vmId: "", text: "", onlyFailed: false, minimumDurationMs: 0, limit: 10 },
-    ...{ withoutGuests: false, withoutNodes: false, ...given },
+    projects: undefined,
+    vmId: "",
+    text: "",
+    onlyFailed: false,
+    minimumDurationMs: 0,
+    limit: 10,
+    withoutGuests: false,
+    withoutNodes: false,
+    ...given,
   });
   return found.map(({ name, vmName }) => `${name} of ${vmName}`).toSorted();
 }

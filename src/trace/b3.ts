@@ -37,7 +37,8 @@ function extractSingle(headers: HeaderReader): TraceContext | undefined {
 }
 
 function extractMultiple(headers: HeaderReader): TraceContext | undefined {
-  const [traceId, spanId] = [headers.get("x-b3-traceid")?.trim(), headers.get("x-b3-spanid")?.trim()];
+  const traceId = headers.get("x-b3-traceid")?.trim();
+  const spanId = headers.get("x-b3-spanid")?.trim();
   if (!ID_128_OR_64.test(traceId ?? "") || !ID_64.test(spanId ?? "")) return undefined;
   const isDebug = headers.get("x-b3-flags")?.trim() === "1";
   return contextOf(traceId, spanId, isDebug ? "1" : headers.get("x-b3-sampled")?.trim());
@@ -48,7 +49,8 @@ function contextOf(
   spanIdText: string | undefined,
   state: string | undefined,
 ): TraceContext | undefined {
-  const [traceId, spanId] = [paddedId(traceIdText, 32), paddedId(spanIdText, 16)];
+  const traceId = paddedId(traceIdText, 32);
+  const spanId = paddedId(spanIdText, 16);
   if (traceId === undefined || spanId === undefined) return undefined;
   const context = { traceId, spanId, sampled: false };
   // Some tracers write `true` and `false`.

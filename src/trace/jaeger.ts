@@ -18,7 +18,8 @@ export const jaeger: TraceFormat = {
     if (text.length > MAXIMUM_LENGTH) return undefined;
     // Some clients encode the colons.
     const [traceIdText, spanIdText, parent, flags, ...rest] = text.replaceAll(/%3a/gi, ":").split(":");
-    const [traceId, spanId] = [paddedId(traceIdText, 32), paddedId(spanIdText, 16)];
+    const traceId = paddedId(traceIdText, 32);
+    const spanId = paddedId(spanIdText, 16);
     if (traceId === undefined || spanId === undefined || parent === undefined || rest.length > 0) return undefined;
     if (!/^[0-9a-fA-F]{0,16}$/.test(parent) || !/^[0-9a-fA-F]{1,2}$/.test(flags ?? "")) return undefined;
     const sampled = (Number.parseInt(flags ?? "0", 16) & (SAMPLED | DEBUG)) !== 0;

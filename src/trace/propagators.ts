@@ -50,7 +50,8 @@ export interface Propagation {
 export function createPropagation(names: readonly PropagatorName[] = defaultPropagators): Propagation {
   const chosen = names.filter((name) => name !== "baggage").map((name) => formats[name]);
   const withW3c = names.length === 0 || names.includes("tracecontext") ? chosen : [...chosen, w3c];
-  const [withBaggage, withJaeger] = [names.includes("baggage"), names.includes("jaeger")];
+  const withBaggage = names.includes("baggage");
+  const withJaeger = names.includes("jaeger");
 
   function extractBaggage(headers: HeaderReader): string | undefined {
     const parts = [

@@ -18,7 +18,8 @@ export const xray: TraceFormat = {
     const fields = new Map(text.split(";").map(fieldOf));
     const [, time = "", rest = ""] = ROOT.exec(fields.get("root") ?? "") ?? [];
     const parent = fields.get("parent") ?? "";
-    const [traceId, spanId] = [paddedId(time + rest, 32), PARENT.test(parent) ? paddedId(parent, 16) : undefined];
+    const traceId = paddedId(time + rest, 32);
+    const spanId = PARENT.test(parent) ? paddedId(parent, 16) : undefined;
     if (traceId === undefined || spanId === undefined) return undefined;
     const context: TraceContext = { traceId, spanId, sampled: false };
     const sampled = fields.get("sampled");

@@ -162,7 +162,8 @@ describe("a node's key and certificate on disk", () => {
   it("are refused if they do not match", async () => {
     const files = trustFilesIn(directory, "node");
     const cluster = await createTrustedCluster("c");
-    const [one, two] = [await cluster.node("node-1"), await cluster.node("node-1")];
+    const one = await cluster.node("node-1");
+    const two = await cluster.node("node-1");
     await writeTrustMaterial(files, { ...one, certificatePem: two.certificatePem });
     await assert.rejects(readTrustMaterial(files), { code: "DATA_DIRECTORY_CORRUPT" });
     await writeTrustMaterial(files, one);

@@ -64,7 +64,8 @@ const refused = { code: "CERTIFICATE_INVALID" };
 
 test("a key costs one request, and each change of access costs one for all keys", async (context) => {
   const { server, changes, connect, heartbeat } = await aNode(context, { "node-1": "node", ada: "admin" });
-  const [node, user] = [await connect("node-1"), await connect("ada")];
+  const node = await connect("node-1");
+  const user = await connect("ada");
   await heartbeat();
   assert.deepEqual(node.principal(), { kind: "node", nodeId: "node-1" });
   assert.deepEqual(server.requests.splice(0), [["node-1"], ["ada"]]);
@@ -142,7 +143,8 @@ test("open calls are checked again when a certificate expires, on servers and on
   for (const isThisNode of [true, false]) {
     const { clock, server, changes, connect } = await aNode(context, { ada: "admin", "node-1": "node" });
     server.isThisNode = isThisNode;
-    const [ada, node] = [await connect("ada", 10_000), await connect("node-1", 20_000)];
+    const ada = await connect("ada", 10_000);
+    const node = await connect("node-1", 20_000);
     for (const holder of [ada, node]) holder.principal();
     await clock.advance(8_000);
     assert.equal(changes.mock.callCount(), 0);

@@ -50,7 +50,8 @@ export function isIssuedBy(certificate: X509Certificate, authority: X509Certific
 
 function checkDates(certificate: X509Certificate, nowMs: number): void {
   // Not `validToDate`: the client for programs also runs on Node.js 20.
-  const [validFromMs, validToMs] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
+  const validFromMs = Date.parse(certificate.validFrom);
+  const validToMs = Date.parse(certificate.validTo);
   if (nowMs > validToMs) {
     throw refuse(
       describeExpiry("the certificate", validToMs, nowMs),

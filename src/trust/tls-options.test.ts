@@ -57,7 +57,8 @@ describe("a connection between nodes and people", () => {
 
   it("is also made after the clocks of all machines were a day ahead and have been corrected", async () => {
     const begun = await createTrustedCluster(cluster.clusterId, now() + 24 * 3_600_000);
-    const [server, client] = [await begun.node("node-1"), await begun.node("node-2")];
+    const server = await begun.node("node-1");
+    const client = await begun.node("node-2");
     const listener = createServer({ ...identityOptions(server), requestCert: true }, (socket) => socket.end("welcome"));
     await once(listener.listen(0, "127.0.0.1"), "listening");
     const { port } = listener.address() as AddressInfo;

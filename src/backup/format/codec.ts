@@ -43,7 +43,8 @@ export function createCodec(userKey: Secret | undefined): Codec {
   const material = keyMaterialOf(userKey);
   const derive = (purpose: string): Buffer =>
     Buffer.from(hkdfSync("sha256", material, "blixard-backup-1", purpose, 32));
-  const [namingKey, encryptionKey] = [derive("names"), derive("encryption")];
+  const namingKey = derive("names");
+  const encryptionKey = derive("encryption");
   return {
     keyCheck: derive("check").toString("hex"),
     idOf: (content) => createHmac("sha256", namingKey).update(content).digest("hex"),

@@ -11,7 +11,8 @@ const CHUNK = "ab".repeat(32);
 
 async function aScene(context: TestContext) {
   const base = await temporaryFolder(context);
-  const [root, outside] = [join(base, "share", "target"), join(base, "outside")];
+  const root = join(base, "share", "target");
+  const outside = join(base, "outside");
   await mkdir(join(outside, "ab"), { recursive: true });
   await writeFile(join(outside, "ab", CHUNK), "an image");
   const scene = await prepareScene(context, async () => folderTarget(root));

@@ -52,7 +52,9 @@ function readOtlp(reader: NodeReader, grpc: boolean, { signal, file }: ExporterC
     const path = tls?.string(name)?.value;
     return path === undefined ? undefined : resolve(dirname(file), path);
   };
-  const [caFile, clientCertificateFile, clientKeyFile] = [pathOf("ca_file"), pathOf("cert_file"), pathOf("key_file")];
+  const caFile = pathOf("ca_file");
+  const clientCertificateFile = pathOf("cert_file");
+  const clientKeyFile = pathOf("key_file");
   const insecure = grpc ? (tls?.boolean("insecure")?.value ?? false) : false;
   tls?.end();
   if (tls !== undefined && (clientCertificateFile === undefined) !== (clientKeyFile === undefined))
@@ -91,7 +93,8 @@ function readHeaders(reader: NodeReader): Destination["headers"] {
       ? undefined
       : readValue(reader, otlpKinds.headers, list, "headers_list");
   const pairs = reader.maps("headers").flatMap((pair) => {
-    const [name, value] = [pair.string("name"), pair.string("value")];
+    const name = pair.string("name");
+    const value = pair.string("value");
     pair.end();
     if (name === undefined || value === undefined) return [];
     return [`${encodeURIComponent(name.value)}=${encodeURIComponent(value.value)}`];

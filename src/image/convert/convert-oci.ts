@@ -87,7 +87,9 @@ async function makeDisk(
     const advice = lacksUser ? UNKNOWN_USER : hint;
     throw new BlixardError("IMAGE_INVALID", "the container image cannot be unpacked", { cause, hint: advice });
   };
-  const [layout, unpacked, disk] = [join(directory, "layout"), join(directory, "unpacked"), join(directory, "disk")];
+  const layout = join(directory, "layout");
+  const unpacked = join(directory, "unpacked");
+  const disk = join(directory, "disk");
   for (const folder of [unpacked, disk]) await mkdir(folder);
   const blobs = join(layout, "blobs", "sha256");
   await mkdir(blobs, { recursive: true });
@@ -114,7 +116,8 @@ async function makeDisk(
   // This also refuses a root that is a link.
   await writeStart(unpacked, config);
 
-  const [root, environment] = [join(bundle, "rootfs"), { MKE2FS_CONFIG: join(directory, "mke2fs.conf") }];
+  const root = join(bundle, "rootfs");
+  const environment = { MKE2FS_CONFIG: join(directory, "mke2fs.conf") };
   await writeFile(environment.MKE2FS_CONFIG, MKE2FS_CONFIG);
   const { mebibytes, inodes } = planRootDisk(await measureDiskUsage(root));
   const output = join(disk, "disk.raw");

@@ -27,7 +27,12 @@ export function parseImageSource(source: ImageSource | undefined, field: string)
   const placeOf = (name: "disk" | "kernel" | "initrd"): string =>
     parseOrigin(withoutCredentials(source[name]), `${field}.${name}`, MAXIMUM_LENGTH);
   return {
-    ...{ disk: placeOf("disk"), kernel: placeOf("kernel"), initrd: placeOf("initrd"), digest, guestAgent, plainHttp },
+    disk: placeOf("disk"),
+    kernel: placeOf("kernel"),
+    initrd: placeOf("initrd"),
+    digest,
+    guestAgent,
+    plainHttp,
     commandLine: parseOrigin(source.commandLine, `${field}.commandLine`, MAXIMUM_LENGTH),
     firmware: parseChoice(source.firmware, ["bios", "uefi"], `${field}.firmware`) ?? "",
   };

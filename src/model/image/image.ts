@@ -93,7 +93,8 @@ export function isVersionSuitable(
   { hypervisorVersion: saved, machineType }: Pick<SavedMachine, "hypervisorVersion" | "machineType">,
   offered: string,
 ): boolean {
-  const [wanted, found] = [minorVersionOf(saved), minorVersionOf(offered)];
+  const wanted = minorVersionOf(saved);
+  const found = minorVersionOf(offered);
   if (wanted === found) return true;
   const years = Number.parseInt(found, 10) - Number.parseInt(wanted, 10);
   const isNewer = found.localeCompare(wanted, "en", { numeric: true }) > 0;

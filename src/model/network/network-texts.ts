@@ -22,7 +22,8 @@ export function readSource(terms: readonly string[]): NetworkRule["from"] {
 export function readPortRange(text: string): PortRange | undefined {
   if (text === "icmp") return { protocol: "icmp", first: 0, last: 0 };
   const [, firstText, lastText = firstText, protocol] = /^(\d+)(?:-(\d+))?(?:\/(tcp|udp))?$/.exec(text) ?? [];
-  const [first, last] = [Number(firstText), Number(lastText)];
+  const first = Number(firstText);
+  const last = Number(lastText);
   if (!(first >= 1 && first <= last && last <= HIGHEST_PORT)) return undefined;
   return { protocol: protocol === "udp" ? "udp" : "tcp", first, last };
 }

@@ -44,7 +44,8 @@ export function chooseRange(nodeAddresses: readonly string[], usedRanges: Readon
  */
 export function chooseAddress(range: string, taken: { has(address: string): boolean }, id: string): string | undefined {
   const { base, size } = readRange(range) ?? { base: 0, size: 0 };
-  const [start, step] = [wordOf(id.slice(0, 6)), wordOf(id.slice(-6))];
+  const start = wordOf(id.slice(0, 6));
+  const step = wordOf(id.slice(-6));
   // An odd step reaches every address, because the size is a power of two.
   for (let attempt = 0; attempt < size; attempt++) {
     const offset = (start + attempt * (step | 1)) % size;

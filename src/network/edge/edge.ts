@@ -89,7 +89,8 @@ export function createEdge(options: EdgeOptions): Edge {
   };
 
   function withNetwork(networkId: string, use: (edge: NetworkEdge, state: NetworkState) => void): void {
-    const [edge, network] = [attached.get(networkId)?.edge, networks.get(networkId)];
+    const edge = attached.get(networkId)?.edge;
+    const network = networks.get(networkId);
     if (edge === undefined || network === undefined) return;
     use(edge, { network, members: members.of(networkId), services: services.of(networkId), peers });
   }

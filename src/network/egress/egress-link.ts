@@ -44,7 +44,8 @@ table ip egress {
 /** @throws BlixardError TOOL_MISSING, TOOL_FAILED */
 export async function startEgressLink(options: EgressLinkOptions, start: StartProcess): Promise<void> {
   const { namespacePath, temporaryName, rules, tools } = options;
-  const [host, inside] = [options.toolsIn(undefined), options.toolsIn(namespacePath)];
+  const host = options.toolsIn(undefined);
+  const inside = options.toolsIn(namespacePath);
   const limits = [...(rules.limits ?? []), `--nofile=${MAXIMUM_SOCKETS}`];
   const program = findTool(options.qemuBinary, tools);
   const qemu = jailProgram(program, { ...rules, limits, network: "host", devices: ["net/tun"] }, tools);

@@ -22,7 +22,8 @@ export interface EgressRules extends ClusterAddresses {
 /** Input for `nft -f`, which is one transaction. */
 export function planEgressRules(rules: EgressRules): string {
   const { suffix, nameServers, nodeAddresses, tunnelPorts, floatingPorts, ranges } = rules;
-  const [refuse, outside] = [`goto refuse_${suffix}`, `goto outside_${suffix}`];
+  const refuse = `goto refuse_${suffix}`;
+  const outside = `goto outside_${suffix}`;
   const floating = floatingPorts.map(({ address }) => address);
   const services = floatingPorts.map(({ address, protocol, port }) => `${address} . ${protocol} . ${port}`);
   // A chain comes after those that it names.

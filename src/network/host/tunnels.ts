@@ -98,7 +98,8 @@ function createGuard({ nodeId, neighbors, port, host, logger }: TunnelsOptions) 
     },
     async remove(): Promise<void> {
       if (mayExist) await host.nft([`add table ${table}`, `delete table ${table}`]);
-      [installed, mayExist] = [undefined, false];
+      installed = undefined;
+      mayExist = false;
     },
   };
 }
@@ -144,7 +145,8 @@ function createWireGuard({ nodeId, neighbors, privateKey, directory, host, searc
       if (namespace === undefined) return;
       if (await hasDevice(namespace)) await namespace.ip([`link delete dev ${WIREGUARD}`]);
       await namespace.remove();
-      [namespace, installed] = [undefined, undefined];
+      namespace = undefined;
+      installed = undefined;
     },
     letGo: async (): Promise<void> => namespace?.letGo(),
   };

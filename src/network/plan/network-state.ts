@@ -99,7 +99,8 @@ function createTable<Value extends { readonly id: string; readonly networkId: st
 function applyChanges<Value>(values: Map<string, Value>, changes: Changed<Value>, isComplete: boolean): Value[] {
   const changed: Value[] = [];
   for (const id of isComplete ? new Set([...values.keys(), ...changes.keys()]) : changes.keys()) {
-    const [before, after] = [values.get(id), changes.get(id)];
+    const before = values.get(id);
+    const after = changes.get(id);
     if (isDeepStrictEqual(before, after)) continue;
     if (after === undefined) values.delete(id);
     else values.set(id, after);

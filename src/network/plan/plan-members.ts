@@ -98,7 +98,8 @@ export function planTap({ id, address }: NetworkMember): readonly string[] {
 export function planMemberChanges(changes: readonly MemberChange[]): { nft: readonly string[]; ip: readonly string[] } {
   const before = changes.flatMap((change) => change.before ?? []);
   const after = changes.flatMap((change) => change.after ?? []);
-  const [oldElements, newElements] = [before.flatMap(elementsOf), after.flatMap(elementsOf)];
+  const oldElements = before.flatMap(elementsOf);
+  const newElements = after.flatMap(elementsOf);
   const oldRoutes = new Set(before.map(({ route }) => route));
   const newAddresses = new Set(after.map(({ member }) => member.address));
   return {

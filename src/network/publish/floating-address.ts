@@ -56,7 +56,9 @@ export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<Floating
   let isRemoved = false;
   let isFirstRound = true;
   let lastOwner: string | undefined;
-  let [conflicts, proxyFailures, announcementsLeft] = [0, 0, 0];
+  let conflicts = 0;
+  let proxyFailures = 0;
+  let announcementsLeft = 0;
   // A renewal that ended after a release would add the address again.
   let lastChange = Promise.resolve();
 
@@ -65,7 +67,8 @@ export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<Floating
   function change(wanted: () => string | undefined): Promise<void> {
     const changed = (async () => {
       await lastChange;
-      const [before, { address, tools }] = [held, settings];
+      const before = held;
+      const { address, tools } = settings;
       held = isRemoved ? undefined : wanted();
       if (before !== undefined && before !== held) {
         await runCommand(commandOf(`ip address delete ${address}/32 dev ${before}`, tools));

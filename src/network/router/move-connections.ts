@@ -12,7 +12,8 @@ export async function listConnections(
 ): Promise<readonly Connection[]> {
   const filter = end === "client" ? "--orig-src" : "--reply-src";
   const all = parseConnections(await tools.run("conntrack", ["--dump", filter, address, "--output", "save"]));
-  const [addresses, gateway] = [readRange(range), gatewayOf(range)];
+  const addresses = readRange(range);
+  const gateway = gatewayOf(range);
   return all.filter((one) => addresses && canMove(one, addresses, gateway)).slice(0, MAXIMUM_CONNECTIONS);
 }
 

@@ -110,8 +110,12 @@ const flowSchema = countedSchema(
 const dropsSchema = countedSchema(z.string());
 /** Without /etc/protocols, nft prints numbers. */
 const protocols: Readonly<Record<string, NetworkFlow["protocol"]>> = {
-  ...{ icmp: "icmp", tcp: "tcp", udp: "udp" },
-  ...{ 1: "icmp", 6: "tcp", 17: "udp" },
+  icmp: "icmp",
+  tcp: "tcp",
+  udp: "udp",
+  1: "icmp",
+  6: "tcp",
+  17: "udp",
 };
 
 export function flowsOf({ sets }: TableReading): { flows: readonly NetworkFlow[]; isTruncated: boolean } {

@@ -278,7 +278,8 @@ function planEntries(router: Router, vmIds: Iterable<string>): readonly MemberCh
   const view = router.view();
   const context = { view, selectors: selectorsOf(view), taps };
   return [...vmIds].map((id) => {
-    const [before, member] = [entries.get(id), view.members.get(id)];
+    const before = entries.get(id);
+    const member = view.members.get(id);
     const hasArrived = member?.nodeId === view.nodeId && taps.get(tapNameOf(id)) === "arrived";
     if (hasArrived) taps.set(tapNameOf(id), "connected");
     const after = member && planMember(member, context);

@@ -73,7 +73,8 @@ describe("a program in the jail", () => {
   it("changes its folder, and only reads the files that it was shown, also below a private folder", async (context) => {
     if (!hasRoot(context)) return;
     await using parent = await mkdtempDisposable(join(tmpdir(), "blixard-jail-"));
-    const [folder, shown] = [join(parent.path, "own"), join(parent.path, "shown")];
+    const folder = join(parent.path, "own");
+    const shown = join(parent.path, "shown");
     await mkdir(folder);
     for (const name of ["shown", "hidden"]) await writeFile(join(parent.path, name), `${name}\n`);
     for (const path of [folder, shown]) await chmod(path, 0o777);
@@ -93,7 +94,8 @@ describe("a program in the jail", () => {
     await using parent = await mkdtempDisposable(join(tmpdir(), "blixard-jail-"));
     await mkdir(join(parent.path, "real/shown/own"), { recursive: true });
     await symlink("real", join(parent.path, "link"));
-    const [shown, folder] = [join(parent.path, "link/shown"), join(parent.path, "link/shown/own")];
+    const shown = join(parent.path, "link/shown");
+    const folder = join(parent.path, "link/shown/own");
     for (const path of [shown, folder]) await chmod(path, 0o777);
     const script = ": >file; (: >../file) 2>/dev/null; echo ../* *";
     assert.equal(await runScript(script, { folder, reads: [shown] }), "../own file\n");
@@ -135,7 +137,8 @@ describe("a program in the jail", () => {
     await using cache = await mkdtempDisposable(join(tmpdir(), "blixard-jail-"));
     for (const name of ["bin", "lib"]) await mkdir(join(cache.path, "generation/usr", name), { recursive: true });
     await symlink("generation", join(cache.path, "root"));
-    const [program, libraries] = [join(cache.path, "root/usr/bin/sh"), join(cache.path, "root/usr/lib")];
+    const program = join(cache.path, "root/usr/bin/sh");
+    const libraries = join(cache.path, "root/usr/lib");
     await copyFile(findTool("sh", tools), program);
     const cached = jailProgram(program, { user }, { ...tools, cacheDir: cache.path });
     assert.equal((await runCommand({ ...cached, args: ["-c", `test -d ${libraries}`], timeoutMs })).code, 0);
@@ -200,7 +203,8 @@ describe("a program in the jail", () => {
     const caller = await spawnProcess({ command: process.execPath, args, stdout: "pipe" });
     assert.ok(caller.stdout);
     const pid = Number(await Promise.race([once(caller.stdout, "data"), caller.exited]));
-    const [program, started] = [readIdentity(pid), readFirstChild(pid)];
+    const program = readIdentity(pid);
+    const started = readFirstChild(pid);
     assert.ok(program && started, caller.stderrTail());
     assert.match(readFileSync(`/proc/${pid}/status`, "utf8"), new RegExp(`^Uid:\\t${user.uid}\\t`, "m"));
     caller.kill("SIGKILL");

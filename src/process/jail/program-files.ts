@@ -68,7 +68,8 @@ function prefixOf(program: string): readonly string[] {
 
 function isScript(path: string): boolean {
   if (!existsSync(path)) return false;
-  const [descriptor, start] = [openSync(path, "r"), Buffer.alloc(2)];
+  const descriptor = openSync(path, "r");
+  const start = Buffer.alloc(2);
   try {
     readSync(descriptor, start);
     return start.toString() === "#!";

@@ -10,7 +10,8 @@ export const RESOLVER_REFRESH_MS = 5_000;
 /** Brings the copy up to date. @returns its folder. @throws errors of the file system */
 export function copyResolver(runDir: string, original = "/etc/resolv.conf"): string {
   const folder = join(runDir, "resolver");
-  const [path, partial] = [join(folder, "resolv.conf"), join(folder, "partial")];
+  const path = join(folder, "resolv.conf");
+  const partial = join(folder, "partial");
   const text = readOrNothing(original) ?? "";
   if (readOrNothing(path) === text) return folder;
   mkdirSync(folder, { recursive: true });

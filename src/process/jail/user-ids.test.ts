@@ -15,7 +15,8 @@ describe("users of the jail", () => {
       const users = openUserIds("guests", join(dir.path, node));
       return Array.from({ length: 2_000 }, (_, index) => users.userOf(join(dir.path, `vm-${index}`)).uid);
     };
-    const [one, other] = [uidsOn("one"), uidsOn("other")];
+    const one = uidsOn("one");
+    const other = uidsOn("other");
     assert.equal(new Set(one).size, one.length);
     assert.notDeepEqual(one, other);
     const relays = one.map((uid) => companionOf({ uid, gid: uid }, "relays").uid);

@@ -88,7 +88,8 @@ describe("leadership", () => {
     assert.equal(second.leadership.term, undefined);
     await first.leadership.stop();
     await waitFor("the second", () => second.leadership.term !== undefined);
-    const [oldTerm, newTerm] = [first.terms[0], second.terms[0]];
+    const oldTerm = first.terms[0];
+    const newTerm = second.terms[0];
     assert.ok(oldTerm !== undefined && newTerm !== undefined);
     assert.equal(oldTerm.signal.aborted, true);
     assert.ok(newTerm.createRevision > oldTerm.createRevision);

@@ -35,7 +35,8 @@ export function planLinks(
   before: Links,
   after: Links,
 ): { readonly compare: readonly Compare[]; readonly operations: readonly StoreOperation[] } {
-  const [had, wanted] = [byKey(holder.id, before), byKey(holder.id, after)];
+  const had = byKey(holder.id, before);
+  const wanted = byKey(holder.id, after);
   const added = [...wanted].filter(([key]) => !had.has(key));
   const { kind, project, name, id } = holder;
   const reference = create(ObjectReferenceSchema, { kind, project, name, id });

@@ -139,7 +139,8 @@ export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptio
   }
 
   async function sendWaiting(): Promise<void> {
-    let [maximumCount, lostRaces] = [Number.POSITIVE_INFINITY, 0];
+    let maximumCount = Number.POSITIVE_INFINITY;
+    let lostRaces = 0;
     while (waiting.size > 0) {
       let group: readonly Waiting[] = [...waiting];
       try {

@@ -67,7 +67,10 @@ export function skipped(message: string): Verdict {
 /** The worst outcome; `ok` if there were no checks. */
 export function summarize(checks: readonly Check[], traceId: string): DoctorSummary {
   const count = (outcome: CheckOutcome): number => checks.filter((check) => check.outcome === outcome).length;
-  const [failed, warnings, okCount, skippedCount] = [count("failed"), count("warning"), count("ok"), count("skipped")];
+  const failed = count("failed");
+  const warnings = count("warning");
+  const okCount = count("ok");
+  const skippedCount = count("skipped");
   const worst = failed > 0 ? "failed" : warnings > 0 ? "warning" : okCount > 0 ? "ok" : "skipped";
   return { outcome: worst, ok: okCount, warnings, failed, skipped: skippedCount, traceId };
 }

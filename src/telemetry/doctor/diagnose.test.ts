@@ -307,10 +307,8 @@ describe("the scrape", () => {
   });
 
   test("warns about duplicate metrics only if both ways are in use", () => {
-    const [push, scrape] = [
-      { job: "a", instance: "b" },
-      { job: "c", instance: "d" },
-    ];
+    const push = { job: "a", instance: "b" };
+    const scrape = { job: "c", instance: "d" };
     const options = { identity: push, discoveryUrl: undefined, scrapedOnlyBy: undefined };
     assert.equal(diagnoseDuplicates([push], [scrape], options).finding, "scrape_and_push");
     assert.equal(diagnoseDuplicates([], [scrape, push], options).finding, "scraped_twice");

@@ -98,7 +98,8 @@ export function createGuestTraces(
   }
 
   function open(vm: VmIdentity): GuestTraceKeeper {
-    let [receivedBytes, isOpen] = [0, true];
+    let receivedBytes = 0;
+    let isOpen = true;
     const keeper: GuestTraceKeeper = {
       keep(request) {
         for (const { bytes } of splitRequest("traces", request, PIECE_BYTES)) {
@@ -147,7 +148,8 @@ export function createGuestTraces(
   }
 
   async function tracesLinkedTo(traceId: string, shelf: Shelf): Promise<ReadonlySet<string>> {
-    const [found, id] = [new Set<string>(), Buffer.from(traceId, "hex")];
+    const found = new Set<string>();
+    const id = Buffer.from(traceId, "hex");
     for await (const piece of piecesWith([traceId], shelf)) {
       found.add(traceId);
       for (const head of readSpanHeads(piece.bytes)) {

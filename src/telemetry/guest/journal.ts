@@ -61,7 +61,8 @@ export function createJournalParser(): (data: Uint8Array) => JournalEntry[] {
 
   function take(): Buffer {
     const bytes = Buffer.concat(parts);
-    [parts, keptBytes] = [[], 0];
+    parts = [];
+    keptBytes = 0;
     return bytes;
   }
 
@@ -72,8 +73,11 @@ export function createJournalParser(): (data: Uint8Array) => JournalEntry[] {
   function endLine(line: string, entries: JournalEntry[]): void {
     const equals = line.indexOf("=");
     if (equals !== -1) return set(line.slice(0, equals), line.slice(equals + 1));
-    if (line !== "") [name, expected, missingBytes] = [line, "length", LENGTH_BYTES];
-    else if (entry.size > 0) {
+    if (line !== "") {
+      name = line;
+      expected = "length";
+      missingBytes = LENGTH_BYTES;
+    } else if (entry.size > 0) {
       entries.push(entry);
       entry = new Map();
     }
@@ -82,7 +86,8 @@ export function createJournalParser(): (data: Uint8Array) => JournalEntry[] {
   function endBytes(bytes: Buffer): void {
     if (expected === "length") {
       // With its line break.
-      [expected, missingBytes] = ["value", Number(bytes.readBigUInt64LE()) + 1];
+      expected = "value";
+      missingBytes = Number(bytes.readBigUInt64LE()) + 1;
     } else {
       set(name, bytes.toString("utf8", 0, bytes.length - 1));
       expected = "line";
@@ -147,7 +152,8 @@ function writeEntry(writer: ProtobufWriter, field: number, entry: JournalEntry, 
     const value = NUMBERS.has(name) ? matching(name, /^\d{1,10}$/) : entry.get(name);
     if (value !== undefined) writeAttributes(writer, 6, { [key]: NUMBERS.has(name) ? Number(value) : value });
   }
-  const [traceId, spanId] = [matching("TRACE_ID", /^[0-9a-f]{32}$/), matching("SPAN_ID", /^[0-9a-f]{16}$/)];
+  const traceId = matching("TRACE_ID", /^[0-9a-f]{32}$/);
+  const spanId = matching("SPAN_ID", /^[0-9a-f]{16}$/);
   if (traceId !== undefined) writer.hex(9, traceId);
   if (traceId !== undefined && spanId !== undefined) writer.hex(10, spanId);
   writer.integer64(11, nowMs * 1e6);

@@ -4,7 +4,10 @@
  */
 import { MalformedError } from "../otlp/encode/wire-reader.ts";
 
-const [QUOTE, BACKSLASH, SPACE, LAST_ASCII] = [0x22, 0x5c, 0x20, 0x7f];
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
+const SPACE = 0x20;
+const LAST_ASCII = 0x7f;
 const WHITESPACE = new Set(Buffer.from(" \t\r\n"));
 const AFTER_VALUE = new Set([...WHITESPACE, ...Buffer.from(",]}")]);
 const LONG_INTEGER = /^-?[1-9]\d{15,19}$/;
@@ -57,7 +60,8 @@ export class JsonReader {
   }
 
   #string(): unknown {
-    const [bytes, start] = [this.#bytes, this.#at];
+    const bytes = this.#bytes;
+    const start = this.#at;
     let isPlain = true;
     let end = start + 1;
     for (let byte = bytes[end]; byte !== QUOTE; byte = bytes[end]) {

@@ -20,7 +20,8 @@ const MAXIMUM_VALUES = 500_000;
 
 /** @throws MalformedError, TooLargeError */
 export function* jsonToProtobuf(signal: GuestSignal, body: Buffer): Steps<Buffer> {
-  const [json, writer] = [new JsonReader(body), new ProtobufWriter()];
+  const json = new JsonReader(body);
+  const writer = new ProtobufWriter();
   let values = 0;
 
   /** @param rule undefined: the members are skipped */

@@ -48,7 +48,8 @@ function pointsOf(request: Buffer, own: Partial<Stamp> = {}) {
 
 /** A message with these encoded fields, as a field. */
 function nested(field: number, ...parts: readonly Uint8Array[]): Buffer {
-  const [writer, content] = [new ProtobufWriter(), Buffer.concat(parts)];
+  const writer = new ProtobufWriter();
+  const content = Buffer.concat(parts);
   const mark = writer.begin(field);
   writer.copy(content, 0, content.length);
   writer.end(mark);

@@ -219,7 +219,9 @@ class RequestCopy {
     const attributeField = resourceField?.message?.fields[1];
     if (resourceField === undefined || attributeField?.message === undefined) throw new Error("OTLP has resources");
     const mark = writer.begin(1);
-    let [service, instance, content] = ["", "", ""];
+    let service = "";
+    let instance = "";
+    let content = "";
     while (group.find(1)) {
       checkValue(resourceField, group);
       this.#countMessage();
@@ -270,7 +272,10 @@ class RequestCopy {
   }
 
   #endSpan(span: WireReader): DropReason | undefined {
-    let [ids, isRoot, startTimeMs, endTimeMs] = [0, true, 0, 0];
+    let ids = 0;
+    let isRoot = true;
+    let startTimeMs = 0;
+    let endTimeMs = 0;
     while (span.next()) {
       if (span.field === 1 || span.field === 2) ids += isId(span, span.field === 1 ? 16 : 8) ? 1 : 0;
       else if (span.field === 7) startTimeMs = span.timeMs();
@@ -310,7 +315,9 @@ class RequestCopy {
 
   #endPoint(rule: MessageRule, point: WireReader): DropReason | undefined {
     if (this.#series.isReserved) return "reserved_name";
-    let [timeMs, key, weight] = [0, this.#series.metric, 1];
+    let timeMs = 0;
+    let key = this.#series.metric;
+    let weight = 1;
     while (point.next()) {
       switch (rule.fields[point.field]?.name) {
         case "time_unix_nano":
@@ -377,7 +384,8 @@ function isAscii(bytes: Buffer, start: number, end: number): boolean {
 
 /** The key of the current `KeyValue`, and the beginning of its value if that is a text. */
 export function textsOf(attribute: WireReader): readonly [key: string, value: string] {
-  const [key, value] = [attribute.message(), attribute.message()];
+  const key = attribute.message();
+  const value = attribute.message();
   const text = value.find(2) ? value.message() : undefined;
   return [key.find(1) ? key.text() : "", text?.find(1) === true ? text.text().slice(0, MAXIMUM_NAME_LENGTH) : ""];
 }

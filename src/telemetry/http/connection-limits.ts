@@ -45,7 +45,8 @@ export function limitConnections(server: Server, limits: ConnectionLimits, onClo
   }
 
   server.on("connection", (socket: Socket) => {
-    const [name, client] = [nameOf(socket), holderOfAddress(socket.remoteAddress)];
+    const name = nameOf(socket);
+    const client = holderOfAddress(socket.remoteAddress);
     const ofClient = [...connections.values()].filter((connection) => connection.client === client);
     const hasRoom =
       makeRoom(ofClient, limits.maximumConnectionsPerClient, client) &&

@@ -121,7 +121,8 @@ export function createLogger(options: LoggerOptions): LoggerRuntime {
 
   function toPlainAttributes(attributes: Attributes, timeMs: number): Record<string, AttributeValue> {
     const plain: Record<string, AttributeValue> = {};
-    let [kept, dropped] = [0, 0];
+    let kept = 0;
+    let dropped = 0;
     for (const [key, value] of Object.entries(attributes)) {
       if (value === undefined) continue;
       const isKnown = options.isKnownAttribute?.(key) ?? true;

@@ -107,7 +107,8 @@ describe("exemplars", () => {
   test("keep the newest measurement, and look up the active span at most once a second", async () => {
     const fixture = createFixture();
     const cell = fixture.engine.bind(vmPanics, {});
-    const [first, second] = [contextOf("a", true), contextOf("c", true)];
+    const first = contextOf("a", true);
+    const second = contextOf("c", true);
     fixture.active = first;
     cell.add(1);
     fixture.active = second;

@@ -97,7 +97,8 @@ describe("exponential buckets", () => {
   test("do not depend on the order of measurements", () => {
     fc.assert(
       fc.property(fc.array(measurement, { maxLength: 100 }), (values) => {
-        const [one, two] = [histogramOf(values), histogramOf(values.toReversed())];
+        const one = histogramOf(values);
+        const two = histogramOf(values.toReversed());
         assert.equal(one.scale, two.scale);
         assert.equal(one.positiveOffset, two.positiveOffset);
         assert.deepEqual(Array.from(one.positiveCounts), Array.from(two.positiveCounts));

@@ -392,7 +392,8 @@ describe("foreign counts", () => {
 
 test("a group reports a failure only after those that it tolerates in a row", async () => {
   const clock = createManualClock();
-  let [collections, reports] = [0, 0];
+  let collections = 0;
+  let reports = 0;
   const engine = createMetricsEngine({ clock, onCollectionError: () => void reports++ });
   using _group = engine.observeGroup({
     ...schedule,

@@ -116,7 +116,8 @@ for (const protocol of protocols) {
   });
 
   test(`${protocol}: after a collector disappeared without closing its connection, the node reconnects after one timeout`, async (t) => {
-    const [first, second] = [await startReceiver(t), await startReceiver(t)];
+    const first = await startReceiver(t);
+    const second = await startReceiver(t);
     const portOf = (receiver: OtlpReceiver): number => Number(new URL(endpointOf(receiver, protocol)).port);
     const relay = await startRelay(t, portOf(first));
     const endpoint = `http://127.0.0.1:${relay.port}`;
@@ -163,7 +164,8 @@ for (const protocol of protocols) {
 }
 
 test("grpc: a call with a long deadline notices that the receiver is gone", async (t) => {
-  const [first, second] = [await startReceiver(t), await startReceiver(t)];
+  const first = await startReceiver(t);
+  const second = await startReceiver(t);
   const relay = await startRelay(t, Number(new URL(first.grpcEndpoint).port));
   const endpoint = `http://127.0.0.1:${relay.port}`;
   const destination = resolveDestination({ endpoint, protocol: "grpc", timeoutMs: 600_000 }, "traces");

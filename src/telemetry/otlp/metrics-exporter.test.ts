@@ -146,7 +146,8 @@ test("series arrive with their name, unit, kind and totals", async (t) => {
 });
 
 test("the first export comes within seconds of the start, even with a long interval, and then one at each interval", async (t) => {
-  const [hourly, quick] = [await start(t, 3_600_000), await start(t, 100)];
+  const hourly = await start(t, 3_600_000);
+  const quick = await start(t, 100);
   for (const { engine, exporter } of [hourly, quick]) {
     engine.bind(counter, { name: "a" }).add(1);
     exporter.start();

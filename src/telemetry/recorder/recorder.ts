@@ -138,7 +138,8 @@ export function createRecorder(options: RecorderOptions): RecordingPipeline {
     trace(traceId) {
       const parts = store.get(traceId);
       // The limits of one trace hold for the answer. Those who joined the trace get the room that is left.
-      let [spans, bytes] = [0, 0];
+      let spans = 0;
+      let bytes = 0;
       const fitting = parts.filter(
         (part) =>
           (spans += part.spans.length) <= limits.maximumSpansPerTrace &&

@@ -14,7 +14,8 @@ export function prometheusIdentity({
 }: {
   readonly attributes: Readonly<Record<string, SpanAttributeValue>>;
 }): PrometheusIdentity {
-  const [namespace, name] = [textOf(attributes["service.namespace"]), textOf(attributes["service.name"])];
+  const namespace = textOf(attributes["service.namespace"]);
+  const name = textOf(attributes["service.name"]);
   return {
     job: namespace === "" ? name : `${namespace}/${name}`,
     instance: textOf(attributes["service.instance.id"]),

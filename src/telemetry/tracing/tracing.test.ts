@@ -212,7 +212,8 @@ test("IDs are never zero, even if the random generator returns zeros", () => {
 test("trace IDs for X-Ray begin with the current second, and the rest is random", () => {
   let now = 1_480_615_200_999;
   const ids = createRandomIds({ traceTime: () => now });
-  const [first, second] = [ids.generateTraceId(), ids.generateTraceId()];
+  const first = ids.generateTraceId();
+  const second = ids.generateTraceId();
   for (const id of [first, second]) assert.match(id, /^58406520[0-9a-f]{24}$/);
   assert.notEqual(first, second);
   now += 1_000;

@@ -113,7 +113,8 @@ test("versions are found in any output of etcd", () => {
 
 test("only major and minor decide whether a version is older", () => {
   const older = (left: string, right: string): boolean => {
-    const [a, b] = [parseEtcdVersion(left), parseEtcdVersion(right)];
+    const a = parseEtcdVersion(left);
+    const b = parseEtcdVersion(right);
     assert.ok(a !== undefined && b !== undefined);
     return isOlderMinor(a, b);
   };

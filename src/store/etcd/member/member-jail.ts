@@ -38,8 +38,10 @@ const FIRST_UNPRIVILEGED_PORT = 1024;
 
 export function createMemberJail(options: MemberJailOptions, dataFolder: string): MemberJail {
   const user = process.getuid?.() === 0 ? fixedUser("etcd") : undefined;
-  const [folder, tlsFolder] = [resolve(options.runDir, "etcd"), resolve(options.runDir, "etcd-tls")];
-  const [identityFile, authoritiesFile] = [join(tlsFolder, "peer.pem"), join(tlsFolder, "authorities.pem")];
+  const folder = resolve(options.runDir, "etcd");
+  const tlsFolder = resolve(options.runDir, "etcd-tls");
+  const identityFile = join(tlsFolder, "peer.pem");
+  const authoritiesFile = join(tlsFolder, "authorities.pem");
   const socketPath = join(options.runDir, CLIENT_SOCKET_NAME);
   const copied = new Map<string, string>();
   let listener: PeerListener | undefined;

@@ -88,7 +88,8 @@ async function createRecoveredMember(options: RecoverMemberOptions, workDir: str
 
 /** Whether others could join the member. */
 async function copyOwnMember(dataDir: string, workDir: string): Promise<boolean> {
-  const [own, work] = [memberPathsIn(dataDir), memberPathsIn(workDir)];
+  const own = memberPathsIn(dataDir);
+  const work = memberPathsIn(workDir);
   const member = await readMemberFile(own);
   if (member?.bootstrapped !== true) {
     throw new BlixardError("DATA_DIRECTORY_UNUSABLE", `there is no consensus member's data in ${dataDir}`, {
@@ -133,7 +134,8 @@ async function serveOnce(options: RecoverMemberOptions, forceNewCluster: boolean
  */
 export async function finishRecovery(dataDir: string, nowMs: number): Promise<string | undefined> {
   const workDir = join(dataDir, "recovery");
-  const [own, work] = [memberPathsIn(dataDir), memberPathsIn(workDir)];
+  const own = memberPathsIn(dataDir);
+  const work = memberPathsIn(workDir);
   if (!(await succeeds(stat(join(workDir, COMPLETE))))) return undefined;
   let kept: string | undefined;
   try {
@@ -155,7 +157,8 @@ export async function finishRecovery(dataDir: string, nowMs: number): Promise<st
 
 /** For a folder that cannot be moved. It can be repeated after a crash. */
 async function replaceContent(root: string, workDir: string, kept: string): Promise<void> {
-  const [copying, old] = [join(workDir, "copying"), join(workDir, "old")];
+  const copying = join(workDir, "copying");
+  const old = join(workDir, "old");
   if (!(await succeeds(stat(old)))) {
     await rm(copying, { recursive: true, force: true });
     await copyContent(root, copying);

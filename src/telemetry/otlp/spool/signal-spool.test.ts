@@ -84,7 +84,8 @@ test("a destination stays the same with another token, but not with another addr
 test("the destinations of a signal share its limit equally, minus what former ones left", async (t) => {
   const scene = await prepare(t);
   await scene.leave(destination("http://former:4317"), 10, 2_000);
-  const [a, b] = [destination("http://a:4317"), destination("http://b:4317")];
+  const a = destination("http://a:4317");
+  const b = destination("http://b:4317");
   const spool = scene.spool([a, b]);
   assert.equal(spool.placeOf(a).limitBytes(), 50_000);
   assert.notEqual(spool.placeOf(a).directory, spool.placeOf(b).directory);
@@ -96,11 +97,9 @@ test("the destinations of a signal share its limit equally, minus what former on
 
 test("requests for former destinations are deleted after a week or when space is needed, and counted", async (t) => {
   const scene = await prepare(t);
-  const [old, large, small] = [
-    destination("http://old:1"),
-    destination("http://large:1"),
-    destination("http://small:1"),
-  ];
+  const old = destination("http://old:1");
+  const large = destination("http://large:1");
+  const small = destination("http://small:1");
   await scene.leave(old, 2, 100);
   scene.nowMs += 6 * DAY_MS;
   await scene.leave(large, 15, 2_000);
