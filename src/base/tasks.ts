@@ -182,39 +182,44 @@ export function createTasks({ now, log, countersOf, detach = (work) => work() }:
     }
   }
 
-  function repeat(task: RetriedTask, pass: Attempt<number | "done">): Repetition {
-    const stopping = new AbortController();
-    const signal = task.signal === undefined ? stopping.signal : AbortSignal.any([task.signal, stopping.signal]);
-    let running: Promise<void> | undefined;
+  return {
+    run: (task, work) => ({ ended: detach(() => runOnce(task, work)) }),
+    repeat: (task, pass) => createRepetition(task, detach, (signal) => retry(task, signal, pass)),
+    retry: (task, attempt) => retry(task, task.signal, attempt),
+    failing: () => [...remembered.values()].filter(isCurrent).toReversed(),
+  };
+}
 
-    async function loop(firstDelayMs: number): Promise<void> {
-      if (firstDelayMs > 0) await wait(task, firstDelayMs, signal);
-      while (!signal.aborted) {
-        const next = await retry(task, signal, pass).catch(() => "done" as const);
-        if (next === "done") return;
-        await wait(task, next, signal);
-      }
+/** @param retriedPass throws only when its signal is aborted */
+function createRepetition(
+  task: RetriedTask,
+  detach: <T>(work: () => T) => T,
+  retriedPass: (signal: AbortSignal) => Promise<number | "done">,
+): Repetition {
+  const stopping = new AbortController();
+  const signal = task.signal === undefined ? stopping.signal : AbortSignal.any([task.signal, stopping.signal]);
+  let running: Promise<void> | undefined;
+
+  async function loop(firstDelayMs: number): Promise<void> {
+    if (firstDelayMs > 0) await wait(task, firstDelayMs, signal);
+    while (!signal.aborted) {
+      const next = await retriedPass(signal).catch(() => "done" as const);
+      if (next === "done") return;
+      await wait(task, next, signal);
     }
+  }
 
-    async function stop(): Promise<void> {
-      stopping.abort();
-      await running;
-    }
-
-    return {
-      start(delayMs = 0) {
-        running ??= detach(() => loop(delayMs));
-      },
-      stop,
-      [Symbol.asyncDispose]: stop,
-    };
+  async function stop(): Promise<void> {
+    stopping.abort();
+    await running;
   }
 
   return {
-    run: (task, work) => ({ ended: detach(() => runOnce(task, work)) }),
-    repeat,
-    retry: (task, attempt) => retry(task, task.signal, attempt),
-    failing: () => [...remembered.values()].filter(isCurrent).toReversed(),
+    start(delayMs = 0) {
+      running ??= detach(() => loop(delayMs));
+    },
+    stop,
+    [Symbol.asyncDispose]: stop,
   };
 }
 

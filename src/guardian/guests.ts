@@ -70,10 +70,10 @@ export function createGuests(options: GuestsOptions): Guests {
   const records = createGuestRecords(options.stateDir);
   const entries = new Map<string, Entry>();
   const consoleBuffer = Buffer.allocUnsafeSlow(CONSOLE_BLOCK_BYTES);
-  const { clock, tasks } = options;
+  const { tasks } = options;
   const closed = new AbortController();
   let isEnding = false;
-  for (const report of options.reports) entries.set(report.instanceId, toEndedEntry(report));
+  for (const report of options.reports) entries.set(report.instanceId, newEntry({ ...report, bootId: "" }, false));
 
   async function start(command: GuestCommand, entry: Entry): Promise<void> {
     let release: (() => void) | undefined;
@@ -108,26 +108,10 @@ export function createGuests(options: GuestsOptions): Guests {
     await options.groups.remove(entry.record);
     entry.guest = undefined;
     entry.exit = exit;
-    await writeEnd(entry, exit);
-    options.onExited(toReport(entry));
-  }
-
-  /** If the disk is full, the exit is still reported, and written later. */
-  async function writeEnd(entry: Entry, exit: GuestExit): Promise<void> {
-    async function write(): Promise<"done"> {
+    await recordExit(options, closed.signal, async () => {
       if (entries.get(entry.record.instanceId) === entry) await records.write({ ...entry.record, exit });
-      return "done";
-    }
-    await write().catch((error: unknown) => {
-      options.onTrouble("could not record the exit of a guest", error);
-      const task = { name: "guardian", clock, backoff: RECORD_RETRY_MS, signal: closed.signal } as const;
-      tasks.repeat(task, write).start(RECORD_RETRY_MS);
     });
-  }
-
-  function endEntry(entry: Entry, reason: ExitReason, patience: Patience): void {
-    if (entry.guest === undefined) entry.endWhenStarted ??= { reason, patience };
-    else entry.guest.end(reason, patience);
+    options.onExited(toReport(entry));
   }
 
   const running = (): Entry[] => [...entries.values()].filter((entry) => entry.exit === undefined);
@@ -145,17 +129,8 @@ export function createGuests(options: GuestsOptions): Guests {
         return toReport(existing);
       }
       if (isEnding) throw new BlixardError("GUARDIAN_UNAVAILABLE", "the guardian is stopping");
-      const other = running().find((entry) => entry.record.vmId === command.vmId);
-      if (other !== undefined) {
-        throw new BlixardError(
-          "VM_STATE_CONFLICT",
-          `instance ${other.record.instanceId} of this VM is already running`,
-        );
-      }
-      if (entries.size >= MAXIMUM_GUESTS) {
-        throw new BlixardError("TOO_MANY_REQUESTS", `the guardian already has ${MAXIMUM_GUESTS} guests`);
-      }
-      const entry = toStartingEntry(command, options);
+      requireRoomFor(command.vmId, entries);
+      const entry = newEntry(startRecordOf(command, options), command.fenced);
       entries.set(command.instanceId, entry);
       entry.starting = start(command, entry);
       await entry.starting;
@@ -188,29 +163,46 @@ export function createGuests(options: GuestsOptions): Guests {
   };
 }
 
-function toStartingEntry(command: GuestCommand, options: GuestsOptions): Entry {
-  const { vmId, instanceId, metadata, fenced } = command;
-  const startTimeMs = options.now();
-  const startUptimeSeconds = options.readUptimeSeconds();
-  const { bootId } = options;
-  return {
-    record: { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, bootId, exit: undefined },
-    fenced,
-    guest: undefined,
-    exit: undefined,
-    starting: Promise.resolve(),
-    finished: Promise.resolve(),
-    endWhenStarted: undefined,
-  };
+function requireRoomFor(vmId: string, entries: ReadonlyMap<string, Entry>): void {
+  const other = entries.values().find(({ record, exit }) => exit === undefined && record.vmId === vmId);
+  if (other !== undefined) {
+    throw new BlixardError("VM_STATE_CONFLICT", `instance ${other.record.instanceId} of this VM is already running`);
+  }
+  if (entries.size >= MAXIMUM_GUESTS) {
+    throw new BlixardError("TOO_MANY_REQUESTS", `the guardian already has ${MAXIMUM_GUESTS} guests`);
+  }
 }
 
-function toEndedEntry(report: GuestReport): Entry {
-  const { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, exit } = report;
+/** If the disk is full, the exit is still reported, and written later. */
+async function recordExit(
+  { clock, tasks, onTrouble }: GuestsOptions,
+  signal: AbortSignal,
+  write: () => Promise<void>,
+): Promise<void> {
+  await write().catch((error: unknown) => {
+    onTrouble("could not record the exit of a guest", error);
+    const task = { name: "guardian", clock, backoff: RECORD_RETRY_MS, signal } as const;
+    tasks.repeat(task, () => write().then(() => "done")).start(RECORD_RETRY_MS);
+  });
+}
+
+function endEntry(entry: Entry, reason: ExitReason, patience: Patience): void {
+  if (entry.guest === undefined) entry.endWhenStarted ??= { reason, patience };
+  else entry.guest.end(reason, patience);
+}
+
+function startRecordOf({ vmId, instanceId, metadata }: GuestCommand, options: GuestsOptions): GuestRecord {
+  const startTimeMs = options.now();
+  const startUptimeSeconds = options.readUptimeSeconds();
+  return { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, bootId: options.bootId, exit: undefined };
+}
+
+function newEntry(record: GuestRecord, fenced: boolean): Entry {
   return {
-    record: { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, bootId: "", exit },
-    fenced: false,
+    record,
+    fenced,
     guest: undefined,
-    exit,
+    exit: record.exit,
     starting: Promise.resolve(),
     finished: Promise.resolve(),
     endWhenStarted: undefined,

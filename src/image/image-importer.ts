@@ -51,57 +51,9 @@ export interface ImageImporter {
 }
 
 export function createImageImporter(options: ImageImporterOptions): ImageImporter {
-  const { receiver, assembler, collector, kept, telemetry, clock, maximumImports } = options;
+  const { collector, kept, telemetry, clock, maximumImports } = options;
   const importedBytes = telemetry.metrics.bind(imageImportIo, {});
   const imports = createShares(maximumImports);
-
-  async function receive(
-    header: ImageHeader,
-    data: AsyncIterable<Uint8Array>,
-    hold: Hold,
-    signal: AbortSignal,
-  ): Promise<ImageManifest> {
-    const { project, name, operationId, commandLine, guestAgent, roomBytes } = header;
-    const files = await receiver.receive(header.files, data, { hold, roomBytes, signal });
-    return describe({ project, name, operationId, files, commandLine, guestAgent });
-  }
-
-  async function receiveTemplate(
-    { project, name, operationId, base, guest, files }: TemplateInput,
-    data: AsyncIterable<Uint8Array>,
-    hold: Hold,
-    signal: AbortSignal,
-  ): Promise<ImageManifest> {
-    const { commandLine, guestAgent } = base;
-    const firmware = base.files.find(({ role }) => role === "disk")?.firmware;
-    const saved = await receiver.receive(
-      files.map((file) => ({
-        ...file,
-        sums: [],
-        firmware: file.role === "disk" ? firmware : undefined,
-        isSaved: true,
-      })),
-      data,
-      { hold, signal },
-    );
-    const inherited = base.files.filter(({ role }) => role === "kernel" || role === "initrd");
-    const manifest = describe({
-      project,
-      name,
-      operationId,
-      files: [...inherited, ...saved],
-      commandLine,
-      guestAgent,
-      guest,
-    });
-    await hold.add(namesOfImage(manifest));
-    await assembler.assemble(manifest, signal);
-    return manifest;
-  }
-
-  function describe(content: Omit<ImageManifest, "digest" | "createTimeMs">): ImageManifest {
-    return { ...content, digest: digestOfImage(content), createTimeMs: clock.now() };
-  }
 
   /** Removes parts of the import that no manifest needs. */
   function release(hold: Disposable): void {
@@ -164,10 +116,60 @@ export function createImageImporter(options: ImageImporterOptions): ImageImporte
   }
 
   return {
-    import: (header, data, signal) => importOnce(header, (hold) => receive(header, data, hold, signal)),
+    import: (header, data, signal) => importOnce(header, (hold) => receiveImage(options, header, data, hold, signal)),
     importTemplate: (template, data, signal) =>
-      importOnce(template, (hold) => receiveTemplate(template, data, hold, signal)),
+      importOnce(template, (hold) => receiveTemplate(options, template, data, hold, signal)),
   };
+}
+
+async function receiveImage(
+  { receiver, clock }: ImageImporterOptions,
+  header: ImageHeader,
+  data: AsyncIterable<Uint8Array>,
+  hold: Hold,
+  signal: AbortSignal,
+): Promise<ImageManifest> {
+  const { project, name, operationId, commandLine, guestAgent, roomBytes } = header;
+  const files = await receiver.receive(header.files, data, { hold, roomBytes, signal });
+  return describe(clock, { project, name, operationId, files, commandLine, guestAgent });
+}
+
+async function receiveTemplate(
+  { receiver, assembler, clock }: ImageImporterOptions,
+  { project, name, operationId, base, guest, files }: TemplateInput,
+  data: AsyncIterable<Uint8Array>,
+  hold: Hold,
+  signal: AbortSignal,
+): Promise<ImageManifest> {
+  const { commandLine, guestAgent } = base;
+  const firmware = base.files.find(({ role }) => role === "disk")?.firmware;
+  const saved = await receiver.receive(
+    files.map((file) => ({
+      ...file,
+      sums: [],
+      firmware: file.role === "disk" ? firmware : undefined,
+      isSaved: true,
+    })),
+    data,
+    { hold, signal },
+  );
+  const inherited = base.files.filter(({ role }) => role === "kernel" || role === "initrd");
+  const manifest = describe(clock, {
+    project,
+    name,
+    operationId,
+    files: [...inherited, ...saved],
+    commandLine,
+    guestAgent,
+    guest,
+  });
+  await hold.add(namesOfImage(manifest));
+  await assembler.assemble(manifest, signal);
+  return manifest;
+}
+
+function describe(clock: Clock, content: Omit<ImageManifest, "digest" | "createTimeMs">): ImageManifest {
+  return { ...content, digest: digestOfImage(content), createTimeMs: clock.now() };
 }
 
 export function sizeOf(manifest: ImageManifest): number {

@@ -47,17 +47,6 @@ export interface ImageReceiverOptions extends Omit<ConvertOptions, "maximumBytes
 }
 
 export function createImageReceiver(options: ImageReceiverOptions): ImageReceiver {
-  const { chunks, files } = options;
-
-  /** Distinguishes a complete qcow2 image from a truncated one, which has the same header. */
-  async function requireWholeQcow2(header: Buffer, sizeBytes: number, sums: readonly string[]): Promise<void> {
-    const lastCluster = await findLastCluster(header, sizeBytes, createChunkReader(chunks, sums));
-    if (lastCluster < sizeBytes) return;
-    throw incompleteDisk(
-      `its data reaches beyond ${approximateSize(lastCluster)}, but the file has only ${approximateSize(sizeBytes)}`,
-    );
-  }
-
   /** @param startsAlone the image has no kernel, so its disk must have a boot program */
   async function receiveFile(
     announced: AnnouncedFile,
@@ -75,73 +64,13 @@ export function createImageReceiver(options: ImageReceiverOptions): ImageReceive
       if (role === "disk" && !isSaved)
         content = await openDisk(sent, { ...options, user, containerImage, maximumBytes }, signal);
       const sizeBytes = content === sent ? announced.sizeBytes : undefined;
-      return await storeFile(announced, startsAlone, content, sizeBytes, reception);
+      return await storeFile(options, announced, startsAlone, content, sizeBytes, reception);
     } catch (error) {
       throw error instanceof TooMuchData && maximumBytes === roomBytes ? noRoom(announced.role, roomBytes) : error;
     } finally {
       content.close();
       sent.close();
     }
-  }
-
-  /** @param sizeBytes undefined: known at the end */
-  async function storeFile(
-    { role, firmware, isSaved = false }: AnnouncedFile,
-    startsAlone: boolean,
-    content: ByteReader,
-    sizeBytes: number | undefined,
-    { hold, roomBytes = Number.POSITIVE_INFINITY }: Reception,
-  ): Promise<ImageFile> {
-    using first = allocateChunkSpace();
-    using later = allocateChunkSpace();
-    const sum = createHash("sha256");
-    const chunkSha256: string[] = [];
-    let start: Buffer = Buffer.alloc(0);
-    let storedBytes = 0;
-    let replaced = false;
-    for (;;) {
-      const buffer = storedBytes === 0 ? first : later;
-      const chunk = buffer.subarray(0, await fill(buffer, content));
-      if (chunk.length === 0) break;
-      if (storedBytes === 0) {
-        start = chunk;
-        // Checked before anything is stored. Without a size, only the file type is checked.
-        if (!isSaved) inspectFile(role, start, sizeBytes ?? Number.POSITIVE_INFINITY);
-      }
-      storedBytes += chunk.length;
-      requireAllowedSize(role, storedBytes);
-      if (storedBytes > roomBytes) throw noRoom(role, roomBytes);
-      sum.update(chunk);
-      const sha256 = hash("sha256", chunk, "hex");
-      await hold.add([sha256]);
-      if ((await chunks.put(sha256, chunk)) === "replaced") replaced = true;
-      chunkSha256.push(sha256);
-    }
-    const facts = isSaved ? savedFacts(role, storedBytes) : inspectFile(role, start, storedBytes);
-    if (facts.diskFormat === "qcow2") await requireWholeQcow2(start, storedBytes, chunkSha256);
-    const isDisk = facts.diskFormat !== undefined;
-    const readAt = createChunkReader(chunks, chunkSha256);
-    const needed =
-      isDisk && !isSaved
-        ? await inspectBoot(
-            createGuestReader(facts.diskFormat === "qcow2" ? start : undefined, readAt),
-            startsAlone && firmware === undefined,
-          )
-        : undefined;
-    await chunks.sync();
-    const sha256 = sum.digest("hex");
-    // A chunk was damaged, so files that contain it may be damaged too. They are created again when needed.
-    if (replaced) await files.discard(sha256);
-    return {
-      role,
-      sizeBytes: storedBytes,
-      sha256,
-      diskFormat: facts.diskFormat,
-      firmware: isDisk ? (firmware ?? needed) : undefined,
-      virtualSizeBytes: facts.virtualSizeBytes,
-      chunkSizeBytes: CHUNK_SIZE_BYTES,
-      chunkSha256,
-    };
   }
 
   return {
@@ -165,6 +94,81 @@ export function createImageReceiver(options: ImageReceiverOptions): ImageReceive
       });
     },
   };
+}
+
+/** @param sizeBytes undefined: known at the end */
+async function storeFile(
+  { chunks, files }: ImageReceiverOptions,
+  { role, firmware, isSaved = false }: AnnouncedFile,
+  startsAlone: boolean,
+  content: ByteReader,
+  sizeBytes: number | undefined,
+  { hold, roomBytes = Number.POSITIVE_INFINITY }: Reception,
+): Promise<ImageFile> {
+  using first = allocateChunkSpace();
+  using later = allocateChunkSpace();
+  const sum = createHash("sha256");
+  const chunkSha256: string[] = [];
+  let start: Buffer = Buffer.alloc(0);
+  let storedBytes = 0;
+  let replaced = false;
+  for (;;) {
+    const buffer = storedBytes === 0 ? first : later;
+    const chunk = buffer.subarray(0, await fill(buffer, content));
+    if (chunk.length === 0) break;
+    if (storedBytes === 0) {
+      start = chunk;
+      // Checked before anything is stored. Without a size, only the file type is checked.
+      if (!isSaved) inspectFile(role, start, sizeBytes ?? Number.POSITIVE_INFINITY);
+    }
+    storedBytes += chunk.length;
+    requireAllowedSize(role, storedBytes);
+    if (storedBytes > roomBytes) throw noRoom(role, roomBytes);
+    sum.update(chunk);
+    const sha256 = hash("sha256", chunk, "hex");
+    await hold.add([sha256]);
+    if ((await chunks.put(sha256, chunk)) === "replaced") replaced = true;
+    chunkSha256.push(sha256);
+  }
+  const facts = isSaved ? savedFacts(role, storedBytes) : inspectFile(role, start, storedBytes);
+  if (facts.diskFormat === "qcow2") await requireWholeQcow2(chunks, start, storedBytes, chunkSha256);
+  const isDisk = facts.diskFormat !== undefined;
+  const readAt = createChunkReader(chunks, chunkSha256);
+  const needed =
+    isDisk && !isSaved
+      ? await inspectBoot(
+          createGuestReader(facts.diskFormat === "qcow2" ? start : undefined, readAt),
+          startsAlone && firmware === undefined,
+        )
+      : undefined;
+  await chunks.sync();
+  const sha256 = sum.digest("hex");
+  // A chunk was damaged, so files that contain it may be damaged too. They are created again when needed.
+  if (replaced) await files.discard(sha256);
+  return {
+    role,
+    sizeBytes: storedBytes,
+    sha256,
+    diskFormat: facts.diskFormat,
+    firmware: isDisk ? (firmware ?? needed) : undefined,
+    virtualSizeBytes: facts.virtualSizeBytes,
+    chunkSizeBytes: CHUNK_SIZE_BYTES,
+    chunkSha256,
+  };
+}
+
+/** Distinguishes a complete qcow2 image from a truncated one, which has the same header. */
+async function requireWholeQcow2(
+  chunks: ChunkStore,
+  header: Buffer,
+  sizeBytes: number,
+  sums: readonly string[],
+): Promise<void> {
+  const lastCluster = await findLastCluster(header, sizeBytes, createChunkReader(chunks, sums));
+  if (lastCluster < sizeBytes) return;
+  throw incompleteDisk(
+    `its data reaches beyond ${approximateSize(lastCluster)}, but the file has only ${approximateSize(sizeBytes)}`,
+  );
 }
 
 function savedFacts(role: ImageFileRole, sizeBytes: number): FileFacts {

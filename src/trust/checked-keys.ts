@@ -66,17 +66,12 @@ const INTERVAL_MS = 1_000;
 /** A node stops counting as a server without a change of the revision. There are few of them. */
 const SERVER_CHECK_MS = 60_000;
 
-export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
-  const { clock, tasks, ask, lookUp, maximumKeys = accessLimits.checkedKeys } = options;
+/** Remembers the answer for each key, and asks servers for those that are missing or old. */
+function createAnswers(options: CheckedKeysOptions, stopping: AbortSignal) {
+  const { tasks, ask, lookUp, maximumKeys = accessLimits.checkedKeys } = options;
   /** The oldest comes first. */
   const entries = new Map<string, Entry>();
   const listeners: (() => void)[] = [];
-  const stopping = new AbortController();
-  /** The revision of a heartbeat since the last pass. */
-  let confirmed: bigint | undefined;
-  /** The first end of a certificate that is in use. Listeners check their callers again, and so find the next one. */
-  let nextExpiryMs = Infinity;
-  let serversCheckedMs = clock.monotonicMs();
 
   function entryOf(key: PresentedKey): Entry {
     const id = `${describeOwner(key)} ${key.fingerprint}`;
@@ -99,22 +94,23 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
     ).ended;
   }
 
+  /** Calls do not wait for these checks. */
   function checkServers(): void {
-    serversCheckedMs = clock.monotonicMs();
     for (const entry of entries.values()) {
-      if (entry.answer?.role === "server" && lookUp?.(entry.key) === undefined) checkAgain(entry);
+      if (entry.answer?.role !== "server" || lookUp?.(entry.key) !== undefined) continue;
+      tasks.run({ name: "key_checks" }, () => check([entry], entry.answer?.accessRevision));
     }
   }
 
-  /** Calls do not wait for it. */
-  function checkAgain(entry: Entry): void {
-    tasks.run({ name: "key_checks" }, () => check([entry], entry.answer?.accessRevision));
+  async function checkDue(wanted: bigint | undefined): Promise<void> {
+    const due = [...entries.values()].filter((entry) => isDue(entry, wanted));
+    if (due.length > 0) await check(due, wanted);
   }
 
   async function check(asked: readonly Entry[], wanted: bigint | undefined): Promise<void> {
     const answers = await ask(
       asked.map(({ key }) => key),
-      stopping.signal,
+      stopping,
     );
     if (answers === undefined) return;
     const { roles, accessRevision } = answers;
@@ -135,12 +131,31 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
     for (const listener of listeners) listener();
   }
 
+  const onChanged = (listener: () => void): void => void listeners.push(listener);
+  return { entryOf, checkNow, checkServers, checkDue, announceChange, onChanged };
+}
+
+export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
+  const { clock, tasks, lookUp } = options;
+  const stopping = new AbortController();
+  const { entryOf, checkNow, checkServers, checkDue, announceChange, onChanged } = createAnswers(
+    options,
+    stopping.signal,
+  );
+  /** The revision of a heartbeat since the last pass. */
+  let confirmed: bigint | undefined;
+  /** The first end of a certificate that is in use. Listeners check their callers again, and so find the next one. */
+  let nextExpiryMs = Infinity;
+  let serversCheckedMs = clock.monotonicMs();
+
   const repetition = tasks.repeat({ name: "key_checks", clock, backoff: INTERVAL_MS }, async () => {
-    if (clock.monotonicMs() - serversCheckedMs >= SERVER_CHECK_MS) checkServers();
+    if (clock.monotonicMs() - serversCheckedMs >= SERVER_CHECK_MS) {
+      serversCheckedMs = clock.monotonicMs();
+      checkServers();
+    }
     const wanted = confirmed;
     confirmed = undefined;
-    const due = [...entries.values()].filter((entry) => isDue(entry, wanted));
-    if (due.length > 0) await check(due, wanted);
+    await checkDue(wanted);
     return INTERVAL_MS;
   });
 
@@ -185,7 +200,7 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
       confirmed = accessRevision;
     },
     announceChange,
-    onChanged: (listener) => void listeners.push(listener),
+    onChanged,
   };
 }
 

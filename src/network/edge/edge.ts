@@ -5,7 +5,6 @@
  *
  *   update ─► journals in RUN_DIR/edge/NETWORK/PROGRAM/ ─► programs ─► control sockets ─► checks, problems, metrics
  */
-import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -16,9 +15,10 @@ import { openUserIds } from "#process/jail/user-ids.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { EgressGuard } from "../egress/egress-guard.ts";
 import type { Changed, NetworkChange, NetworkPlane, NetworkReport } from "../network-plane.ts";
+import { type EdgeNamespace, type AttachedNetworks, createAttachedNetworks } from "./attached-networks.ts";
 import { observeEdge } from "./edge-metrics.ts";
 import { type NetworkEdge, type NetworkState, openNetworkEdge } from "./network-edge.ts";
-import { readCodeVersion, removeNetworkPrograms, shortDigest } from "./network-programs.ts";
+import { readCodeVersion, type ProgramHost } from "./network-programs.ts";
 
 export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "probePort" | "stop"> {
   /** The network's namespace is ready. Takes over the programs of an earlier daemon. Idempotent. */
@@ -28,13 +28,6 @@ export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "probeP
   /** Whether the guest runs on this node. Only then is it checked. */
   setRunning(vmId: string, isRunning: boolean): void;
   report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingServiceIds">>;
-}
-
-export interface EdgeNamespace {
-  readonly networkId: string;
-  readonly namespacePath: string;
-  /** Of this node in the namespace. It is outside the network's range, and other nodes route it back. */
-  readonly nodeAddress: string;
 }
 
 export interface EdgeOptions {
@@ -54,97 +47,39 @@ export interface EdgeOptions {
 }
 
 export function createEdge(options: EdgeOptions): Edge {
-  const { nodeId, tools, egressGuard, ownPorts, clock } = options;
-  const { logger, metrics, tasks } = options.telemetry;
-  const edgeDir = join(options.runDir, "edge");
-  const dirOf = (networkId: string): string => join(edgeDir, shortDigest(networkId));
+  const { nodeId, egressGuard } = options;
+  const { logger, metrics } = options.telemetry;
   const networks = new Map<string, PrivateNetwork>();
   const members = new ByNetwork<NetworkMember>();
   const services = new ByNetwork<NetworkService>();
   const peers = new Map<string, NetworkPeer>();
   const running = new Set<string>();
-  const attached = new Map<string, { readonly namespace: EdgeNamespace; readonly edge: NetworkEdge }>();
   const listeners = new Set<Parameters<Edge["onChecks"]>[0]>();
-  // By directory. A network is opened only when its earlier programs were released or removed.
-  const closing = new Map<string, Promise<unknown>>();
-  const waiting = new Map<string, EdgeNamespace>();
-
   const signals = observeEdge(metrics, () =>
-    [...networks.values()].map((network) => ({ network, programs: attached.get(network.id)?.edge.list() ?? [] })),
+    [...networks.values()].map((network) => ({ network, programs: attached.get(network.id)?.list() ?? [] })),
   );
-  const qemuBinary = options.qemuBinary ?? "qemu-system-x86_64";
-  const codeVersion = options.codeVersion ?? readCodeVersion();
-  const host = {
-    tools,
-    qemuBinary,
-    runDir: options.runDir,
-    users: openUserIds("networkPrograms", join(options.runDir, "network-users")),
-    egressGuard,
-    ownPorts,
-    codeVersion,
-    clock,
+  const host = programHostOf(options, signals.countRestart);
+  const attached: AttachedNetworks = createAttachedNetworks({
+    edgeDir: join(options.runDir, "edge"),
     logger,
-    tasks,
-    onRestart: signals.countRestart,
-  };
+    open: ({ namespacePath, nodeAddress }, dir) =>
+      openNetworkEdge({
+        dir,
+        namespacePath,
+        nodeId,
+        nodeAddress,
+        host,
+        isRunning: (vmId) => running.has(vmId),
+        onChecks: (vmId, results) => listeners.forEach((listener) => listener(vmId, results)),
+      }),
+    onOpened: (networkId) => withNetwork(networkId, (edge, state) => edge.applyAll(state)),
+  });
 
   function withNetwork(networkId: string, use: (edge: NetworkEdge, state: NetworkState) => void): void {
-    const edge = attached.get(networkId)?.edge;
+    const edge = attached.get(networkId);
     const network = networks.get(networkId);
     if (edge === undefined || network === undefined) return;
     use(edge, { network, members: members.of(networkId), services: services.of(networkId), peers });
-  }
-
-  function attach(namespace: EdgeNamespace): void {
-    const { networkId, namespacePath, nodeAddress } = namespace;
-    const dir = dirOf(networkId);
-    const old = attached.get(networkId);
-    if (old?.namespace.namespacePath === namespacePath && old.namespace.nodeAddress === nodeAddress) return;
-    if (old !== undefined) close(networkId, async () => {}).catch(logFailure);
-    if (closing.has(dir)) return void waiting.set(dir, namespace);
-    const edge = openNetworkEdge({
-      dir,
-      namespacePath,
-      nodeId,
-      nodeAddress,
-      host,
-      isRunning: (vmId) => running.has(vmId),
-      onChecks: (vmId, results) => listeners.forEach((listener) => listener(vmId, results)),
-    });
-    attached.set(networkId, { namespace, edge });
-    withNetwork(networkId, (_, state) => edge.applyAll(state));
-  }
-
-  function close(networkId: string, then: () => Promise<void>): Promise<void> {
-    const edge = attached.get(networkId)?.edge;
-    attached.delete(networkId);
-    return whileClosing(dirOf(networkId), async () => {
-      await edge?.release();
-      await then();
-    });
-  }
-
-  async function whileClosing(dir: string, work: () => Promise<void>): Promise<void> {
-    waiting.delete(dir);
-    const done = Promise.allSettled([closing.get(dir)]).then(work);
-    closing.set(dir, done);
-    try {
-      await done;
-    } finally {
-      const next = waiting.get(dir);
-      if (closing.get(dir) === done && closing.delete(dir) && next !== undefined) attach(next);
-    }
-  }
-
-  function logFailure(error: unknown): void {
-    logger.error("cannot end the programs of a network", {}, error);
-  }
-
-  /** Their networks were deleted while no daemon ran. */
-  function removeUnknown(): void {
-    const known = new Set([...networks.keys(), ...attached.keys()].map(dirOf));
-    const dirs = existsSync(edgeDir) ? readdirSync(edgeDir).map((name) => join(edgeDir, name)) : [];
-    for (const dir of dirs) if (!known.has(dir)) whileClosing(dir, () => removeNetworkPrograms(dir)).catch(logFailure);
   }
 
   return {
@@ -165,42 +100,25 @@ export function createEdge(options: EdgeOptions): Edge {
       for (const { id, networkId } of changedMembers) {
         if (!whole.has(networkId)) withNetwork(networkId, (edge, state) => edge.applyMember(state, id));
       }
-      if (isComplete) removeUnknown();
+      if (isComplete) attached.removeUnknown(networks.keys());
     },
-    attach,
-    detach(networkId) {
-      const programs = attached.get(networkId)?.edge.list() ?? [];
-      return close(networkId, async () => {
-        await removeNetworkPrograms(dirOf(networkId));
-        for (const { dir } of programs) egressGuard?.release(dir);
-      });
-    },
+    attach: attached.attach,
+    detach: (networkId) => attached.detach(networkId, (programDir) => egressGuard?.release(programDir)),
     setRunning(vmId, isRunning) {
       const member = members.get(vmId);
       if (isRunning) running.add(vmId);
       else running.delete(vmId);
-      if (!isRunning) for (const { edge } of attached.values()) edge.endChecks(vmId);
+      if (!isRunning) for (const edge of attached.list()) edge.endChecks(vmId);
       else if (member !== undefined) withNetwork(member.networkId, (edge, state) => edge.applyMember(state, vmId));
     },
-    async report(networkId) {
-      const edge = attached.get(networkId)?.edge;
-      const statuses = await Promise.all(
-        (edge?.list() ?? []).map(async ({ spec, kept }) => ({ spec, status: await kept?.readStatus() })),
-      );
-      return {
-        problems: [...(edge?.problems() ?? []), ...statuses.flatMap(({ status }) => status?.problems ?? [])],
-        floatingServiceIds: statuses.flatMap(({ spec, status }) =>
-          spec.role === "floating" && status?.counts["held"] === 1 ? [spec.serviceId] : [],
-        ),
-      };
-    },
+    report: (networkId) => reportOf(attached.get(networkId)),
     onChecks(listener) {
       listeners.add(listener);
       return { [Symbol.dispose]: () => void listeners.delete(listener) };
     },
     async probePort(vmId, port, signal) {
       const member = members.get(vmId);
-      const edge = attached.get(member?.networkId ?? "")?.edge;
+      const edge = attached.get(member?.networkId ?? "");
       if (member === undefined || edge === undefined) return "silent";
       return edge.probePort(member.address, port, signal).catch((cause: unknown) => {
         signal.throwIfAborted();
@@ -212,9 +130,32 @@ export function createEdge(options: EdgeOptions): Edge {
     },
     async stop() {
       signals[Symbol.dispose]();
-      waiting.clear();
-      await Promise.allSettled([...[...attached.keys()].map((id) => close(id, async () => {})), ...closing.values()]);
+      await attached.releaseAll();
     },
+  };
+}
+
+function programHostOf(options: EdgeOptions, onRestart: ProgramHost["onRestart"]): ProgramHost {
+  return {
+    ...options,
+    qemuBinary: options.qemuBinary ?? "qemu-system-x86_64",
+    codeVersion: options.codeVersion ?? readCodeVersion(),
+    users: openUserIds("networkPrograms", join(options.runDir, "network-users")),
+    logger: options.telemetry.logger,
+    tasks: options.telemetry.tasks,
+    onRestart,
+  };
+}
+
+async function reportOf(edge: NetworkEdge | undefined): ReturnType<Edge["report"]> {
+  const statuses = await Promise.all(
+    (edge?.list() ?? []).map(async ({ spec, kept }) => ({ spec, status: await kept?.readStatus() })),
+  );
+  return {
+    problems: [...(edge?.problems() ?? []), ...statuses.flatMap(({ status }) => status?.problems ?? [])],
+    floatingServiceIds: statuses.flatMap(({ spec, status }) =>
+      spec.role === "floating" && status?.counts["held"] === 1 ? [spec.serviceId] : [],
+    ),
   };
 }
 
@@ -249,10 +190,8 @@ class ByNetwork<Value extends { readonly id: string; readonly networkId: string 
       const values = this.#byNetwork.get(networkId);
       if (values?.delete(id) === true && values.size === 0) this.#byNetwork.delete(networkId);
     }
-    for (const value of after) {
-      const values = this.#byNetwork.get(value.networkId) ?? new Map<string, Value>();
-      this.#byNetwork.set(value.networkId, values.set(value.id, value));
-    }
+    for (const value of after)
+      this.#byNetwork.getOrInsertComputed(value.networkId, () => new Map()).set(value.id, value);
     return [...before, ...after];
   }
 }

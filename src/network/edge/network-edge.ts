@@ -1,6 +1,5 @@
 /** Turns what the cluster wants of one network into its programs and their journals, and follows its health checks. */
 import { basename } from "node:path";
-import { randomUUID } from "node:crypto";
 import * as z from "zod/mini";
 import { causeChain } from "#base/errors.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
@@ -12,15 +11,13 @@ import {
   type NetworkService,
   type PrivateNetwork,
 } from "#model/network/network.ts";
-import { selects } from "#model/network/plan-connection.ts";
-import { type Verdict, verdictsSchema } from "../checks/health-checks.ts";
 import { portStates } from "../checks/probes.ts";
 import { egressAddresses } from "../egress/egress-link.ts";
 import { guestMacAddress } from "../guest-interface.ts";
 import { askProgram } from "../programs/control-socket.ts";
 import { planListeners } from "../publish/host-listener.ts";
+import { createMemberChecks } from "./member-checks.ts";
 import { type NetworkPrograms, openNetworkPrograms, type Program, type ProgramHost } from "./network-programs.ts";
-import type { CheckEntry } from "./responder.ts";
 
 export interface NetworkState {
   readonly network: PrivateNetwork;
@@ -58,7 +55,7 @@ const RECONNECT_MS = 100;
 
 export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
   const { nodeId, host } = options;
-  const { clock, tools } = host;
+  const { clock } = host;
   const programs = openNetworkPrograms(options.dir, options.namespacePath, host);
   const isAdopted = programs.list().length > 0;
   const responder = programs.want({ role: "responder" });
@@ -66,49 +63,7 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
   const changed = createWakeSignal(clock);
   let commitProblem: string | undefined;
   let isApplied = false;
-
-  const checkKey = ({ vmId, serviceId }: Pick<CheckEntry, "vmId" | "serviceId">): string =>
-    `check ${vmId} ${serviceId}`;
-  const leftChecks = responder.journal
-    .keys()
-    .map((key) => responder.journal.get(key))
-    .filter((entry) => entry?.kind === "check");
-  const checks = new Map<string, readonly CheckEntry[]>(Map.groupBy(leftChecks, ({ vmId }) => vmId));
-  let verdicts: Readonly<Record<string, Verdict>> = {};
-  const reported = new Map<string, string>();
-
-  /** Waits until every check has a verdict, because a missing result would take the VM out of its service. */
-  function report(vmId: string): void {
-    const wanted = checks.get(vmId) ?? [];
-    const results = wanted.flatMap(({ serviceId, runId }) =>
-      verdicts[runId] ? [{ serviceId, ...verdicts[runId] }] : [],
-    );
-    const text = JSON.stringify(results);
-    if (results.length < wanted.length || reported.get(vmId) === text) return;
-    if (wanted.length === 0) reported.delete(vmId);
-    else reported.set(vmId, text);
-    options.onChecks(vmId, results);
-  }
-
-  function setChecks(vmId: string, wanted: readonly CheckEntry[]): void {
-    const before = checks.get(vmId) ?? [];
-    if (before.length === 0 && wanted.length === 0) return;
-    const keys = wanted.map(checkKey);
-    for (const key of before.map(checkKey)) if (!keys.includes(key)) responder.journal.set(key, undefined);
-    for (const entry of wanted) responder.journal.set(checkKey(entry), entry);
-    if (wanted.length === 0) checks.delete(vmId);
-    else checks.set(vmId, wanted);
-    report(vmId);
-  }
-
-  function planChecks({ id: vmId, address, labels }: NetworkMember, services: Iterable<NetworkService>): CheckEntry[] {
-    return [...services].flatMap(({ id: serviceId, selector, targetPort: port, check }) => {
-      if (check === undefined || !selects(selector, labels)) return [];
-      const entry = { kind: "check", vmId, serviceId, address, port, check, runId: "" } as const;
-      const isSame = (old: CheckEntry): boolean => JSON.stringify({ ...old, runId: "" }) === JSON.stringify(entry);
-      return [checks.get(vmId)?.find(isSame) ?? { ...entry, runId: randomUUID() }];
-    });
-  }
+  const checks = createMemberChecks(responder, options.onChecks);
 
   function applyMember({ members, services }: NetworkState, vmId: string): void {
     const member = members.get(vmId);
@@ -119,7 +74,7 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
     );
     // Checks of an earlier daemon go on until `endChecks`, because this one learns only later which guests run.
     const runsHere = member?.nodeId === nodeId && (options.isRunning(vmId) || checks.has(vmId));
-    setChecks(vmId, runsHere ? planChecks(member, services.values()) : []);
+    checks.set(vmId, runsHere ? checks.plan(member, services.values()) : []);
     for (const { spec, journal } of programs.list()) {
       if (spec.role !== "proxy") continue;
       journal.set(
@@ -130,44 +85,13 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
     changed.wake();
   }
 
-  function publish(service: NetworkService, peers: NetworkState["peers"]): Program[] {
-    const { id: serviceId, name: serviceName, protocol, targetPort, floatingAddress: address } = service;
-    const proxies = planListeners(service).map((listener) =>
-      programs.want({ role: "proxy", serviceId, serviceName, listener }),
-    );
-    for (const { journal } of proxies)
-      journal.set("settings", { kind: "settings", protocol, targetPort, source: options.nodeAddress });
-    if (address === undefined) return proxies;
-    const floating = programs.want({ role: "floating", serviceId, serviceName, address });
-    const { journal } = floating;
-    journal.set("settings", { kind: "settings", address, nodeId, proxyDir: proxies.at(-1)?.dir ?? "", tools });
-    for (const id of new Set([...idsOf("peer", floating), ...peers.keys()])) {
-      const peer = peers.get(id);
-      journal.set(`peer ${id}`, peer && { kind: "peer", id, address: peer.address, isHealthy: peer.isHealthy });
-    }
-    return [...proxies, floating];
-  }
-
   function applyAll(state: NetworkState): void {
     const { network, members, services, peers } = state;
-    const upstream = network.egress ? { upstream: egressAddresses.nameServer } : {};
-    responder.journal.set("settings", {
-      kind: "settings",
-      domain: domainOf(network.name),
-      range: network.range,
-      ...upstream,
-    });
-    for (const id of new Set([...idsOf("service", responder), ...services.keys()])) {
-      const service = services.get(id);
-      responder.journal.set(
-        `service ${id}`,
-        service && { kind: "service", name: service.name, address: service.address },
-      );
-    }
+    writeNames(responder, state);
     const wanted = [
       responder,
       ...(network.egress ? [programs.want({ role: "egress", ranges: network.egressRanges })] : []),
-      ...[...services.values()].flatMap((service) => publish(service, peers)),
+      ...[...services.values()].flatMap((service) => publish(options, programs, service, peers)),
     ];
     programs.keepOnly(wanted);
     const known = wanted.flatMap((program) => idsOf("vm", program));
@@ -187,19 +111,6 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
     }
   }
 
-  let revision = "";
-  async function followChecks(signal: AbortSignal): Promise<number> {
-    const answer = await askProgram(responder.dir, { kind: "checks", revision }, verdictsSchema, signal);
-    // A responder that has just started has no verdicts yet. Until it has, the last ones count.
-    const kept = [...checks.values()]
-      .flat()
-      .flatMap(({ runId }) => (verdicts[runId] ? [[runId, verdicts[runId]] as const] : []));
-    verdicts = { ...Object.fromEntries(kept), ...answer.verdicts };
-    revision = answer.revision;
-    for (const vmId of checks.keys()) report(vmId);
-    return 0;
-  }
-
   const task = { subject: `network ${basename(options.dir)}`, clock };
   const warning = "cannot update the programs of a network";
   const loops = [
@@ -208,7 +119,10 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
       commitChanges,
     ),
     // No warning: the responder is being started. If it cannot be, that is one of the problems.
-    host.tasks.repeat({ ...task, name: "health_checks", backoff: RECONNECT_MS, stableAfterMs: RETRY_MS }, followChecks),
+    host.tasks.repeat(
+      { ...task, name: "health_checks", backoff: RECONNECT_MS, stableAfterMs: RETRY_MS },
+      checks.follow,
+    ),
   ];
   for (const loop of loops) loop.start();
   return {
@@ -216,7 +130,7 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
     applyAll,
     applyMember: (state, vmId) => (isApplied ? applyMember(state, vmId) : applyAll(state)),
     endChecks(vmId) {
-      setChecks(vmId, []);
+      checks.set(vmId, []);
       changed.wake();
     },
     problems: () =>
@@ -228,6 +142,47 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
       await programs.release();
     },
   };
+}
+
+function writeNames(responder: Program, { network, services }: NetworkState): void {
+  const upstream = network.egress ? { upstream: egressAddresses.nameServer } : {};
+  responder.journal.set("settings", {
+    kind: "settings",
+    domain: domainOf(network.name),
+    range: network.range,
+    ...upstream,
+  });
+  for (const id of new Set([...idsOf("service", responder), ...services.keys()])) {
+    const service = services.get(id);
+    responder.journal.set(
+      `service ${id}`,
+      service && { kind: "service", name: service.name, address: service.address },
+    );
+  }
+}
+
+/** Returns the programs that make the service reachable from outside. */
+function publish(
+  { nodeId, nodeAddress, host: { tools } }: NetworkEdgeOptions,
+  programs: NetworkPrograms,
+  service: NetworkService,
+  peers: NetworkState["peers"],
+): Program[] {
+  const { id: serviceId, name: serviceName, protocol, targetPort, floatingAddress: address } = service;
+  const proxies = planListeners(service).map((listener) =>
+    programs.want({ role: "proxy", serviceId, serviceName, listener }),
+  );
+  for (const { journal } of proxies)
+    journal.set("settings", { kind: "settings", protocol, targetPort, source: nodeAddress });
+  if (address === undefined) return proxies;
+  const floating = programs.want({ role: "floating", serviceId, serviceName, address });
+  const { journal } = floating;
+  journal.set("settings", { kind: "settings", address, nodeId, proxyDir: proxies.at(-1)?.dir ?? "", tools });
+  for (const id of new Set([...idsOf("peer", floating), ...peers.keys()])) {
+    const peer = peers.get(id);
+    journal.set(`peer ${id}`, peer && { kind: "peer", id, address: peer.address, isHealthy: peer.isHealthy });
+  }
+  return [...proxies, floating];
 }
 
 function idsOf(kind: "vm" | "service" | "peer", { journal }: Program): string[] {

@@ -108,21 +108,12 @@ function programDirsOf(networkDir: string): string[] {
   return existsSync(networkDir) ? readdirSync(networkDir).map((name) => join(networkDir, name)) : [];
 }
 
-export function openNetworkPrograms(networkDir: string, namespacePath: string, host: ProgramHost): NetworkPrograms {
+/** Starts each kind of program in its jail, and removes what it leaves behind. */
+function createLauncher(networkDir: string, namespacePath: string, host: ProgramHost) {
   const { tools, clock, logger, tasks } = host;
-  const programs = new Map<string, Program>();
-  const unwanted = new Set<Program>();
   const toolsIn = createNetworkTools(tools, networkDir);
   const egressLink = { namespacePath, temporaryName: `out${shortDigest(networkDir)}`, toolsIn };
   const namespaceInode = statSync(namespacePath).ino;
-
-  function want(spec: ProgramSpec): Program {
-    const dir = join(networkDir, `${spec.role}-${shortDigest(JSON.stringify(spec))}`);
-    const program = programs.get(dir) ?? { spec, dir, journal: openJournal(join(dir, JOURNAL_NAME)), kept: undefined };
-    programs.set(dir, program);
-    unwanted.delete(program);
-    return program;
-  }
 
   async function launch({ spec, dir }: Program, start: StartProcess): Promise<void> {
     const rules = { user: host.users.userOf(dir), folder: dir, limits: [`--fsize=${MAXIMUM_STDERR_BYTES}`] };
@@ -184,12 +175,32 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
   }
 
   async function remove(program: Program): Promise<void> {
-    unwanted.delete(program);
-    programs.delete(program.dir);
     await program.kept?.release();
     await removeProgram(program.dir);
     host.egressGuard?.release(program.dir);
     if (program.spec.role === "egress") await removeEgressLink(egressLink);
+  }
+
+  return { keep, remove };
+}
+
+export function openNetworkPrograms(networkDir: string, namespacePath: string, host: ProgramHost): NetworkPrograms {
+  const launcher = createLauncher(networkDir, namespacePath, host);
+  const programs = new Map<string, Program>();
+  const unwanted = new Set<Program>();
+
+  function want(spec: ProgramSpec): Program {
+    const dir = join(networkDir, `${spec.role}-${shortDigest(JSON.stringify(spec))}`);
+    const program = programs.get(dir) ?? { spec, dir, journal: openJournal(join(dir, JOURNAL_NAME)), kept: undefined };
+    programs.set(dir, program);
+    unwanted.delete(program);
+    return program;
+  }
+
+  async function remove(program: Program): Promise<void> {
+    unwanted.delete(program);
+    programs.delete(program.dir);
+    await launcher.remove(program);
   }
 
   const strayDirs = programDirsOf(networkDir).filter((dir) => {
@@ -214,8 +225,8 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
           writeFileSync(join(dir, `${SPEC_NAME}.new`), JSON.stringify(spec));
           renameSync(join(dir, `${SPEC_NAME}.new`), join(dir, SPEC_NAME));
         }
-        if (journal.flush()) tasks.run({ name: "network_programs" }, async () => kept?.readStatus());
-        program.kept ??= keep(program);
+        if (journal.flush()) host.tasks.run({ name: "network_programs" }, async () => kept?.readStatus());
+        program.kept ??= launcher.keep(program);
       }
     },
     async release() {

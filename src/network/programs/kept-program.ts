@@ -24,7 +24,7 @@ import { createWakeSignal } from "#base/wake-signal.ts";
 import { isAlive, type ProcessIdentity } from "#process/identity.ts";
 import type { JailedProgram } from "#process/jail/jail.ts";
 import { endProcess, signalProcess } from "#process/kill-ladder.ts";
-import { type SpawnOptions, spawnProcess } from "#process/spawn.ts";
+import { type SpawnOptions, spawnProcess, type ChildHandle } from "#process/spawn.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { askProgram, type ProgramStatus, statusSchema } from "./control-socket.ts";
 import { JOURNAL_NAME } from "./role.ts";
@@ -94,19 +94,12 @@ export function keepProgram(options: KeepProgramOptions): KeptProgram {
   }
 
   const start: StartProcess = async (program) => {
-    const stderr = openSync(join(dir, "stderr"), "w", 0o600);
-    const starting = spawnProcess({ ...program, stdout: "pipe", stderr, detached: true });
-    closeSync(stderr);
-    const child = await starting;
+    const child = await spawnIn(dir, program);
     child.unref();
     child.ended.then(ended.wake, ended.wake);
     try {
       write(child.identity, "");
-      const isReady = new Promise((resolve) => {
-        child.stdout?.once("data", () => resolve(true)).once("close", () => resolve(false));
-      });
-      if ((await atMost(clock, START_TIMEOUT_MS, isReady)) !== true)
-        throw new BlixardError("TOOL_FAILED", lastWords(dir));
+      await waitUntilReady(child, options);
     } finally {
       child.stdout?.destroy();
     }
@@ -185,6 +178,20 @@ export function keepProgram(options: KeepProgramOptions): KeptProgram {
       return keeping.stop();
     },
   };
+}
+
+function spawnIn(dir: string, program: Parameters<StartProcess>[0]): Promise<ChildHandle> {
+  const stderr = openSync(join(dir, "stderr"), "w", 0o600);
+  const starting = spawnProcess({ ...program, stdout: "pipe", stderr, detached: true });
+  closeSync(stderr);
+  return starting;
+}
+
+async function waitUntilReady(child: ChildHandle, { dir, clock }: KeepProgramOptions): Promise<void> {
+  const isReady = new Promise((resolve) => {
+    child.stdout?.once("data", () => resolve(true)).once("close", () => resolve(false));
+  });
+  if ((await atMost(clock, START_TIMEOUT_MS, isReady)) !== true) throw new BlixardError("TOOL_FAILED", lastWords(dir));
 }
 
 /** Ends a program that nobody keeps, and deletes its directory. Idempotent. */

@@ -46,29 +46,20 @@ const MAXIMUM_PROXY_FAILURES = 2;
 const PROXY_TIMEOUT_MS = 6_000;
 const MAXIMUM_UNHEALTHY_PEERS = 16;
 
-export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<FloatingEntry> {
-  const peers = new Map<string, FloatingPeer>();
-  let settings: FloatingSettings = { kind: "settings", address: "", nodeId: "", proxyDir: "", tools: { path: "" } };
+/** Adds, renews and deletes the address in the kernel, one change after the other. */
+function createAddressLease(clock: Clock, settings: () => FloatingSettings) {
   /** The interface that has the address. */
   let held: string | undefined;
   let renewedAtMs = 0;
-  let problem: string | undefined;
   let isRemoved = false;
-  let isFirstRound = true;
-  let lastOwner: string | undefined;
-  let conflicts = 0;
-  let proxyFailures = 0;
-  let announcementsLeft = 0;
   // A renewal that ended after a release would add the address again.
   let lastChange = Promise.resolve();
-
-  const ownPeer = (): FloatingPeer | undefined => peers.values().find(({ id }) => id === settings.nodeId);
 
   function change(wanted: () => string | undefined): Promise<void> {
     const changed = (async () => {
       await lastChange;
       const before = held;
-      const { address, tools } = settings;
+      const { address, tools } = settings();
       held = isRemoved ? undefined : wanted();
       if (before !== undefined && before !== held) {
         await runCommand(commandOf(`ip address delete ${address}/32 dev ${before}`, tools));
@@ -88,36 +79,48 @@ export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<Floating
     return held !== undefined && clock.monotonicMs() - renewedAtMs < LIFETIME_SECONDS * 1000;
   }
 
-  function keep(interfaceName?: string): Promise<void> {
-    return change(() => (isValid() ? (interfaceName ?? held) : undefined));
-  }
+  return {
+    change,
+    isValid,
+    isHeld: () => held !== undefined,
+    renew: (interfaceName?: string) => change(() => (isValid() ? (interfaceName ?? held) : undefined)),
+    remove() {
+      isRemoved = true;
+      return change(() => undefined);
+    },
+  };
+}
 
-  async function proxyServes(): Promise<boolean> {
-    const signal = AbortSignal.timeout(PROXY_TIMEOUT_MS);
-    return askProgram(settings.proxyDir, { kind: "reach" }, z.boolean(), signal).catch(() => false);
-  }
+export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<FloatingEntry> {
+  const peers = new Map<string, FloatingPeer>();
+  let settings: FloatingSettings = { kind: "settings", address: "", nodeId: "", proxyDir: "", tools: { path: "" } };
+  const lease = createAddressLease(clock, () => settings);
+  let problem: string | undefined;
+  let isFirstRound = true;
+  let lastOwner: string | undefined;
+  let conflicts = 0;
+  let proxyFailures = 0;
+  let announcementsLeft = 0;
 
-  async function isUnhealthyNode(macAddress: string, lan: Lan): Promise<boolean> {
-    const unhealthy = peers.values().filter(({ id, isHealthy }) => !isHealthy && id !== settings.nodeId);
-    const owners = unhealthy
-      .take(MAXIMUM_UNHEALTHY_PEERS)
-      .map(({ address }) => findOwner(address, lan, 1, settings.tools));
-    return (await Promise.all(owners)).includes(macAddress);
-  }
+  const ownPeer = (): FloatingPeer | undefined => peers.values().find(({ id }) => id === settings.nodeId);
 
   async function runRound(): Promise<void> {
     const { address, tools } = settings;
     const lan = await findLan(address, tools);
-    if (held !== undefined) await keep(lan.interfaceName);
+    if (lease.isHeld()) await lease.renew(lan.interfaceName);
     // The address may be left from the process that this one replaces.
-    else if (isFirstRound && lan.hasAddress && (await proxyServes())) await change(() => lan.interfaceName);
+    else if (isFirstRound && lan.hasAddress && (await proxyServes(settings)))
+      await lease.change(() => lan.interfaceName);
     isFirstRound = false;
-    const isHolding = held !== undefined;
+    const isHolding = lease.isHeld();
     const owner = await findOwner(address, lan, isHolding ? 1 : 2, tools);
     const rival =
       owner === undefined
         ? undefined
-        : { isUnhealthyNode: await isUnhealthyNode(owner, lan), hasLowerMacAddress: owner < lan.macAddress };
+        : {
+            isUnhealthyNode: await isUnhealthyNode(owner, lan, peers, settings),
+            hasLowerMacAddress: owner < lan.macAddress,
+          };
     if (owner !== lastOwner) conflicts = 0;
     lastOwner = owner;
     const observation = {
@@ -129,16 +132,16 @@ export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<Floating
     conflicts = isHolding && rival !== undefined ? conflicts + 1 : 0;
     // Only a node that would have the address tests its VMs. Otherwise, every node would connect to them every second.
     const isWanted = planFloatingAddress({ ...observation, canServe: true }) !== "release";
-    proxyFailures = !isWanted || (await proxyServes()) ? 0 : proxyFailures + 1;
+    proxyFailures = !isWanted || (await proxyServes(settings)) ? 0 : proxyFailures + 1;
     const canServe = proxyFailures < (isHolding ? MAXIMUM_PROXY_FAILURES : 1);
     const step = planFloatingAddress({ ...observation, canServe });
     problem = canServe
       ? undefined
       : `this node does not take ${address}, because its proxy reaches no VM of the service`;
     // What it has seen before a freeze no longer counts.
-    if (step === "release" || (isHolding && !isValid())) return change(() => undefined);
+    if (step === "release" || (isHolding && !lease.isValid())) return lease.change(() => undefined);
     if (step === "claim") {
-      await change(() => lan.interfaceName);
+      await lease.change(() => lan.interfaceName);
       announcementsLeft = ANNOUNCEMENTS;
     }
     if (announcementsLeft-- <= 0) return;
@@ -146,7 +149,7 @@ export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<Floating
   }
 
   function intervalMs(): number {
-    if (held !== undefined) return 0;
+    if (lease.isHeld()) return 0;
     const { address } = settings;
     const orderOf = ({ id, isHealthy }: FloatingPeer): string =>
       `${isHealthy ? 0 : 1}${createHash("sha256").update(`${address} ${id}`).digest("hex")}`;
@@ -161,12 +164,12 @@ export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<Floating
       await runRound();
     } catch (error) {
       problem = `${causeChain(error).join(": ")}. ${toBlixardError(error).hint ?? ""}`.trim();
-      await change(() => undefined).catch(() => {});
+      await lease.change(() => undefined).catch(() => {});
     }
     return intervalMs();
   });
 
-  const renewals = tasks.repeat(task, () => keep().then(() => RENEWAL_MS));
+  const renewals = tasks.repeat(task, () => lease.renew().then(() => RENEWAL_MS));
 
   return {
     set(key, entry) {
@@ -180,12 +183,27 @@ export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<Floating
       rounds.start(hasAddress ? 0 : intervalMs());
       renewals.start(RENEWAL_MS);
     },
-    status: () => ({ counts: { held: held === undefined ? 0 : 1 }, problems: problem === undefined ? [] : [problem] }),
-    remove() {
-      isRemoved = true;
-      return change(() => undefined);
-    },
+    status: () => ({ counts: { held: lease.isHeld() ? 1 : 0 }, problems: problem === undefined ? [] : [problem] }),
+    remove: lease.remove,
   };
+}
+
+async function proxyServes(settings: FloatingSettings): Promise<boolean> {
+  const signal = AbortSignal.timeout(PROXY_TIMEOUT_MS);
+  return askProgram(settings.proxyDir, { kind: "reach" }, z.boolean(), signal).catch(() => false);
+}
+
+async function isUnhealthyNode(
+  macAddress: string,
+  lan: Lan,
+  peers: ReadonlyMap<string, FloatingPeer>,
+  settings: FloatingSettings,
+): Promise<boolean> {
+  const unhealthy = peers.values().filter(({ id, isHealthy }) => !isHealthy && id !== settings.nodeId);
+  const owners = unhealthy
+    .take(MAXIMUM_UNHEALTHY_PEERS)
+    .map(({ address }) => findOwner(address, lan, 1, settings.tools));
+  return (await Promise.all(owners)).includes(macAddress);
 }
 
 /** Names of interfaces have no spaces. */

@@ -142,3 +142,10 @@ export interface MemberStatus {
 export function revisionOf(event: WatchEvent): bigint {
   return event.kind === "put" ? event.entry.modRevision : event.modRevision;
 }
+
+/** The key by which messages and metrics name a transaction. */
+export function firstKeyOf({ success, compare }: Transaction): string {
+  const first = success[0] ?? compare[0];
+  if (first === undefined) return "";
+  return "key" in first ? first.key : first.prefix;
+}

@@ -71,33 +71,10 @@ export function createLeadership(options: LeadershipOptions): Leadership {
       await takeOffice(act);
       return RETRY.initialMs;
     }
-    if (isOwn(holder)) await endTermOf(holder);
-    else await watchUntilFree(holder, signal);
+    // This node is campaigning, so it is not the leader, and a key with its name is old.
+    if (leaseHolderCodec.decode(holder).value.nodeId === nodeId) await endTermOf(store, holder);
+    else await watchUntilFree(store, holder, signal);
     return 0;
-  }
-
-  /** This node is campaigning, so it is not the leader, and a key with its name is old. */
-  function isOwn(holder: KeyValue): boolean {
-    return leaseHolderCodec.decode(holder).value.nodeId === nodeId;
-  }
-
-  async function endTermOf(holder: KeyValue): Promise<void> {
-    if (holder.leaseId !== undefined) await store.revokeLease(holder.leaseId);
-    // Also applies to a key without a valid lease.
-    await store.transact({
-      compare: [unchanged(key, holder)],
-      success: [deleteKey(key)],
-    });
-  }
-
-  async function watchUntilFree(holder: KeyValue, signal: AbortSignal): Promise<void> {
-    try {
-      for await (const batch of store.watch(key, holder.modRevision + 1n, signal)) {
-        if (batch.events.some((event) => event.kind === "delete" && event.key === key)) return;
-      }
-    } catch (error) {
-      if (!(error instanceof BlixardError) || error.code !== "STORE_COMPACTED") throw error;
-    }
   }
 
   async function takeOffice(act: (term: LeaderTerm) => Promise<void>): Promise<void> {
@@ -142,7 +119,7 @@ export function createLeadership(options: LeadershipOptions): Leadership {
     // Awaited below. Until then, an error must not count as unhandled.
     acting.catch(() => undefined);
     try {
-      await renewUntilLost(lease, grantedAtMs, signal);
+      await renewUntilLost(options, lease, grantedAtMs, signal);
     } finally {
       ended.abort();
       term = undefined;
@@ -152,42 +129,6 @@ export function createLeadership(options: LeadershipOptions): Leadership {
         logger.info(`is no longer ${office}`);
       }
     }
-  }
-
-  /** Resolves when the term ends, with a safety margin before other nodes may take over. */
-  async function renewUntilLost(lease: Lease, grantedAtMs: number, signal: AbortSignal): Promise<void> {
-    let confirmedAtMs = grantedAtMs;
-    let { ttlMs } = lease;
-    while (!signal.aborted) {
-      await pause(clock, ttlMs / 3, signal);
-      // Not later than this, because another node may be the leader when the lease expires.
-      const deadlineMs = confirmedAtMs + ttlMs * 0.8;
-      const sentAtMs = clock.monotonicMs();
-      if (signal.aborted) return;
-      const renewal = await renewBefore(lease, deadlineMs, signal);
-      if (renewal === undefined) return;
-      confirmedAtMs = sentAtMs;
-      ttlMs = renewal.ttlMs;
-    }
-  }
-
-  /** Undefined if the lease is lost or about to expire. */
-  async function renewBefore(
-    lease: Lease,
-    deadlineMs: number,
-    signal: AbortSignal,
-  ): Promise<{ readonly ttlMs: number } | undefined> {
-    for (let failures = 0; !signal.aborted && clock.monotonicMs() < deadlineMs; failures++) {
-      try {
-        return await unlessAborted(atMost(clock, deadlineMs - clock.monotonicMs(), lease.keepAlive()), signal);
-      } catch (error) {
-        if (signal.aborted) return undefined;
-        logger.warn("the leadership lease was not renewed", {}, error);
-        if (error instanceof BlixardError && error.code === "LEASE_LOST") return undefined;
-        await pause(clock, backoffMs(failures, RETRY, random), signal);
-      }
-    }
-    return undefined;
   }
 
   async function stop(): Promise<void> {
@@ -208,4 +149,63 @@ export function createLeadership(options: LeadershipOptions): Leadership {
     stop,
     [Symbol.asyncDispose]: stop,
   };
+}
+
+async function endTermOf(store: KeyValueStore, holder: KeyValue): Promise<void> {
+  if (holder.leaseId !== undefined) await store.revokeLease(holder.leaseId);
+  // Also applies to a key without a valid lease.
+  await store.transact({ compare: [unchanged(holder.key, holder)], success: [deleteKey(holder.key)] });
+}
+
+async function watchUntilFree(store: KeyValueStore, holder: KeyValue, signal: AbortSignal): Promise<void> {
+  try {
+    for await (const batch of store.watch(holder.key, holder.modRevision + 1n, signal)) {
+      if (batch.events.some((event) => event.kind === "delete" && event.key === holder.key)) return;
+    }
+  } catch (error) {
+    if (!(error instanceof BlixardError) || error.code !== "STORE_COMPACTED") throw error;
+  }
+}
+
+/** Resolves when the term ends, with a safety margin before other nodes may take over. */
+async function renewUntilLost(
+  options: LeadershipOptions,
+  lease: Lease,
+  grantedAtMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const { clock } = options;
+  let confirmedAtMs = grantedAtMs;
+  let { ttlMs } = lease;
+  while (!signal.aborted) {
+    await pause(clock, ttlMs / 3, signal);
+    // Not later than this, because another node may be the leader when the lease expires.
+    const deadlineMs = confirmedAtMs + ttlMs * 0.8;
+    const sentAtMs = clock.monotonicMs();
+    if (signal.aborted) return;
+    const renewal = await renewBefore(options, lease, deadlineMs, signal);
+    if (renewal === undefined) return;
+    confirmedAtMs = sentAtMs;
+    ttlMs = renewal.ttlMs;
+  }
+}
+
+/** Undefined if the lease is lost or about to expire. */
+async function renewBefore(
+  { clock, logger, random }: LeadershipOptions,
+  lease: Lease,
+  deadlineMs: number,
+  signal: AbortSignal,
+): Promise<{ readonly ttlMs: number } | undefined> {
+  for (let failures = 0; !signal.aborted && clock.monotonicMs() < deadlineMs; failures++) {
+    try {
+      return await unlessAborted(atMost(clock, deadlineMs - clock.monotonicMs(), lease.keepAlive()), signal);
+    } catch (error) {
+      if (signal.aborted) return undefined;
+      logger.warn("the leadership lease was not renewed", {}, error);
+      if (error instanceof BlixardError && error.code === "LEASE_LOST") return undefined;
+      await pause(clock, backoffMs(failures, RETRY, random), signal);
+    }
+  }
+  return undefined;
 }

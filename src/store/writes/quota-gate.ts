@@ -117,27 +117,6 @@ export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptio
     return undefined;
   }
 
-  /** Settles and removes those that cannot be sent. Returns those that fit their quotas together. */
-  function chooseFitting(view: StoreView): readonly Waiting[] {
-    const planned = new Map<string, Usage>();
-    return [...waiting].filter((each) => {
-      const { project, usage } = each.growth;
-      try {
-        each.signal?.throwIfAborted();
-        const before = planned.get(project);
-        // Only what is stored refuses a request, because the others here may still fail.
-        if (before === undefined) checkQuota(view, each.growth);
-        else if (findExceeded(findQuotas(view, project), before, usage) !== undefined) return false;
-        planned.set(project, addUsage(before ?? view.usageOf(project), growthOnly(usage)));
-        return true;
-      } catch (error) {
-        waiting.delete(each);
-        each.reject(error);
-        return false;
-      }
-    });
-  }
-
   async function sendWaiting(): Promise<void> {
     let maximumCount = Number.POSITIVE_INFINITY;
     let lostRaces = 0;
@@ -146,7 +125,7 @@ export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptio
       try {
         const guard = await store.get(quotaGuardKey);
         const view = await catchUp(guard?.modRevision ?? 0n);
-        group = planGroups(chooseFitting(view).slice(0, maximumCount))[0] ?? [];
+        group = planGroups(chooseFitting(waiting, view).slice(0, maximumCount))[0] ?? [];
         if (group.length === 0) continue;
         const projects = [...new Set(group.map(({ growth }) => growth.project))].slice(0, MAXIMUM_PROJECTS);
         group = group.filter(({ growth }) => projects.includes(growth.project));
@@ -202,6 +181,27 @@ export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptio
     }
     throw tooManyRaces();
   };
+}
+
+/** Settles and removes those that cannot be sent. Returns those that fit their quotas together. */
+function chooseFitting(waiting: Set<Waiting>, view: StoreView): readonly Waiting[] {
+  const planned = new Map<string, Usage>();
+  return [...waiting].filter((each) => {
+    const { project, usage } = each.growth;
+    try {
+      each.signal?.throwIfAborted();
+      const before = planned.get(project);
+      // Only what is stored refuses a request, because the others here may still fail.
+      if (before === undefined) checkQuota(view, each.growth);
+      else if (findExceeded(findQuotas(view, project), before, usage) !== undefined) return false;
+      planned.set(project, addUsage(before ?? view.usageOf(project), growthOnly(usage)));
+      return true;
+    } catch (error) {
+      waiting.delete(each);
+      each.reject(error);
+      return false;
+    }
+  });
 }
 
 function projectUnchanged(view: StoreView, project: string): RevisionCompare {

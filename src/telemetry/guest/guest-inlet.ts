@@ -78,40 +78,15 @@ const dropTexts: Readonly<Record<DropReason, string>> = {
   invalid_id: "a trace ID or a span ID is not valid",
 };
 
-export function openGuestInlet(environment: InletEnvironment, source: GuestSource): GuestInlet {
-  const { bytesPerSecond, routes, scope, clock } = environment;
+/** What the sources of one machine's telemetry share: its rate, its limits, and the way to the destinations. */
+function openPipeline(environment: InletEnvironment, source: GuestSource) {
+  const { bytesPerSecond, routes, clock } = environment;
   const identity = { ...vmAttributes(source), "blixard.node.id": environment.nodeId };
   const counters = createCounters(environment.metrics, source);
   const keeper = environment.traces.open(source);
   const rate = createTokenBucket(BURST_SECONDS * bytesPerSecond, bytesPerSecond, () => clock.monotonicMs());
   const admitSeries = createSeriesLimit(environment.maximumSeries, () => clock.monotonicMs());
-  const startTimeMs = clock.now();
   const closed = new AbortController();
-  /** One request after the other: many that unpack at once would pass the limit together. */
-  let last: Promise<unknown> = Promise.resolve();
-  let lastFigures: SystemFigures | undefined;
-
-  async function receive({ signal, encoding, isGzip, body }: GuestRequest): Promise<GuestAnswer> {
-    if (!routes.isReady) return refuse("unavailable", "the node is starting");
-    if (rate.waitMs() > 0) return refuse("rate_limited", "the VM sends more than its limit allows");
-    let costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
-    const spent = { cpuMs: 0 };
-    try {
-      const plain = isGzip ? await unpack(body) : body;
-      costBytes = plain.length;
-      const bytes = encoding === "json" ? await inTurns(jsonToProtobuf(signal, plain), spent) : plain;
-      const stamped = await inTurns(pass(signal, bytes), spent);
-      const droppedItems = stamped.dropped.values().reduce((sum, count) => sum + count, 0);
-      costBytes = Math.max(costBytes, stamped.bytes.length, (stamped.items + droppedItems) * LEAST_ITEM_BYTES);
-      const reasons = [...stamped.dropped].map(([reason, count]) => `${count} were dropped: ${dropTexts[reason]}`);
-      return { kind: "accepted", droppedItems, message: reasons.join("; ") };
-    } catch (error) {
-      if (error instanceof TooLargeError) costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
-      return refuseFor(error);
-    } finally {
-      rate.charge(Math.max(costBytes, LEAST_REQUEST_BYTES, spent.cpuMs * BYTES_PER_CPU_MS));
-    }
-  }
 
   /** Others work between its steps. Adds the CPU time of the steps to `spent`, also if one throws. */
   async function inTurns<T>(steps: Steps<T>, spent = { cpuMs: 0 }): Promise<T> {
@@ -173,13 +148,6 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
     routes.forward(source, "traces", request);
   }
 
-  function forwardSystem(figures: SystemFigures, isEnd: boolean): void {
-    const guest = createGuestResource(environment.resource, source);
-    const resource = { ...guest, attributes: { ...guest.attributes, ...identity } };
-    const options = { resource, scope, startTimeMs, timeMs: clock.now(), isEnd };
-    routes.forward(source, "metrics", encodeSystemMetrics(figures, options));
-  }
-
   function refuseFor(error: unknown): GuestAnswer {
     if (error instanceof TooLargeError) return refuse("too_large", `the request is too large: ${error.message}`);
     if (error instanceof MalformedError) return refuse("malformed", `the request is not valid OTLP: ${error.message}`);
@@ -190,6 +158,55 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
   function refuse(reason: GuestRefusal, message: string): GuestAnswer {
     counters.refused(reason);
     return { kind: "refused", reason, message };
+  }
+
+  function close(): void {
+    closed.abort();
+    keeper[Symbol.dispose]();
+    counters.remove();
+  }
+
+  return { identity, counters, rate, admitSeries, inTurns, pass, refuse, refuseFor, close };
+}
+
+export function openGuestInlet(environment: InletEnvironment, source: GuestSource): GuestInlet {
+  const { routes, scope, clock } = environment;
+  const { identity, counters, rate, admitSeries, inTurns, pass, refuse, refuseFor, close } = openPipeline(
+    environment,
+    source,
+  );
+  const startTimeMs = clock.now();
+  /** One request after the other: many that unpack at once would pass the limit together. */
+  let last: Promise<unknown> = Promise.resolve();
+  let lastFigures: SystemFigures | undefined;
+
+  async function receive({ signal, encoding, isGzip, body }: GuestRequest): Promise<GuestAnswer> {
+    if (!routes.isReady) return refuse("unavailable", "the node is starting");
+    if (rate.waitMs() > 0) return refuse("rate_limited", "the VM sends more than its limit allows");
+    let costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
+    const spent = { cpuMs: 0 };
+    try {
+      const plain = isGzip ? await unpack(body) : body;
+      costBytes = plain.length;
+      const bytes = encoding === "json" ? await inTurns(jsonToProtobuf(signal, plain), spent) : plain;
+      const stamped = await inTurns(pass(signal, bytes), spent);
+      const droppedItems = stamped.dropped.values().reduce((sum, count) => sum + count, 0);
+      costBytes = Math.max(costBytes, stamped.bytes.length, (stamped.items + droppedItems) * LEAST_ITEM_BYTES);
+      const reasons = [...stamped.dropped].map(([reason, count]) => `${count} were dropped: ${dropTexts[reason]}`);
+      return { kind: "accepted", droppedItems, message: reasons.join("; ") };
+    } catch (error) {
+      if (error instanceof TooLargeError) costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
+      return refuseFor(error);
+    } finally {
+      rate.charge(Math.max(costBytes, LEAST_REQUEST_BYTES, spent.cpuMs * BYTES_PER_CPU_MS));
+    }
+  }
+
+  function forwardSystem(figures: SystemFigures, isEnd: boolean): void {
+    const guest = createGuestResource(environment.resource, source);
+    const resource = { ...guest, attributes: { ...guest.attributes, ...identity } };
+    const options = { resource, scope, startTimeMs, timeMs: clock.now(), isEnd };
+    routes.forward(source, "metrics", encodeSystemMetrics(figures, options));
   }
 
   return {
@@ -226,11 +243,7 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
         await clock.delay(Math.max(2 * rate.waitMs(), data.length < LEAST_REQUEST_BYTES ? 500 : 0), signal);
       }
     },
-    [Symbol.dispose]() {
-      closed.abort();
-      keeper[Symbol.dispose]();
-      counters.remove();
-    },
+    [Symbol.dispose]: close,
   };
 }
 

@@ -137,6 +137,10 @@ export function createGuestTraces(
     return keeper;
   }
 
+  return { open, ...createReader(shelves, turns) };
+}
+
+function createReader(shelves: ReadonlyMap<string, Shelf>, turns: Turns): Omit<GuestTraces, "open"> {
   /** Most pieces are ruled out without reading their spans. @param traceIds empty: all pieces */
   async function* piecesWith(traceIds: readonly string[], shelf: Shelf): AsyncGenerator<Piece> {
     const ids = traceIds.map((id) => Buffer.from(id, "hex"));
@@ -164,7 +168,6 @@ export function createGuestTraces(
   }
 
   return {
-    open,
     async read(traceId, projects) {
       const spans: RecordedSpan[] = [];
       let droppedSpans = 0;

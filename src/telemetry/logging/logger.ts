@@ -56,12 +56,7 @@ const SUPPRESSED_KEY = "blixard.telemetry.item_count";
 
 export function createLogger(options: LoggerOptions): LoggerRuntime {
   const limit = createMessageRateLimit(options.rateLimit ?? DEFAULT_RATE_LIMIT);
-  const maximumAttributes = options.limits?.attributeCount ?? MAXIMUM_ATTRIBUTES;
-  const valueLimit = options.limits?.attributeValueLength;
-  // A configured limit is exact. The default limit reports what it removed.
-  const shorten = (text: string): string =>
-    valueLimit === undefined ? cut(text, MAXIMUM_VALUE_LENGTH) : text.slice(0, valueLimit);
-  const named = new Set<string>();
+  const toPlainAttributes = createAttributeFilter(options, emit);
   let minimum: LogLevel = options.level;
 
   function emit(record: LogRecord): void {
@@ -119,7 +114,38 @@ export function createLogger(options: LoggerOptions): LoggerRuntime {
     return LEVEL_RANK[level] >= LEVEL_RANK[minimum];
   }
 
-  function toPlainAttributes(attributes: Attributes, timeMs: number): Record<string, AttributeValue> {
+  return {
+    debug: (message, attributes) => log("debug", message, attributes),
+    info: (message, attributes) => log("info", message, attributes),
+    warn: (message, attributes, error) => log("warn", message, attributes, error),
+    error: (message, attributes, error) => log("error", message, attributes, error),
+    event: (descriptor, message, attributes) =>
+      log(descriptor.severity, message, attributes, undefined, descriptor.name),
+    setLevel: (level) => void (minimum = level),
+    level: () => minimum,
+    passes,
+    flush: () => emitSuppressed(options.now(), Number.POSITIVE_INFINITY),
+  };
+}
+
+/** The result keeps the attributes that the registry knows, within the limits. */
+function createAttributeFilter(options: LoggerOptions, emit: LogSink) {
+  const maximumAttributes = options.limits?.attributeCount ?? MAXIMUM_ATTRIBUTES;
+  const valueLimit = options.limits?.attributeValueLength;
+  // A configured limit is exact. The default limit reports what it removed.
+  const shorten = (text: string): string =>
+    valueLimit === undefined ? cut(text, MAXIMUM_VALUE_LENGTH) : text.slice(0, valueLimit);
+  const named = new Set<string>();
+
+  /** This is a bug in Blixard, which the log makes visible. */
+  function nameOnce(key: string, timeMs: number): void {
+    if (named.has(key) || named.size >= MAXIMUM_NAMED_ATTRIBUTES) return;
+    named.add(key);
+    const message = `the attribute ${key.slice(0, MAXIMUM_KEY_LENGTH)} is not in the registry and is left out of log records`;
+    emit({ timeMs, level: "warn", message, attributes: {} });
+  }
+
+  return (attributes: Attributes, timeMs: number): Record<string, AttributeValue> => {
     const plain: Record<string, AttributeValue> = {};
     let kept = 0;
     let dropped = 0;
@@ -137,27 +163,6 @@ export function createLogger(options: LoggerOptions): LoggerRuntime {
     }
     if (dropped > 0) options.onDropped?.("attributes", dropped);
     return plain;
-  }
-
-  /** This is a bug in Blixard, which the log makes visible. */
-  function nameOnce(key: string, timeMs: number): void {
-    if (named.has(key) || named.size >= MAXIMUM_NAMED_ATTRIBUTES) return;
-    named.add(key);
-    const message = `the attribute ${key.slice(0, MAXIMUM_KEY_LENGTH)} is not in the registry and is left out of log records`;
-    emit({ timeMs, level: "warn", message, attributes: {} });
-  }
-
-  return {
-    debug: (message, attributes) => log("debug", message, attributes),
-    info: (message, attributes) => log("info", message, attributes),
-    warn: (message, attributes, error) => log("warn", message, attributes, error),
-    error: (message, attributes, error) => log("error", message, attributes, error),
-    event: (descriptor, message, attributes) =>
-      log(descriptor.severity, message, attributes, undefined, descriptor.name),
-    setLevel: (level) => void (minimum = level),
-    level: () => minimum,
-    passes,
-    flush: () => emitSuppressed(options.now(), Number.POSITIVE_INFINITY),
   };
 }
 

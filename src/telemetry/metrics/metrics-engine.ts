@@ -62,12 +62,11 @@ const uncounted = new Set<string>([telemetrySeriesCount.name, telemetrySeriesLim
 /** One series per metric. A global limit must not hide which metrics reach it. */
 const accounts = new Set<string>([...uncounted, telemetrySeriesOverflows.name]);
 
-export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngine {
+/** Holds the series of all metrics, and the metrics about them. */
+function createFamilies(options: MetricsEngineOptions) {
   const { clock } = options;
-  const beginMs = clock.now();
   const byName = new Map<string, Family>();
   const counts = new Map<Family, UpDownCounterSeries>();
-  const groups = new Set<ObservableGroup>();
   let sorted: Family[] | undefined;
   let sequence = 0;
 
@@ -82,9 +81,6 @@ export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngin
     // Does not use `add`, because the counter of exemplars has no exemplars itself.
     () => cell(telemetryExemplars, {}).value++,
   );
-  const stopped = new AbortController();
-  /** Collections must not belong to the span that started them. */
-  const outside = AsyncLocalStorage.snapshot();
 
   const context: FamilyContext = {
     tools: {
@@ -141,6 +137,23 @@ export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngin
     return familyOf(descriptor).ensure(attributes) as SeriesByInstrument[D["instrument"]];
   }
 
+  function withSeries(): readonly MetricFamily[] {
+    sorted ??= [...byName.values()].toSorted((left, right) => (left.descriptor.name < right.descriptor.name ? -1 : 1));
+    return sorted.filter((family) => family.series.length > 0);
+  }
+
+  return { familyOf, cell, withSeries, all: () => byName.values(), context, keeper, ended };
+}
+
+export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngine {
+  const { clock } = options;
+  const beginMs = clock.now();
+  const { familyOf, cell, withSeries, all, context, keeper, ended } = createFamilies(options);
+  const groups = new Set<ObservableGroup>();
+  const stopped = new AbortController();
+  /** Collections must not belong to the span that started them. */
+  const outside = AsyncLocalStorage.snapshot();
+
   async function countEpochs(): Promise<void> {
     while (await pause(clock, EPOCH_MS, stopped.signal)) keeper.epoch++;
   }
@@ -164,8 +177,7 @@ export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngin
   function families(): readonly MetricFamily[] {
     keeper.confirm();
     for (const group of groups) group.refresh();
-    sorted ??= [...byName.values()].toSorted((left, right) => (left.descriptor.name < right.descriptor.name ? -1 : 1));
-    return sorted.filter((family) => family.series.length > 0);
+    return withSeries();
   }
 
   return {
@@ -187,7 +199,7 @@ export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngin
       keeper.start(source);
       if (keeper.epoch > 0) countEpochs().catch((error: unknown) => options.onCollectionError?.("exemplars", error));
     },
-    cardinality: () => reportCardinality(byName.values()),
+    cardinality: () => reportCardinality(all()),
     families,
     createReader: () => ended.createReader(families),
     stop() {

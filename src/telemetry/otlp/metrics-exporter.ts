@@ -52,13 +52,13 @@ const MAXIMUM_UNTOLD = 100_000;
 
 const COMPONENT_TYPE = "periodic_metric_reader";
 
-export function createMetricsExporter(options: MetricsExporterOptions): MetricsExporter {
+/** The result makes one export, and remembers what the next one must repeat. It does not throw. */
+function createExport(options: MetricsExporterOptions): () => Promise<void> {
   const { sender, clock, metrics } = options;
   const duration = metrics.bind(otelSdkMetricReaderCollectionDuration, {
     "otel.component.type": COMPONENT_TYPE,
     "otel.component.name": `${COMPONENT_TYPE}/${options.index ?? 0}`,
   });
-  const stopped = new AbortController();
   const retryForMs = Math.min(options.intervalMs, options.timeoutMs ?? telemetryDefaults.metrics.exportTimeoutMs);
   const scratch = new ProtobufWriter();
   const identityOf = (series: Series): string => encodedAttributesOf(series, scratch);
@@ -79,7 +79,6 @@ export function createMetricsExporter(options: MetricsExporterOptions): MetricsE
   let unsent: readonly EndedSeries[] = [];
   /** Number of points that the current export has not delivered yet. */
   let left = 0;
-  let running: Promise<void> | undefined;
 
   function takeUnsent(families: readonly MetricFamily[], ended: readonly EndedSeries[]): readonly EndedSeries[] {
     const candidates = [
@@ -141,15 +140,18 @@ export function createMetricsExporter(options: MetricsExporterOptions): MetricsE
     return { complete, ended };
   }
 
-  /** An unexpected error costs one export, but neither the next one nor the process. */
-  function abandonRest(error: unknown): void {
-    sender.abandon(left, "encoding_failed", error);
-  }
+  // An unexpected error costs one export, but neither the next one nor the process.
+  return () => exportOnce().catch((error: unknown) => sender.abandon(left, "encoding_failed", error));
+}
+
+export function createMetricsExporter(options: MetricsExporterOptions): MetricsExporter {
+  const { clock } = options;
+  const exportOnce = createExport(options);
+  const stopped = new AbortController();
+  let running: Promise<void> | undefined;
 
   function exportNow(): Promise<void> {
-    running ??= exportOnce()
-      .catch(abandonRest)
-      .finally(() => void (running = undefined));
+    running ??= exportOnce().finally(() => void (running = undefined));
     return running;
   }
 

@@ -82,31 +82,23 @@ export function createTransport(destination: Destination, signal: OtlpSignal, us
     : createHttpTransport(destination, signal, userAgent);
 }
 
-export function createSignalSender(options: SignalSenderOptions): SignalSender {
-  const { transport, signals, clock } = options;
-  const timing = options.timing ?? defaultSenderTiming;
-  const aborted = new AbortController();
-  const hurried = new AbortController();
-  /** The node is stopping, and the last request failed: others fail at once. */
-  let givenUp = false;
+/** Makes single attempts, and learns from the answers whether the destination takes the signal, and when. */
+function createAttempts(
+  { transport, signals, clock, timing = defaultSenderTiming }: SignalSenderOptions,
+  aborted: AbortSignal,
+  onReached: () => void,
+) {
   let suspendedUntilMs = Number.NEGATIVE_INFINITY;
   /** The destination has accepted this signal. */
   let isProven = false;
   /** Since then, it has denied to know the signal. */
   let deniedSinceMs: number | undefined;
-  /** Number of consecutive new requests that could not be delivered. */
-  let failures = 0;
-  /** With a spool and a destination that is down: time of the next attempt. */
-  let nextAttemptMs = Number.NEGATIVE_INFINITY;
   /** The last refusal with a delay. It applies to all requests, not only to the refused one. */
   let throttling: { readonly outcome: RetryOutcome; readonly untilMs: number } | undefined;
-  let takenRequests = 0;
-
-  const isSuspended = (): boolean => clock.monotonicMs() < suspendedUntilMs;
 
   /** The refusal to expect now. Undefined if a request may be sent. */
   function expectedRefusal(): RetryOutcome | undefined {
-    if (throttling === undefined || hurried.signal.aborted) return undefined;
+    if (throttling === undefined) return undefined;
     const afterMs = throttling.untilMs - clock.monotonicMs();
     return afterMs > 0 ? { ...throttling.outcome, afterMs } : undefined;
   }
@@ -114,7 +106,7 @@ export function createSignalSender(options: SignalSenderOptions): SignalSender {
   /** Makes one attempt. Counts the request's items unless it can be tried again. */
   async function attempt(request: EncodedRequest): Promise<SendOutcome> {
     const startedMs = clock.monotonicMs();
-    const outcome = withPatience(await transport.send(request.bytes, aborted.signal));
+    const outcome = withPatience(await transport.send(request.bytes, aborted));
     const errorType = "errorType" in outcome ? outcome.errorType : undefined;
     signals.attempted((clock.monotonicMs() - startedMs) / 1_000, errorType);
     settle(request, outcome);
@@ -127,16 +119,6 @@ export function createSignalSender(options: SignalSenderOptions): SignalSender {
     deniedSinceMs ??= clock.monotonicMs();
     const isRecent = clock.monotonicMs() - deniedSinceMs < timing.unsupportedRetryMs;
     return isRecent ? { ...outcome, kind: "retry" } : outcome;
-  }
-
-  /** From the first attempt to the end of the last wait. */
-  async function inFlight<T>(request: EncodedRequest, work: Promise<T>): Promise<T> {
-    signals.inflight(request.items);
-    try {
-      return await work;
-    } finally {
-      signals.inflight(-request.items);
-    }
   }
 
   function settle(request: EncodedRequest, outcome: SendOutcome): void {
@@ -174,15 +156,35 @@ export function createSignalSender(options: SignalSenderOptions): SignalSender {
   function reached(): void {
     isProven = true;
     deniedSinceMs = undefined;
-    givenUp = false;
-    failures = 0;
-    nextAttemptMs = Number.NEGATIVE_INFINITY;
+    onReached();
     signals.state("ok");
   }
 
+  return { attempt, expectedRefusal, suspendedUntilMs: () => suspendedUntilMs };
+}
+
+export function createSignalSender(options: SignalSenderOptions): SignalSender {
+  const { transport, signals, clock, timing = defaultSenderTiming } = options;
+  const aborted = new AbortController();
+  const hurried = new AbortController();
+  /** The node is stopping, and the last request failed: others fail at once. */
+  let givenUp = false;
+  /** Number of consecutive new requests that could not be delivered. */
+  let failures = 0;
+  /** With a spool and a destination that is down: time of the next attempt. */
+  let nextAttemptMs = Number.NEGATIVE_INFINITY;
+  let takenRequests = 0;
+  const attempts = createAttempts(options, aborted.signal, () => {
+    givenUp = false;
+    failures = 0;
+    nextAttemptMs = Number.NEGATIVE_INFINITY;
+  });
+  const isSuspended = (): boolean => clock.monotonicMs() < attempts.suspendedUntilMs();
+  const expectedRefusal = () => (hurried.signal.aborted ? undefined : attempts.expectedRefusal());
+
   async function deliverFresh(request: EncodedRequest, giveUpAtMs: number): Promise<Delivery> {
     for (;;) {
-      const outcome = expectedRefusal() ?? (await attempt(request));
+      const outcome = expectedRefusal() ?? (await attempts.attempt(request));
       if (outcome.kind === "unsupported") return "unsupported";
       if (outcome.kind === "refused") return "failed";
       if (outcome.kind !== "retry") {
@@ -226,10 +228,10 @@ export function createSignalSender(options: SignalSenderOptions): SignalSender {
         signals.exported(request.items, "shutdown");
         return "failed";
       }
-      return inFlight(request, deliverFresh(request, clock.monotonicMs() + retryForMs));
+      return inFlight(signals, request, deliverFresh(request, clock.monotonicMs() + retryForMs));
     },
     async replay(request) {
-      const outcome = await inFlight(request, attempt(request));
+      const outcome = await inFlight(signals, request, attempts.attempt(request));
       if (outcome.kind === "accepted" || outcome.kind === "partial") return { kind: "delivered" };
       if (outcome.kind === "refused") return { kind: "refused", errorType: outcome.errorType };
       // A single stored request that fails says little about a destination that accepts new ones.
@@ -239,7 +241,7 @@ export function createSignalSender(options: SignalSenderOptions): SignalSender {
       const afterMs = outcome.kind === "retry" ? outcome.afterMs : undefined;
       return { kind: "later", errorType: outcome.errorType, ...(afterMs === undefined ? {} : { afterMs }) };
     },
-    patienceMs: () => Math.max(0, Math.max(suspendedUntilMs, nextAttemptMs) - clock.monotonicMs()),
+    patienceMs: () => Math.max(0, Math.max(attempts.suspendedUntilMs(), nextAttemptMs) - clock.monotonicMs()),
     get takenRequests() {
       return takenRequests;
     },
@@ -248,6 +250,16 @@ export function createSignalSender(options: SignalSenderOptions): SignalSender {
     abort: () => aborted.abort(),
     close: () => transport.close(),
   };
+}
+
+/** Counts the items from the first attempt to the end of the last wait. */
+async function inFlight<T>(signals: ExporterSignals, request: EncodedRequest, work: Promise<T>): Promise<T> {
+  signals.inflight(request.items);
+  try {
+    return await work;
+  } finally {
+    signals.inflight(-request.items);
+  }
 }
 
 function failureOf(outcome: Exclude<SendOutcome, { readonly kind: "accepted" | "partial" }>): {

@@ -71,11 +71,10 @@ export interface TracingRuntimeOptions {
   readonly ids?: RandomIds;
 }
 
-export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
+/** The result begins a span, and decides whether it is sampled. */
+function createSpanStarter(options: TracingRuntimeOptions) {
   const { applyRules, isPromoted, now, policy, ids = createRandomIds() } = options;
-  const contexts = new AsyncLocalStorage<SpanParent | undefined>();
   const cells = { sampled: bindSpanCells(options.metrics, true), held: bindSpanCells(options.metrics, false) };
-  const guestResources = new WeakMap<SpanGuest, SpanResource>();
 
   const environment: SpanEnvironment = {
     limits: { ...telemetryDefaults.spanLimits, ...options.limits },
@@ -88,12 +87,6 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
       options.record(span, sampled, caller);
     },
   };
-
-  /** `parent`: null starts a new trace, undefined uses the active span. */
-  function parentOf(parent: TraceContext | null | undefined): SpanParent | undefined {
-    if (parent === undefined) return contexts.getStore();
-    return parent === null ? undefined : { context: parent, isRemote: !isOpen(parent) };
-  }
 
   function beginContext(spanOptions: SpanOptions<SpanDescriptor>, parent: TraceContext | undefined): OwnContext {
     const traceId = parent?.traceId ?? ids.generateTraceId();
@@ -108,7 +101,7 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
     return createOwnContext({ traceId, spanId, sampled: sampled || isPromoted(traceId), traceState, baggage, caller });
   }
 
-  function begin(
+  return function begin(
     descriptor: SpanDescriptor,
     spanOptions: SpanOptions<SpanDescriptor>,
     parent: SpanParent | undefined,
@@ -134,6 +127,19 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
     started[originOf(parent)].add(1);
     live.add(1);
     return span;
+  };
+}
+
+export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
+  const { isPromoted, policy } = options;
+  const begin = createSpanStarter(options);
+  const contexts = new AsyncLocalStorage<SpanParent | undefined>();
+  const guestResources = new WeakMap<SpanGuest, SpanResource>();
+
+  /** `parent`: null starts a new trace, undefined uses the active span. */
+  function parentOf(parent: TraceContext | null | undefined): SpanParent | undefined {
+    if (parent === undefined) return contexts.getStore();
+    return parent === null ? undefined : { context: parent, isRemote: !isOpen(parent) };
   }
 
   function active(): TraceContext | undefined {

@@ -97,34 +97,13 @@ export function createEtcdConnection(options: EtcdConnectionOptions): EtcdConnec
   let current = first;
   let closed = false;
 
-  function metadataOf(requireLeader: boolean): Metadata {
-    const metadata = new Metadata();
-    if (requireLeader) metadata.set("hasleader", "true");
-    for (const [name, value] of Object.entries(options.traceHeaders?.() ?? {})) metadata.set(name, value);
-    return metadata;
-  }
-
-  /** Not grpc-js's `waitForReady`: it continues after `close`, and its timer keeps the process alive until `deadline`. */
-  function waitForReady(client: Client, deadline: number): Promise<void> {
-    const channel = client.getChannel();
-    return new Promise((resolve, reject) => {
-      const check = (error?: Error): void => {
-        if (error !== undefined || closed) return reject(error ?? new Error("the connection is closed"));
-        const state = channel.getConnectivityState(true);
-        if (state === connectivityState.READY) resolve();
-        else channel.watchConnectivityState(state, deadline, check);
-      };
-      check();
-    });
-  }
-
   /** Returns a connected client. */
   async function readyClient({ timeoutMs, signal }: UnaryOptions, deadline: number): Promise<Client> {
     throwIfCancelled(signal);
     if (closed) throw new BlixardError("STORE_UNAVAILABLE", "the store is closed");
     if (isReady(current.client)) return current.client;
     const ready = members.map(async (member) => {
-      await waitForReady(member.client, deadline);
+      await waitForReady(member.client, deadline, () => closed);
       return member;
     });
     try {
@@ -150,7 +129,7 @@ export function createEtcdConnection(options: EtcdConnectionOptions): EtcdConnec
           serializerOf(method.input),
           deserializerOf(method.output),
           request,
-          metadataOf(callOptions.requireLeader ?? true),
+          metadataOf(options, callOptions),
           // gRPC expects a wall clock time and converts it to a timeout when the call begins.
           { deadline: Date.now() + endMs - performance.now() },
           (error, response) => {
@@ -172,7 +151,7 @@ export function createEtcdConnection(options: EtcdConnectionOptions): EtcdConnec
         pathOf(method),
         serializerOf(method.input),
         deserializerOf(method.output),
-        metadataOf(callOptions.requireLeader ?? true),
+        metadataOf(options, callOptions),
       );
       // The stream's reader sees its error. An error after the last read must not be thrown as unhandled.
       stream.on("error", () => undefined);
@@ -189,7 +168,7 @@ export function createEtcdConnection(options: EtcdConnectionOptions): EtcdConnec
       const member = members.find((one) => one.endpoint === endpoint);
       if (member === undefined) return;
       // Without a connection, the next call would take any connected member, also one that hangs.
-      if (!(await succeeds(waitForReady(member.client, Date.now() + CHANGE_TIMEOUT_MS)))) return;
+      if (!(await succeeds(waitForReady(member.client, Date.now() + CHANGE_TIMEOUT_MS, () => closed)))) return;
       current = member;
       // Also if a failed call has already changed the member: streams at a member that hangs would never end.
       for (const [stream, client] of openStreams) if (client !== member.client) stream.cancel();
@@ -203,6 +182,27 @@ export function createEtcdConnection(options: EtcdConnectionOptions): EtcdConnec
       for (const { client } of members) client.close();
     },
   };
+}
+
+function metadataOf({ traceHeaders }: EtcdConnectionOptions, { requireLeader = true }: UnaryOptions): Metadata {
+  const metadata = new Metadata();
+  if (requireLeader) metadata.set("hasleader", "true");
+  for (const [name, value] of Object.entries(traceHeaders?.() ?? {})) metadata.set(name, value);
+  return metadata;
+}
+
+/** Not grpc-js's `waitForReady`: it continues after `close`, and its timer keeps the process alive until `deadline`. */
+function waitForReady(client: Client, deadline: number, isClosed: () => boolean): Promise<void> {
+  const channel = client.getChannel();
+  return new Promise((resolve, reject) => {
+    const check = (error?: Error): void => {
+      if (error !== undefined || isClosed()) return reject(error ?? new Error("the connection is closed"));
+      const state = channel.getConnectivityState(true);
+      if (state === connectivityState.READY) resolve();
+      else channel.watchConnectivityState(state, deadline, check);
+    };
+    check();
+  });
 }
 
 /** Users see this message as the cause of a failed call. How long each step of the client took does not help them. */

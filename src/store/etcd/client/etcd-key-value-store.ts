@@ -11,7 +11,13 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { checkKey, checkTransaction } from "../../kv/key-value-limits.ts";
 import { collectionOf } from "../../kv/keys.ts";
-import type { CallOptions, KeyValue, KeyValueStore, RangeResult } from "../../kv/key-value-store.ts";
+import {
+  type CallOptions,
+  type KeyValue,
+  type KeyValueStore,
+  type RangeResult,
+  firstKeyOf,
+} from "../../kv/key-value-store.ts";
 import { isAnswerTooLarge } from "./call-failure.ts";
 import type { EtcdConnection } from "./connection.ts";
 import { createEtcdLeases } from "./etcd-lease.ts";
@@ -52,13 +58,8 @@ interface Selection {
   readonly deadlineMs: () => number;
 }
 
-/** `close()` also closes the connection. */
-export function createEtcdKeyValueStore(options: EtcdKeyValueStoreOptions): KeyValueStore {
-  const { connection, clock, random } = options;
-  const defaultTimeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
-  const pageSize = options.pageSize ?? DEFAULT_PAGE_SIZE;
-  const environment = { connection, clock, random };
-  const leases = createEtcdLeases(environment, defaultTimeoutMs);
+function createRangeReader(options: EtcdKeyValueStoreOptions, defaultTimeoutMs: number) {
+  const { connection, clock, pageSize = DEFAULT_PAGE_SIZE } = options;
 
   function readRange(
     what: string,
@@ -66,7 +67,7 @@ export function createEtcdKeyValueStore(options: EtcdKeyValueStoreOptions): KeyV
     { signal, timeoutMs = defaultTimeoutMs }: CallOptions,
   ): Promise<RangeResponse> {
     const message = create(RangeRequestSchema, request);
-    return withRetry(environment, { kind: "read", what, timeoutMs, signal }, (attemptMs) =>
+    return withRetry(options, { kind: "read", what, timeoutMs, signal }, (attemptMs) =>
       connection.unary(KV.method.range, message, { timeoutMs: attemptMs, signal }),
     );
   }
@@ -107,6 +108,17 @@ export function createEtcdKeyValueStore(options: EtcdKeyValueStoreOptions): KeyV
       start = keyAfter(last.key);
     }
   }
+
+  return { readRange, pagesOf };
+}
+
+/** `close()` also closes the connection. */
+export function createEtcdKeyValueStore(options: EtcdKeyValueStoreOptions): KeyValueStore {
+  const { connection, clock, random } = options;
+  const defaultTimeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
+  const environment = { connection, clock, random };
+  const leases = createEtcdLeases(environment, defaultTimeoutMs);
+  const { readRange, pagesOf } = createRangeReader(options, defaultTimeoutMs);
 
   function deadlineOf(callOptions: CallOptions): number {
     return clock.monotonicMs() + (callOptions.timeoutMs ?? defaultTimeoutMs);
@@ -151,7 +163,7 @@ export function createEtcdKeyValueStore(options: EtcdKeyValueStoreOptions): KeyV
       const kind = operations.every((operation) => operation.kind === "get") ? "read" : "write";
       const response = await withRetry(
         environment,
-        { kind, what: `${kind} ${collectionOf(firstKeyIn(transaction))}`, timeoutMs, signal },
+        { kind, what: `${kind} ${collectionOf(firstKeyOf(transaction))}`, timeoutMs, signal },
         (attemptMs) => connection.unary(KV.method.txn, request, { timeoutMs: attemptMs, signal }),
       );
       return transactionResultOf(response, transaction);
@@ -168,10 +180,4 @@ export function createEtcdKeyValueStore(options: EtcdKeyValueStoreOptions): KeyV
       connection.close();
     },
   };
-}
-
-function firstKeyIn({ success, compare }: Parameters<KeyValueStore["transact"]>[0]): string {
-  const [first] = [...success, ...compare];
-  if (first === undefined) return "";
-  return "key" in first ? first.key : first.prefix;
 }

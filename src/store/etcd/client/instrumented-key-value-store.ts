@@ -21,7 +21,13 @@ import type { ActiveSpan, AttributesOf, HistogramCell, Metrics, Telemetry } from
 import { statusNameOf } from "./call-failure.ts";
 import { endpointAddress, type EtcdEndpoint } from "./endpoint.ts";
 import { collectionOf } from "../../kv/keys.ts";
-import type { CallOptions, KeyValueStore, Lease, LeaseRenewal, Transaction } from "../../kv/key-value-store.ts";
+import {
+  type CallOptions,
+  type KeyValueStore,
+  type Lease,
+  type LeaseRenewal,
+  firstKeyOf,
+} from "../../kv/key-value-store.ts";
 
 export interface InstrumentationOptions {
   readonly telemetry: Telemetry;
@@ -39,7 +45,8 @@ interface Call {
   readonly operationCount?: number;
 }
 
-export function createInstrumentedKeyValueStore(store: KeyValueStore, options: InstrumentationOptions): KeyValueStore {
+/** The result measures a call, and gives it a span if one is active. */
+function createCallObserver(options: InstrumentationOptions) {
   const { telemetry, clock } = options;
   const { metrics, tracing } = telemetry;
   const reachable = metrics.bind(storeReachable, {});
@@ -99,6 +106,13 @@ export function createInstrumentedKeyValueStore(store: KeyValueStore, options: I
       durations(call, serverAttributes(), errorType, statusName).record(seconds);
     }
   }
+
+  return observe;
+}
+
+export function createInstrumentedKeyValueStore(store: KeyValueStore, options: InstrumentationOptions): KeyValueStore {
+  const { metrics } = options.telemetry;
+  const observe = createCallObserver(options);
 
   async function observeRenewal(renew: () => Promise<LeaseRenewal>): Promise<LeaseRenewal> {
     try {
@@ -222,12 +236,6 @@ function createDurationCells(metrics: Metrics): DurationCells {
 
 function collectionFor(keyOrPrefix: string, options: CallOptions | undefined): string {
   return options?.collection ?? collectionOf(keyOrPrefix);
-}
-
-function firstKeyOf({ success, compare }: Transaction): string {
-  const [first] = [...success, ...compare];
-  if (first === undefined) return "";
-  return "key" in first ? first.key : first.prefix;
 }
 
 function isUnreachable(errorType: string | undefined): boolean {

@@ -114,32 +114,8 @@ export async function prepareMember(
   /** Certificate authorities that the running member trusts. */
   let trustedPem: string | undefined;
 
-  const jail = createMemberJail(options, paths.data);
-  const certificateWatch = setInterval(passOnCertificate, CERTIFICATE_CHECK_MS).unref();
+  const jail = keepJail(options, paths);
   let isClosed = false;
-  let hasCopyFailed = false;
-
-  function passOnCertificate(): void {
-    try {
-      jail.copyCertificates();
-      hasCopyFailed = false;
-    } catch (error) {
-      if (!hasCopyFailed) logger.warn("the consensus member keeps its earlier certificate", {}, error);
-      hasCopyFailed = true;
-    }
-  }
-
-  function prepareJail(): ReturnType<typeof jail.prepare> {
-    try {
-      return jail.prepare(file.openToPeers ? requirePeers(options) : undefined);
-    } catch (cause) {
-      if (cause instanceof BlixardError) throw cause;
-      throw new BlixardError("STORE_UNAVAILABLE", "cannot prepare the files of the consensus member", {
-        cause,
-        hint: "Check that the node can write to its data directory and its run directory, and has its certificates.",
-      });
-    }
-  }
 
   async function change(values: Partial<MemberFile>): Promise<void> {
     const changed = { ...file, ...values };
@@ -147,36 +123,10 @@ export async function prepareMember(
     file = changed;
   }
 
-  function planArguments(peers: PeerListener | undefined): string[] {
-    return planEtcdArguments({
-      version,
-      memberName: file.name,
-      dataDir: paths.data,
-      quotaBytes: options.quotaBytes ?? DEFAULT_QUOTA_BYTES,
-      compactionRetentionMs: options.compactionRetentionMs ?? DEFAULT_RETENTION_MS,
-      peers,
-      joins: file.bootstrapped ? undefined : file.joins,
-      forceNewCluster: options.forceNewCluster,
-      ...(options.tracing === undefined ? {} : { tracing: options.tracing }),
-    });
-  }
-
   async function spawnMember(): Promise<RunningMember> {
     await checkLogPresent(paths, file);
     trustedPem = file.openToPeers ? await readAuthorities(requirePeers(options)) : undefined;
-    const { program, peers } = prepareJail();
-    const child = await spawnProcess({
-      ...program,
-      args: planArguments(peers),
-      // Without our ETCD_* variables, because they would override the arguments.
-      environment: { ...program.environment, ...planEtcdEnvironment(version, process.arch) },
-      umask: 0o077,
-      stderr: "pipe",
-      // In the jail it is killed instead, which etcd survives like a power failure.
-      parentDeathSignal: "TERM",
-      // Ctrl-C must only reach the daemon, which stops its member last.
-      detached: true,
-    });
+    const child = await spawnEtcd(options, version, file, jail.prepare(file));
     if (child.stderr !== undefined) log.follow(child.stderr);
     return { child, startedAtMs: clock.monotonicMs() };
   }
@@ -185,7 +135,13 @@ export async function prepareMember(
     const member = await spawnMember();
     try {
       await writeProcessFile(paths, member.child.identity);
-      const memberId = await waitUntilServing(member, launchSignal);
+      const memberId = await waitUntilServing(member, options, {
+        endpoint,
+        timeoutMs: startTimeoutMs(file),
+        signal: launchSignal,
+        checkReady,
+        explainExit: (exit) => explainExit(exit, true),
+      });
       // From now on its log must exist, and its ID is known.
       if (!file.bootstrapped || file.memberId === undefined) await change({ bootstrapped: true, memberId });
       return member;
@@ -201,51 +157,6 @@ export async function prepareMember(
     await maintenance.checkServing(launchSignal);
     if (file.openToPeers) await publish(launchSignal);
     return (await maintenance.status(launchSignal)).memberId;
-  }
-
-  /**
-   * A member that has served before waits for as long as it takes. A large store loads slowly. After a power failure, there
-   * is no quorum until enough machines have booted, which can take days.
-   */
-  function startTimeoutMs(): number {
-    if (file.bootstrapped) return Number.POSITIVE_INFINITY;
-    return file.openToPeers ? JOIN_TIMEOUT_MS : START_TIMEOUT_MS;
-  }
-
-  async function waitUntilServing({ child, startedAtMs }: RunningMember, launchSignal: AbortSignal): Promise<string> {
-    const timeoutMs = startTimeoutMs();
-    const connection = createEtcdConnection({ endpoints: [endpoint] });
-    const maintenance = createEtcdMaintenance(connection);
-    let exited = false;
-    let warnings = 0;
-    const exit = child.exited.finally(() => (exited = true));
-    try {
-      for (;;) {
-        if (exited) throw await explainExit(await exit, true);
-        if (launchSignal.aborted) {
-          throw new BlixardError("CANCELLED", "the start of the consensus member was cancelled");
-        }
-        try {
-          const memberId = await Promise.race([checkReady(maintenance, launchSignal), exit]);
-          if (!exited && typeof memberId === "string") return memberId;
-        } catch (error) {
-          const waitedMs = clock.monotonicMs() - startedAtMs;
-          if (waitedMs > START_TIMEOUT_MS * (warnings + 1)) {
-            warnings++;
-            logger.warn(`the consensus member is not ready yet; its log is ${paths.log}`, {}, error);
-          }
-          if (waitedMs > timeoutMs) {
-            throw new BlixardError("STORE_UNAVAILABLE", `the consensus member was not ready within ${timeoutMs} ms`, {
-              cause: error,
-              hint: `See its log, ${paths.log}; if it never becomes ready, its data is damaged: restore it from a backup.`,
-            });
-          }
-          await pause(clock, POLL_MS, launchSignal);
-        }
-      }
-    } finally {
-      connection.close();
-    }
   }
 
   async function explainExit(exit: ExitStatus, isStarting = false): Promise<BlixardError> {
@@ -277,7 +188,7 @@ export async function prepareMember(
     },
     publishPeerUrl: publish,
     async hasOldAuthorities() {
-      passOnCertificate();
+      jail.passOnCertificate();
       const currentPem = trustedPem === undefined ? undefined : await readAuthorities(requirePeers(options));
       // If the file was removed, the member must go on, because it would not start again.
       return currentPem !== undefined && currentPem !== trustedPem;
@@ -286,15 +197,142 @@ export async function prepareMember(
       // The files may belong to a successor by now.
       if (isClosed) return;
       isClosed = true;
-      clearInterval(certificateWatch);
       log.close();
-      try {
-        jail.clear();
-      } catch (error) {
-        logger.warn("could not remove the sockets and certificates of the consensus member", {}, error);
-      }
+      jail.close();
     },
   };
+}
+
+/** Creates the member's jail, and copies renewed certificates into it until `close`. */
+function keepJail(options: MemberOptions, paths: MemberPaths) {
+  const { logger } = options;
+  const jail = createMemberJail(options, paths.data);
+  const certificateWatch = setInterval(passOnCertificate, CERTIFICATE_CHECK_MS).unref();
+  let hasCopyFailed = false;
+
+  function passOnCertificate(): void {
+    try {
+      jail.copyCertificates();
+      hasCopyFailed = false;
+    } catch (error) {
+      if (!hasCopyFailed) logger.warn("the consensus member keeps its earlier certificate", {}, error);
+      hasCopyFailed = true;
+    }
+  }
+
+  function prepare(file: MemberFile): PreparedJail {
+    try {
+      return jail.prepare(file.openToPeers ? requirePeers(options) : undefined);
+    } catch (cause) {
+      if (cause instanceof BlixardError) throw cause;
+      throw new BlixardError("STORE_UNAVAILABLE", "cannot prepare the files of the consensus member", {
+        cause,
+        hint: "Check that the node can write to its data directory and its run directory, and has its certificates.",
+      });
+    }
+  }
+
+  function close(): void {
+    clearInterval(certificateWatch);
+    try {
+      jail.clear();
+    } catch (error) {
+      logger.warn("could not remove the sockets and certificates of the consensus member", {}, error);
+    }
+  }
+
+  return { prepare, publishSocket: jail.publishSocket, passOnCertificate, close };
+}
+
+type PreparedJail = ReturnType<ReturnType<typeof createMemberJail>["prepare"]>;
+
+function spawnEtcd(
+  options: MemberOptions,
+  version: EtcdVersion,
+  file: MemberFile,
+  { program, peers }: PreparedJail,
+): Promise<ChildHandle> {
+  const args = planEtcdArguments({
+    version,
+    memberName: file.name,
+    dataDir: memberPathsIn(options.dataDir).data,
+    quotaBytes: options.quotaBytes ?? DEFAULT_QUOTA_BYTES,
+    compactionRetentionMs: options.compactionRetentionMs ?? DEFAULT_RETENTION_MS,
+    peers,
+    joins: file.bootstrapped ? undefined : file.joins,
+    forceNewCluster: options.forceNewCluster,
+    ...(options.tracing === undefined ? {} : { tracing: options.tracing }),
+  });
+  return spawnProcess({
+    ...program,
+    args,
+    // Without our ETCD_* variables, because they would override the arguments.
+    environment: { ...program.environment, ...planEtcdEnvironment(version, process.arch) },
+    umask: 0o077,
+    stderr: "pipe",
+    // In the jail it is killed instead, which etcd survives like a power failure.
+    parentDeathSignal: "TERM",
+    // Ctrl-C must only reach the daemon, which stops its member last.
+    detached: true,
+  });
+}
+
+/**
+ * A member that has served before waits for as long as it takes. A large store loads slowly. After a power failure, there
+ * is no quorum until enough machines have booted, which can take days.
+ */
+function startTimeoutMs(file: MemberFile): number {
+  if (file.bootstrapped) return Number.POSITIVE_INFINITY;
+  return file.openToPeers ? JOIN_TIMEOUT_MS : START_TIMEOUT_MS;
+}
+
+interface Startup {
+  readonly endpoint: EtcdEndpoint;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+  readonly checkReady: (maintenance: EtcdMaintenance, signal: AbortSignal) => Promise<string>;
+  readonly explainExit: (exit: ExitStatus) => Promise<BlixardError>;
+}
+
+/** Resolves with the member's ID. */
+async function waitUntilServing(
+  { child, startedAtMs }: RunningMember,
+  { clock, logger, dataDir }: MemberOptions,
+  { endpoint, timeoutMs, signal, checkReady, explainExit }: Startup,
+): Promise<string> {
+  const paths = memberPathsIn(dataDir);
+  const connection = createEtcdConnection({ endpoints: [endpoint] });
+  const maintenance = createEtcdMaintenance(connection);
+  let exited = false;
+  let warnings = 0;
+  const exit = child.exited.finally(() => (exited = true));
+  try {
+    for (;;) {
+      if (exited) throw await explainExit(await exit);
+      if (signal.aborted) {
+        throw new BlixardError("CANCELLED", "the start of the consensus member was cancelled");
+      }
+      try {
+        const memberId = await Promise.race([checkReady(maintenance, signal), exit]);
+        if (!exited && typeof memberId === "string") return memberId;
+      } catch (error) {
+        const waitedMs = clock.monotonicMs() - startedAtMs;
+        if (waitedMs > START_TIMEOUT_MS * (warnings + 1)) {
+          warnings++;
+          logger.warn(`the consensus member is not ready yet; its log is ${paths.log}`, {}, error);
+        }
+        if (waitedMs > timeoutMs) {
+          throw new BlixardError("STORE_UNAVAILABLE", `the consensus member was not ready within ${timeoutMs} ms`, {
+            cause: error,
+            hint: `See its log, ${paths.log}; if it never becomes ready, its data is damaged: restore it from a backup.`,
+          });
+        }
+        await pause(clock, POLL_MS, signal);
+      }
+    }
+  } finally {
+    connection.close();
+  }
 }
 
 /** Sends SIGTERM and, after 5 s, SIGKILL. */

@@ -62,20 +62,15 @@ export interface SpoolFolderOptions {
 export const MAXIMUM_AGE_MS = 7 * 24 * 60 * 60_000;
 const MAXIMUM_READ_FAILURES = 3;
 
-export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
+/** Reads and writes the files of a folder, and keeps their index. Calls must not overlap. */
+function createSpooledFiles(options: SpoolFolderOptions) {
   const { directory, limitBytes, disk, now } = options;
   /** Oldest first. */
   const files = new Set<SpooledFile>();
   const owned = new OwnedQueue<SpooledFile>((file) => spaceOf(file.bytes));
-  /** The file whose request `next` returned. It may have been dropped since. */
-  let out: SpooledFile | undefined;
   let items = 0;
   let nextItem = 0;
-  let loaded = false;
   let readFailures = 0;
-  let waiting = Promise.withResolvers<void>();
-
-  const queue = createDiskQueue({ onProblem: options.onProblem, onDone: () => options.onUsage?.(usage()) });
   const oldest = (): SpooledFile | undefined => files.values().next().value;
 
   function usage(): SpoolUsage {
@@ -88,21 +83,15 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
     };
   }
 
-  const serially = <T>(work: () => Promise<T>, fallback: T): Promise<T> =>
-    queue.run(async () => {
-      if (!loaded) await load();
-      return work();
-    }, fallback);
-
   async function load(): Promise<void> {
     const names = (await disk.list(directory)).toSorted();
     for (const file of names.map(parseSpooledFile)) {
       if (file === undefined) continue;
       // Requests of guests are also dropped from the middle.
-      if (files.size > 0 && file.owner === undefined) lose(file.first - nextItem, "spool_corrupted");
+      if (files.size > 0 && file.owner === undefined && file.first > nextItem)
+        options.onLost(file.first - nextItem, "spool_corrupted");
       add(file);
     }
-    loaded = true;
   }
 
   function add(file: SpooledFile): void {
@@ -112,30 +101,11 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
     nextItem = Math.max(nextItem, file.first + file.items);
   }
 
-  function lose(count: number, reason: SpoolLossReason): void {
-    if (count > 0) options.onLost(count, reason);
-  }
-
   async function remove(file: SpooledFile): Promise<void> {
     if (!files.delete(file)) return;
     items -= file.items;
     owned.delete(file);
     await disk.remove(join(directory, file.name));
-  }
-
-  async function drop(file: SpooledFile, reason: SpoolLossReason): Promise<void> {
-    // The request that is being sent does not count as lost yet.
-    if (file !== out) lose(file.items, reason);
-    await remove(file);
-  }
-
-  /** Drops the oldest requests until there is space for `neededBytes`. */
-  async function makeRoom(neededBytes: number, maximumBytes: number): Promise<void> {
-    while (owned.bytes + neededBytes > maximumBytes) {
-      const file = owned.victim();
-      if (file === undefined) return;
-      await drop(file, "spool_full");
-    }
   }
 
   async function write(request: EncodedRequest): Promise<void> {
@@ -162,6 +132,45 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
       if (systemCodeOf(error) !== "ENOENT" && ++readFailures < MAXIMUM_READ_FAILURES) throw error;
       readFailures = 0;
       return undefined;
+    }
+  }
+
+  return { files, owned, oldest, usage, load, remove, write, read };
+}
+
+export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
+  const { limitBytes, now } = options;
+  const { files, owned, oldest, usage, load, remove, write, read } = createSpooledFiles(options);
+  /** The file whose request `next` returned. It may have been dropped since. */
+  let out: SpooledFile | undefined;
+  let loaded = false;
+  let waiting = Promise.withResolvers<void>();
+
+  const queue = createDiskQueue({ onProblem: options.onProblem, onDone: () => options.onUsage?.(usage()) });
+
+  const serially = <T>(work: () => Promise<T>, fallback: T): Promise<T> =>
+    queue.run(async () => {
+      if (!loaded) await load();
+      loaded = true;
+      return work();
+    }, fallback);
+
+  function lose(count: number, reason: SpoolLossReason): void {
+    if (count > 0) options.onLost(count, reason);
+  }
+
+  async function drop(file: SpooledFile, reason: SpoolLossReason): Promise<void> {
+    // The request that is being sent does not count as lost yet.
+    if (file !== out) lose(file.items, reason);
+    await remove(file);
+  }
+
+  /** Drops the oldest requests until there is space for `neededBytes`. */
+  async function makeRoom(neededBytes: number, maximumBytes: number): Promise<void> {
+    while (owned.bytes + neededBytes > maximumBytes) {
+      const file = owned.victim();
+      if (file === undefined) return;
+      await drop(file, "spool_full");
     }
   }
 
