@@ -243,3 +243,17 @@ export function messageOf(error: unknown): string {
     return "an error without a message";
   }
 }
+
+/** Describes an error in one line, with its causes and its hint. */
+export function messageWithHint(error: unknown): string {
+  return `${causeChain(error).join(": ")}. ${toBlixardError(error).hint ?? ""}`.trim();
+}
+
+/** Returns the result of `work`, or undefined if it throws. Use it only where the reason makes no difference. */
+export function unlessThrown<T>(work: () => T): T | undefined {
+  try {
+    return work();
+  } catch {
+    return undefined;
+  }
+}

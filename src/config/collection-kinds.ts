@@ -1,4 +1,5 @@
 /** Kinds for several values of one kind: lists and maps. */
+import { percentDecoded } from "#base/url-parts.ts";
 import { quote, type ValueKind } from "./value-kinds.ts";
 
 const MAXIMUM_ITEMS = 1024;
@@ -21,10 +22,7 @@ export function list<T>(item: ValueKind<T>, maximumItems: number = MAXIMUM_ITEMS
       return complete(node.items.map((element) => item.fromToml(element, context)));
     },
     fromText(value, context) {
-      const parts = value
-        .split(",")
-        .map((part) => part.trim())
-        .filter((part) => part !== "");
+      const parts = commaSeparated(value);
       return parts.length > maximumItems
         ? context.fail(tooMany, { hideText: true })
         : complete(parts.map((part) => item.fromText(part, context)));
@@ -68,29 +66,17 @@ export function map<T, Unit extends string>(
       );
     },
     fromText(value, context) {
-      const parts = value
-        .split(",")
-        .map((part) => part.trim())
-        .filter((part) => part !== "");
+      const parts = commaSeparated(value);
       if (parts.length > MAXIMUM_ITEMS)
         return context.fail(`expected at most ${MAXIMUM_ITEMS} entries`, { hideText: true });
+      const failure = { hideText: item.secret };
       return build(
         parts.map((part) => {
-          const equals = part.indexOf("=");
-          const name = percentDecoded(part.slice(0, equals).trim());
-          const decoded = percentDecoded(part.slice(equals + 1).trim());
-          if (equals <= 0 || name === undefined || decoded === undefined) {
-            return [
-              part,
-              context.fail("expected key=value,key=value with percent-encoded values", { hideText: item.secret }),
-            ];
-          }
-          return [
-            name,
-            keyFits(name)
-              ? item.fromText(decoded, context)
-              : context.fail(options.keyExpectation, { hideText: item.secret }),
-          ];
+          const pair = parsePair(part);
+          if (pair === undefined)
+            return [part, context.fail("expected key=value,key=value with percent-encoded values", failure)];
+          const [name, text] = pair;
+          return [name, keyFits(name) ? item.fromText(text, context) : context.fail(options.keyExpectation, failure)];
         }),
       );
     },
@@ -101,12 +87,19 @@ export function map<T, Unit extends string>(
   };
 }
 
-function percentDecoded(encoded: string): string | undefined {
-  try {
-    return decodeURIComponent(encoded);
-  } catch {
-    return undefined;
-  }
+export function commaSeparated(text: string): readonly string[] {
+  return text
+    .split(",")
+    .map((part) => part.trim())
+    .filter((part) => part !== "");
+}
+
+/** Parses and percent-decodes `key=value`. Returns undefined if it is malformed. */
+export function parsePair(part: string): readonly [key: string, value: string] | undefined {
+  const equals = part.indexOf("=");
+  const name = percentDecoded(part.slice(0, equals).trim());
+  const decoded = percentDecoded(part.slice(equals + 1).trim());
+  return equals <= 0 || name === undefined || decoded === undefined ? undefined : [name, decoded];
 }
 
 function showKey(name: string): string {

@@ -1,6 +1,8 @@
 /** Converts values of `OTEL_*` variables to values of our keys. */
+import { formatSocketAddress } from "#base/url-parts.ts";
+import { commaSeparated, parsePair } from "./collection-kinds.ts";
 import { otlpKinds } from "./otlp-keys.ts";
-import { formatSocketAddress, type SocketAddress } from "./value-kinds.ts";
+import { type SocketAddress } from "./value-kinds.ts";
 
 /** Access to other variables while one is converted. */
 export interface OtelReading {
@@ -84,7 +86,7 @@ export const exceptionSignal: Convert = (text, reading) => {
   return undefined;
 };
 
-const PROPAGATORS = ["tracecontext", "baggage", "b3", "b3multi", "jaeger", "xray"];
+export const PROPAGATORS = ["tracecontext", "baggage", "b3", "b3multi", "jaeger", "xray"];
 
 export function choosePropagators(text: string, reading: OtelReading): void {
   const names = [...new Set(listOf(text))];
@@ -105,21 +107,12 @@ const ARGUMENT = "OTEL_TRACES_SAMPLER_ARG";
 /** Only the decision for new traces is configurable. The decision of a trusted caller is always followed. */
 export function chooseSampler(text: string, reading: OtelReading): void {
   const sampler = text.toLowerCase().replace(/^parentbased_/, "");
-  switch (sampler) {
-    case "always_on":
-      reading.set(RATIO, "1");
-      return;
-    case "always_off":
-      reading.set(RATIO, "0");
-      return;
-    case "traceidratio": {
-      // 1 if the argument is missing or invalid.
-      if (!isRatio(reading.text(ARGUMENT))) reading.set(RATIO, "1");
-      return;
-    }
-    default:
-      reading.warn("use always_on, always_off or traceidratio, with or without parentbased_");
-  }
+  if (sampler === "always_on") reading.set(RATIO, "1");
+  else if (sampler === "always_off") reading.set(RATIO, "0");
+  else if (sampler !== "traceidratio")
+    reading.warn("use always_on, always_off or traceidratio, with or without parentbased_");
+  // A valid argument sets the ratio when it is read itself.
+  else if (!isRatio(reading.text(ARGUMENT))) reading.set(RATIO, "1");
 }
 
 export function samplerArgumentAlone(text: string, reading: OtelReading): void {
@@ -196,13 +189,11 @@ export function readResourceAttributes(text: string, reading: OtelReading): void
 
 export function readEntities(text: string, reading: OtelReading): void {
   const { attributes, skipped, conflicting } = parseEntities(text);
-  if (skipped > 0 || conflicting.length > 0) {
-    const reasons = [
-      ...(skipped === 0 ? [] : [`${skipped} malformed parts are left out`]),
-      ...(conflicting.length === 0 ? [] : [`the last value counts of ${conflicting.join(", ")}`]),
-    ];
-    reading.remark(reasons.join("; "));
-  }
+  const reasons = [
+    ...(skipped === 0 ? [] : [`${skipped} malformed parts are left out`]),
+    ...(conflicting.length === 0 ? [] : [`the last value counts of ${conflicting.join(", ")}`]),
+  ];
+  if (reasons.length > 0) reading.remark(reasons.join("; "));
   setAttributes(attributes, reading);
 }
 
@@ -218,16 +209,8 @@ function setAttributes(attributes: Attributes, reading: OtelReading): void {
 
 /** `key=value,key=value`, percent-decoded. Undefined if any part is malformed. */
 export function parseAttributes(text: string): Attributes | undefined {
-  const attributes: [string, string][] = [];
-  for (const pair of text.split(",")) {
-    if (pair.trim() === "") continue;
-    const equals = pair.indexOf("=");
-    const key = percentDecoded(pair.slice(0, equals).trim());
-    const value = percentDecoded(pair.slice(equals + 1).trim());
-    if (equals <= 0 || key === undefined || key === "" || value === undefined) return undefined;
-    attributes.push([key, value]);
-  }
-  return Object.fromEntries(attributes);
+  const pairs = commaSeparated(text).map(parsePair);
+  return pairs.every((pair) => pair !== undefined) ? Object.fromEntries(pairs) : undefined;
 }
 
 interface Entities {
@@ -263,19 +246,8 @@ export function parseEntities(text: string): Entities {
   return { attributes: Object.fromEntries(attributes), skipped, conflicting: [...conflicting] };
 }
 
-function percentDecoded(encoded: string): string | undefined {
-  try {
-    return decodeURIComponent(encoded);
-  } catch {
-    return undefined;
-  }
-}
-
 function listOf(text: string): readonly string[] {
-  return text
-    .split(",")
-    .map((item) => item.trim().toLowerCase())
-    .filter((item) => item !== "");
+  return commaSeparated(text.toLowerCase());
 }
 
 /** Makes foreign names safe to show. */

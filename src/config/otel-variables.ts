@@ -61,28 +61,20 @@ const SIGNALS = [
   { variable: "LOGS", section: LOGGING },
 ] as const;
 
-interface DirectOptions {
-  readonly example: string;
+interface DirectOptions extends Pick<SupportedVariable, "example" | "meaning" | "needs"> {
   readonly convert?: Convert;
-  readonly meaning?: string;
-  readonly needs?: Readonly<Record<string, string>>;
 }
 
 /** Sets each of the keys to the converted text. */
 function direct(name: string, keys: readonly string[], options: DirectOptions): SupportedVariable {
-  const { example, convert = (text) => text, meaning, needs } = options;
-  return {
-    kind: "supported",
-    name,
-    keys,
-    example,
-    ...(meaning === undefined ? {} : { meaning }),
-    ...(needs === undefined ? {} : { needs }),
+  const { convert = (text) => text, ...described } = options;
+  return special(name, keys, {
+    ...described,
     read: (text, reading) => {
       const converted = convert(text, reading);
       if (converted !== undefined) for (const key of keys) reading.set(key, converted);
     },
-  };
+  });
 }
 
 function special(
@@ -236,16 +228,13 @@ const otlp: readonly OtelVariable[] = [
     "",
     SIGNALS.map(({ section }) => section),
   ),
-  direct("OTEL_EXPORTER_OTLP_SPAN_INSECURE", [`${TRACING}.insecure`], {
-    example: "true",
-    convert: (text, reading) => String(boolean(text, reading)),
-    meaning: "obsolete name",
-  }),
-  direct("OTEL_EXPORTER_OTLP_METRIC_INSECURE", [`${METRICS}.insecure`], {
-    example: "true",
-    convert: (text, reading) => String(boolean(text, reading)),
-    meaning: "obsolete name",
-  }),
+  ...Object.entries({ SPAN: TRACING, METRIC: METRICS }).map(([name, section]) =>
+    direct(`OTEL_EXPORTER_OTLP_${name}_INSECURE`, [`${section}.insecure`], {
+      example: "true",
+      convert: (text, reading) => String(boolean(text, reading)),
+      meaning: "obsolete name",
+    }),
+  ),
   ...SIGNALS.flatMap(({ variable, section }) => otlpVariables(`${variable}_`, [section])),
 ];
 

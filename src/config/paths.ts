@@ -7,6 +7,7 @@
 import { existsSync, realpathSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
+import { unlessThrown } from "#base/errors.ts";
 
 /** `/var/lib/blixard` as root, else `.blixard` in the working directory. */
 export function defaultDataDirectory(host: { readonly isRoot: boolean; readonly workingDirectory: string }): string {
@@ -36,13 +37,8 @@ export function packagePath(path: string): string {
 
 /** `$HOME`, which services often lack, else the user's home directory. */
 export function homeDirectory(environment: Environment): string {
-  const home = environment["HOME"];
-  if (home !== undefined && home !== "") return home;
-  try {
-    return homedir();
-  } catch {
-    return "/"; // The UID has no entry in passwd.
-  }
+  // `homedir` throws if the UID has no entry in passwd.
+  return environment["HOME"] || (unlessThrown(homedir) ?? "/");
 }
 
 /** `$BLIXARD_CACHE_DIR`, else `blixard` below the user's cache directory. */

@@ -9,6 +9,7 @@
  */
 import { BlockList, isIP } from "node:net";
 import { Secret } from "#base/secret.ts";
+import { percentDecoded } from "#base/url-parts.ts";
 
 export interface Proxy {
   /** For humans: the variable and the proxy's address, without credentials. */
@@ -47,7 +48,7 @@ function parseProxy(name: string, text: string): Proxy | undefined {
   if (url === null || url.hostname === "" || !/^https?:$/.test(url.protocol)) return undefined;
   const secure = url.protocol === "https:";
   const port = url.port === "" ? (secure ? 443 : 80) : Number(url.port);
-  const credentials = `${decoded(url.username)}:${decoded(url.password)}`;
+  const credentials = [url.username, url.password].map((text) => percentDecoded(text) ?? text).join(":");
   return {
     display: `${url.protocol}//${url.hostname}:${port} (${name})`,
     url: new Secret(url.href),
@@ -59,14 +60,6 @@ function parseProxy(name: string, text: string): Proxy | undefined {
       : { authorization: new Secret(`Basic ${Buffer.from(credentials).toString("base64")}`) }),
     forwards: name === "HTTP_PROXY",
   };
-}
-
-function decoded(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
 }
 
 export function isLoopback(host: string): boolean {

@@ -4,7 +4,7 @@
  */
 import { resolve } from "node:path";
 import { formatProblem, MAXIMUM_SHOWN_PROBLEMS, shorten, type Place, type Problem } from "./problem.ts";
-import { isSection, propertyName, type Key, type Section, type SectionKeys } from "./schema-types.ts";
+import { isSection, propertyName, type Key, type SectionKeys } from "./schema-types.ts";
 import { suggest } from "./suggest.ts";
 import type { TomlDocument, TomlEntry, TomlNode, TomlTable } from "./toml-document.ts";
 import type { ReadContext } from "./value-kinds.ts";
@@ -57,26 +57,19 @@ function readEntries(
 ): void {
   for (const [name, entry] of table.entries) {
     const item = Object.hasOwn(keys, name) ? keys[name] : undefined;
+    const path = `${prefix}${name}`;
     if (item === undefined) options.problems.push(unknownKey(name, entry, keys, prefix, options));
-    else if (isSection(item)) readInnerSection(item, entry, `${prefix}${name}`, options, values);
-    else readKey(item, entry, `${prefix}${name}`, options, values);
+    else if (!isSection(item)) readKey(item, entry, path, options, values);
+    else if (entry.node.kind === "table") readEntries(entry.node, item.keys, `${path}.`, options, values);
+    else {
+      // The value may be a password that belongs inside the table, so it is not shown.
+      options.problems.push({
+        place: placeOf(options.file, entry.node.at),
+        key: path,
+        message: "expected a table of keys",
+      });
+    }
   }
-}
-
-function readInnerSection(
-  item: Section,
-  entry: TomlEntry,
-  path: string,
-  options: ReadSectionOptions,
-  values: Map<string, ReadValue>,
-): void {
-  if (entry.node.kind === "table") {
-    readEntries(entry.node, item.keys, `${path}.`, options, values);
-    return;
-  }
-  const message = "expected a table of keys";
-  // The value may be a password that belongs inside the table, so it is not shown.
-  options.problems.push({ place: placeOf(options.file, entry.node.at), key: path, message });
 }
 
 function readKey(
@@ -93,10 +86,7 @@ function readKey(
       const result = expandText(text, options);
       expanded ||= result.expanded;
       if (result.failure === undefined) return result.text;
-      return context.fail(result.failure, {
-        hideText: true,
-        ...(node === undefined ? {} : { node }),
-      });
+      return context.fail(result.failure, { node, hideText: true });
     },
     fail: (message, { node, hideText } = {}) => {
       const at = node ?? entry.node;
@@ -153,14 +143,7 @@ interface Expansion {
 }
 
 /** Replaces `${env:NAME}` and `${file:PATH}`. `$$` escapes them. */
-function expandText(
-  text: string,
-  {
-    environment,
-    readSubstitute,
-    baseDirectory,
-  }: Pick<ReadSectionOptions, "environment" | "readSubstitute" | "baseDirectory">,
-): Expansion {
+function expandText(text: string, { environment, readSubstitute, baseDirectory }: ReadSectionOptions): Expansion {
   let count = 0;
   let failure: string | undefined;
   const result = text.replaceAll(SUBSTITUTION, (whole, escape: string, kind: string, name: string) => {

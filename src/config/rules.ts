@@ -3,8 +3,9 @@
  * reports one key, at the position where it was set.
  */
 import { isIP } from "node:net";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import type { Config } from "./schema.ts";
-import { formatSocketAddress, type SocketAddress } from "./value-kinds.ts";
+import { type SocketAddress } from "./value-kinds.ts";
 
 export interface RuleViolation {
   /** The key to report. Its position is where it was set. */
@@ -40,13 +41,8 @@ function* checkListeners({ node, observability }: Config): Iterable<RuleViolatio
 function* checkMetricsPage({ observability }: Config): Iterable<RuleViolation> {
   const path = "observability.metrics.http_server";
   const { basicAuth, bearerToken, certificateFile, clientCaFile, keyFile } = observability.metrics.httpServer;
-  yield* checkPair(`${path}.certificate_file`, certificateFile, `${path}.key_file`, keyFile);
-  yield* checkPair(
-    `${path}.basic_auth.username`,
-    basicAuth.username,
-    `${path}.basic_auth.password`,
-    basicAuth.password,
-  );
+  yield* checkPair(path, { certificate_file: certificateFile, key_file: keyFile });
+  yield* checkPair(`${path}.basic_auth`, basicAuth);
   if (clientCaFile !== undefined && certificateFile === undefined)
     yield {
       path: `${path}.client_ca_file`,
@@ -106,16 +102,13 @@ function* checkStore({ store }: Config): Iterable<RuleViolation> {
       path: "store.endpoints",
       message: "expected at least one endpoint; leave it out for an etcd of the node's own",
     };
+  const pair = { certificate_file: store.certificateFile, key_file: store.keyFile };
   if (store.endpoints === undefined) {
-    for (const [key, value] of [
-      ["ca_file", store.caFile],
-      ["certificate_file", store.certificateFile],
-      ["key_file", store.keyFile],
-    ] as const) {
+    for (const [key, value] of Object.entries({ ca_file: store.caFile, ...pair })) {
       if (value !== undefined) yield { path: `store.${key}`, message: "is only used with store.endpoints" };
     }
   }
-  yield* checkPair("store.certificate_file", store.certificateFile, "store.key_file", store.keyFile);
+  yield* checkPair("store", pair);
 }
 
 function* checkOtlp({ observability, otelFile }: Config): Iterable<RuleViolation> {
@@ -127,25 +120,14 @@ function* checkOtlp({ observability, otelFile }: Config): Iterable<RuleViolation
     yield withoutEndpoint("observability.metrics", "otlp_enabled");
   if (logging.otlpEnabled && logging.otlpEndpoint === undefined)
     yield withoutEndpoint("observability.logging", "otlp_enabled");
-  for (const [section, signal] of [
-    ["tracing", tracing],
-    ["metrics", metrics],
-    ["logging", logging],
-  ] as const) {
+  for (const [section, signal] of Object.entries({ tracing, metrics, logging })) {
     const path = `observability.${section}`;
     const { basicAuth, headers } = signal;
-    yield* checkPair(
-      `${path}.basic_auth.username`,
-      basicAuth.username,
-      `${path}.basic_auth.password`,
-      basicAuth.password,
-    );
-    yield* checkPair(
-      `${path}.client_certificate_file`,
-      signal.clientCertificateFile,
-      `${path}.client_key_file`,
-      signal.clientKeyFile,
-    );
+    yield* checkPair(`${path}.basic_auth`, basicAuth);
+    yield* checkPair(path, {
+      client_certificate_file: signal.clientCertificateFile,
+      client_key_file: signal.clientKeyFile,
+    });
     if (
       basicAuth.username !== undefined &&
       Object.keys(headers ?? {}).some((name) => name.toLowerCase() === "authorization")
@@ -159,9 +141,11 @@ function withoutEndpoint(section: string, key: string): RuleViolation {
   return { path: `${section}.${key}`, message: `is true, but there is no ${section}.otlp_endpoint to export to` };
 }
 
-function* checkPair(firstPath: string, first: unknown, secondPath: string, second: unknown): Iterable<RuleViolation> {
-  if (first !== undefined && second === undefined) yield { path: firstPath, message: `needs ${secondPath} too` };
-  if (second !== undefined && first === undefined) yield { path: secondPath, message: `needs ${firstPath} too` };
+/** Either both keys of `pair` are set, or none. */
+function* checkPair(section: string, pair: Readonly<Record<string, unknown>>): Iterable<RuleViolation> {
+  const given = Object.keys(pair).find((key) => pair[key] !== undefined);
+  const missing = Object.keys(pair).find((key) => pair[key] === undefined);
+  if (given && missing) yield { path: `${section}.${given}`, message: `needs ${section}.${missing} too` };
 }
 
 export function isLoopback({ host }: SocketAddress): boolean {

@@ -144,7 +144,7 @@ function readDescriptor(descriptor: number, maximumBytes: number): string {
 }
 
 function unreadable(path: string, cause: unknown): BlixardError {
-  const missing = cause instanceof Error && "code" in cause && cause.code === "ENOENT";
+  const missing = systemCodeOf(cause) === "ENOENT";
   return new BlixardError("CONFIG_UNREADABLE", missing ? `there is no file ${path}` : `${path} cannot be read`, {
     cause,
     hint: "Check the path and its permissions.",

@@ -85,7 +85,7 @@ export function parseTomlValue(text: string): unknown {
 }
 
 class DocumentReader {
-  readonly root = emptyTable({ line: 1, column: 1 });
+  readonly root: TomlTable = { kind: "table", at: { line: 1, column: 1 }, text: "", entries: new Map() };
   readonly problems: Problem[] = [];
   readonly warnings: Problem[] = [];
   structureKnown = true;
@@ -169,10 +169,6 @@ function visibleParts(line: string): string {
   const equals = line.indexOf("=");
   if (equals >= 0) return shorten(`${line.slice(0, equals).trim()} = …`);
   return /^\s*\[?[\w."' -]*\]?\s*$/.test(line) ? shorten(line) : "";
-}
-
-function emptyTable(at: Position): TomlTable {
-  return { kind: "table", at, text: "", entries: new Map() };
 }
 
 class TreeBuilder {
@@ -291,9 +287,7 @@ function scalar(content: AST.TOMLValue, located: Located): TomlScalar {
   }
 }
 
-function positionOf(node: {
-  readonly loc: { readonly start: { readonly line: number; readonly column: number } };
-}): Position {
+function positionOf(node: AST.TOMLNode): Position {
   return { line: node.loc.start.line, column: node.loc.start.column + 1 };
 }
 

@@ -7,6 +7,7 @@ import { isIP } from "node:net";
 import { resolve } from "node:path";
 import { formatDuration, formatSize, parseDuration, parseSize } from "#base/quantity.ts";
 import { Secret } from "#base/secret.ts";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import type { TomlNode } from "./toml-document.ts";
 
 /** A redacted secret in TOML. */
@@ -18,7 +19,7 @@ export interface ReadContext {
   readonly baseDirectory: string;
   /** Replaces `${env:NAME}` and `${file:PATH}`. Undefined if one is missing, which is reported. */
   expand(text: string, node?: TomlNode): string | undefined;
-  fail(expectation: string, options?: { readonly node?: TomlNode; readonly hideText?: boolean }): undefined;
+  fail(expectation: string, options?: { readonly node?: TomlNode | undefined; readonly hideText?: boolean }): undefined;
 }
 
 export interface ValueKind<T, Unit extends string = ""> {
@@ -62,10 +63,7 @@ function textKind<T, Unit extends string>(options: TextKindOptions<T, Unit>): Va
   const read = (text: string, context: ReadContext, node?: TomlNode): T | undefined => {
     const value = options.parse(text, context);
     if (!(value instanceof Refusal)) return value;
-    return context.fail(value.expectation, {
-      ...(node === undefined ? {} : { node }),
-      hideText: secret || value.hideText,
-    });
+    return context.fail(value.expectation, { node, hideText: secret || value.hideText });
   };
   return {
     type: options.type,
@@ -206,10 +204,6 @@ export function parseSocketAddress(value: string): SocketAddress | undefined {
   if (name === undefined) return undefined;
   const numeric = /^[\d.]+$/.test(name);
   return (numeric ? isIP(name) === 4 : HOST_NAME.test(name)) ? { host: name, port } : undefined;
-}
-
-export function formatSocketAddress({ host, port }: SocketAddress): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 /** Whether it means all addresses of the machine. You can listen on such an address, but not connect to it. */

@@ -7,10 +7,11 @@
  */
 import { readFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import { findGuardians } from "./orphan-sweep.ts";
+import { parseObject } from "./protocol.ts";
 
 interface FolderRecord {
   readonly path: string;
@@ -54,17 +55,8 @@ function describe({ here, there, isMoved }: { here: string; there: string; isMov
 }
 
 async function readForeignRecord(stateDir: string): Promise<FolderRecord | undefined> {
-  const text = await readFile(join(stateDir, "folder.json"), "utf8").catch(() => undefined);
-  const record = text === undefined ? undefined : parseRecord(text);
-  if (record === undefined) return undefined;
-  return record.path === stateDir && record.identity === readDirectoryIdentity(stateDir) ? undefined : record;
-}
-
-function parseRecord(text: string): FolderRecord | undefined {
-  try {
-    const { path, identity } = JSON.parse(text) as Readonly<Record<string, unknown>>;
-    return typeof path === "string" && typeof identity === "string" ? { path, identity } : undefined;
-  } catch {
-    return undefined;
-  }
+  const text = await readFile(join(stateDir, "folder.json"), "utf8").catch(() => "");
+  const { path, identity } = unlessThrown(() => parseObject(text)) ?? {};
+  if (typeof path !== "string" || typeof identity !== "string") return undefined;
+  return path === stateDir && identity === readDirectoryIdentity(stateDir) ? undefined : { path, identity };
 }

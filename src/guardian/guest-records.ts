@@ -5,7 +5,7 @@
  */
 import { mkdir, readFile, readdir, unlink } from "node:fs/promises";
 import { join } from "node:path";
-import { systemCodeOf } from "#base/system-error.ts";
+import { unlessMissing } from "#base/system-error.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import { type GuestExit, type GuestReport, parseObject } from "./protocol.ts";
 
@@ -82,13 +82,7 @@ function parseRecord(text: string): GuestRecord | undefined {
 export function createGuestRecords(stateDir: string): GuestRecords {
   const pathOf = (instanceId: string): string => join(stateDir, `guest-${instanceId}.json`);
   return {
-    async write(record) {
-      await replaceVolatileFile(pathOf(record.instanceId), JSON.stringify(record));
-    },
-    async remove(instanceId) {
-      await unlink(pathOf(instanceId)).catch((error: unknown) => {
-        if (systemCodeOf(error) !== "ENOENT") throw error;
-      });
-    },
+    write: (record) => replaceVolatileFile(pathOf(record.instanceId), JSON.stringify(record)),
+    remove: (instanceId) => unlessMissing(unlink(pathOf(instanceId))),
   };
 }

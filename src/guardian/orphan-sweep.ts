@@ -5,6 +5,7 @@
  * because another folder may now have the same path, with its own guardian.
  */
 import { readFileSync, readdirSync } from "node:fs";
+import { unlessThrown } from "#base/errors.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { type ProcessIdentity, readIdentity, readProcessStat } from "#process/identity.ts";
 import { endProcess } from "#process/kill-ladder.ts";
@@ -58,10 +59,6 @@ function findProcesses(matches: (environment: readonly string[]) => boolean): Pr
 }
 
 function readEnvironment(pid: string): readonly string[] {
-  try {
-    return readFileSync(`/proc/${pid}/environ`, "utf8").split("\0");
-  } catch {
-    // It belongs to another user, or has ended.
-    return [];
-  }
+  // The process may belong to another user, or have ended.
+  return unlessThrown(() => readFileSync(`/proc/${pid}/environ`, "utf8"))?.split("\0") ?? [];
 }

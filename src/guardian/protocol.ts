@@ -10,7 +10,7 @@
  * A guardian outlives daemons, so a newer daemon can meet an older guardian. Fields are only added; for other changes,
  * `protocol` increases.
  */
-import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
+import { BlixardError, type ErrorCode, errorCodes, unlessThrown } from "#base/errors.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import type { Jail } from "#process/spawn.ts";
 
@@ -180,12 +180,8 @@ export function parseRequest(line: string): { readonly id: number; readonly requ
 
 /** Reads only the ID, to reply to a request that is otherwise invalid. */
 export function parseRequestId(line: string): number {
-  try {
-    const id = parseObject(line)["id"];
-    return typeof id === "number" && Number.isSafeInteger(id) ? id : 0;
-  } catch {
-    return 0;
-  }
+  const id = unlessThrown(() => parseObject(line))?.["id"];
+  return typeof id === "number" && Number.isSafeInteger(id) ? id : 0;
 }
 
 export function parseObject(line: string): Readonly<Record<string, unknown>> {

@@ -7,7 +7,7 @@
  */
 import { type FileHandle, open, readdir, stat, unlink } from "node:fs/promises";
 import { join } from "node:path";
-import { systemCodeOf } from "#base/system-error.ts";
+import { unlessMissing } from "#base/system-error.ts";
 
 export interface SerialLogLimits {
   /** Maximum size of all segments together. */
@@ -32,7 +32,7 @@ const READ_BYTES = 64 * 1024;
 
 /** Segments of a folder in order. Empty if it does not exist. */
 export async function listSegments(dir: string): Promise<Segment[]> {
-  const names = await readdir(dir).catch(emptyWhenMissing);
+  const names = (await unlessMissing(readdir(dir))) ?? [];
   const segments: Segment[] = [];
   for (const name of names) {
     const match = SEGMENT_NAME.exec(name);
@@ -59,19 +59,15 @@ export async function* readSerialLog(
   to: number,
 ): AsyncGenerator<{ readonly offset: number; readonly data: Buffer }> {
   for (const segment of await listSegments(dir)) {
-    const file = await open(segment.path, "r").catch(() => undefined);
+    await using file = await open(segment.path, "r").catch(() => undefined);
     if (file === undefined) continue;
-    try {
-      let offset = Math.max(from, segment.startOffset);
-      while (offset < to) {
-        const wanted = Math.min(READ_BYTES, to - offset);
-        const { bytesRead, buffer } = await file.read(Buffer.alloc(wanted), 0, wanted, offset - segment.startOffset);
-        if (bytesRead === 0) break;
-        yield { offset, data: buffer.subarray(0, bytesRead) };
-        offset += bytesRead;
-      }
-    } finally {
-      await file.close();
+    let offset = Math.max(from, segment.startOffset);
+    while (offset < to) {
+      const wanted = Math.min(READ_BYTES, to - offset);
+      const { bytesRead, buffer } = await file.read(Buffer.alloc(wanted), 0, wanted, offset - segment.startOffset);
+      if (bytesRead === 0) break;
+      yield { offset, data: buffer.subarray(0, bytesRead) };
+      offset += bytesRead;
     }
   }
 }
@@ -179,9 +175,4 @@ export async function openSerialLog(dir: string, limits: SerialLogLimits): Promi
     },
     close: closeSegment,
   };
-}
-
-function emptyWhenMissing(error: unknown): string[] {
-  if (systemCodeOf(error) === "ENOENT") return [];
-  throw error;
 }

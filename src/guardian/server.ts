@@ -1,6 +1,7 @@
 /**
  * The guardian's socket: dispatches requests, sends events to clients, and connects streams between guests and daemons.
  */
+import { once } from "node:events";
 import { chmod, mkdir, open as openFile, stat } from "node:fs/promises";
 import { createServer, type Server, type Socket } from "node:net";
 import { dirname } from "node:path";
@@ -86,7 +87,7 @@ export async function startGuardianServer(options: GuardianServerOptions): Promi
   async function open(): Promise<Server> {
     const opened = createServer(accept);
     opened.maxConnections = MAXIMUM_CLIENTS;
-    await listen(opened, options.socketPath);
+    await once(opened.listen(options.socketPath), "listening");
     await chmod(options.socketPath, 0o600);
     return opened;
   }
@@ -122,16 +123,6 @@ export async function startGuardianServer(options: GuardianServerOptions): Promi
       clearTimeout(timer);
     },
   };
-}
-
-function listen(server: Server, socketPath: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once("error", reject);
-    server.listen(socketPath, () => {
-      server.off("error", reject);
-      resolve();
-    });
-  });
 }
 
 function send(socket: Socket, message: unknown): void {

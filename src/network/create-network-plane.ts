@@ -119,16 +119,13 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       ([{ view: old }]) => old.network.id === id || old.network.tunnelId === tunnelId,
     );
     const network = keepNetwork(view, {
+      ...options,
       directory,
       tunnels,
-      edge,
       search,
       toolsIn,
       checkIntervalMs,
-      clock,
-      random: options.random,
       logger,
-      limits: options.limits,
       whenFree: Promise.all(inTheWay.map(([, removal]) => removal)).then(() => undefined),
       onApplied() {
         updated.resolve();

@@ -5,7 +5,7 @@
  *      └─ serves its guests from the record, and changes nothing else
  */
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { BlixardError, messageWithHint } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
 import type { Repetition, Tasks } from "#base/tasks.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
@@ -90,11 +90,9 @@ export function keepNetwork(first: NetworkView, options: KeptNetworkOptions): Ke
 
   async function openIn(namespace: KeptNamespace, isAdopted: boolean): Promise<OpenNetwork> {
     const paths = watchPaths({
+      ...options,
       namespacePath: namespace.path,
       view: () => view,
-      search,
-      clock,
-      tasks,
       onChange({ state, message }) {
         logger[state === "good" ? "info" : "warn"](say(message));
         pending.hasNewPaths = true;
@@ -160,7 +158,7 @@ export function keepNetwork(first: NetworkView, options: KeptNetworkOptions): Ke
         });
       } catch (error) {
         if (error === signal.reason) throw error;
-        problem = `${causeChain(error).join(": ")}. ${toBlixardError(error).hint ?? ""}`.trim();
+        problem = messageWithHint(error);
         pending.isAll = true;
         options.onFailure(error);
         release([...waiting]);

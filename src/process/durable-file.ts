@@ -98,10 +98,6 @@ export async function replaceVolatileFile(path: string, text: string): Promise<v
 export const syncDirectory = syncFile;
 
 export async function syncFile(path: string): Promise<void> {
-  const file = await open(path, "r");
-  try {
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await using file = await open(path, "r");
+  await file.sync();
 }

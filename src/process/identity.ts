@@ -1,5 +1,6 @@
 /** Identifies a process by PID, start time and boot ID. A PID alone is not sufficient, because PIDs are reused. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { unlessThrown } from "#base/errors.ts";
 
 export interface ProcessIdentity {
   readonly pid: number;
@@ -74,11 +75,7 @@ export interface ProcessStat {
 
 /** Content of /proc/PID/stat. Undefined if the process does not exist. */
 export function readProcessStat(pid: number): ProcessStat | undefined {
-  try {
-    return parseProcessStat(readFileSync(`/proc/${pid}/stat`, "utf8"));
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => parseProcessStat(readFileSync(`/proc/${pid}/stat`, "utf8")));
 }
 
 /** The second field is the program's name in parentheses, which may itself contain parentheses and spaces. */

@@ -3,6 +3,7 @@
  */
 import { readdirSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
+import { unlessThrown } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { isAlive, type ProcessIdentity } from "./identity.ts";
 
@@ -63,9 +64,5 @@ async function isGoneWithin(
 
 /** The first thread of a process may end before the others, which then still hold its files and their locks. */
 export function hasThreads({ pid }: Pick<ProcessIdentity, "pid">): boolean {
-  try {
-    return readdirSync(`/proc/${pid}/task`).length > 1;
-  } catch {
-    return false;
-  }
+  return unlessThrown(() => readdirSync(`/proc/${pid}/task`).length > 1) ?? false;
 }

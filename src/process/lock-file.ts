@@ -11,7 +11,7 @@ import { mkdir, readFile, readdir, unlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { BlixardError } from "#base/errors.ts";
-import { systemCodeOf } from "#base/system-error.ts";
+import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import { readDirectoryIdentity } from "./directory-identity.ts";
 import { isAlive, type ProcessIdentity } from "./identity.ts";
 
@@ -46,7 +46,7 @@ export async function acquireLock(options: LockOptions): Promise<DirectoryLock> 
     if (attempt === ATTEMPTS) throw await lockedError(lockDir, other);
     await delay(BACKOFF_MS * attempt * (0.5 + Math.random()));
   }
-  const release = async (): Promise<void> => unlink(claim).catch(ignoreMissing);
+  const release = async (): Promise<void> => unlessMissing(unlink(claim));
   return { release, [Symbol.asyncDispose]: release };
 }
 
@@ -67,7 +67,7 @@ async function findOtherHolder(lockDir: string, own: ProcessIdentity): Promise<P
     const identity = parseClaimName(name);
     if (identity === undefined || name === claimNameOf(own)) continue;
     if (isAlive(identity) && !(await isFromCopy(lockDir, name))) holder = identity;
-    else await unlink(join(lockDir, name)).catch(ignoreMissing);
+    else await unlessMissing(unlink(join(lockDir, name)));
   }
   return holder;
 }
@@ -95,8 +95,4 @@ async function lockedError(lockDir: string, holder: ProcessIdentity): Promise<Bl
   return new BlixardError("DATA_DIRECTORY_LOCKED", `${join(lockDir, "..")} is in use by ${who} (pid ${holder.pid})`, {
     hint: "Stop that process, or use another data directory for this one.",
   });
-}
-
-function ignoreMissing(error: unknown): void {
-  if (systemCodeOf(error) !== "ENOENT") throw error;
 }

@@ -24,7 +24,7 @@ import type { CardinalityReport } from "./metrics/cardinality.ts";
 import { createInertMetrics } from "./metrics/inert-metrics.ts";
 import { createMetricsEngine, type MetricsEngine } from "./metrics/metrics-engine.ts";
 import type { DestinationStatus } from "./otlp/destination-status.ts";
-import { createOtlpClient, type OtlpClient, type OtlpClientOptions } from "./otlp/otlp-client.ts";
+import { createOtlpClient, type OtlpClient } from "./otlp/otlp-client.ts";
 import type { Logger, LogLevel, Metrics, Telemetry, Tracing } from "./port.ts";
 import { createReportedTasks } from "./reported-tasks.ts";
 import { createTraceReader, type TraceReader } from "./trace-reader.ts";
@@ -88,9 +88,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
   );
   const { clock, resource, scope, engine, metrics, stderrLogger } = foundation;
   // The OTLP client logs through a logger and a tracer whose records the client itself exports.
-  const client = createClient(options, foundation, {
-    logger: () => logger,
-  });
+  const client = createClient(options, foundation, () => logger);
   const policy = createContextPolicy(options.context ?? {}, metrics);
   const recorder = createRecorder({
     resource,
@@ -224,7 +222,7 @@ function createFoundation(options: TelemetryOptions, logger: () => Logger, traci
 function createClient(
   { tracing, metrics, logging, spool }: TelemetryOptions,
   { clock, resource, scope, engine, metrics: selfMetrics, stderrLogger, tasks }: Foundation,
-  late: Pick<OtlpClientOptions, "logger">,
+  logger: () => Logger,
 ): OtlpClient {
   return createOtlpClient({
     tracing: tracing.enabled ? tracing.destinations : [],
@@ -242,7 +240,7 @@ function createClient(
     selfMetrics,
     stderrLogger,
     tasks,
-    ...late,
+    logger,
   });
 }
 

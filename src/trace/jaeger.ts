@@ -2,6 +2,7 @@
  * Jaeger's `uber-trace-id`, and its baggage with one `uberctx-{key}` header per entry. Source: Jaeger client libraries,
  * "Propagation Format".
  */
+import { percentDecoded } from "#base/url-parts.ts";
 import { type BaggageMember, baggageLimits, formatBaggage } from "./baggage.ts";
 import { type HeaderReader, type Headers, paddedId, type TraceFormat } from "./headers.ts";
 
@@ -35,7 +36,7 @@ export function extractJaegerBaggage(headers: HeaderReader): string | undefined 
   const members: BaggageMember[] = [];
   for (const name of headers.names()) {
     if (!name.startsWith(BAGGAGE_PREFIX) || members.length >= baggageLimits.members) continue;
-    const value = decode(headers.get(name) ?? "");
+    const value = percentDecoded(headers.get(name) ?? "");
     if (value !== undefined) members.push({ key: name.slice(BAGGAGE_PREFIX.length), value, properties: "" });
   }
   return formatBaggage(members).header;
@@ -46,13 +47,5 @@ export function injectJaegerBaggage(members: readonly BaggageMember[], headers: 
   for (const { key, value } of members) {
     const name = key.toLowerCase();
     if (GRPC_KEY.test(name)) headers[`${BAGGAGE_PREFIX}${name}`] = encodeURIComponent(value);
-  }
-}
-
-function decode(text: string): string | undefined {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return undefined;
   }
 }

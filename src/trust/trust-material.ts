@@ -9,7 +9,7 @@
 import { X509Certificate, createPrivateKey } from "node:crypto";
 import { chmod, mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
@@ -66,12 +66,7 @@ export async function ensureRequestedKey(files: TrustFiles): Promise<Pick<TrustM
 }
 
 function isPrivateKey(pem: string): boolean {
-  try {
-    createPrivateKey(pem);
-    return true;
-  } catch {
-    return false;
-  }
+  return unlessThrown(() => createPrivateKey(pem)) !== undefined;
 }
 
 /** @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE */

@@ -9,7 +9,7 @@ import { basename, dirname, join } from "node:path";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { isDiskFull, systemCodeOf } from "#base/system-error.ts";
+import { isDiskFull, systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
@@ -146,15 +146,6 @@ async function requireRoom(folder: ForeignFolder, root: string, sizeBytes: numbe
   if (reserveBytes === 0 || sizeBytes + reserveBytes <= freeBytes) return;
   const message = `there is no space left in ${root}: the last ${approximateSize(reserveBytes)} stay free`;
   throw new BlixardError("BACKUP_TARGET_FULL", message, { hint: MAKE_ROOM });
-}
-
-async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
-  try {
-    return await work;
-  } catch (error) {
-    if (systemCodeOf(error) === "ENOENT") return undefined;
-    throw error;
-  }
 }
 
 /** @param uid the user that works in the folder */

@@ -39,13 +39,13 @@ export class NodeReader {
   }
 
   string(name: string): Located<string> | undefined {
-    const node = this.#get(name);
+    const node = this.node(name);
     if (node === undefined) return undefined;
     return node.kind === "string" ? { value: node.value, at: node.at } : this.#expected(name, node, "a string");
   }
 
   integer(name: string, minimum = 0): Located<number> | undefined {
-    const node = this.#get(name);
+    const node = this.node(name);
     if (node === undefined) return undefined;
     const fits = node.kind === "integer" && Number.isSafeInteger(node.value) && node.value >= minimum;
     return fits ? { value: node.value, at: node.at } : this.#expected(name, node, `an integer of at least ${minimum}`);
@@ -53,20 +53,20 @@ export class NodeReader {
 
   /** From 0 to 1. */
   ratio(name: string): Located<number> | undefined {
-    const node = this.#get(name);
+    const node = this.node(name);
     if (node === undefined) return undefined;
     const fits = (node.kind === "integer" || node.kind === "float") && node.value >= 0 && node.value <= 1;
     return fits ? { value: node.value, at: node.at } : this.#expected(name, node, "a number from 0 to 1");
   }
 
   boolean(name: string): Located<boolean> | undefined {
-    const node = this.#get(name);
+    const node = this.node(name);
     if (node === undefined) return undefined;
     return node.kind === "boolean" ? { value: node.value, at: node.at } : this.#expected(name, node, "true or false");
   }
 
   choice<const V extends string>(name: string, values: readonly V[]): Located<V> | undefined {
-    const node = this.#get(name);
+    const node = this.node(name);
     if (node === undefined) return undefined;
     const value = node.kind === "string" ? values.find((candidate) => candidate === node.value) : undefined;
     return value === undefined
@@ -74,19 +74,21 @@ export class NodeReader {
       : { value, at: node.at };
   }
 
-  /** Any value. */
+  /** Returns a value of any type, or undefined if it is absent or null. */
   node(name: string): YamlNode | undefined {
-    return this.#get(name);
+    this.#known.add(name);
+    const node = this.#node.entries.get(name)?.node;
+    return node === undefined || node.kind === "null" ? undefined : node;
   }
 
   map(name: string): NodeReader | undefined {
-    const node = this.#get(name);
+    const node = this.node(name);
     return node === undefined ? undefined : this.#asMap(node, this.pathOf(name), "a map");
   }
 
   /** A list of maps. */
   maps(name: string): readonly NodeReader[] {
-    const node = this.#get(name);
+    const node = this.node(name);
     if (node === undefined) return [];
     if (node.kind !== "list") {
       this.#expected(name, node, "a list");
@@ -105,14 +107,14 @@ export class NodeReader {
       return undefined;
     }
     const empty: YamlMap = { at: this.at, kind: "map", entries: new Map() };
-    const node = this.#get(name) ?? empty;
+    const node = this.node(name) ?? empty;
     const reader = this.#asMap(node, this.pathOf(name), "a map or nothing");
     return reader === undefined ? undefined : { name, reader };
   }
 
   /** Warns that the key has no effect, if it has a value. */
   unsupported(name: string, reason: string): void {
-    const node = this.#get(name);
+    const node = this.node(name);
     if (node !== undefined) this.warn(node.at, `${this.pathOf(name)} has no effect: ${reason}`);
   }
 
@@ -143,13 +145,6 @@ export class NodeReader {
     return this.path === "" ? name : `${this.path}.${name}`;
   }
 
-  /** Undefined if absent or null. */
-  #get(name: string): YamlNode | undefined {
-    this.#known.add(name);
-    const node = this.#node.entries.get(name)?.node;
-    return node === undefined || node.kind === "null" ? undefined : node;
-  }
-
   #asMap(node: YamlNode, path: string, expectation: string): NodeReader | undefined {
     if (node.kind === "map") return new NodeReader(node, path, this.report);
     this.report.problems.push({ place: this.report.place(node.at), key: path, message: `expected ${expectation}` });
@@ -157,25 +152,18 @@ export class NodeReader {
   }
 
   #expected(name: string, node: YamlNode, expectation: string): undefined {
-    const message = `expected ${expectation}, found ${describeKind(node)}`;
+    const message = `expected ${expectation}, found ${kindNames[node.kind]}`;
     this.report.problems.push({ place: this.report.place(node.at), key: this.pathOf(name), message });
     return undefined;
   }
 }
 
-function describeKind({ kind }: YamlNode): string {
-  switch (kind) {
-    case "null":
-      return "nothing";
-    case "string":
-      return "another string";
-    case "integer":
-      return "an integer";
-    case "float":
-      return "a number";
-    case "boolean":
-      return "a boolean";
-    default:
-      return `a ${kind}`;
-  }
-}
+const kindNames: Readonly<Record<YamlNode["kind"], string>> = {
+  null: "nothing",
+  string: "another string",
+  integer: "an integer",
+  float: "a number",
+  boolean: "a boolean",
+  list: "a list",
+  map: "a map",
+};

@@ -2,7 +2,6 @@
 import { dirname, resolve } from "node:path";
 import type { Destination } from "../destinations.ts";
 import { otlpKinds } from "../otlp-keys.ts";
-import type { Position } from "../toml-document.ts";
 import { endpoint as endpointKind, type ValueKind } from "../value-kinds.ts";
 import type { Located, NodeReader } from "./node-reader.ts";
 
@@ -159,10 +158,6 @@ function readValue<T>(reader: NodeReader, kind: ValueKind<T>, text: Located<stri
   return kind.fromText(text.value, {
     baseDirectory: "/",
     expand: (value) => value,
-    fail: (message) => failAt(reader, text.at, name, message),
+    fail: (message) => reader.fail(text.at, `${name}: ${message}`),
   });
-}
-
-function failAt(reader: NodeReader, at: Position, name: string, message: string): undefined {
-  return reader.fail(at, `${name}: ${message}`);
 }

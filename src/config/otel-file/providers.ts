@@ -1,7 +1,8 @@
 /** Converts the three providers of a declarative configuration: destinations, intervals and limits. */
+import { formatSocketAddress } from "#base/url-parts.ts";
 import type { Destination } from "../destinations.ts";
 import type { Position } from "../toml-document.ts";
-import { formatSocketAddress, type AttributeValue } from "../value-kinds.ts";
+import { type AttributeValue } from "../value-kinds.ts";
 import type { Located, NodeReader } from "./node-reader.ts";
 import { readExporter, type Signal } from "./otlp-exporters.ts";
 
@@ -136,33 +137,32 @@ const FOLLOWED: Readonly<Record<string, string>> = {
 /** Share of new traces that is exported. The decision of a trusted caller is always followed. */
 function readSampler(sampler: NodeReader): number {
   const { name, reader } = sampler.variant() ?? {};
-  switch (reader === undefined ? undefined : name) {
-    case undefined:
-      return 1;
+  if (reader === undefined) return 1;
+  switch (name) {
     case "always_on":
       return 1;
     case "always_off":
       return 0;
     case "trace_id_ratio_based":
     case "probability/development": {
-      const ratio = reader?.ratio("ratio")?.value ?? 1;
-      reader?.end();
+      const ratio = reader.ratio("ratio")?.value ?? 1;
+      reader.end();
       return ratio;
     }
     case "parent_based": {
-      const root = reader?.map("root");
+      const root = reader.map("root");
       for (const [branch, only] of Object.entries(FOLLOWED)) {
-        const given = reader?.map(branch);
+        const given = reader.map(branch);
         if (given !== undefined && given.names.join() !== only)
           given.warn(given.at, `${given.path} has no effect: it is always ${only}`);
       }
-      reader?.end();
+      reader.end();
       return root === undefined ? 1 : readSampler(root);
     }
     default:
       sampler.warn(
         sampler.at,
-        `${reader?.path ?? sampler.path} has no effect, everything is sampled: use always_on, always_off, trace_id_ratio_based or parent_based`,
+        `${reader.path} has no effect, everything is sampled: use always_on, always_off, trace_id_ratio_based or parent_based`,
       );
       return 1;
   }

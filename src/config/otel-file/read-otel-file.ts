@@ -21,7 +21,7 @@ import {
   readTracerProvider,
 } from "./providers.ts";
 import { parseYaml, type YamlNode } from "./yaml-tree.ts";
-import { parseAttributes } from "../otel-conversions.ts";
+import { parseAttributes, PROPAGATORS } from "../otel-conversions.ts";
 import type { AttributeValue } from "../value-kinds.ts";
 
 export interface OtelFileSource {
@@ -211,19 +211,16 @@ function valueOf(node: YamlNode, type: AttributeType): AttributeValue | undefine
   return items.every((item) => typeof item === "boolean") ? items : undefined;
 }
 
+const SCALAR_KINDS: Readonly<Record<string, readonly YamlNode["kind"][]>> = {
+  bool: ["boolean"],
+  int: ["integer"],
+  double: ["integer", "float"],
+};
+
 function scalarOf(node: YamlNode, type: string): string | number | boolean | undefined {
-  switch (node.kind) {
-    case "string":
-      return type === "string" ? node.value : undefined;
-    case "boolean":
-      return type === "bool" ? node.value : type === "string" ? String(node.value) : undefined;
-    case "integer":
-      return type === "int" || type === "double" ? node.value : type === "string" ? String(node.value) : undefined;
-    case "float":
-      return type === "double" ? node.value : type === "string" ? String(node.value) : undefined;
-    default:
-      return undefined;
-  }
+  if (!("value" in node)) return undefined;
+  if (type === "string") return String(node.value);
+  return SCALAR_KINDS[type]?.includes(node.kind) ? node.value : undefined;
 }
 
 /**
@@ -241,8 +238,6 @@ function readDetection(detection: NodeReader, context: FileContext): void {
   detection.unsupported("attributes", "all attributes of the detectors are kept");
   detection.end();
 }
-
-const PROPAGATORS = ["tracecontext", "baggage", "b3", "b3multi", "jaeger", "xray"];
 
 /** An empty list disables propagation. */
 function readPropagator(propagator: NodeReader | undefined, at: Position, context: FileContext): void {

@@ -5,13 +5,9 @@
 import { readFile } from "node:fs/promises";
 import { isIP } from "node:net";
 import { hostname, type NetworkInterfaceInfo, networkInterfaces } from "node:os";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import type { Config } from "#config/config.ts";
-import {
-  type AdvertisedAddress,
-  formatSocketAddress,
-  isWildcardHost,
-  type SocketAddress,
-} from "#config/value-kinds.ts";
+import { type AdvertisedAddress, isWildcardHost, type SocketAddress } from "#config/value-kinds.ts";
 import { MAXIMUM_CERTIFIED_ADDRESSES } from "#trust/certificates.ts";
 
 export interface MachineAddresses {

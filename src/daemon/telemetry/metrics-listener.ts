@@ -4,8 +4,9 @@
  * in use.
  */
 import { stat } from "node:fs/promises";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import type { Config } from "#config/config.ts";
-import { formatSocketAddress, isWildcardHost } from "#config/value-kinds.ts";
+import { isWildcardHost } from "#config/value-kinds.ts";
 import type { Clock } from "#base/clock.ts";
 import type { MetricsEndpoint } from "#model/cluster/node.ts";
 import { Secret } from "#base/secret.ts";

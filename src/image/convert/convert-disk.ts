@@ -68,13 +68,9 @@ export async function* convertDisk(
   options: ConvertOptions,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
-  const original = await openNameless(options);
-  try {
-    await spool(source, original, options.maximumBytes);
-    yield* toQcow2(format, original, options, signal);
-  } finally {
-    await original.close();
-  }
+  await using original = await openNameless(options);
+  await spool(source, original, options.maximumBytes);
+  yield* toQcow2(format, original, options, signal);
 }
 
 /** @throws BlixardError IMAGE_INVALID; errors of `runTool`; the signal's reason */
@@ -86,15 +82,11 @@ export async function* toQcow2(
 ): AsyncGenerator<Uint8Array, void> {
   const { user } = options;
   if (user !== undefined) await original.chown(user.uid, user.gid);
-  const converted = await openNameless(options);
-  try {
-    await whileSmall(converted, options, signal, (until) =>
-      runQemuImg(format, [original.fd, converted.fd], options, until),
-    );
-    yield* converted.createReadStream({ start: 0, autoClose: false }) as AsyncIterable<Buffer>;
-  } finally {
-    await converted.close();
-  }
+  await using converted = await openNameless(options);
+  await whileSmall(converted, options, signal, (until) =>
+    runQemuImg(format, [original.fd, converted.fd], options, until),
+  );
+  yield* converted.createReadStream({ start: 0, autoClose: false }) as AsyncIterable<Buffer>;
 }
 
 /** Ends the work when its file is too large. A compressed disk can grow a thousandfold, which no header shows. */

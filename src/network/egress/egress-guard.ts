@@ -16,7 +16,7 @@ import { isIPv4 } from "node:net";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
@@ -181,12 +181,8 @@ function rangesByGroup(programs: Iterable<EgressProgram>): ReadonlyMap<number, r
 }
 
 function readCluster(path: string): ClusterAddresses | undefined {
-  try {
-    return matchJson(clusterSchema, readFileSync(path, "utf8"));
-  } catch {
-    // No daemon has run since the machine has booted.
-    return undefined;
-  }
+  // The file is missing if no daemon has run since the machine has booted.
+  return unlessThrown(() => matchJson(clusterSchema, readFileSync(path, "utf8")));
 }
 
 function unprotected(why: string): BlixardError {

@@ -2,7 +2,7 @@
 import { generateKeyPairSync } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import * as z from "zod/mini";
-import { toBlixardError } from "#base/errors.ts";
+import { toBlixardError, unlessThrown } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
@@ -36,11 +36,7 @@ export async function testHost(search: FindToolOptions, isRoot: boolean): Promis
 }
 
 function hasWg(search: FindToolOptions): boolean {
-  try {
-    return findTool("wg", search) !== "";
-  } catch {
-    return false;
-  }
+  return unlessThrown(() => findTool("wg", search)) !== undefined;
 }
 
 const keysSchema = z.object({ privateKey: z.base64(), publicKey: z.base64() });

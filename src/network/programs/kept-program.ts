@@ -16,7 +16,7 @@ import {
 import { dirname, join } from "node:path";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { BlixardError, messageWithHint, unlessThrown } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { atMost, backoffMs, pause, succeeds, withDeadline } from "#base/waiting.ts";
@@ -142,7 +142,7 @@ export function keepProgram(options: KeepProgramOptions): KeptProgram {
       return true;
     } catch (error) {
       if (record?.version === "") await endProcess(record.identity, { graceMs: 0 });
-      const text = `${title} does not run: ${causeChain(error).join(": ")}. ${toBlixardError(error).hint ?? ""}`.trim();
+      const text = `${title} does not run: ${messageWithHint(error)}`;
       if (text !== problem) logger.error(`${title} cannot start`, {}, error);
       problem = text;
       return false;
@@ -212,9 +212,5 @@ function lastWords(dir: string): string {
 }
 
 function readOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, "utf8");
-  } catch {
-    return "";
-  }
+  return unlessThrown(() => readFileSync(path, "utf8")) ?? "";
 }

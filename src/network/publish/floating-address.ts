@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { BlixardError, messageWithHint } from "#base/errors.ts";
 import { matchJson, omittable } from "#base/json.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { rangeContains, readRange } from "#model/address-range.ts";
@@ -62,13 +62,15 @@ function createAddressLease(clock: Clock, settings: () => FloatingSettings) {
       const { address, tools } = settings();
       held = isRemoved ? undefined : wanted();
       if (before !== undefined && before !== held) {
-        await runCommand(commandOf(`ip address delete ${address}/32 dev ${before}`, tools));
+        await runCommand(commandOf(["ip", "address", "delete", `${address}/32`, "dev", before], tools));
       }
       if (held === undefined) return;
       renewedAtMs = clock.monotonicMs();
-      const lifetime = `valid_lft ${LIFETIME_SECONDS} preferred_lft ${LIFETIME_SECONDS}`;
+      const lifetime = ["valid_lft", `${LIFETIME_SECONDS}`, "preferred_lft", `${LIFETIME_SECONDS}`];
       // With a smaller scope, the kernel would list it first, and programs would take it for the host's own address.
-      await runCommandOrThrow(commandOf(`ip address replace ${address}/32 dev ${held} ${lifetime}`, tools));
+      await runCommandOrThrow(
+        commandOf(["ip", "address", "replace", `${address}/32`, "dev", held, ...lifetime], tools),
+      );
     })();
     lastChange = changed.catch(() => {});
     return changed;
@@ -145,7 +147,7 @@ export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<Floating
       announcementsLeft = ANNOUNCEMENTS;
     }
     if (announcementsLeft-- <= 0) return;
-    await runCommand(commandOf(`arping -U -c 1 -w 1 -I ${lan.interfaceName} ${address}`, tools));
+    await runCommand(commandOf(["arping", "-U", "-c", "1", "-w", "1", "-I", lan.interfaceName, address], tools));
   }
 
   function intervalMs(): number {
@@ -163,7 +165,7 @@ export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<Floating
     try {
       await runRound();
     } catch (error) {
-      problem = `${causeChain(error).join(": ")}. ${toBlixardError(error).hint ?? ""}`.trim();
+      problem = messageWithHint(error);
       await lease.change(() => undefined).catch(() => {});
     }
     return intervalMs();
@@ -206,9 +208,7 @@ async function isUnhealthyNode(
   return (await Promise.all(owners)).includes(macAddress);
 }
 
-/** Names of interfaces have no spaces. */
-function commandOf(line: string, tools: FindToolOptions): RunOptions {
-  const [name = "", ...args] = line.split(" ");
+function commandOf([name = "", ...args]: readonly string[], tools: FindToolOptions): RunOptions {
   const command = findTool(name, tools);
   return {
     command,
@@ -231,7 +231,8 @@ const interfacesSchema = z.array(
 
 /** @throws BlixardError if this node cannot have the address */
 async function findLan(address: string, tools: FindToolOptions): Promise<Lan> {
-  const listed = matchJson(interfacesSchema, await runCommandOrThrow(commandOf("ip -json address show", tools))) ?? [];
+  const listed =
+    matchJson(interfacesSchema, await runCommandOrThrow(commandOf(["ip", "-json", "address", "show"], tools))) ?? [];
   const interfaces = listed.filter(({ link_type }) => link_type === "ether");
   const same = interfaces.flatMap(({ addr_info }) => addr_info).filter(({ local }) => local === address);
   if (same.some(({ prefixlen, dynamic }) => prefixlen !== 32 || dynamic !== true)) {
@@ -257,7 +258,7 @@ async function findOwner(
   seconds: number,
   tools: FindToolOptions,
 ): Promise<string | undefined> {
-  const line = `arping -D -c ${seconds} -w ${seconds} -I ${lan.interfaceName} ${address}`;
+  const line = ["arping", "-D", "-c", `${seconds}`, "-w", `${seconds}`, "-I", lan.interfaceName, address];
   const { code, stdout, stderr } = await runCommand(commandOf(line, tools));
   const owner = /\[((?:[\da-f]{2}:){5}[\da-f]{2})\]/.exec(stdout.toLowerCase())?.[1];
   if (owner !== undefined || (code !== undefined && stdout.includes("Received 0"))) return owner;

@@ -4,6 +4,7 @@
  */
 import { chmodSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { unlessThrown } from "#base/errors.ts";
 
 export const RESOLVER_REFRESH_MS = 5_000;
 
@@ -23,9 +24,5 @@ export function copyResolver(runDir: string, original = "/etc/resolv.conf"): str
 }
 
 function readOrNothing(path: string): string | undefined {
-  try {
-    return readFileSync(path, "utf8");
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => readFileSync(path, "utf8"));
 }

@@ -3,7 +3,8 @@
  * further probes find out why, so that the finding names the mistake and not its symptom.
  */
 import type { Clock } from "#base/clock.ts";
-import { otlpSignals, type Destination, type OtlpSignal } from "../otlp/destination.ts";
+import { unlessThrown } from "#base/errors.ts";
+import { otlpSignals, type Destination, type OtlpSignal, originOf } from "../otlp/destination.ts";
 import { parseExportResponse } from "../otlp/export-response.ts";
 import { revealHeaders } from "../otlp/http-transport.ts";
 import type { SendOutcome, Transport } from "../otlp/send-outcome.ts";
@@ -36,9 +37,7 @@ export interface Route {
 }
 
 /** Routes that differ only in their path. */
-export interface RouteGroup {
-  readonly routes: readonly [Route, ...Route[]];
-}
+export type RouteGroup = readonly [Route, ...Route[]];
 
 export interface DoctorTiming {
   /** For each step: name lookup, connection, handshake. */
@@ -71,7 +70,7 @@ export function groupRoutes(routes: readonly Route[]): readonly RouteGroup[] {
   const keyOf = ({ destination: { protocol, secure, host, port, tls } }: Route): string =>
     JSON.stringify([protocol, secure, host, port, tls.certificateAuthorities, tls.clientCertificate]);
   return [...Map.groupBy(routes, keyOf).values()].flatMap(([first, ...rest]) =>
-    first === undefined ? [] : [{ routes: [first, ...rest] }],
+    first === undefined ? [] : [[first, ...rest] as const],
   );
 }
 
@@ -79,8 +78,8 @@ export async function* checkDestination(
   group: RouteGroup,
   tools: DestinationTools,
 ): AsyncGenerator<DoctorCheck, void, void> {
-  const [{ destination }] = group.routes;
-  const subject = subjectOf(group.routes);
+  const [{ destination }] = group;
+  const subject = subjectOf(group);
   const target = targetOf(destination);
   let passed = true;
   let connected = false;
@@ -96,7 +95,7 @@ export async function* checkDestination(
     tools.onClock(clock.value);
     yield { target, step: "clock", ...diagnoseClock(clock.value), durationMs: clock.durationMs };
   }
-  const sends = group.routes.map((route) => checkRoute(route, subjectOf([route], subject.section), passed, tools));
+  const sends = group.map((route) => checkRoute(route, subjectOf([route], subject.section), passed, tools));
   yield* inOrder(sends, tools.abandon);
 }
 
@@ -202,7 +201,7 @@ async function observe(route: Route, outcome: SendOutcome, tools: DestinationToo
  */
 async function askOtherPaths({ destination, signal }: Route, abort: AbortSignal): Promise<PathObservation> {
   const own = `/v1/${signal}`;
-  const path = destination.protocol === "grpc" ? own : (destination.path.split("?", 1)[0] ?? "");
+  const path = destination.protocol === "grpc" ? own : pathWithoutQuery(destination);
   const ask = async (other: string): Promise<PathAnswer> => {
     try {
       const { statusCode, contentType, body } = await requestSmall({
@@ -235,12 +234,7 @@ async function askOtherPaths({ destination, signal }: Route, abort: AbortSignal)
 /** For example, a health check that accepts every request. */
 function isOtherJson(contentType: string, body: Buffer): boolean {
   if (!contentType.startsWith("application/json")) return false;
-  try {
-    parseExportResponse("traces", body, "json");
-    return false;
-  } catch {
-    return true;
-  }
+  return unlessThrown(() => parseExportResponse("traces", body, "json")) === undefined;
 }
 
 /** From the `Date` header of any response; undefined if there is none. gRPC servers do not send it. */
@@ -249,7 +243,7 @@ async function measureClock(destination: Destination, tools: DestinationTools): 
   const beforeMs = tools.clock.now();
   try {
     const { dateMs } = await requestSmall({
-      url: `${originOf(destination)}${destination.path.split("?", 1)[0]}`,
+      url: `${originOf(destination)}${pathWithoutQuery(destination)}`,
       // The request contains no secrets. The certificate is not checked, because a wrong clock may be the reason for
       // its refusal.
       trustAnyCertificate: true,
@@ -273,7 +267,7 @@ export function clockObservation(
   return { skewMs: (beforeMs + afterMs) / 2 - (dateMs + 500), uncertaintyMs: 500 + (afterMs - beforeMs) / 2 };
 }
 
-function subjectOf(routes: RouteGroup["routes"], section?: OtlpSignal): Subject {
+function subjectOf(routes: RouteGroup, section?: OtlpSignal): Subject {
   const [{ destination, signal }] = routes;
   const signals = routes.map((route) => route.signal);
   return {
@@ -286,26 +280,23 @@ function subjectOf(routes: RouteGroup["routes"], section?: OtlpSignal): Subject 
     secure: destination.secure,
     protocol: destination.protocol === "grpc" ? "grpc" : "http",
     ...(destination.proxy === undefined ? {} : { proxy: destination.proxy.display }),
-    path: destination.protocol === "grpc" ? "" : (destination.path.split("?", 1)[0] ?? ""),
+    path: pathWithoutQuery(destination),
   };
 }
 
-function originOf({ host, port, secure }: Destination): string {
-  return `${secure ? "https" : "http"}://${host.includes(":") ? `[${host}]` : host}:${port}`;
+/** gRPC has no path of its own. */
+function pathWithoutQuery(destination: Destination): string {
+  return destination.protocol === "grpc" ? "" : (destination.path.split("?", 1)[0] ?? "");
 }
 
 /** Without `signal`, the key identifies the port; with it, also the base path. */
 function targetOf(destination: Destination, signal?: OtlpSignal): string {
   const origin = originOf(destination);
   if (destination.protocol === "grpc") return `grpc ${origin}`;
-  return signal === undefined ? origin : `${origin}${basePathOf({ destination, signal })}`;
-}
-
-function basePathOf({ destination, signal }: Pick<Route, "destination" | "signal">): string {
-  if (destination.protocol === "grpc") return "";
-  const path = destination.path.split("?", 1)[0] ?? "";
+  if (signal === undefined) return origin;
+  const path = pathWithoutQuery(destination);
   const own = `/v1/${signal}`;
-  return path.endsWith(own) ? path.slice(0, -own.length) : path;
+  return origin + (path.endsWith(own) ? path.slice(0, -own.length) : path);
 }
 
 export async function timed<T>(

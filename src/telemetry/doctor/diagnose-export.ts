@@ -13,7 +13,7 @@ const DELTA = /delta|temporality/i;
 const NO_TENANT = /\bno org id\b/i;
 /** With TLS 1.3, the server reports this only after the handshake. */
 const CLIENT_CERTIFICATE = /alert (certificate required|bad certificate|unknown ca)/i;
-/** How grpc-js reports an HTTP response that is not gRPC. */
+/** Proxies say this in their gRPC status if the server behind them does not speak gRPC. */
 const GRPC_GOT_HTTP = /HTTP status code|content-type|content type/i;
 
 /** Whether the request arrived in the intended protocol. */
@@ -28,7 +28,7 @@ export function diagnoseSend(observation: SendObservation, subject: Subject): Ve
   const { errorType, reason, cause } = outcome;
   if (errorType === "404") return diagnoseNotFound(observation, reason, subject);
   if (outcome.kind === "unsupported") return unsupported(reason, subject);
-  if (/^3\d\d$/.test(errorType)) return found("redirected", reason, subject, locationOf(reason, subject));
+  if (/^3\d\d$/.test(errorType)) return found("redirected", reason, subject, locationOf(outcome, subject));
   if (errorType === "405") return found("not_otlp", `nothing can be posted to ${subject.path}: ${reason}`, subject);
   if (isWebPage(observation, outcome)) return found("not_otlp", `a web page answers: ${reason}`, subject);
   const way = cause === undefined ? undefined : wayProblems[cause];
@@ -125,6 +125,7 @@ export function hasMetHttp({ outcome, language, application }: SendObservation, 
   return (
     outcome.cause === "grpc_to_http1_port" ||
     language?.kind === "http1" ||
+    outcome.isPlainHttp === true ||
     (subject.secure && application !== "h2") ||
     GRPC_GOT_HTTP.test(outcome.reason)
   );
@@ -240,8 +241,7 @@ function isTimeout({ errorType, cause }: Failure): boolean {
 }
 
 /** The endpoint that matches the redirect's target, without the signal's path, which the exporter appends. */
-function locationOf(reason: string, subject: Subject): string {
-  const location = /new address \((.*?)\)\)?$/.exec(reason)?.[1] ?? "";
+function locationOf({ location = "" }: Failure, subject: Subject): string {
   const url = URL.parse(location, subject.origin);
   if (url === null || location === "") return "see the message";
   const base = `${url.origin}${url.pathname}`;

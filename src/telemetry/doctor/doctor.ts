@@ -163,12 +163,7 @@ class Diagnosis {
     yield* this.#readBack();
     if (this.#options.node !== undefined) yield* this.#checkNode(this.#options.node);
     if (this.#timeout.aborted && !this.#callerSignal.aborted) {
-      yield {
-        target: "node",
-        step: "deadline",
-        ...found("deadline_exceeded", "the time limit was reached before all checks were done"),
-        durationMs: 0,
-      };
+      yield nodeCheck("deadline", found("deadline_exceeded", "the time limit was reached before all checks were done"));
     }
   }
 
@@ -184,33 +179,13 @@ class Diagnosis {
           routes.push({ signal, destination: resolveDestination(otlp, signal), delta });
         } catch (error) {
           const message = error instanceof Error ? error.message : String(error);
-          yield {
-            target: "node",
-            signal,
-            step: "configuration",
-            ...found("destination_invalid", message),
-            durationMs: 0,
-          };
+          yield { ...nodeCheck("configuration", found("destination_invalid", message)), signal };
         }
       }
     }
-    if (routes.length === 0) {
-      yield {
-        target: "node",
-        step: "configuration",
-        ...found("no_destination", "nothing is exported over OTLP"),
-        durationMs: 0,
-      };
-    }
+    if (routes.length === 0) yield nodeCheck("configuration", found("no_destination", "nothing is exported over OTLP"));
     const surplus = routes.splice(MAXIMUM_ROUTES).length;
-    if (surplus > 0) {
-      yield {
-        target: "node",
-        step: "configuration",
-        ...skipped(`${surplus} more destinations were not checked`),
-        durationMs: 0,
-      };
-    }
+    if (surplus > 0) yield nodeCheck("configuration", skipped(`${surplus} more destinations were not checked`));
   }
 
   async *#readBack(): AsyncGenerator<DoctorCheck, void, void> {
@@ -228,7 +203,7 @@ class Diagnosis {
       if (!this.#acknowledged.some((route) => route.signal === signal)) continue;
       if (backends.some((backend) => backend.signal === signal && backend.url !== undefined)) continue;
       const verdict = skipped(`no backend is configured to check ${signal}`);
-      yield { target: "node", signal, step: "read_back", ...verdict, durationMs: 0 };
+      yield { ...nodeCheck("read_back", verdict), signal };
     }
   }
 
@@ -277,18 +252,9 @@ class Diagnosis {
 
   async *#checkNode(node: NodeFacts): AsyncGenerator<DoctorCheck, void, void> {
     const { clock, resource, backends } = this.#options;
-    const scrape = (
-      step: DoctorStep,
-      result: { readonly value: Verdict; readonly durationMs: number },
-    ): DoctorCheck => ({
-      target: "scrape",
-      step,
-      ...result.value,
-      durationMs: result.durationMs,
-    });
     if (this.#signal.aborted) return;
     const within = AbortSignal.any([this.#signal, AbortSignal.timeout(PAGE_TIMEOUT_MS)]);
-    yield scrape("page", await timed(clock, () => checkPage(node.pageUrl(), within)));
+    yield scrapeCheck("page", await timed(clock, () => checkPage(node.pageUrl(), within)));
     const { prometheusUrl } = backends;
     const identity = prometheusIdentity(resource);
     if (prometheusUrl !== undefined && identity.instance !== "" && !this.#signal.aborted) {
@@ -299,10 +265,10 @@ class Diagnosis {
       const scrapedOnlyBy = isPushing || node.pageUrl() === undefined ? undefined : node.discoveryUrl();
       const about = { prometheusUrl, identity, discoveryUrl, scrapedOnlyBy, pushed };
       const query = { ...about, fetch: this.#fetch, signal: within };
-      yield scrape("duplicates", await timed(clock, () => checkDuplicates(query)));
+      yield scrapeCheck("duplicates", await timed(clock, () => checkDuplicates(query)));
     } else if (node.pageUrl() !== undefined && this.#options.destinations.metrics.length > 0) {
       const verdict = skipped("metrics are both scraped and pushed; to check for duplicates, set prometheus_url");
-      yield scrape("duplicates", { value: verdict, durationMs: 0 });
+      yield scrapeCheck("duplicates", { value: verdict, durationMs: 0 });
     }
     const attempts = node.status().map(async (status) => ({ status, attempt: await this.#tryOut(node, status) }));
     for (const { status, attempt } of await Promise.all(attempts)) {
@@ -312,9 +278,8 @@ class Diagnosis {
         yield { target: status.destination, signal: status.signal, step, ...verdict, durationMs: 0 };
       }
     }
-    const own = { target: "node", durationMs: 0 } as const;
-    if (!this.#clockSeen) yield { ...own, step: "clock", ...skipped("no destination reported its time") };
-    yield { ...own, step: "cardinality", ...diagnoseCardinality(node.cardinality()) };
+    if (!this.#clockSeen) yield nodeCheck("clock", skipped("no destination reported its time"));
+    yield nodeCheck("cardinality", diagnoseCardinality(node.cardinality()));
   }
 
   async #tryOut(node: NodeFacts, status: DestinationStatus): Promise<SendOutcome | undefined> {
@@ -341,4 +306,12 @@ class Diagnosis {
       proxy: chooseProxy(targetOfUrl(url), this.#options.environment ?? {}),
       signal: AbortSignal.any([signal, AbortSignal.timeout(this.#tools.timing.inquiryMs)]),
     });
+}
+
+function nodeCheck(step: DoctorStep, verdict: Verdict): DoctorCheck {
+  return { target: "node", step, ...verdict, durationMs: 0 };
+}
+
+function scrapeCheck(step: DoctorStep, { value, durationMs }: { value: Verdict; durationMs: number }): DoctorCheck {
+  return { target: "scrape", step, ...value, durationMs };
 }

@@ -8,6 +8,7 @@ import { callbackify } from "node:util";
 import { systemCodeOf } from "#base/system-error.ts";
 import { openProxy, openSocket, openTls, proxyHeaders } from "../otlp/connection.ts";
 import type { Proxy, Target } from "#config/proxy.ts";
+import { readBounded } from "../otlp/http-transport.ts";
 
 export interface SmallRequest {
   readonly url: string;
@@ -39,18 +40,11 @@ const DEFAULT_MAXIMUM_BYTES = 2 ** 20;
 /** @throws Error if there is no response */
 export async function requestSmall(request: SmallRequest): Promise<SmallResponse> {
   const response = await open(request);
-  const maximumBytes = request.maximumBytes ?? DEFAULT_MAXIMUM_BYTES;
-  const chunks: Buffer[] = [];
-  let length = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    chunks.push(chunk);
-    length += chunk.length;
-    if (length > maximumBytes) break;
-  }
+  const body = await readBounded(response, request.maximumBytes ?? DEFAULT_MAXIMUM_BYTES);
   const dateMs = Date.parse(response.headers.date ?? "");
   return {
     statusCode: response.statusCode ?? 0,
-    body: Buffer.concat(chunks).subarray(0, maximumBytes),
+    body: body.bytes,
     contentType: response.headers["content-type"] ?? "",
     dateMs: Number.isNaN(dateMs) ? undefined : dateMs,
   };

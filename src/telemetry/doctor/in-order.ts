@@ -6,55 +6,27 @@ export async function* inOrder<T>(
   generators: readonly AsyncGenerator<T, void, void>[],
   abandon: () => void,
 ): AsyncGenerator<T, void, void> {
-  const queues = generators.map((generator) => new Queue(generator));
   let isDone = false;
   try {
-    for (const queue of queues) yield* queue.values();
+    for (const first of generators.map(readAhead)) {
+      for (let item = await first; item !== undefined; item = await item.next) yield item.value;
+    }
     isDone = true;
   } finally {
     if (!isDone) abandon();
-    await Promise.all(queues.map((queue) => queue.end()));
+    await Promise.all(generators.map((generator) => generator.return()));
   }
 }
 
-/** Runs a generator to its end and buffers values that are not read yet. */
-class Queue<T> {
-  readonly #generator: AsyncGenerator<T, void, void>;
-  readonly #values: T[] = [];
-  readonly #pulling: Promise<void>;
-  #changed = Promise.withResolvers<void>();
-  #done = false;
+interface Item<T> {
+  readonly value: T;
+  readonly next: Promise<Item<T> | undefined>;
+}
 
-  constructor(generator: AsyncGenerator<T, void, void>) {
-    this.#generator = generator;
-    this.#pulling = this.#pull();
-    // The error is passed to the reader. If the reader has stopped, it is ignored.
-    this.#pulling.catch(() => {});
-  }
-
-  async *values(): AsyncGenerator<T, void, void> {
-    for (;;) {
-      for (let value = this.#values.shift(); value !== undefined; value = this.#values.shift()) yield value;
-      if (this.#done) break;
-      await this.#changed.promise;
-      this.#changed = Promise.withResolvers();
-    }
-    await this.#pulling;
-  }
-
-  async end(): Promise<void> {
-    await this.#generator.return();
-  }
-
-  async #pull(): Promise<void> {
-    try {
-      for await (const value of this.#generator) {
-        this.#values.push(value);
-        this.#changed.resolve();
-      }
-    } finally {
-      this.#done = true;
-      this.#changed.resolve();
-    }
-  }
+/** Runs a generator to its end without waiting for a reader. Its values form a linked list. */
+function readAhead<T>(generator: AsyncGenerator<T, void, void>): Promise<Item<T> | undefined> {
+  const item = generator.next().then(({ done, value }) => (done ? undefined : { value, next: readAhead(generator) }));
+  // The error is passed to the reader. If the reader has stopped, it is ignored.
+  item.catch(() => {});
+  return item;
 }

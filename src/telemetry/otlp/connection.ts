@@ -5,6 +5,7 @@
 import { request as httpRequest } from "node:http";
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import type { Destination } from "./destination.ts";
 import type { Proxy } from "#config/proxy.ts";
 
@@ -18,7 +19,7 @@ export function isForwarded<D extends Destination>(destination: D): destination 
 /** @throws system errors, ProxyError, or the signal's reason */
 export async function openSocket({ host, port, proxy }: Place, signal: AbortSignal): Promise<Socket> {
   signal.throwIfAborted();
-  if (proxy !== undefined) return openTunnel(proxy, `${host.includes(":") ? `[${host}]` : host}:${port}`, signal);
+  if (proxy !== undefined) return openTunnel(proxy, formatSocketAddress({ host, port }), signal);
   return opened(connect({ host, port }), "connect", signal);
 }
 

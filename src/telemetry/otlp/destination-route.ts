@@ -11,11 +11,11 @@ import {
 } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
-import type { Logger, Metrics } from "../port.ts";
+import type { Metrics } from "../port.ts";
 import { startReplay, type Replay } from "./spool/replay.ts";
 import type { SpoolPlace } from "./spool/signal-spool.ts";
 import { createSpoolFolder, type SpoolFolder } from "./spool/spool-folder.ts";
-import type { Destination, OtlpSignal } from "./destination.ts";
+import type { OtlpSignal } from "./destination.ts";
 import type { DestinationStatus, SpoolUsage } from "./destination-status.ts";
 import { createExporterSignals, type ExporterSignals, type ExporterSignalsOptions } from "./exporter-signals.ts";
 import { createSignalSender, type SignalSender, type SignalSenderTiming } from "./signal-sender.ts";
@@ -35,9 +35,7 @@ export interface DestinationRoute {
   tryOut(request: Uint8Array, abort: AbortSignal): Promise<SendOutcome>;
 }
 
-export interface DestinationRouteOptions {
-  readonly destination: Destination;
-  readonly signal: OtlpSignal;
+export interface DestinationRouteOptions extends Omit<ExporterSignalsOptions, "now"> {
   readonly index: number;
   readonly transport: Transport;
   /** Absent: nothing is stored on disk. */
@@ -45,45 +43,22 @@ export interface DestinationRouteOptions {
   readonly clock: Clock;
   readonly tasks: Tasks;
   readonly random: () => number;
-  readonly metrics: Metrics;
-  readonly stderrLogger: Logger;
-  /** For the event about an outage. */
-  readonly logger: () => Logger;
-  readonly onExported?: ExporterSignalsOptions["onExported"];
   readonly timing?: SignalSenderTiming | undefined;
 }
 
 export function createDestinationRoute(options: DestinationRouteOptions): DestinationRoute {
   const { destination, signal, clock, random, tasks } = options;
-  const signals = createExporterSignals({
-    destination,
-    signal,
-    index: options.index,
-    metrics: options.metrics,
-    stderrLogger: options.stderrLogger,
-    logger: options.logger,
-    onExported: options.onExported,
-    now: () => clock.now(),
-  });
+  const signals = createExporterSignals({ ...options, now: () => clock.now() });
   const where = { "blixard.telemetry.destination": destination.display, "blixard.telemetry.signal": signal };
   const { spool, metrics } = options;
   const spoolSignals = spool === undefined ? undefined : createSpoolSignals(metrics, where);
   const folder = spool === undefined ? undefined : createFolder(spool, spoolSignals);
-  const sender = createSignalSender({
-    transport: options.transport,
-    signals,
-    clock,
-    random,
-    keep: folder === undefined ? undefined : (request) => folder.append(request),
-    timing: options.timing,
-  });
+  const sender = createSignalSender({ ...options, signals, keep: folder?.append });
   let replay: Replay | undefined;
 
   function createFolder(place: SpoolPlace, own: SpoolSignals | undefined): SpoolFolder {
     return createSpoolFolder({
-      directory: place.directory,
-      limitBytes: place.limitBytes,
-      disk: place.disk,
+      ...place,
       now: () => clock.now(),
       onLost(items, reason) {
         own?.dropped(items, reason);
@@ -124,18 +99,14 @@ export function createDestinationRoute(options: DestinationRouteOptions): Destin
       options.transport.close();
       await folder?.close();
     },
-    status(queue) {
-      const { missedItems, ...standing } = signals.current();
-      return {
-        destination: destination.display,
-        signal,
-        index: options.index,
-        ...standing,
-        droppedItems: missedItems,
-        queue,
-        spool: folder?.usage(),
-      };
-    },
+    status: (queue) => ({
+      destination: destination.display,
+      signal,
+      index: options.index,
+      ...signals.current(),
+      queue,
+      spool: folder?.usage(),
+    }),
   };
 }
 

@@ -30,12 +30,15 @@ export interface DestinationStatus {
   readonly droppedItems: number;
 }
 
-export interface DestinationError {
-  /** `error.type`. */
+export interface ExportFailure {
+  /** The value of `error.type`: a gRPC code's name, an HTTP status, or an error code of the system. */
   readonly errorType: string;
-  /** For humans. */
+  /** The explanation that people read. */
   readonly reason: string;
   readonly cause?: NetworkProblem;
+}
+
+export interface DestinationError extends ExportFailure {
   /** Unix time in ms. */
   readonly timeMs: number;
 }

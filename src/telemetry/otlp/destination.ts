@@ -9,6 +9,7 @@
  */
 import type { ClientTls } from "#base/client-tls.ts";
 import { BlixardError } from "#base/errors.ts";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import { otlpVendorOfHost } from "#model/telemetry/otlp-vendors.ts";
 import { Secret } from "#base/secret.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
@@ -88,6 +89,10 @@ export function resolveDestination(options: OtlpOptions, signal: OtlpSignal): De
   if (protocol === "grpc") return { ...base, ...way, protocol, display: `grpc ${origin}:${port}` };
   const path = httpPath(options, url, signal, vendor?.basePath);
   return { ...base, ...way, protocol, path, display: `${origin}:${port}${path.split("?", 1)[0]}` };
+}
+
+export function originOf(destination: Pick<Destination, "host" | "port" | "secure">): string {
+  return `${destination.secure ? "https" : "http"}://${formatSocketAddress(destination)}`;
 }
 
 function requestLimitsOf(options: OtlpOptions, protocol: OtlpProtocol): RequestLimits {

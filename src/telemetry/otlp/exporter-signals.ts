@@ -14,10 +14,14 @@ import {
   otelSdkExporterSpanInflight,
   telemetryDestinationState,
 } from "#gen/telemetry/metrics.ts";
-import type { CounterCell, GaugeCell, Logger, Metrics, UpDownCounterCell } from "../port.ts";
+import type { GaugeCell, Logger, Metrics } from "../port.ts";
 import type { Destination, OtlpSignal } from "./destination.ts";
-import { destinationStates, type DestinationError, type DestinationState } from "./destination-status.ts";
-import type { NetworkProblem } from "./network-problem.ts";
+import {
+  destinationStates,
+  type DestinationState,
+  type ExportFailure,
+  type DestinationStatus,
+} from "./destination-status.ts";
 
 export interface ExporterSignals {
   /** Change of the number of items in flight. */
@@ -37,21 +41,7 @@ export interface ExporterSignals {
   current(): ExporterStanding;
 }
 
-export interface ExportFailure {
-  readonly reason: string;
-  readonly errorType: string;
-  readonly cause?: NetworkProblem;
-}
-
-export interface ExporterStanding {
-  readonly state: DestinationState;
-  /** Unix time in ms. */
-  readonly sinceMs: number;
-  readonly lastError?: DestinationError;
-  readonly exportedItems: number;
-  readonly failedItems: number;
-  readonly missedItems: number;
-}
+type ExporterStanding = Omit<DestinationStatus, "destination" | "signal" | "index" | "queue" | "spool">;
 
 export interface ExporterSignalsOptions {
   readonly destination: Destination;
@@ -79,7 +69,9 @@ export function createExporterSignals(options: ExporterSignalsOptions): Exporter
   const { destination, signal, metrics, stderrLogger, now } = options;
   const component = componentOf(destination, signal, options.index ?? 0);
   const where = { "blixard.telemetry.destination": destination.display, "blixard.telemetry.signal": signal };
-  const items = itemCells(metrics, signal, component);
+  const inflight = metrics.bind(inflightMetric[signal], component);
+  const withError = (errorType?: string) =>
+    errorType === undefined ? component : { ...component, "error.type": errorType };
   const stateCells = new Map<DestinationState, GaugeCell>(
     destinationStates.map((state) => [
       state,
@@ -87,14 +79,14 @@ export function createExporterSignals(options: ExporterSignalsOptions): Exporter
     ]),
   );
   const gap = createGapWatch(options);
-  const losses = createLossReport(options);
+  const reportLoss = createLossReport(options);
   const remarked = new Set<string>();
   let standing: ExporterStanding = {
     state: "starting",
     sinceMs: now(),
     exportedItems: 0,
     failedItems: 0,
-    missedItems: 0,
+    droppedItems: 0,
   };
 
   function enter(state: DestinationState): void {
@@ -115,26 +107,25 @@ export function createExporterSignals(options: ExporterSignalsOptions): Exporter
 
   enter("starting");
   return {
-    inflight: (change) => items.inflight.add(change),
+    inflight: (change) => inflight.add(change),
     exported(count, errorType, error) {
-      items.exported(errorType).add(count);
+      metrics.bind(exportedMetric[signal], withError(errorType)).add(count);
       options.onExported?.(destination, count, errorType);
       if (errorType === undefined) standing = { ...standing, exportedItems: standing.exportedItems + count };
       else {
         standing = { ...standing, failedItems: standing.failedItems + count };
         // The destination rejected these items although it works.
         if (errorType !== "rejected") gap.lost(count);
-        losses.report(count, error);
+        reportLoss(count, error);
       }
     },
     missed(count) {
-      standing = { ...standing, missedItems: standing.missedItems + count };
+      standing = { ...standing, droppedItems: standing.droppedItems + count };
       gap.lost(count);
-      losses.report(count);
+      reportLoss(count);
     },
     attempted(durationSeconds, errorType) {
-      const failure = errorType === undefined ? {} : { "error.type": errorType };
-      metrics.bind(otelSdkExporterOperationDuration, { ...component, ...failure }).record(durationSeconds);
+      metrics.bind(otelSdkExporterOperationDuration, withError(errorType)).record(durationSeconds);
     },
     state(state, failure) {
       if (failure !== undefined) standing = { ...standing, lastError: { ...failure, timeMs: now() } };
@@ -161,26 +152,20 @@ function describe(state: DestinationState, signal: OtlpSignal, display: string):
     : `${signal} are exported to ${display}`;
 }
 
-interface LossReport {
-  report(items: number, error?: unknown): void;
-}
-
-function createLossReport({ destination, signal, stderrLogger, now }: ExporterSignalsOptions): LossReport {
+function createLossReport({ destination, signal, stderrLogger, now }: ExporterSignalsOptions) {
   let lostItems = 0;
   let nextReportMs = 0;
-  return {
-    report(items, error) {
-      lostItems += items;
-      if (now() < nextReportMs) return;
-      nextReportMs = now() + LOSS_REPORT_INTERVAL_MS;
-      const attributes = {
-        "blixard.telemetry.destination": destination.display,
-        "blixard.telemetry.signal": signal,
-        "blixard.telemetry.item_count": lostItems,
-      };
-      stderrLogger.warn(`${signal} were lost: they could not be exported`, attributes, error);
-      lostItems = 0;
-    },
+  return (items: number, error?: unknown): void => {
+    lostItems += items;
+    if (now() < nextReportMs) return;
+    nextReportMs = now() + LOSS_REPORT_INTERVAL_MS;
+    const attributes = {
+      "blixard.telemetry.destination": destination.display,
+      "blixard.telemetry.signal": signal,
+      "blixard.telemetry.item_count": lostItems,
+    };
+    stderrLogger.warn(`${signal} were lost: they could not be exported`, attributes, error);
+    lostItems = 0;
   };
 }
 
@@ -216,14 +201,7 @@ function createGapWatch(options: ExporterSignalsOptions): GapWatch {
   };
 }
 
-interface Component {
-  readonly "otel.component.type": string;
-  readonly "otel.component.name": string;
-  readonly "server.address": string;
-  readonly "server.port": number;
-}
-
-function componentOf({ protocol, host, port }: Destination, signal: OtlpSignal, index: number): Component {
+function componentOf({ protocol, host, port }: Destination, signal: OtlpSignal, index: number) {
   const type = `otlp_${protocol.replace("/protobuf", "").replace("/", "_")}_${SINGULAR[signal]}_exporter`;
   return {
     "otel.component.type": type,
@@ -231,11 +209,6 @@ function componentOf({ protocol, host, port }: Destination, signal: OtlpSignal, 
     "server.address": host,
     "server.port": port,
   };
-}
-
-interface ItemCells {
-  readonly inflight: UpDownCounterCell;
-  exported(errorType: string | undefined): CounterCell;
 }
 
 const inflightMetric = {
@@ -249,14 +222,3 @@ const exportedMetric = {
   metrics: otelSdkExporterMetricDataPointExported,
   logs: otelSdkExporterLogExported,
 } as const;
-
-function itemCells(metrics: Metrics, signal: OtlpSignal, component: Component): ItemCells {
-  return {
-    inflight: metrics.bind(inflightMetric[signal], component),
-    exported: (errorType) =>
-      metrics.bind(
-        exportedMetric[signal],
-        errorType === undefined ? component : { ...component, "error.type": errorType },
-      ),
-  };
-}

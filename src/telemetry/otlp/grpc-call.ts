@@ -11,9 +11,11 @@ import {
 } from "node:http2";
 import { gunzipSync } from "node:zlib";
 import { status } from "@grpc/grpc-js";
+import { percentDecoded } from "#base/url-parts.ts";
 import { MAXIMUM_RESPONSE_BYTES } from "./export-response.ts";
+import type { OddResponse } from "./network-problem.ts";
 
-export interface GrpcAnswer {
+export interface GrpcAnswer extends OddResponse {
   readonly code: number;
   /** Message of the server, or what is wrong with its response. */
   readonly details: string;
@@ -62,7 +64,7 @@ export function callUnary(
       const announced = length < MESSAGE_HEAD_BYTES ? 0 : Buffer.concat(chunks, MESSAGE_HEAD_BYTES).readUInt32BE(1);
       if (Math.max(announced, length - MESSAGE_HEAD_BYTES) <= MAXIMUM_RESPONSE_BYTES || !isGrpc(response)) return;
       const details = `Received message larger than max (${announced} vs ${MAXIMUM_RESPONSE_BYTES})`;
-      resolve({ code: status.RESOURCE_EXHAUSTED, details, message: Buffer.alloc(0) });
+      resolve({ code: status.RESOURCE_EXHAUSTED, details, announcedBytes: announced, message: Buffer.alloc(0) });
       stream.close(constants.NGHTTP2_CANCEL);
     });
     stream.on("error", (error) => {
@@ -75,7 +77,9 @@ export function callUnary(
       const isComplete = stream.rstCode === constants.NGHTTP2_NO_ERROR || hasStatus(response) || hasStatus(trailers);
       if (response !== undefined && isComplete) return resolve(readAnswer(response, trailers, Buffer.concat(chunks)));
       if (session.destroyed) return reject(Object.assign(new Error("socket hang up"), { code: "ECONNRESET" }));
-      return resolve({ ...resetAnswer(stream.rstCode ?? 0), message: Buffer.alloc(0) });
+      const resetCode = stream.rstCode ?? 0;
+      const details = `the call was reset with code ${resetCode}`;
+      return resolve({ code: RESET_STATUS[resetCode] ?? status.INTERNAL, details, message: Buffer.alloc(0) });
     });
     stream.end(body);
   });
@@ -95,13 +99,18 @@ function readAnswer(response: ResponseHeaders, trailers: IncomingHttpHeaders, bo
   if (code === undefined && (httpStatus !== 200 || !isGrpc(response))) {
     const type = httpStatus === 200 ? ` with content-type ${response["content-type"] ?? "none"}` : "";
     const details = `Received HTTP status code ${httpStatus}${type}`;
-    return { code: HTTP_STATUS[httpStatus] ?? status.UNKNOWN, details, message: Buffer.alloc(0) };
+    return { code: HTTP_STATUS[httpStatus] ?? status.UNKNOWN, details, httpStatus, message: Buffer.alloc(0) };
   }
   if (code === undefined)
-    return { code: status.INTERNAL, details: "Call ended without gRPC status", message: Buffer.alloc(0) };
+    return {
+      code: status.INTERNAL,
+      details: "Call ended without gRPC status",
+      isUnfinished: true,
+      message: Buffer.alloc(0),
+    };
   return {
     code: typeof code === "string" && /^\d{1,2}$/.test(code) ? Number(code) : status.UNKNOWN,
-    details: typeof text === "string" ? percentDecoded(text) : "",
+    details: typeof text === "string" ? (percentDecoded(text) ?? text) : "",
     ...(typeof binary === "string" ? { statusDetails: Buffer.from(binary, "base64") } : {}),
     message: unframeMessage(body),
   };
@@ -130,27 +139,10 @@ const HTTP_STATUS: Readonly<Record<number, number>> = {
   504: status.UNAVAILABLE,
 };
 
-/** The server or a proxy ended the call without a response. */
-function resetAnswer(resetCode: number): Pick<GrpcAnswer, "code" | "details"> {
-  const details = `the call was reset with code ${resetCode}`;
-  switch (resetCode) {
-    case constants.NGHTTP2_REFUSED_STREAM:
-      return { code: status.UNAVAILABLE, details };
-    case constants.NGHTTP2_CANCEL:
-      return { code: status.CANCELLED, details };
-    case constants.NGHTTP2_ENHANCE_YOUR_CALM:
-      return { code: status.RESOURCE_EXHAUSTED, details };
-    case constants.NGHTTP2_INADEQUATE_SECURITY:
-      return { code: status.PERMISSION_DENIED, details };
-    default:
-      return { code: status.INTERNAL, details };
-  }
-}
-
-function percentDecoded(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
-}
+/** The status of a call that the server or a proxy has ended without a response. */
+const RESET_STATUS: Readonly<Record<number, number>> = {
+  [constants.NGHTTP2_REFUSED_STREAM]: status.UNAVAILABLE,
+  [constants.NGHTTP2_CANCEL]: status.CANCELLED,
+  [constants.NGHTTP2_ENHANCE_YOUR_CALM]: status.RESOURCE_EXHAUSTED,
+  [constants.NGHTTP2_INADEQUATE_SECURITY]: status.PERMISSION_DENIED,
+};

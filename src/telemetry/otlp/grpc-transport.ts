@@ -111,10 +111,10 @@ function isRefusedBySession(error: unknown): boolean {
   return ["ERR_HTTP2_INVALID_SESSION", "ERR_HTTP2_GOAWAY_SESSION"].includes(describeError(error).code);
 }
 
-function outcomeOf(signal: OtlpSignal, { code, details, statusDetails, message }: GrpcAnswer): SendOutcome {
+function outcomeOf(signal: OtlpSignal, { code, details, statusDetails, message, ...odd }: GrpcAnswer): SendOutcome {
   if (code !== status.OK) {
     const retryDelayMs = statusDetails === undefined ? undefined : parseRpcStatus(statusDetails)?.retryDelayMs;
-    return grpcOutcome(code, details, retryDelayMs);
+    return grpcOutcome(code, details, retryDelayMs, odd);
   }
   try {
     return parseExportResponse(signal, message);

@@ -1,19 +1,15 @@
 /**
  * OTLP over HTTP with protobuf or JSON bodies. Redirects are not followed, because they could send a token elsewhere.
  */
-import {
-  Agent as HttpAgent,
-  request as httpRequest,
-  type AgentOptions,
-  type IncomingMessage,
-  type RequestOptions,
-} from "node:http";
+import { Agent as HttpAgent, request as httpRequest, type IncomingMessage, type RequestOptions } from "node:http";
 import { Agent as HttpsAgent, request as httpsRequest } from "node:https";
 import type { Socket } from "node:net";
 import { callbackify, promisify } from "node:util";
 import { constants, gzip as gzipCallback } from "node:zlib";
+import { LimitedBuffer } from "#base/limited-buffer.ts";
 import { Secret } from "#base/secret.ts";
 import { systemCodeOf } from "#base/system-error.ts";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import { isForwarded, openProxy, openSocket, openTls, proxyHeaders } from "./connection.ts";
 import { redactSecrets, type HttpDestination, type OtlpSignal } from "./destination.ts";
 import { encodeJson } from "./encode/encode-json.ts";
@@ -58,7 +54,9 @@ export function createHttpTransport(destination: HttpDestination, signal: OtlpSi
       ...revealHeaders(destination),
       "content-type": CONTENT_TYPE[encoding],
       "user-agent": userAgent,
-      ...(isForwarded(destination) ? { host: hostOf(destination), ...proxyHeaders(destination.proxy) } : {}),
+      ...(isForwarded(destination)
+        ? { host: formatSocketAddress(destination), ...proxyHeaders(destination.proxy) }
+        : {}),
       ...(destination.compression === "gzip" ? { "content-encoding": "gzip" } : {}),
     },
   };
@@ -67,8 +65,8 @@ export function createHttpTransport(destination: HttpDestination, signal: OtlpSi
     const message = encoding === "json" ? encodeJson(signal, bytes) : bytes;
     const body = destination.compression === "gzip" ? await gzip(message, GZIP_OPTIONS) : message;
     const response = await post(destination.secure, options, body, abort);
-    const answer = await readBounded(response);
-    return interpret(signal, response, answer);
+    const answer = await readBounded(response, MAXIMUM_RESPONSE_BYTES);
+    return interpret(signal, response, answer.isTruncated ? undefined : answer.bytes);
   }
 
   return {
@@ -88,24 +86,23 @@ export function createHttpTransport(destination: HttpDestination, signal: OtlpSi
   };
 }
 
-function hostOf({ host, port }: HttpDestination): string {
-  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
-}
-
 function wayOf(destination: HttpDestination): Pick<RequestOptions, "host" | "port" | "path"> {
   const { host, port, path } = destination;
   if (!isForwarded(destination)) return { host, port, path };
   return {
     host: destination.proxy.host,
     port: destination.proxy.port,
-    path: `http://${hostOf(destination)}${path}`,
+    path: `http://${formatSocketAddress(destination)}${path}`,
   };
 }
 
 function createAgent(destination: HttpDestination): HttpAgent {
+  const { certificateAuthorities: ca, clientCertificate: cert, clientKey } = destination.tls;
   // Senders limit how many requests are on their way.
   const shared = { keepAlive: true };
-  const agent = destination.secure ? createTlsAgent(destination, shared) : new HttpAgent(shared);
+  const agent = destination.secure
+    ? new HttpsAgent({ ...shared, ca, cert, key: clientKey?.reveal() })
+    : new HttpAgent(shared);
   if (destination.proxy !== undefined) {
     agent.createConnection = (_options, done) => {
       const signal = AbortSignal.timeout(destination.timeoutMs);
@@ -119,16 +116,6 @@ function createAgent(destination: HttpDestination): HttpAgent {
     };
   }
   return agent;
-}
-
-function createTlsAgent(destination: HttpDestination, shared: AgentOptions): HttpsAgent {
-  const { certificateAuthorities, clientCertificate, clientKey } = destination.tls;
-  return new HttpsAgent({
-    ...shared,
-    ca: certificateAuthorities,
-    cert: clientCertificate,
-    key: clientKey?.reveal(),
-  });
 }
 
 /** Headers of every request, including secrets. */
@@ -163,19 +150,14 @@ function post(
   });
 }
 
-/** The body, or undefined if it exceeds the limit for responses. */
-async function readBounded(response: IncomingMessage): Promise<Buffer | undefined> {
-  const chunks: Buffer[] = [];
-  let length = 0;
+/** Reads the body. Beyond the limit, it closes the connection. */
+export async function readBounded(response: IncomingMessage, maximumBytes: number): Promise<LimitedBuffer> {
+  const body = new LimitedBuffer(maximumBytes);
   for await (const chunk of response as AsyncIterable<Buffer>) {
-    length += chunk.length;
-    if (length > MAXIMUM_RESPONSE_BYTES) {
-      response.destroy();
-      return undefined;
-    }
-    chunks.push(chunk);
+    body.add(chunk);
+    if (body.isTruncated) break;
   }
-  return Buffer.concat(chunks);
+  return body;
 }
 
 function interpret(signal: OtlpSignal, response: IncomingMessage, body: Buffer | undefined): SendOutcome {
@@ -185,12 +167,9 @@ function interpret(signal: OtlpSignal, response: IncomingMessage, body: Buffer |
   }
   if (statusCode >= 200 && statusCode < 300) return interpretSuccess(signal, response, body);
   if (statusCode >= 300 && statusCode < 400) {
-    const location = response.headers.location?.slice(0, MAXIMUM_EXPLANATION_LENGTH) ?? "somewhere else";
-    return httpOutcome(
-      statusCode,
-      `redirects are not followed; set the endpoint to the new address (${location})`,
-      undefined,
-    );
+    const location = response.headers.location?.slice(0, MAXIMUM_EXPLANATION_LENGTH);
+    const explanation = `redirects are not followed; set the endpoint to the new address (${location ?? "somewhere else"})`;
+    return { ...httpOutcome(statusCode, explanation, undefined), ...(location !== undefined && { location }) };
   }
   const retryAfterMs = parseRetryAfter(response.headers["retry-after"], Date.now());
   return httpOutcome(statusCode, explanationOf(response, body), retryAfterMs);

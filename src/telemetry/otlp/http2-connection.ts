@@ -8,7 +8,7 @@
 import { connect, type ClientHttp2Session } from "node:http2";
 import { unlessAborted } from "#base/waiting.ts";
 import { openSocket, openTls } from "./connection.ts";
-import type { Destination } from "./destination.ts";
+import { type Destination, originOf } from "./destination.ts";
 
 export interface Http2Connection {
   /** @throws the connection's error; the signal's reason */
@@ -34,7 +34,7 @@ export function createHttp2Connection(destination: Destination): Http2Connection
     const socket = destination.secure
       ? await openTls(destination, { applications: ["h2"], verify: true }, signal)
       : await openSocket(destination, signal);
-    const session = connect(authorityOf(destination), { createConnection: () => socket });
+    const session = connect(originOf(destination), { createConnection: () => socket });
     sessions.add(session);
     session.once("close", () => {
       sessions.delete(session);
@@ -70,10 +70,6 @@ export function createHttp2Connection(destination: Destination): Http2Connection
       for (const session of sessions) session.destroy();
     },
   };
-}
-
-export function authorityOf({ host, port, secure }: Pick<Destination, "host" | "port" | "secure">): string {
-  return `${secure ? "https" : "http"}://${host.includes(":") ? `[${host}]` : host}:${port}`;
 }
 
 function settingsOf(session: ClientHttp2Session): Promise<void> {

@@ -134,82 +134,72 @@ export function problemOfConnection({ code, message, rawPacket }: ConnectionErro
 const PLAINTEXT_TO_TLS = /HTTP request (was sent )?to (an )?HTTPS (server|port)|speaking plain HTTP to an SSL-enabled/i;
 const HTTP1_TO_GRPC = /Missing ALPN Protocol, expected `h2`/;
 
+const httpProblems: Readonly<Record<number, NetworkProblem>> = {
+  401: "unauthenticated",
+  403: "forbidden",
+  404: "signal_not_taken",
+  407: "unauthenticated",
+  413: "request_too_large",
+  426: "http_to_grpc_port",
+  429: "throttled",
+  502: "server_unavailable",
+  503: "server_unavailable",
+  504: "server_unavailable",
+  505: "http_to_grpc_port",
+};
+
 /** HTTP: the server responded with a status other than 2xx. */
 export function problemOfHttpStatus(statusCode: number, explanation: string): NetworkProblem {
   if (PLAINTEXT_TO_TLS.test(explanation)) return "plaintext_to_tls_port";
   if (HTTP1_TO_GRPC.test(explanation)) return "http_to_grpc_port";
   if (statusCode >= 300 && statusCode < 400) return "redirected";
-  switch (statusCode) {
-    case 401:
-    case 407:
-      return "unauthenticated";
-    case 403:
-      return "forbidden";
-    case 404:
-      return "signal_not_taken";
-    case 413:
-      return "request_too_large";
-    // gRPC servers respond to HTTP/1.1 with this content type.
-    case 415:
-      return /grpc/i.test(explanation) ? "http_to_grpc_port" : "request_refused";
-    case 426:
-    case 505:
-      return "http_to_grpc_port";
-    case 429:
-      return "throttled";
-    case 502:
-    case 503:
-    case 504:
-      return "server_unavailable";
-    default:
-      return statusCode >= 500 ? "server_error" : "request_refused";
-  }
+  // gRPC servers refuse the content type of HTTP/1.1 exports.
+  if (statusCode === 415 && /grpc/i.test(explanation)) return "http_to_grpc_port";
+  return httpProblems[statusCode] ?? (statusCode >= 500 ? "server_error" : "request_refused");
 }
 
-/** Our own error about a response. Go servers use other words for a request. */
-const RESPONSE_TOO_LARGE = /^Received message (?:larger than max \((\d+) vs \d+\)|that decompresses to a size larger)/;
 const REQUEST_TOO_LARGE = /larger than max|message size|too large|exceeds maximum/i;
-const NOT_GRPC =
-  /content-type|without gRPC status|No message received|parsing error|Failed to decompress|Protocol error/i;
+const NOT_GRPC = /content-type|No message received|parsing error|Failed to decompress|Protocol error/i;
+
+const grpcProblems: Readonly<Record<number, NetworkProblem>> = {
+  [status.UNAVAILABLE]: "server_unavailable",
+  [status.ABORTED]: "server_unavailable",
+  [status.DEADLINE_EXCEEDED]: "timeout",
+  [status.CANCELLED]: "cancelled",
+  [status.UNAUTHENTICATED]: "unauthenticated",
+  [status.PERMISSION_DENIED]: "forbidden",
+  [status.UNIMPLEMENTED]: "signal_not_taken",
+  [status.INVALID_ARGUMENT]: "request_refused",
+  [status.NOT_FOUND]: "request_refused",
+  [status.ALREADY_EXISTS]: "request_refused",
+  [status.FAILED_PRECONDITION]: "request_refused",
+  [status.OUT_OF_RANGE]: "request_refused",
+};
+
+/** What our client has seen of a response that has no usable gRPC status. */
+export interface OddResponse {
+  readonly httpStatus?: number;
+  /** The length of a message that exceeds the limit. */
+  readonly announcedBytes?: number;
+  /** The response has gRPC's content type, but ends without a status. */
+  readonly isUnfinished?: boolean;
+}
 
 /** gRPC: a code with details, from the server or for a response that is not gRPC. */
-export function problemOfGrpc(code: number, details: string): NetworkProblem {
-  const httpStatus = /^Received HTTP status code (\d{3})/.exec(details)?.[1];
-  // Here, 200 means a response without a gRPC status.
-  if (httpStatus === "200") return "response_not_otlp";
-  if (httpStatus !== undefined) return problemOfHttpStatus(Number(httpStatus), "");
-  switch (code) {
-    case status.UNAVAILABLE:
-      return "server_unavailable";
-    case status.DEADLINE_EXCEEDED:
-      return "timeout";
-    case status.CANCELLED:
-      return "cancelled";
-    case status.UNAUTHENTICATED:
-      return "unauthenticated";
-    case status.PERMISSION_DENIED:
-      return "forbidden";
-    case status.UNIMPLEMENTED:
-      return "signal_not_taken";
-    case status.RESOURCE_EXHAUSTED:
-      if (RESPONSE_TOO_LARGE.test(details)) return problemOfLargeResponse(details);
-      return REQUEST_TOO_LARGE.test(details) ? "request_too_large" : "throttled";
-    case status.INVALID_ARGUMENT:
-    case status.NOT_FOUND:
-    case status.ALREADY_EXISTS:
-    case status.FAILED_PRECONDITION:
-    case status.OUT_OF_RANGE:
-      return "request_refused";
-    case status.ABORTED:
-      return "server_unavailable";
-    default:
-      return NOT_GRPC.test(details) ? "response_not_otlp" : "server_error";
-  }
+export function problemOfGrpc(
+  code: number,
+  details: string,
+  { httpStatus, announcedBytes, isUnfinished }: OddResponse = {},
+): NetworkProblem {
+  if (httpStatus === 200 || isUnfinished === true) return "response_not_otlp";
+  if (httpStatus !== undefined) return problemOfHttpStatus(httpStatus, "");
+  if (announcedBytes !== undefined) return problemOfLargeResponse(announcedBytes);
+  if (code === status.RESOURCE_EXHAUSTED) return REQUEST_TOO_LARGE.test(details) ? "request_too_large" : "throttled";
+  return grpcProblems[code] ?? (NOT_GRPC.test(details) ? "response_not_otlp" : "server_error");
 }
 
 /** If text is read as gRPC, its first letters become the length: `<html` means 1.7 GB. */
-function problemOfLargeResponse(details: string): NetworkProblem {
-  const length = Number(RESPONSE_TOO_LARGE.exec(details)?.[1] ?? 0);
+function problemOfLargeResponse(length: number): NetworkProblem {
   const bytes = [24, 16, 8, 0].map((shift) => (length >>> shift) & 0xff);
   return bytes.every((byte) => byte >= 0x20 && byte < 0x7f) ? "response_not_otlp" : "response_too_large";
 }

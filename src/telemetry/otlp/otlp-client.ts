@@ -171,19 +171,14 @@ export function createRoutes(
   const routes = destinations.map((otlp, index) => {
     const destination = resolved[index] ?? resolveDestination(otlp, signal);
     const route = createDestinationRoute({
+      ...options,
       destination,
       signal,
       index,
       transport: createTransport(destination, signal, `${options.scope.name}/${options.scope.version}`),
-      clock: options.clock,
-      tasks: options.tasks,
       random: Math.random,
       metrics: options.selfMetrics,
-      stderrLogger: options.stderrLogger,
-      logger: options.logger,
       spool: spool?.placeOf(destination),
-      onExported: options.onExported,
-      timing: options.timing,
     });
     return { route, destination, otlp, index };
   });

@@ -11,7 +11,7 @@ import {
   parseRetryAfter,
   type SendOutcome,
 } from "./send-outcome.ts";
-import { describeProblem, type NetworkProblem, networkProblems } from "./network-problem.ts";
+import { describeProblem, type NetworkProblem, networkProblems, type OddResponse } from "./network-problem.ts";
 
 /** The specification's table, "Failures". */
 const grpcRetryable: Readonly<Record<string, boolean>> = {
@@ -175,28 +175,43 @@ test("gRPC: every kind of connection failure has a name", () => {
   }
 });
 
-const grpcTable: readonly (readonly [code: keyof typeof status, details: string, problem: NetworkProblem])[] = [
+const grpcTable: readonly (readonly [
+  code: keyof typeof status,
+  details: string,
+  problem: NetworkProblem,
+  odd?: OddResponse,
+])[] = [
   ["UNAVAILABLE", "the pipeline is full", "server_unavailable"],
-  ["UNAVAILABLE", "Received HTTP status code 503", "server_unavailable"],
-  ["UNAVAILABLE", "Received HTTP status code 429", "throttled"],
+  ["UNAVAILABLE", "Received HTTP status code 503", "server_unavailable", { httpStatus: 503 }],
+  ["UNAVAILABLE", "Received HTTP status code 429", "throttled", { httpStatus: 429 }],
   ["DEADLINE_EXCEEDED", "10000 ms", "timeout"],
   ["CANCELLED", "the call was reset with code 8", "cancelled"],
   ["UNAUTHENTICATED", "invalid token", "unauthenticated"],
   ["PERMISSION_DENIED", "not yours", "forbidden"],
-  ["PERMISSION_DENIED", "Received HTTP status code 403", "forbidden"],
+  ["PERMISSION_DENIED", "Received HTTP status code 403", "forbidden", { httpStatus: 403 }],
   ["UNIMPLEMENTED", "unknown service", "signal_not_taken"],
   ["RESOURCE_EXHAUSTED", "quota", "throttled"],
-  ["RESOURCE_EXHAUSTED", "Received message larger than max (104857600 vs 4194304)", "response_too_large"],
-  ["RESOURCE_EXHAUSTED", "Received message larger than max (1752460652 vs 4194304)", "response_not_otlp"],
+  [
+    "RESOURCE_EXHAUSTED",
+    "Received message larger than max (104857600 vs 4194304)",
+    "response_too_large",
+    { announcedBytes: 104857600 },
+  ],
+  [
+    "RESOURCE_EXHAUSTED",
+    "Received message larger than max (1752460652 vs 4194304)",
+    "response_not_otlp",
+    { announcedBytes: 1752460652 },
+  ],
   ["RESOURCE_EXHAUSTED", "grpc: received message larger than max (5000000 vs. 4194304)", "request_too_large"],
   ["INVALID_ARGUMENT", "bad data", "request_refused"],
   ["INTERNAL", "disk full", "server_error"],
-  ["INTERNAL", "Call ended without gRPC status", "response_not_otlp"],
+  ["INTERNAL", "Call ended without gRPC status", "response_not_otlp", { isUnfinished: true }],
 ];
 
 test("gRPC: every kind of call failure has a name", () => {
-  for (const [code, details, problem] of grpcTable) {
-    const outcome = grpcOutcome(status[code], details, undefined);
+  for (const [code, details, problem, odd] of grpcTable) {
+    const outcome = grpcOutcome(status[code], details, undefined, odd);
     assert.equal("cause" in outcome && outcome.cause, problem, `${code} ${details}`);
   }
 });

@@ -4,6 +4,7 @@
  */
 import { status } from "@grpc/grpc-js";
 import { backoffMs, type Backoff } from "#base/waiting.ts";
+import type { ExportFailure } from "./destination-status.ts";
 import {
   describeProblem,
   problemOfConnection,
@@ -11,15 +12,14 @@ import {
   problemOfGrpcConnection,
   problemOfHttpStatus,
   type ConnectionError,
-  type NetworkProblem,
+  type OddResponse,
 } from "./network-problem.ts";
 
-interface Failure {
-  /** Stable, for `error.type`: a gRPC code's name, an HTTP status, or an error code of the system. */
-  readonly errorType: string;
-  /** For humans. */
-  readonly reason: string;
-  readonly cause?: NetworkProblem;
+interface Failure extends ExportFailure {
+  /** The target of a redirect. */
+  readonly location?: string;
+  /** A gRPC call got an HTTP response that is not gRPC. */
+  readonly isPlainHttp?: boolean;
 }
 
 export type SendOutcome =
@@ -52,14 +52,20 @@ const RETRYABLE_HTTP = new Set([429, 502, 503, 504]);
 /** Upper limit for a delay that a server asks for. */
 const MAXIMUM_AFTER_MS = 10 * 60_000;
 
-export function grpcOutcome(code: number, details: string, retryDelayMs: number | undefined): SendOutcome {
-  const cause = problemOfGrpc(code, details);
+export function grpcOutcome(
+  code: number,
+  details: string,
+  retryDelayMs: number | undefined,
+  odd: OddResponse = {},
+): SendOutcome {
+  const cause = problemOfGrpc(code, details, odd);
   const errorType = cause === "response_too_large" ? cause : (status[code] ?? "UNKNOWN");
   const reason = describeProblem(cause, details === "" ? errorType : details);
-  if (code === status.UNIMPLEMENTED) return { kind: "unsupported", errorType, reason, cause };
+  const failure = { errorType, reason, cause, ...(odd.httpStatus !== undefined && { isPlainHttp: true }) };
+  if (code === status.UNIMPLEMENTED) return { kind: "unsupported", ...failure };
   const exhausted = code === status.RESOURCE_EXHAUSTED && retryDelayMs !== undefined;
-  if (!exhausted && !RETRYABLE_GRPC.has(code)) return { kind: "refused", errorType, reason, cause };
-  return { kind: "retry", errorType, reason, cause, ...patience(retryDelayMs) };
+  if (!exhausted && !RETRYABLE_GRPC.has(code)) return { kind: "refused", ...failure };
+  return { kind: "retry", ...failure, ...patience(retryDelayMs) };
 }
 
 /** With gRPC, the connection failed before a response; the code is the one that gRPC uses for this. */
@@ -98,6 +104,7 @@ export function refusedAnswer(cause: "response_not_otlp" | "response_too_large",
 
 /** All texts from a receiver pass through `redact`, because they may repeat secrets of the request. */
 export function redactOutcome(outcome: SendOutcome, redact: (text: string) => string): SendOutcome {
+  if ("location" in outcome) return { ...outcome, reason: redact(outcome.reason), location: redact(outcome.location) };
   if (outcome.kind !== "accepted") return { ...outcome, reason: redact(outcome.reason) };
   return outcome.note === undefined ? outcome : { ...outcome, note: redact(outcome.note) };
 }

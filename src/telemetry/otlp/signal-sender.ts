@@ -13,6 +13,7 @@
  */
 import type { Clock } from "#base/clock.ts";
 import { pause, type Backoff } from "#base/waiting.ts";
+import type { ExportFailure } from "./destination-status.ts";
 import type { Destination, OtlpSignal } from "./destination.ts";
 import type { EncodedRequest } from "./encode/encoded-request.ts";
 import type { ExporterSignals } from "./exporter-signals.ts";
@@ -262,11 +263,6 @@ async function inFlight<T>(signals: ExporterSignals, request: EncodedRequest, wo
   }
 }
 
-function failureOf(outcome: Exclude<SendOutcome, { readonly kind: "accepted" | "partial" }>): {
-  readonly errorType: string;
-  readonly reason: string;
-  readonly cause?: NonNullable<typeof outcome.cause>;
-} {
-  const { errorType, reason, cause } = outcome;
+function failureOf({ errorType, reason, cause }: ExportFailure): ExportFailure {
   return { errorType, reason, ...(cause === undefined ? {} : { cause }) };
 }

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { arch, hostname, release, userInfo, version } from "node:os";
 import { basename, join } from "node:path";
+import { unlessThrown } from "#base/errors.ts";
 import type { MachineIdentity } from "./cloud.ts";
 import type { ContainerSigns } from "./container.ts";
 
@@ -76,11 +77,7 @@ function readMachine(name: string): string | undefined {
 }
 
 function readText(path: string): string | undefined {
-  try {
-    return readFileSync(path, "utf8");
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => readFileSync(path, "utf8"));
 }
 
 function firstLine(text: string | undefined): string | undefined {
@@ -89,9 +86,6 @@ function firstLine(text: string | undefined): string | undefined {
 }
 
 function ownerName(): string | undefined {
-  try {
-    return userInfo().username;
-  } catch {
-    return undefined; // The UID has no entry in passwd.
-  }
+  // The UID may have no entry in passwd.
+  return unlessThrown(() => userInfo().username);
 }

@@ -93,12 +93,8 @@ async function observeStatus(observer: Observer): Promise<void> {
 
 /** Absent if the kernel does not count it, or if a container hides it. */
 async function observeDisk(observer: Observer): Promise<void> {
-  let text: string;
-  try {
-    text = await readFile("/proc/self/io", "utf8");
-  } catch {
-    return;
-  }
+  const text = await readFile("/proc/self/io", "utf8").catch(() => undefined);
+  if (text === undefined) return;
   const counters = parseCounters(text);
   const read = counters.get("read_bytes");
   const written = counters.get("write_bytes");

@@ -11,6 +11,8 @@ import {
   type DescMethodBiDiStreaming,
   type DescMethodUnary,
   fromBinary,
+  create,
+  type MessageInitShape,
   type MessageShape,
   toBinary,
 } from "@bufbuild/protobuf";
@@ -26,6 +28,7 @@ import {
 } from "@grpc/grpc-js";
 import type { ClientTls } from "#base/client-tls.ts";
 import { BlixardError } from "#base/errors.ts";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import { succeeds, unlessAborted } from "#base/waiting.ts";
 import { NotSentError } from "./call-failure.ts";
 import { describeEndpoint, type EtcdEndpoint, isAddress } from "./endpoint.ts";
@@ -51,7 +54,7 @@ export interface EtcdConnection {
   /** @throws NotSentError, ServiceError; BlixardError CANCELLED if aborted before it was sent */
   unary<I extends DescMessage, O extends DescMessage>(
     method: DescMethodUnary<I, O>,
-    request: MessageShape<I>,
+    request: MessageInitShape<I>,
     options: UnaryOptions,
   ): Promise<MessageShape<O>>;
   /**
@@ -128,7 +131,7 @@ export function createEtcdConnection(options: EtcdConnectionOptions): EtcdConnec
           pathOf(method),
           serializerOf(method.input),
           deserializerOf(method.output),
-          request,
+          create(method.input, request),
           metadataOf(options, callOptions),
           // gRPC expects a wall clock time and converts it to a timeout when the call begins.
           { deadline: Date.now() + endMs - performance.now() },
@@ -212,7 +215,7 @@ function withoutTimings(error: ServiceError): ServiceError {
 }
 
 function createClient(endpoint: EtcdEndpoint, options: EtcdConnectionOptions): Client {
-  const target = endpoint.kind === "unix" ? `unix:${endpoint.path}` : tcpTarget(endpoint.host, endpoint.port);
+  const target = endpoint.kind === "unix" ? `unix:${endpoint.path}` : formatSocketAddress(endpoint);
   const overrideName = endpoint.kind === "tcp" && endpoint.secure && isAddress(endpoint.host);
   const channelOptions: ChannelOptions = {
     "grpc.enable_retries": 0,
@@ -248,10 +251,6 @@ function channelCredentials(endpoint: EtcdEndpoint, tls: ClientTls): ChannelCred
         }
       : {},
   );
-}
-
-function tcpTarget(host: string, port: number): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 function isReady(client: Client): boolean {

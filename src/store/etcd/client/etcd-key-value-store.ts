@@ -5,8 +5,8 @@
  * are sent only once, unless the first attempt certainly had no effect. This file does not know records; repositories
  * do.
  */
-import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import { KV, RangeRequestSchema, type RangeResponse } from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";
+import type { MessageInitShape } from "@bufbuild/protobuf";
+import { KV, type RangeRequestSchema, type RangeResponse } from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { checkKey, checkTransaction } from "../../kv/key-value-limits.ts";
@@ -66,9 +66,8 @@ function createRangeReader(options: EtcdKeyValueStoreOptions, defaultTimeoutMs: 
     request: MessageInitShape<typeof RangeRequestSchema>,
     { signal, timeoutMs = defaultTimeoutMs }: CallOptions,
   ): Promise<RangeResponse> {
-    const message = create(RangeRequestSchema, request);
     return withRetry(options, { kind: "read", what, timeoutMs, signal }, (attemptMs) =>
-      connection.unary(KV.method.range, message, { timeoutMs: attemptMs, signal }),
+      connection.unary(KV.method.range, request, { timeoutMs: attemptMs, signal }),
     );
   }
 

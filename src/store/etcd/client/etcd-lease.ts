@@ -3,11 +3,9 @@ import { create } from "@bufbuild/protobuf";
 import type { ClientDuplexStream } from "@grpc/grpc-js";
 import {
   Lease as LeaseService,
-  LeaseGrantRequestSchema,
   type LeaseKeepAliveRequest,
   LeaseKeepAliveRequestSchema,
   type LeaseKeepAliveResponse,
-  LeaseRevokeRequestSchema,
 } from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { CallOptions, Lease, LeaseRenewal } from "../../kv/key-value-store.ts";
@@ -51,7 +49,7 @@ export function createEtcdLeases(environment: RetryEnvironment, defaultTimeoutMs
 
   async function revoke(leaseId: string, options: CallOptions = {}): Promise<void> {
     const { signal, timeoutMs = defaultTimeoutMs } = options;
-    const request = create(LeaseRevokeRequestSchema, { ID: leaseIdFromHex(leaseId) });
+    const request = { ID: leaseIdFromHex(leaseId) };
     // Revoking a lease is idempotent, so it can be retried after any error.
     const call = { kind: "read" as const, what: `revoke lease ${leaseId}`, timeoutMs, signal };
     try {
@@ -105,7 +103,7 @@ export function createEtcdLeases(environment: RetryEnvironment, defaultTimeoutMs
   return {
     async grant(ttlMs, options = {}) {
       const { signal, timeoutMs = defaultTimeoutMs } = options;
-      const request = create(LeaseGrantRequestSchema, { TTL: BigInt(Math.max(1, Math.ceil(ttlMs / 1000))) });
+      const request = { TTL: BigInt(Math.max(1, Math.ceil(ttlMs / 1000))) };
       // Retrying is safe here: a lease whose grant was lost has no keys and expires.
       const call = { kind: "read" as const, what: "grant a lease", timeoutMs, signal };
       const response = await withRetry(environment, call, (attemptMs) =>

@@ -1,16 +1,5 @@
 /** Status of an etcd member, and maintenance of its database. */
-import { create } from "@bufbuild/protobuf";
-import {
-  AlarmRequest_AlarmAction,
-  AlarmRequestSchema,
-  AlarmType,
-  CompactionRequestSchema,
-  DefragmentRequestSchema,
-  KV,
-  Maintenance,
-  RangeRequestSchema,
-  StatusRequestSchema,
-} from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";
+import { AlarmRequest_AlarmAction, AlarmType, KV, Maintenance } from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";
 import type { MemberStatus } from "../../kv/key-value-store.ts";
 import { classifyFailure, readError } from "./call-failure.ts";
 import type { EtcdConnection, UnaryOptions } from "./connection.ts";
@@ -37,20 +26,14 @@ const DEFRAGMENT_TIMEOUT_MS = 60_000;
 const ALARM = /alarm:\s*([A-Z]+)/g;
 
 export function createEtcdMaintenance(connection: EtcdConnection): EtcdMaintenance {
-  async function call<T>(what: string, request: Promise<T>): Promise<T> {
-    try {
-      return await request;
-    } catch (error) {
-      throw readError(what, classifyFailure(error));
-    }
+  /** @param what names the call in its error */
+  function call<T>(what: string, request: Promise<T>): Promise<T> {
+    return request.catch((error: unknown) => Promise.reject(readError(what, classifyFailure(error))));
   }
 
   async function status(signal?: AbortSignal): Promise<MemberStatus> {
     const options = { timeoutMs: TIMEOUT_MS, signal, requireLeader: false };
-    const answer = await call(
-      "read the member's status",
-      connection.unary(Maintenance.method.status, create(StatusRequestSchema), options),
-    );
+    const answer = await call("read the member's status", connection.unary(Maintenance.method.status, {}, options));
     return {
       memberId: memberIdToHex(answer.header?.memberId ?? 0n),
       leaderId: answer.leader === 0n ? undefined : memberIdToHex(answer.leader),
@@ -69,11 +52,11 @@ export function createEtcdMaintenance(connection: EtcdConnection): EtcdMaintenan
   /** An alarm must be cleared for the member that raised it. */
   async function liftAlarms(memberIds: readonly string[], options: UnaryOptions): Promise<void> {
     for (const memberId of memberIds) {
-      const lift = create(AlarmRequestSchema, {
+      const lift = {
         action: AlarmRequest_AlarmAction.DEACTIVATE,
         memberID: memberIdFromHex(memberId),
         alarm: AlarmType.NOSPACE,
-      });
+      };
       const request = connection.unary(Maintenance.method.alarm, lift, options);
       await call("lift the alarm of the full store", request);
     }
@@ -82,11 +65,11 @@ export function createEtcdMaintenance(connection: EtcdConnection): EtcdMaintenan
   return {
     status,
     async checkServing(signal) {
-      const request = create(RangeRequestSchema, { key: keyBytes("health"), limit: 1n });
+      const request = { key: keyBytes("health"), limit: 1n };
       await call("read", connection.unary(KV.method.range, request, { timeoutMs: TIMEOUT_MS, signal }));
     },
     async fullMembers(signal) {
-      const request = create(AlarmRequestSchema, { action: AlarmRequest_AlarmAction.GET });
+      const request = { action: AlarmRequest_AlarmAction.GET };
       const { alarms } = await call(
         "list the alarms",
         connection.unary(Maintenance.method.alarm, request, { timeoutMs: TIMEOUT_MS, signal }),
@@ -98,19 +81,16 @@ export function createEtcdMaintenance(connection: EtcdConnection): EtcdMaintenan
       const slow = { timeoutMs: DEFRAGMENT_TIMEOUT_MS, signal };
       const read = await call(
         "read the revision",
-        connection.unary(KV.method.range, create(RangeRequestSchema, { key: keyBytes("health") }), quick),
+        connection.unary(KV.method.range, { key: keyBytes("health") }, quick),
       );
       const revision = read.header?.revision ?? 0n;
-      const compaction = create(CompactionRequestSchema, { revision, physical: true });
+      const compaction = { revision, physical: true };
       await connection.unary(KV.method.compact, compaction, slow).catch((error: unknown) => {
         // Already compacted, by the periodic compaction or an earlier attempt.
         const failure = classifyFailure(error);
         if (failure.code !== "STORE_COMPACTED") throw readError("compact the store", failure);
       });
-      await call(
-        "defragment the store",
-        connection.unary(Maintenance.method.defragment, create(DefragmentRequestSchema), slow),
-      );
+      await call("defragment the store", connection.unary(Maintenance.method.defragment, {}, slow));
       await liftAlarms(memberIds, quick);
     },
   };

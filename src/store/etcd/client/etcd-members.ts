@@ -2,18 +2,8 @@
  * Changes the members of the consensus. etcd refuses changes that would endanger its quorum. Callers then read the list
  * again and retry. `control/cluster/plan-voters.ts` decides on changes.
  */
-import { create } from "@bufbuild/protobuf";
-import {
-  Cluster,
-  Maintenance,
-  type Member,
-  MemberAddRequestSchema,
-  MemberListRequestSchema,
-  MemberPromoteRequestSchema,
-  MemberRemoveRequestSchema,
-  MemberUpdateRequestSchema,
-  MoveLeaderRequestSchema,
-} from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";
+import type { DescMessage, DescMethodUnary, MessageInitShape } from "@bufbuild/protobuf";
+import { Cluster, Maintenance, type Member } from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";
 import { classifyFailure, readError, writeError } from "./call-failure.ts";
 import type { EtcdConnection } from "./connection.ts";
 import { memberIdFromHex, memberIdToHex } from "./messages.ts";
@@ -58,23 +48,22 @@ export interface EtcdMembers {
 const TIMEOUT_MS = 5000;
 
 export function createEtcdMembers(connection: EtcdConnection): EtcdMembers {
-  async function write<T>(what: string, request: Promise<T>): Promise<T> {
-    try {
-      return await request;
-    } catch (error) {
+  /** @param what names the change in its error */
+  function write<I extends DescMessage, O extends DescMessage>(
+    what: string,
+    method: DescMethodUnary<I, O>,
+    request: MessageInitShape<I>,
+    { signal }: MemberCallOptions = {},
+  ) {
+    return connection.unary(method, request, { timeoutMs: TIMEOUT_MS, signal }).catch((error: unknown) => {
       throw writeError(what, classifyFailure(error));
-    }
+    });
   }
 
-  const callOptions = ({ signal }: MemberCallOptions = {}) => ({ timeoutMs: TIMEOUT_MS, signal });
-
   return {
-    async list(options = {}) {
-      const request = create(MemberListRequestSchema, { linearizable: options.agreed ?? false });
-      const call = connection.unary(Cluster.method.memberList, request, {
-        ...callOptions(options),
-        requireLeader: options.agreed ?? false,
-      });
+    async list({ agreed = false, signal } = {}) {
+      const options = { timeoutMs: TIMEOUT_MS, signal, requireLeader: agreed };
+      const call = connection.unary(Cluster.method.memberList, { linearizable: agreed }, options);
       try {
         return (await call).members.map(memberFromMessage);
       } catch (error) {
@@ -82,40 +71,25 @@ export function createEtcdMembers(connection: EtcdConnection): EtcdMembers {
       }
     },
     async addLearner(peerUrl, options) {
-      const request = create(MemberAddRequestSchema, { peerURLs: [peerUrl], isLearner: true });
-      const answer = await write(
-        `adding the member at ${peerUrl}`,
-        connection.unary(Cluster.method.memberAdd, request, callOptions(options)),
-      );
+      const request = { peerURLs: [peerUrl], isLearner: true };
+      const answer = await write(`adding the member at ${peerUrl}`, Cluster.method.memberAdd, request, options);
       return { memberId: memberIdToHex(answer.member?.ID ?? 0n), members: answer.members.map(memberFromMessage) };
     },
     async promote(memberId, options) {
-      const request = create(MemberPromoteRequestSchema, { ID: memberIdFromHex(memberId) });
-      await write(
-        `giving member ${memberId} a vote`,
-        connection.unary(Cluster.method.memberPromote, request, callOptions(options)),
-      );
+      const request = { ID: memberIdFromHex(memberId) };
+      await write(`giving member ${memberId} a vote`, Cluster.method.memberPromote, request, options);
     },
     async remove(memberId, options) {
-      const request = create(MemberRemoveRequestSchema, { ID: memberIdFromHex(memberId) });
-      await write(
-        `removing member ${memberId}`,
-        connection.unary(Cluster.method.memberRemove, request, callOptions(options)),
-      );
+      const request = { ID: memberIdFromHex(memberId) };
+      await write(`removing member ${memberId}`, Cluster.method.memberRemove, request, options);
     },
     async setPeerUrl(memberId, peerUrl, options) {
-      const request = create(MemberUpdateRequestSchema, { ID: memberIdFromHex(memberId), peerURLs: [peerUrl] });
-      await write(
-        `changing where member ${memberId} is reached`,
-        connection.unary(Cluster.method.memberUpdate, request, callOptions(options)),
-      );
+      const request = { ID: memberIdFromHex(memberId), peerURLs: [peerUrl] };
+      await write(`changing where member ${memberId} is reached`, Cluster.method.memberUpdate, request, options);
     },
     async moveLeader(toMemberId, options) {
-      const request = create(MoveLeaderRequestSchema, { targetID: memberIdFromHex(toMemberId) });
-      await write(
-        `handing leadership to member ${toMemberId}`,
-        connection.unary(Maintenance.method.moveLeader, request, callOptions(options)),
-      );
+      const request = { targetID: memberIdFromHex(toMemberId) };
+      await write(`handing leadership to member ${toMemberId}`, Maintenance.method.moveLeader, request, options);
     },
   };
 }

@@ -9,10 +9,8 @@
  * splits a revision.
  */
 import { create } from "@bufbuild/protobuf";
-import type { ClientDuplexStream } from "@grpc/grpc-js";
 import {
   KV,
-  RangeRequestSchema,
   Watch,
   type WatchRequest,
   WatchRequestSchema,
@@ -80,7 +78,7 @@ async function* watchOnce(options: EtcdWatchOptions, from: bigint): AsyncGenerat
     if (signal.aborted) return;
     stream.write(createRequest(prefix, from));
     let fragments: WatchEvent[] = [];
-    for await (const response of responsesOf(stream)) {
+    for await (const response of stream as AsyncIterable<WatchResponse>) {
       checkNotCanceled(prefix, response);
       if (response.created) {
         await checkHistory(options, from);
@@ -100,11 +98,6 @@ async function* watchOnce(options: EtcdWatchOptions, from: bigint): AsyncGenerat
     signal.removeEventListener("abort", cancel);
     stream.cancel();
   }
-}
-
-function responsesOf(stream: ClientDuplexStream<WatchRequest, WatchResponse>): AsyncIterable<WatchResponse> {
-  // A Readable in object mode, whose type does not contain the object's type.
-  return stream as AsyncIterable<WatchResponse>;
 }
 
 function createRequest(prefix: string, from: bigint): WatchRequest {
@@ -134,7 +127,7 @@ function checkNotCanceled(prefix: string, response: WatchResponse): void {
  */
 async function checkHistory({ connection, prefix, signal }: EtcdWatchOptions, from: bigint): Promise<void> {
   if (from <= 1n) return;
-  const request = create(RangeRequestSchema, { key: keyBytes(prefix), revision: from - 1n, countOnly: true });
+  const request = { key: keyBytes(prefix), revision: from - 1n, countOnly: true };
   await connection.unary(KV.method.range, request, { timeoutMs: CONNECT_TIMEOUT_MS, signal });
 }
 

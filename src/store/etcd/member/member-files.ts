@@ -11,7 +11,7 @@
 import { lstat, mkdir, readdir, readFile, rename } from "node:fs/promises";
 import { join } from "node:path";
 import type { PeerMember } from "#model/cluster/consensus.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
@@ -100,10 +100,7 @@ export async function ensureMemberFile(paths: MemberPaths, newName: () => string
 
 export async function writeMemberFile(paths: MemberPaths, member: MemberFile): Promise<void> {
   const { etcdVersion, ...rest } = member;
-  const record = {
-    ...rest,
-    ...(etcdVersion === undefined ? {} : { etcdVersion: formatEtcdVersion(etcdVersion) }),
-  };
+  const record = { ...rest, etcdVersion: etcdVersion && formatEtcdVersion(etcdVersion) };
   await replaceDurableFile(paths.member, `${JSON.stringify(record)}\n`);
 }
 
@@ -193,12 +190,8 @@ async function readOptional(path: string): Promise<string | undefined> {
 }
 
 function parseObject(text: string): Readonly<Record<string, unknown>> {
-  try {
-    const value: unknown = JSON.parse(text);
-    return isObject(value) ? value : {};
-  } catch {
-    return {};
-  }
+  const value = unlessThrown((): unknown => JSON.parse(text));
+  return isObject(value) ? value : {};
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {

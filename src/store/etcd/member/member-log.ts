@@ -1,6 +1,7 @@
 /** Log of a member: a file that is rotated once at its limit, and its last lines in memory for error messages. */
 import { closeSync, existsSync, fstatSync, openSync, renameSync, writeSync } from "node:fs";
 import type { Readable } from "node:stream";
+import { unlessThrown } from "#base/errors.ts";
 
 export interface MemberLog {
   /** Reads the stream to its end. */
@@ -75,11 +76,7 @@ export function openMemberLog({ path, maximumBytes = DEFAULT_MAXIMUM_BYTES }: Me
 }
 
 function openLog(path: string): number | undefined {
-  try {
-    return openSync(path, "a", 0o600);
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => openSync(path, "a", 0o600));
 }
 
 function sizeOf(descriptor: number | undefined): number {

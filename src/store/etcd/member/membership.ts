@@ -11,7 +11,7 @@
 import { randomBytes } from "node:crypto";
 import { copyFile, mkdir, readdir, rm } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { systemCodeOf } from "#base/system-error.ts";
+import { unlessMissing } from "#base/system-error.ts";
 import type { MemberInvitation, PeerMember } from "#model/cluster/consensus.ts";
 import {
   ensureMemberDirectory,
@@ -128,9 +128,7 @@ export async function retireMember(dataDir: string, nowMs: number): Promise<void
 /** The member has a disk of its own. Its data may not fit on the other one, so only its identity is kept. */
 async function emptyMemberDirectory(paths: MemberPaths, target: string): Promise<void> {
   await mkdir(target, { recursive: true, mode: 0o700 });
-  await copyFile(paths.member, join(target, basename(paths.member))).catch((error: unknown) => {
-    if (systemCodeOf(error) !== "ENOENT") throw error;
-  });
+  await unlessMissing(copyFile(paths.member, join(target, basename(paths.member))));
   // The mark of the removal goes last, so that the next start repeats this after a crash.
   for (const path of [paths.data, paths.process, paths.member, paths.removed]) {
     await rm(path, { recursive: true, force: true });

@@ -1,6 +1,6 @@
 /** Requests of the supervisor to its own member, each on a new connection. */
 import type { Logger } from "#telemetry/port.ts";
-import { createEtcdConnection, type EtcdConnection } from "../client/connection.ts";
+import { createEtcdConnection } from "../client/connection.ts";
 import type { EtcdEndpoint } from "../client/endpoint.ts";
 import { createEtcdMaintenance } from "../client/etcd-maintenance.ts";
 import { createEtcdMembers } from "../client/etcd-members.ts";
@@ -15,7 +15,8 @@ export async function publishPeerUrl(
   logger: Logger,
   signal: AbortSignal,
 ): Promise<void> {
-  await withMember(endpoint, async (connection) => {
+  const connection = createEtcdConnection({ endpoints: [endpoint] });
+  try {
     const members = createEtcdMembers(connection);
     const [known, { memberId }] = await Promise.all([
       members.list({ signal }),
@@ -25,13 +26,6 @@ export async function publishPeerUrl(
     if (own?.peerUrls.length === 1 && own.peerUrls[0] === peerUrl) return;
     await members.setPeerUrl(memberId, peerUrl, { signal });
     logger.info(`other members can reach this one at ${peerUrl}`);
-  });
-}
-
-async function withMember<T>(endpoint: EtcdEndpoint, work: (connection: EtcdConnection) => Promise<T>): Promise<T> {
-  const connection = createEtcdConnection({ endpoints: [endpoint] });
-  try {
-    return await work(connection);
   } finally {
     connection.close();
   }

@@ -160,13 +160,7 @@ export async function prepareMember(
   }
 
   async function explainExit(exit: ExitStatus, isStarting = false): Promise<BlixardError> {
-    const end = diagnoseMemberEnd(exit, log.lastLines(), paths.data, isStarting);
-    if (end.kind === "failed") return end.error;
-    // Every later start would fail in the same way.
-    await markRemoved(paths).catch((error: unknown) =>
-      logger.warn("could not record on disk that the member was removed", {}, error),
-    );
-    return removedError();
+    return explainEnd(paths, logger, diagnoseMemberEnd(exit, log.lastLines(), paths.data, isStarting));
   }
 
   async function publish(publishSignal: AbortSignal): Promise<string> {
@@ -338,6 +332,19 @@ async function waitUntilServing(
 /** Sends SIGTERM and, after 5 s, SIGKILL. */
 export async function endMember({ child }: RunningMember): Promise<void> {
   await endProcess(child.identity, { graceMs: STOP_GRACE_MS, exited: child.exited });
+}
+
+async function explainEnd(
+  paths: MemberPaths,
+  logger: Logger,
+  end: ReturnType<typeof diagnoseMemberEnd>,
+): Promise<BlixardError> {
+  if (end.kind === "failed") return end.error;
+  // Every later start would fail in the same way.
+  await markRemoved(paths).catch((error: unknown) =>
+    logger.warn("could not record on disk that the member was removed", {}, error),
+  );
+  return removedError();
 }
 
 async function readUsableFile(paths: MemberPaths, version: EtcdVersion, dataDir: string): Promise<MemberFile> {

@@ -1,6 +1,6 @@
 /** Disk operations of a spool. This is a port, so that tests can make each of them fail. */
 import { mkdir, readdir, readFile, rm, rmdir, writeFile } from "node:fs/promises";
-import { systemCodeOf } from "#base/system-error.ts";
+import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
 
 export interface SpoolDisk {
   /** Also creates parent directories. Only the node's user has access. */
@@ -23,14 +23,7 @@ export const systemDisk: SpoolDisk = {
   async makeDirectory(path) {
     await mkdir(path, { recursive: true, mode: DIRECTORY_MODE });
   },
-  async list(path) {
-    try {
-      return await readdir(path);
-    } catch (error) {
-      if (systemCodeOf(error) === "ENOENT") return [];
-      throw error;
-    }
-  },
+  list: async (path) => (await unlessMissing(readdir(path))) ?? [],
   write: (path, bytes) => writeFile(path, bytes, { mode: FILE_MODE }),
   read: (path) => readFile(path),
   remove: (path) => rm(path, { force: true }),
