@@ -48,12 +48,12 @@ export interface Archive {
 
 export interface ArchiveCall {
   readonly signal: AbortSignal;
-  /** For `write` and `restore`, about once per second. */
+  /** `write` and `restore` call it about once per second. */
   readonly onProgress?: ((progress: ArchiveProgress) => void) | undefined;
 }
 
 export interface ArchiveProgress {
-  /** Of all parts, including what needs no work. */
+  /** The size of all parts, including what needs no work. */
   readonly totalBytes: number;
   readonly doneBytes: number;
   /** Sent to the target, or received from it. */

@@ -20,9 +20,9 @@ export interface DirectArchiveOptions {
   readonly tasks: Tasks;
   /** Default: what this process sees. */
   readonly host?: JobHost;
-  /** For tests. */
+  /** Tests replace the store. */
   readonly openStore?: (location: TargetLocation) => Promise<ObjectStore>;
-  /** For tests: how many chunks a prune has in memory. */
+  /** Tests lower the number of chunks that a prune has in memory. */
   readonly chunksInRound?: number;
 }
 

@@ -12,7 +12,7 @@ import { nestedTarget, TARGET_FILE } from "./stores/object-store.ts";
 export interface FolderRoots {
   /** Absolute. */
   readonly roots: readonly string[];
-  /** Without links. */
+  /** The path contains no links. */
   readonly dataDirectory: string;
 }
 

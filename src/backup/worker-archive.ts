@@ -34,7 +34,7 @@ export interface ArchiveOptions extends WorkerPlace {
 }
 
 const SILENT_HEARTBEATS = 24;
-/** To remove its lock. */
+/** A cancelled worker gets this long to remove its lock. */
 const CANCEL_GRACE_MS = 5_000;
 const MAXIMUM_LINE_BYTES = 128 * 2 ** 20;
 /** Their callers limit the long calls: write, restore and prune. One project gets half of the short ones. */
@@ -83,7 +83,7 @@ export function createArchive({ clock, tasks, entry = workerEntry(), ...place }:
         worker.kill("SIGTERM");
         await atMost(clock, CANCEL_GRACE_MS, worker.ended);
       }
-      // Not awaited: a file system that hangs may keep it for ever.
+      // Its exit is not awaited, because a file system that hangs may keep it for ever.
       worker.kill("SIGKILL");
     }
   }

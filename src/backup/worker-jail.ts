@@ -41,7 +41,7 @@ export const FIRST_DESCRIPTOR = 3;
 /** Guests and the daemon have priority. */
 const NICENESS = 10;
 const PASSED_ON = /^(?:NODE_EXTRA_CA_CERTS|SSL_CERT_(?:FILE|DIR)|(?:HTTPS?|NO)_PROXY)$/i;
-/** Not all of /etc/ssl, which also has private keys. */
+/** The worker does not get all of /etc/ssl, which also has private keys. */
 const AUTHORITIES = ["/etc/ssl/certs", "/etc/ssl/cert.pem", "/usr/share/ca-certificates", "/etc/pki/ca-trust"];
 
 /** Undefined: the node is not root. */

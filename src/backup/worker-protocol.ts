@@ -1,5 +1,5 @@
 /**
- * Between the daemon and the worker of one call: lines of JSON in both directions. The first line on stdin is the
+ * The daemon and the worker of one call exchange lines of JSON. The first line on stdin is the
  * request, so that no secret is in an argument. The others answer the worker's questions, in order. After an upgrade, an
  * older daemon may start a newer worker, so raise the version with each change that this would break.
  *

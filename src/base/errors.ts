@@ -87,7 +87,9 @@ export const errorCodes = {
   // Backups
   BACKUP_NOT_FOUND: user("NOT_FOUND"),
   BACKUP_DAMAGED: operator("DATA_LOSS"),
-  /** Not `BACKUP_DAMAGED`, which makes a backup expire: a user can replace the image or a volume of a restore. */
+  /**
+   * This is not `BACKUP_DAMAGED`, which makes a backup expire: a user can replace the image or a volume of a restore.
+   */
   BACKUP_DOES_NOT_FIT: user("FAILED_PRECONDITION"),
   BACKUP_TOO_NEW: operator("FAILED_PRECONDITION"),
   BACKUP_INTERRUPTED: system("ABORTED"),

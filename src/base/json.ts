@@ -24,7 +24,7 @@ export function parseJson<Schema extends z.ZodMiniType>(
   return parseValue(schema, value, refuse);
 }
 
-/** For JSON that is decoded already. @throws the result of `refuse` */
+/** Checks JSON that is decoded already. @throws the result of `refuse` */
 export function parseValue<Schema extends z.ZodMiniType>(
   schema: Schema,
   value: unknown,
@@ -38,7 +38,9 @@ export function parseValue<Schema extends z.ZodMiniType>(
   throw refuse(`${field === "" ? "it" : `"${field}"`} is not ${expected ?? "valid"}`);
 }
 
-/** For streams and logs, in which other lines are normal. Undefined if the text does not match the schema. */
+/**
+ * Reads a line of a stream or a log, in which other lines are normal. Undefined if the text does not match the schema.
+ */
 export function matchJson<Schema extends z.ZodMiniType>(schema: Schema, text: string): z.output<Schema> | undefined {
   return schema.safeParse(decode(text)).data;
 }

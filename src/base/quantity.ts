@@ -71,7 +71,7 @@ export function formatSize(bytes: number): string {
   return `${amount}${BINARY_UNITS[unit] ?? "B"}`;
 }
 
-/** For humans, with at most three digits: `1.4 GiB`. */
+/** Formats a size for humans, with at most three digits: `1.4 GiB`. */
 export function approximateSize(bytes: number): string {
   let amount = bytes;
   let unit = 0;

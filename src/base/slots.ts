@@ -13,7 +13,7 @@ type Waiter = (slot: Disposable) => void;
 
 export function createSlots(maximum: number): Slots {
   const shares = createShares(maximum);
-  /** By holder. The one that has waited longest for its turn comes first. */
+  /** Each holder has a queue. The one that has waited longest for its turn comes first. */
   const queues = new Map<string | undefined, Set<Waiter>>();
   const take = (holder: string | undefined) => (holder === undefined ? shares.take() : shares.take(holder));
 

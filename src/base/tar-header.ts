@@ -3,7 +3,7 @@
 export const TAR_BLOCK_BYTES = 512;
 
 export interface TarHeader {
-  /** At most 100 bytes. */
+  /** The name has at most 100 bytes. */
   readonly name: string;
   readonly sizeBytes: number;
   /** Type flag. Default `0`, a file. */

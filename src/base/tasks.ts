@@ -31,7 +31,7 @@ export interface RetriedTask extends Task {
   readonly clock: Clock;
   /** Delay after a failure. A number is a fixed delay in ms. Default: from 1 s to 30 s. */
   readonly backoff?: Backoff | number;
-  /** As for `backoffMs`. */
+  /** Adds jitter to the delays, as in `backoffMs`. */
   readonly random?: () => number;
   /** Ends each delay early. */
   readonly wake?: WakeSignal;
@@ -70,7 +70,7 @@ export interface Tasks {
 }
 
 export interface TaskFailure extends Pick<Task, "name" | "vmId" | "subject"> {
-  /** In a row. */
+  /** The number of failures in a row. */
   readonly failures: number;
   readonly code: ErrorCode;
   /** The last error with its causes. */

@@ -2,7 +2,7 @@
 export interface TokenBucket {
   /** Takes one token if there is one. */
   take(): boolean;
-  /** For work whose cost is known only afterwards. The bucket may go into debt. */
+  /** Takes tokens for work whose cost is known only afterwards. The bucket may go into debt. */
   charge(tokens: number): void;
   /** Time until the debt is paid. 0: there is none. */
   waitMs(): number;

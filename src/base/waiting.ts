@@ -60,7 +60,7 @@ export function backoffMs(earlierFailures: number, backoff: Backoff, random: () 
  */
 export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return work;
-  // Not `Promise.race`: thousands of calls wait here, and it would need several objects for each.
+  // This avoids `Promise.race`: thousands of calls wait here, and it would need several objects for each.
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(signal.reason as Error);
     if (signal.aborted) abort();

@@ -32,7 +32,7 @@ export type Origin = Place | { readonly kind: "default" } | { readonly kind: "fo
 export interface ConfigSources {
   readonly file?: { readonly path: string; readonly text: string };
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** By key path: the flag as written, and its value. */
+  /** Maps the path of a key to its flag as written, and to its value. */
   readonly flags?: Readonly<Record<string, { readonly flag: string; readonly text: string }>>;
   readonly host: ConfigHost;
   /** The file in OTEL_CONFIG_FILE. If present, OTEL_* variables are ignored. */
@@ -55,7 +55,7 @@ export interface LoadedConfig {
 
 export interface ConfigEntry {
   readonly path: string;
-  /** As TOML, with secrets redacted. Undefined: not set. */
+  /** The value as TOML, with secrets redacted. Undefined: not set. */
   readonly shown: string | undefined;
   readonly origin: Origin;
 }

@@ -109,7 +109,7 @@ export const ENDPOINTS_FILE = "endpoints.json";
 export interface Endpoints {
   readonly nodeId: string;
   readonly pid: number;
-  /** From `/proc/<pid>/stat`. Distinguishes a live node from a reused PID. */
+  /** The start time from `/proc/<pid>/stat`. Distinguishes a live node from a reused PID. */
   readonly startTime: string;
   readonly api: {
     /** Path of the unix socket. */

@@ -12,9 +12,9 @@ import { Secret } from "#base/secret.ts";
 import { percentDecoded } from "#base/url-parts.ts";
 
 export interface Proxy {
-  /** For humans: the variable and the proxy's address, without credentials. */
+  /** Messages show this: the variable and the proxy's address, without credentials. */
   readonly display: string;
-  /** With credentials. */
+  /** The URL includes the credentials. */
   readonly url: Secret;
   readonly secure: boolean;
   /** IPv6 addresses have no brackets. */

@@ -12,15 +12,15 @@ import { getStaticTOMLValue, ParseError, parseTOML, type AST } from "toml-eslint
 import { shorten, type Problem } from "./problem.ts";
 
 export interface Position {
-  /** From 1. */
+  /** Lines count from 1. */
   readonly line: number;
-  /** From 1. */
+  /** Columns count from 1. */
   readonly column: number;
 }
 
 interface Located {
   readonly at: Position;
-  /** As written. */
+  /** The source text as written. */
   readonly text: string;
 }
 

@@ -112,7 +112,10 @@ function groupsIn(guests: string, support: GroupSupport, hostMemoryBytes: number
     await writeFile(join(group, "cpu.max"), `${quotaUs} ${CPU_PERIOD_US}`);
   }
 
-  /** Only for a new guest. A running one has the reserve of its start, and a lower limit would kill guests at once. */
+  /**
+   * Only a new guest gets a limit. A running one has the reserve of its start, and a lower limit would kill guests at
+   * once.
+   */
   async function limitMemory(group: string, limits: GroupLimits): Promise<void> {
     if (!support.controllers.includes("memory")) return;
     const allBytes = hostMemoryBytes - limits.reservedMemoryBytes;

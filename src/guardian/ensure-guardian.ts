@@ -13,9 +13,9 @@ import { fromReplyError, type GuestReport, parseObject } from "./protocol.ts";
 import { readGuardianState } from "./state-file.ts";
 
 export interface EnsureGuardianOptions {
-  /** In the data directory: files that the guardian needs after a reboot. */
+  /** This part of the data directory has the files that the guardian needs after a reboot. */
   readonly stateDir: string;
-  /** In the run directory. At most 107 bytes. */
+  /** The socket is in the run directory. At most 107 bytes. */
   readonly socketPath: string;
   /** Undefined: a service manager runs the guardian, so it is never started here. */
   readonly program: GuardianProgram | undefined;
@@ -113,13 +113,13 @@ async function startGuardianProcess(options: EnsureGuardianOptions, program: Gua
       umask: 0o077,
     });
     child.unref();
-    return await readFirstWord(child);
+    return await readStartReport(child);
   } finally {
     closeSync(stderr);
   }
 }
 
-async function readFirstWord(child: ChildHandle): Promise<boolean> {
+async function readStartReport(child: ChildHandle): Promise<boolean> {
   const { promise: line, resolve } = Promise.withResolvers<string | undefined>();
   const splitter = createLineSplitter({ maximumBytes: 64 * 1024, onLine: resolve });
   child.stdout?.on("data", (chunk: Buffer) => splitter.push(chunk));

@@ -52,7 +52,7 @@ export interface GuardianClient {
 export interface OpenSerialOptions {
   readonly vmId: string;
   readonly logDir: string;
-  /** For a console: input is accepted, and the stream ends with the instance. */
+  /** A console sets this. Input is then accepted, and the stream ends with the instance. */
   readonly instanceId?: string;
 }
 

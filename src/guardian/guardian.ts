@@ -37,7 +37,7 @@ import { removeGuardianState, writeGuardianState } from "./state-file.ts";
 export interface GuardianOptions {
   /** Directory for records, lock, state file and log. Must survive reboots. */
   readonly stateDir: string;
-  /** At most 107 bytes. */
+  /** The path has at most 107 bytes. */
   readonly socketPath: string;
   readonly identity: ProcessIdentity;
   /** Boot ID of the host. Tests use others. */

@@ -26,14 +26,14 @@ export interface Guest {
   channel(name: string): GuestChannel | undefined;
   stderrTail(): string;
   /** Ends the guest. The first reason is reported. */
-  end(reason: ExitReason, patience: Patience): void;
+  end(reason: ExitReason, timeouts: StopTimeouts): void;
 }
 
 /** How long a guest may take to end. */
-export interface Patience {
-  /** After it was asked to shut down. Default 0: it is not asked. */
+export interface StopTimeouts {
+  /** The time that it gets after it was asked to shut down. Default 0: it is not asked. */
   readonly powerOffMs?: number;
-  /** Between SIGTERM and SIGKILL. */
+  /** The time between SIGTERM and SIGKILL. */
   readonly graceMs: number;
 }
 
@@ -52,7 +52,7 @@ export interface StartGuestOptions {
 }
 
 // If the log is on a disk that hangs, the exit must still be reported.
-const LAST_WORDS_WAIT_MS = 3_000;
+const LAST_OUTPUT_WAIT_MS = 3_000;
 const STDERR_REPORT_MS = 1_000;
 /** If the host has no memory left, the kernel kills a guest, and not the node. The range is -1,000 to 1,000. */
 const OOM_SCORE_ADJUSTMENT = "500";
@@ -119,7 +119,7 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
   const serial = hub.attachGuest(command.instanceId, output, child.stdin);
   let reason: ExitReason = "";
 
-  function end(why: ExitReason, { powerOffMs = 0, graceMs }: Patience): void {
+  function end(why: ExitReason, { powerOffMs = 0, graceMs }: StopTimeouts): void {
     if (!isAlive(child.identity)) return;
     if (reason === "") reason = why;
     options.tasks.run({ name: "hypervisor", vmId: command.vmId, warning: "could not end a guest" }, async () => {
@@ -142,7 +142,7 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
     for (const channel of channels.values()) channel.finish();
     await child.exited;
     hub.detachGuest(command.instanceId);
-    await Promise.race([serial.drained, delay(LAST_WORDS_WAIT_MS, undefined, { ref: false })]);
+    await Promise.race([serial.drained, delay(LAST_OUTPUT_WAIT_MS, undefined, { ref: false })]);
     return {
       code: status.code,
       signal: status.signal,

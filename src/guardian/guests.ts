@@ -9,7 +9,7 @@ import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { CONSOLE_BLOCK_BYTES } from "./console-output.ts";
 import type { ControlGroups } from "./control-groups.ts";
-import { type Guest, type Patience, startGuest } from "./guest.ts";
+import { type Guest, type StopTimeouts, startGuest } from "./guest.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import { createGuestRecords, type GuestRecord } from "./guest-records.ts";
 import type { ExitReason, GroupLimits, GroupSupport, GuestCommand, GuestExit, GuestReport } from "./protocol.ts";
@@ -29,7 +29,7 @@ export interface Guests {
   /** Kills all guests that may start on other nodes. Returns their number. */
   endFenced(): number;
   /** Ends all guests and waits for their exit. Starts no others from then on. */
-  endAll(reason: ExitReason, patience: Patience): Promise<void>;
+  endAll(reason: ExitReason, timeouts: StopTimeouts): Promise<void>;
   acknowledge(instanceId: string): Promise<void>;
   channel(instanceId: string, name: string): GuestChannel | undefined;
   close(): void;
@@ -60,7 +60,7 @@ interface Entry {
   starting: Promise<void>;
   finished: Promise<void>;
   /** A request to end the guest arrived while it was starting. */
-  endWhenStarted: { readonly reason: ExitReason; readonly patience: Patience } | undefined;
+  endWhenStarted: { readonly reason: ExitReason; readonly timeouts: StopTimeouts } | undefined;
 }
 
 const RECORD_RETRY_MS = 5_000;
@@ -100,7 +100,7 @@ export function createGuests(options: GuestsOptions): Guests {
       () => watch(entry, guest),
     ).ended;
     const early = entry.endWhenStarted;
-    if (early !== undefined) entry.guest.end(early.reason, early.patience);
+    if (early !== undefined) entry.guest.end(early.reason, early.timeouts);
   }
 
   async function watch(entry: Entry, guest: Guest): Promise<void> {
@@ -146,10 +146,10 @@ export function createGuests(options: GuestsOptions): Guests {
       for (const entry of fenced) endEntry(entry, "fenced", { graceMs: 0 });
       return fenced.length;
     },
-    async endAll(reason, patience) {
+    async endAll(reason, timeouts) {
       isEnding = true;
       const all = running();
-      for (const entry of all) endEntry(entry, reason, patience);
+      for (const entry of all) endEntry(entry, reason, timeouts);
       await Promise.all(all.map((entry) => entry.starting.then(() => entry.finished, toBlixardError)));
     },
     async acknowledge(instanceId) {
@@ -186,9 +186,9 @@ async function recordExit(
   });
 }
 
-function endEntry(entry: Entry, reason: ExitReason, patience: Patience): void {
-  if (entry.guest === undefined) entry.endWhenStarted ??= { reason, patience };
-  else entry.guest.end(reason, patience);
+function endEntry(entry: Entry, reason: ExitReason, timeouts: StopTimeouts): void {
+  if (entry.guest === undefined) entry.endWhenStarted ??= { reason, timeouts };
+  else entry.guest.end(reason, timeouts);
 }
 
 function startRecordOf({ vmId, instanceId, metadata }: GuestCommand, options: GuestsOptions): GuestRecord {

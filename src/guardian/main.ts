@@ -22,7 +22,7 @@ const SERVICE_POWER_OFF_MS = 120_000;
 const isService = process.argv.includes("--service");
 
 let guardian: Guardian | undefined;
-let lastWord: Promise<void> | undefined;
+let stopNotification: Promise<void> | undefined;
 
 /** Its guests would end with it, so once it is ready, it continues after any error. */
 function survive(what: string, error: unknown): void {
@@ -33,7 +33,7 @@ function survive(what: string, error: unknown): void {
 function stop(signal: NodeJS.Signals): void {
   // It has no guests before it is ready.
   if (guardian === undefined) process.exit(SIGTERM_EXIT_CODE);
-  lastWord ??= notify(guardian, "stopping");
+  stopNotification ??= notify(guardian, "stopping");
   guardian.stop(signal);
 }
 
@@ -50,7 +50,7 @@ try {
   await notify(started, "ready");
   await started.ended;
   // The program that notifies the service manager must end with us.
-  await lastWord;
+  await stopNotification;
   process.exit(0);
 } catch (error) {
   const failure = toStorageError(error, "the guardian's directory");
@@ -81,7 +81,7 @@ function startFromArguments(): Promise<Guardian> {
       service: { type: "boolean" },
       "idle-timeout-ms": { type: "string", default: "60000" },
       "power-off-ms": { type: "string", default: isService ? String(SERVICE_POWER_OFF_MS) : "0" },
-      // For tests: another boot ID and another clock.
+      // Tests use another boot ID and another clock.
       "boot-id": { type: "string", default: readBootId() },
       "uptime-file": { type: "string", default: "/proc/uptime" },
     },

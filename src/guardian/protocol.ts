@@ -77,9 +77,9 @@ export interface PowerOff {
 /** Limits of a guest's process. */
 export interface GroupLimits {
   readonly memoryBytes: number;
-  /** From 1 to 10,000. Busy guests share the processors in proportion to it. */
+  /** The weight ranges from 1 to 10,000. Busy guests share the processors in proportion to it. */
   readonly cpuWeight: number;
-  /** In CPUs. */
+  /** The limit is in CPUs. */
   readonly cpuLimit: number | undefined;
   /** Memory of the host that all guests together must leave to others. */
   readonly reservedMemoryBytes: number;
@@ -105,7 +105,7 @@ export interface GuestExit {
   readonly reason: ExitReason;
   /** The kernel killed it for memory. Only known for guests with a control group. */
   readonly memoryKill?: MemoryKill | undefined;
-  /** At most 4 KiB. */
+  /** The tail has at most 4 KiB. */
   readonly stderrTail: string;
   /** Last output on each channel, at most 4 KiB, and on the console (`serial`), at most 8 KiB. */
   readonly channelTails: Readonly<Record<string, string>>;

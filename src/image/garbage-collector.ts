@@ -23,7 +23,10 @@ export interface GarbageCollector {
 export type Sweep = (isHeld: (name: string) => boolean) => Promise<void>;
 
 interface RunningSweep {
-  /** Also those that have ended since it began, because it may have read the manifests before theirs was stored. */
+  /**
+   * It includes holds that have ended since the sweep began, which may have read the manifests before theirs was
+   * stored.
+   */
   readonly holds: Set<ReadonlySet<string>>;
   readonly removed: Set<string>;
   readonly ended: Promise<void>;

@@ -31,7 +31,7 @@ export interface ImageFileInput {
 export interface ImageHeader {
   readonly project: string;
   readonly name: string;
-  /** In the order of the transferred bytes. Each role occurs at most once. */
+  /** The files are in the order of the transferred bytes. Each role occurs at most once. */
   readonly files: readonly AnnouncedFile[];
   readonly commandLine: string;
   readonly guestAgent: boolean;
@@ -44,7 +44,7 @@ export interface AnnouncedFile {
   readonly sizeBytes: number;
   /** Expected checksums of the transferred bytes, in lower-case hex. */
   readonly sums: readonly ExpectedSum[];
-  /** Only for a disk. Undefined: determined from its content. */
+  /** Only a disk has firmware. Undefined: determined from its content. */
   readonly firmware: DiskFirmware | undefined;
   /** Name of the image to take from a container archive. */
   readonly containerImage?: string;

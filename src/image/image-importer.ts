@@ -24,7 +24,7 @@ export interface TemplateInput {
   /** Image of the VM that was saved. The template needs nothing of it later. */
   readonly base: ImageManifest;
   readonly guest: SavedGuest;
-  /** In the order of their bytes. */
+  /** The files are in the order of their bytes. */
   readonly files: readonly Pick<ImageFile, "role" | "sizeBytes">[];
 }
 

@@ -26,7 +26,7 @@ import { findLastCluster, type ReadFileAt } from "./formats/qcow2-extent.ts";
 export interface Reception {
   /** Gets every chunk. */
   readonly hold: Hold;
-  /** As in `ImageHeaderInput`. */
+  /** See `ImageHeaderInput`. */
   readonly roomBytes?: number | undefined;
   readonly signal: AbortSignal;
 }

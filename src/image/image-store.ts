@@ -80,9 +80,9 @@ export interface ImageStoreOptions extends StoredImages {
   readonly isRoot: boolean;
   readonly telemetry: Telemetry;
   readonly clock: Clock;
-  /** Of all projects together. Default 8. */
+  /** The limit on concurrent imports of all projects together. Default 8. */
   readonly maximumImports?: number;
-  /** For tests: opens files for writing. */
+  /** Tests replace how files are opened for writing. */
   readonly open?: OpenFile;
 }
 
@@ -117,7 +117,7 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
     }
   }
 
-  /** Also before images are written, because somebody may have deleted them since the start. */
+  /** This also runs before images are written, because somebody may have deleted the folders since the start. */
   function makeDirectories(): Promise<void> {
     return inDirectory(async () => {
       await mkdir(temporaryDirectory, { recursive: true, mode: 0o700 });

@@ -146,7 +146,7 @@ export function backupsOfPolicy(view: KindView, { metadata, spec }: ObjectOf<Bac
   return { own, earlier };
 }
 
-/** Never a VM that is being restored, or that tests a backup. */
+/** A policy never selects a VM that is being restored, or that tests a backup. */
 export function selectedVms(view: KindView, { metadata, spec }: ObjectOf<BackupPolicy>): IteratorObject<Vm> {
   const selector = readSelector(spec.select);
   return view

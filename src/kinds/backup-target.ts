@@ -162,7 +162,7 @@ export function accessOf(spec: BackupTargetSpec, project: string): TargetAccess 
   };
 }
 
-/** In base64. */
+/** Returns the key in base64. */
 function keyOf({ key }: BackupTargetSpec): string {
   return key.startsWith(BINARY) ? key.slice(BINARY.length) : btoa(key);
 }

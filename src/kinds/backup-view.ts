@@ -18,17 +18,17 @@ export interface VmInProject {
 /** Read the results before the next `await`. They have no particular order. */
 export interface BackupView {
   readonly jobs: ReadonlyMap<string, BackupJob>;
-  /** Those that wait or run. */
+  /** The jobs that wait or run. */
   readonly activeJobs: ReadonlyMap<string, BackupJob>;
   jobsOfVm(vm: VmInProject): readonly BackupJob[];
-  /** By the ID of the target, then by that of the backup. */
+  /** The backups by the ID of the target, then by that of the backup. */
   readonly inTargets: ReadonlyMap<string, ReadonlyMap<string, Backup>>;
   ofVm(vm: VmInProject): readonly Backup[];
-  /** By the ID of the target: the result of its last listing. */
+  /** The result of each target's last listing, by the ID of the target. */
   readonly listings: ReadonlyMap<string, BackupTargetStatus>;
 }
 
-/** In `StoreChange.objectIds`, and in the `kinds` of a reconciler. */
+/** This name stands for jobs in `StoreChange.objectIds`, and in the `kinds` of a reconciler. */
 export const BACKUP_JOBS = "backup-jobs";
 
 const backupJobKinds = ["backup", "restore", "verify", "test", "delete", "prune"] as const;

@@ -52,7 +52,7 @@ export type Field =
   | TermsField
   | WordsField;
 
-/** In place of the project of a deleted object that can still be restored. No request can name it. */
+/** This replaces the project of a deleted object that can still be restored. No request can name it. */
 export const TRASH = ".trash";
 
 export interface ObjectName {
@@ -74,7 +74,7 @@ export interface Claim {
   /** Among what the value is unique, for example `published-port` or `address of <ID of a network>`. */
   readonly scope: string;
   readonly value: string;
-  /** For errors: "port 8080". */
+  /** Errors name the claim like this: "port 8080". */
   readonly description: string;
 }
 
@@ -83,7 +83,7 @@ export interface KindView {
   object<T extends KindMessage>(kind: Kind<T>, project: string, name: string): ObjectOf<T> | undefined;
   objectById<T extends KindMessage>(kind: Kind<T>, id: string): ObjectOf<T> | undefined;
   /**
-   * In the order of their paths (`pathOf`). Read it before the next `await`.
+   * Returns the objects in the order of their paths (`pathOf`). Read it before the next `await`.
    * @param range `after`: a path. Default: all objects of all projects
    */
   objects<T extends KindMessage>(
@@ -102,7 +102,7 @@ export interface KindView {
   readonly publishingVmIds: ReadonlySet<string>;
   node(nodeId: string): Node | undefined;
   nodes(): readonly Node[];
-  /** In the order of their names, from the first name after `after`. */
+  /** Returns the VMs in the order of their names, from the first name after `after`. */
   vmsByName(project: string, after?: string): IteratorObject<Vm>;
   readonly backups: BackupView;
 }
@@ -115,7 +115,7 @@ interface KindRules<T extends KindMessage> {
   readonly summary: string;
   /** The name and the options of a typical `create`, as words. The help and the contract test use it. */
   readonly example: readonly [name: string, ...options: string[]];
-  /** For the help of `create`, instead of `example`. */
+  /** The help of `create` shows these instead of `example`. */
   readonly examples?: readonly { readonly command: string; readonly explanation: string }[];
   /** A required text field that `create` takes after the name, instead of an option. */
   readonly argument?: string;
@@ -161,7 +161,7 @@ interface KindRules<T extends KindMessage> {
   readonly columns: readonly { readonly title: string; text(object: ObjectOf<T>): string }[];
   /** More lines for `get` and the console, each with its title. Only the first line of a list needs one. */
   details?(object: ObjectOf<T>): readonly (readonly [title: string, text: string])[];
-  /** For `blixard explain`: its state, in sentences. */
+  /** Describes the object's state in sentences, for `blixard explain`. */
   explain?(object: ObjectOf<T>): string;
   /** What is probably not intended, usually from the status. Shown after a change, and with the details. */
   warnings?(object: ObjectOf<T>): readonly string[];

@@ -10,7 +10,7 @@ import { objectChanged, objectInUse, objectNameTaken, objectNotFound } from "./o
 import { buildSpec, changedFields, isSet, parseSpec, readField } from "./spec.ts";
 
 export interface ObjectTarget {
-  /** For an object that exists, also its ID. */
+  /** An object that exists can also be named by its ID. */
   readonly name: string;
   /** Absent or empty: the default project. */
   readonly project?: string | undefined;

@@ -45,7 +45,7 @@ export function gatewayOf(range: string): string {
   return addressFromNumber((readRange(range)?.base ?? 0) + 1);
 }
 
-/** For example "255.255.0.0". */
+/** Returns a mask such as "255.255.0.0". */
 export function netmaskOf(range: string): string {
   return addressFromNumber(2 ** 32 - (readRange(range)?.size ?? 1));
 }

@@ -8,7 +8,7 @@ const MAXIMUM_REFERENCES = 257;
 export interface SecretReferences {
   /** Who has applied the file. Only their exports repeat the references. */
   readonly author: string;
-  /** As in `VmDeclaration`. */
+  /** See `VmDeclaration`. */
   readonly byField: Readonly<Record<string, string>>;
 }
 
@@ -29,7 +29,7 @@ export function parseSecretReferences(references: Readonly<Record<string, string
   );
 }
 
-/** For the history of an object: `user ada (shop.toml)`. */
+/** Names a caller for the history of an object: `user ada (shop.toml)`. */
 export function callerWithFile(caller: string, file: string): string {
   return file === "" ? caller : `${caller} (${file})`;
 }

@@ -120,7 +120,7 @@ export function parseUserName(value: unknown, field = "name"): string {
   );
 }
 
-/** At most 64. Keys have at most 63 characters, values at most 253 without control characters. */
+/** Accepts at most 64 labels. Keys have at most 63 characters, values at most 253 without control characters. */
 export function parseLabels(value: unknown, field = "labels"): Readonly<Record<string, string>> {
   if (value === undefined || value === null) return {};
   if (typeof value !== "object" || Array.isArray(value)) {

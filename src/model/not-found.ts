@@ -2,7 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { DEFAULT_PROJECT, inProject } from "./project.ts";
 
-/** Also for a project that the caller may not see. */
+/** A project that the caller may not see gets the same error. */
 export function projectNotFound(project: string): BlixardError {
   return new BlixardError("OBJECT_NOT_FOUND", `there is no project ${project}`, {
     field: "project",

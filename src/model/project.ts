@@ -4,7 +4,7 @@ import { describe, invalid } from "./names.ts";
 /** It always exists, so people who need no other project never meet the word. */
 export const DEFAULT_PROJECT = "default";
 
-/** In place of a project, for images that every project may use. No project can have this name. */
+/** This replaces the project of images that every project may use. No project can have this name. */
 export const SHARED = "_shared";
 
 const PROJECT_NAME = /^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$/;
@@ -44,12 +44,12 @@ export function splitQualifiedName(qualified: string): ProjectObject {
   return { project: qualified.slice(0, slash), name: qualified.slice(slash + 1) };
 }
 
-/** For commands in hints: ` --project shop`, or nothing for the default project. */
+/** Returns an option for commands in hints: ` --project shop`, or nothing for the default project. */
 export function projectOption(project: string): string {
   return project === DEFAULT_PROJECT ? "" : ` --project ${project}`;
 }
 
-/** For messages: ` in project shop`, or nothing for the default project. */
+/** Returns a phrase for messages: ` in project shop`, or nothing for the default project. */
 export function inProject(project: string): string {
   return project === DEFAULT_PROJECT || project === SHARED ? "" : ` in project ${project}`;
 }

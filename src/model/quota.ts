@@ -79,7 +79,7 @@ export function growthOf(before: Usage, after: Usage): Usage {
   return combine(before, after, (first, second) => second - first);
 }
 
-/** Without what shrinks. */
+/** Leaves out what shrinks. */
 export function growthOnly(growth: Usage): Usage {
   return combine(growth, noUsage, Math.max);
 }
@@ -145,7 +145,7 @@ export interface Growth {
   readonly project: string;
   /** Who needs it: `VM web`. */
   readonly title: string;
-  /** Of that VM or object, if it may come from the trash. */
+  /** The ID of that VM or object, if it may come from the trash. */
   readonly id?: string;
   /** It creates or changes something, so the quotas for objects and records apply. Not so a stop or a deletion. */
   readonly addsRecords?: boolean;

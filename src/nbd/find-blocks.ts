@@ -21,7 +21,7 @@ export async function findBlocks(
 export async function findDataBlocks(client: NbdClient, source: NbdSource, blockBytes: number): Promise<Uint8Array> {
   const found = await findBlocks(client, ALLOCATION, hasData, blockBytes);
   if (source.overwrittenExportName === undefined) return found;
-  // In this order: whatever the guest had freed before the first answer is in the second.
+  // The order matters: whatever the guest had freed before the first answer is in the second.
   using overwritten = await connectNbd(connect(source.socketPath), source.overwrittenExportName, [ALLOCATION]);
   const saved = await findBlocks(overwritten, ALLOCATION, hasData, blockBytes);
   return found.map((isFound, block) => isFound | (saved[block] ?? 1));

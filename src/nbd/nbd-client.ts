@@ -11,9 +11,9 @@ import { type ByteReader, createByteReader } from "./byte-reader.ts";
 /** Requests reject with BlixardError DISK_FULL, or HYPERVISOR_FAILED. Disposing of it closes the connection. */
 export interface NbdClient extends Disposable {
   readonly sizeBytes: number;
-  /** At most 32 MiB. */
+  /** Reads at most 32 MiB. */
   read(offset: number, length: number): Promise<Buffer>;
-  /** At most 32 MiB. */
+  /** Writes at most 32 MiB. */
   write(offset: number, data: Uint8Array): Promise<void>;
   writeZeros(offset: number, length: number): Promise<void>;
   flush(): Promise<void>;
@@ -31,10 +31,10 @@ export interface ByteRange {
 }
 
 export const ALLOCATION = "base:allocation";
-/** For `ALLOCATION`: the extent may contain something other than zeros. */
+/** Whether an extent of `ALLOCATION` may contain something other than zeros. */
 export const hasData = (flags: number): boolean => (flags & 2) === 0;
 export const bitmapContext = (bitmap: string): string => `qemu:dirty-bitmap:${bitmap}`;
-/** For a `bitmapContext`. */
+/** Whether an extent of a `bitmapContext` has changed. */
 export const isDirty = (flags: number): boolean => (flags & 1) !== 0;
 
 const GREETING = "NBDMAGICIHAVEOPT";

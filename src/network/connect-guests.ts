@@ -12,7 +12,7 @@ import { changeConnections } from "./router/move-connections.ts";
 import { connectTap, prepareTap, removeTap, saveConnections } from "./router/router.ts";
 
 export interface ConnectGuestsOptions {
-  /** By ID. */
+  /** The keys are IDs. */
   readonly networks: ReadonlyMap<string, KeptNetwork>;
   /** What the cluster says about the VM. */
   readonly memberOf: (vmId: string) => NetworkMember | undefined;

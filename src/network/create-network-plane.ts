@@ -43,7 +43,7 @@ export interface NetworkPlaneOptions {
   readonly tools: FindToolOptions;
   readonly isRoot: boolean;
   readonly clock: Clock;
-  /** Between 0 (inclusive) and 1. */
+  /** Returns a number between 0 (inclusive) and 1. */
   readonly random: () => number;
   readonly telemetry: Telemetry;
   /** The namespace that has the tunnel's address. Default: that of this process. */

@@ -20,14 +20,17 @@ export interface GuestInterfaces {
   connect(vmId: string, connections?: string): Promise<void>;
   /** What another node must know to continue the connections of a halted guest. Changes nothing. */
   saveConnections(vmId: string): Promise<string>;
-  /** For a guest that boots. Otherwise, what an earlier guest left open would count against its limits for days. */
+  /**
+   * Call this for a guest that boots. Otherwise, what an earlier guest left open would count against its limits for
+   * days.
+   */
   forgetConnections(vmId: string): Promise<void>;
   /** The guest has ended. Idempotent. */
   remove(vmId: string): Promise<void>;
 }
 
 export interface PreparedInterface {
-  /** Of the network's namespace, in which the interface must be created. Valid while the daemon runs. */
+  /** The path of the network's namespace, in which the interface must be created. Valid while the daemon runs. */
   readonly namespacePath: string;
   readonly lease: GuestLease;
 }
@@ -41,9 +44,9 @@ export interface GuestLease {
 }
 
 /**
- * Of the host's end of every tap interface. It is the same on all nodes, so the ARP cache of a guest that moves stays
- * valid. A bridge takes the lowest address of its interfaces, and machines lose their connections to the host when it
- * changes. This one is higher than those of network cards.
+ * The MAC address of the host's end of every tap interface. It is the same on all nodes, so the ARP cache of a guest
+ * that moves stays valid. A bridge takes the lowest address of its interfaces, and machines lose their connections to
+ * the host when it changes. This one is higher than those of network cards.
  */
 export const TAP_ADDRESS = "fe:ff:ff:ff:ff:ff";
 export const TAP_PREFIX = "blx";

@@ -29,7 +29,7 @@ export interface KeptNetwork {
   readonly open: OpenNetwork | undefined;
   /** Why the last change has failed, and what to do. */
   readonly problem: string | undefined;
-  /** Of the last regular check. */
+  /** The result of the last regular check. */
   readonly reading: RouterReading | undefined;
   /** Takes over what an earlier daemon has left. Call it before `want`. */
   adopt(): Promise<void>;

@@ -30,7 +30,7 @@ export interface NetworkPlane {
   probePath(networkId: string, nodeId: string, signal: AbortSignal): Promise<PathReport>;
   /** Connects to a TCP port of a guest on this node. Rules do not apply. */
   probePort(vmId: string, port: number, signal: AbortSignal): Promise<PortState>;
-  /** For the runtime. */
+  /** The runtime connects its guests through this. */
   readonly guests: GuestInterfaces;
   /** Stops following. Traffic goes on. */
   stop(): Promise<void>;
@@ -53,14 +53,16 @@ export interface NetworkChange {
   readonly peers: Changed<NetworkPeer>;
 }
 
-/** By ID. Undefined: it is gone. */
+/** The changed values by ID. Undefined: it is gone. */
 export type Changed<Value> = ReadonlyMap<string, Value | undefined>;
 
 /** What one node sees of a network. */
 export interface NetworkReport {
   /** What does not work on this node, and what to do. */
   readonly problems: readonly string[];
-  /** Of the last minutes, to and from guests on this node. Only the node that decided about a flow reports it. */
+  /**
+   * The flows of the last minutes, to and from guests on this node. Only the node that decided about a flow reports it.
+   */
   readonly flows: readonly NetworkFlow[];
   /** There were more flows than the node keeps. */
   readonly isTruncated: boolean;
@@ -76,7 +78,7 @@ export interface NetworkFlow {
   readonly protocol: PortRange["protocol"];
   readonly port: number;
   readonly verdict: "allowed" | "refused";
-  /** From the source to the target. */
+  /** The number of packets from the source to the target. */
   readonly packets: number;
   readonly bytes: number;
 }

@@ -10,7 +10,7 @@ import { createPathProbes, describePath, judgePath, ROUNDS_FOR_VERDICT } from ".
 export interface PathWatch {
   /** Idempotent. */
   start(): void;
-  /** By node. */
+  /** The keys are the IDs of nodes. */
   readonly reports: ReadonlyMap<string, PathReport>;
   /** @throws BlixardError NETWORK_UNAVAILABLE, TOOL_FAILED; the signal's reason */
   probe(nodeId: string, signal: AbortSignal): Promise<PathReport>;
@@ -23,12 +23,12 @@ export interface PathWatchOptions {
   readonly search: FindToolOptions;
   readonly clock: Clock;
   readonly tasks: Tasks;
-  /** Also for the first verdict about a node, unless that is good. */
+  /** It is also called for the first verdict about a node, unless that is good. */
   readonly onChange: (report: PathReport) => void;
 }
 
 const ROUND_MS = 1_000;
-/** For a caller who waits. Later rounds also see late answers. */
+/** A round is this short while a caller waits. Later rounds also see late answers. */
 const QUICK_ROUND_MS = 300;
 const RETRY_MS = 30_000;
 

@@ -11,7 +11,7 @@ import type { KEEP_ALIVE } from "#base/keep-alive.ts";
 import { O_PATH } from "./foreign-folder.ts";
 
 export interface ChildListener {
-  /** For our other processes, until it is closed. */
+  /** Our other processes can use this path until the listener is closed. */
   readonly path: string;
   /** A connection from which nothing was read. Undefined if the child has ended. */
   connect(): Promise<Socket | undefined>;
@@ -76,7 +76,10 @@ export function listenAtPath<T>(
   return started;
 }
 
-/** Of a socket that listens. Node.js has no public way to read it. @throws BlixardError INTERNAL */
+/**
+ * Returns the descriptor of a socket that listens. Node.js has no public way to read it.
+ * @throws BlixardError INTERNAL
+ */
 export function descriptorOf(socket: Server | UdpSocket): number {
   const state = Object.getOwnPropertySymbols(socket).find(({ description }) => description === "state symbol");
   const handle =

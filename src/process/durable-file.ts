@@ -8,9 +8,9 @@ import type { FileHandle } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { toStorageError } from "./storage-error.ts";
 
-/** For images: readable by an unprivileged hypervisor, writable by nobody. */
+/** An unprivileged hypervisor may read images, and nobody may write them. */
 const SHARED_FILE_MODE = 0o444;
-/** For records of the node: only its owner has access. */
+/** Only the owner has access to the records of the node. */
 const PRIVATE_FILE_MODE = 0o600;
 
 export type OpenFile = (path: string, flags: string, mode: number) => Promise<FileHandle>;

@@ -21,7 +21,7 @@ const MAXIMUM_DEPTH = 2048;
  * errors of the file system, such as ENOENT.
  */
 export class ForeignFolder implements AsyncDisposable {
-  /** For messages only. */
+  /** Only messages use this name. */
   readonly name: string;
   readonly #handle: FileHandle;
 
@@ -30,7 +30,7 @@ export class ForeignFolder implements AsyncDisposable {
     this.#handle = handle;
   }
 
-  /** For `openFolder` in the rules of the jail. */
+  /** The rules of the jail take this as `openFolder`. */
   get descriptor(): number {
     return this.#handle.fd;
   }
@@ -142,7 +142,7 @@ export class ForeignFolder implements AsyncDisposable {
   }
 }
 
-/** For a tree of the node that has foreign folders in it. Idempotent. */
+/** Removes a tree of the node that has foreign folders in it. Idempotent. */
 export async function removeTree(path: string): Promise<void> {
   await using parent = await ForeignFolder.open(dirname(path)).catch(unless("ENOENT"));
   await parent?.remove(basename(path));

@@ -4,7 +4,7 @@
  */
 export interface LineSplitterOptions {
   readonly maximumBytes: number;
-  /** Without the newline. Empty lines are omitted. */
+  /** Gets each line without the newline. Empty lines are omitted. */
   readonly onLine: (line: string) => void;
   /** Called once for each dropped line. */
   readonly onTooLong?: () => void;

@@ -24,7 +24,7 @@ import { endProcess, signalProcess } from "./kill-ladder.ts";
 /** `ignore` is /dev/null. A number is one of our descriptors. A stream is handed over and must not have been read. */
 export type ChildDescriptor = "ignore" | "pipe" | number | Duplex;
 
-/** As `jailProgram` makes it. It is JSON, so that the guardian can get it. */
+/** The result of `jailProgram`. It is JSON, so that the guardian can get it. */
 export interface Jail {
   /** Beginning of the command line. With a sandbox, it ends with bubblewrap. */
   readonly wrapper: readonly string[];
@@ -59,7 +59,7 @@ export interface SpawnOptions {
    */
   readonly parentDeathSignal?: "KILL" | "TERM";
   readonly niceness?: number;
-  /** For a Node.js program. Called with each socket that it hands over with `process.send`. */
+  /** This works only for a Node.js program. Called with each socket that it hands over with `process.send`. */
   readonly onHandle?: (handle: unknown) => void;
 }
 

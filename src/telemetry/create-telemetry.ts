@@ -127,7 +127,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
     active: () => tracing.activeOpen(),
     isPromoted: (traceId) => recorder.isPromoted(traceId),
   });
-  // After the tracer, because it starts tasks.
+  // This comes after the tracer, because it starts tasks.
   const guests = createGuests(options, foundation);
   const groups = new DisposableStack();
   if (options.tracing.enabled) groups.use(observeRecorder(metrics, recorder));
@@ -184,7 +184,7 @@ interface Foundation {
   readonly engine: MetricsEngine | undefined;
   readonly metrics: Metrics;
   readonly stderrSink: LogSink;
-  /** For errors of the export: they must not go through the part that failed. */
+  /** Logs errors of the export, which must not go through the part that failed. */
   readonly stderrLogger: LoggerRuntime;
   readonly tasks: Tasks;
 }

@@ -9,7 +9,7 @@ import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
 
 export type GuestSignal = "traces" | "metrics" | "logs";
 
-/** Of one request, before and after it is unpacked. gRPC's usual limit. */
+/** The maximum size of one request, before and after it is unpacked. gRPC's usual limit. */
 export const MAXIMUM_GUEST_REQUEST_BYTES = 4 * 1024 * 1024;
 
 export interface GuestTelemetry {
@@ -45,7 +45,7 @@ export interface Interruption {
   readonly endTimeMs: number;
   /** How much of this time was lost, from 0 to 1. Default 1. */
   readonly share?: number;
-  /** For humans: "node-2 was drained". */
+  /** The reason as people read it: "node-2 was drained". */
   readonly reason: string;
   readonly cause: TraceContext | undefined;
 }

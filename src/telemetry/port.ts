@@ -31,7 +31,7 @@ export interface MetricDescriptor {
    * both as non-monotonic sums.
    */
   readonly instrument: "counter" | "updowncounter" | "gauge" | "histogram" | "info" | "stateset";
-  /** In UCUM. */
+  /** The unit is written in UCUM. */
   readonly unit: string;
   /** Type of the value in OTLP. Default double. */
   readonly valueType?: "int" | "double";

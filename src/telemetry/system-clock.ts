@@ -23,7 +23,7 @@ export function createSystemClock({ keepsAlive = false }: { readonly keepsAlive?
     async delay(delayMs, signal) {
       signal?.throwIfAborted();
       if (delayMs <= 0) return;
-      // Not `node:timers/promises`, which creates an error with its stack for every delay that is aborted.
+      // This avoids `node:timers/promises`, which creates an error with its stack for every delay that is aborted.
       await new Promise<void>((resolve, reject) => {
         const cancel = (): void => {
           clearTimeout(timer);

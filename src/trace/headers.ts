@@ -2,7 +2,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 
 /** Access to request headers for propagation formats. */
 export interface HeaderReader {
-  /** By name in lower case. Repeated headers are joined by commas. */
+  /** Finds a header by name in lower case. Repeated headers are joined by commas. */
   get(name: string): string | undefined;
   /** Lower-case names of all headers. */
   names(): Iterable<string>;

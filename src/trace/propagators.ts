@@ -11,7 +11,7 @@ import type { HeaderReader, Headers, TraceFormat } from "./headers.ts";
 import { extractJaegerBaggage, injectJaegerBaggage, jaeger } from "./jaeger.ts";
 import { xray } from "./xray.ts";
 
-/** By their names in OTEL_PROPAGATORS, in the order of reading. */
+/** The formats by their names in OTEL_PROPAGATORS, in the order of reading. */
 export type PropagatorName = "tracecontext" | "baggage" | "b3" | "b3multi" | "jaeger" | "xray";
 
 export const defaultPropagators: readonly PropagatorName[] = ["tracecontext", "baggage"];
@@ -43,7 +43,10 @@ export interface Propagation {
   };
   /** Also writes `context.baggage`. */
   inject(context: TraceContext): Headers;
-  /** For calls to Blixard's own processes. Always includes W3C's format, unless propagation is disabled. */
+  /**
+   * Returns the headers for calls to Blixard's own processes. Always includes W3C's format, unless propagation is
+   * disabled.
+   */
   injectWithin(context: TraceContext): Headers;
 }
 

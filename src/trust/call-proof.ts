@@ -15,13 +15,13 @@ import { unlessAborted } from "#base/waiting.ts";
 
 export const PROOF_HEADER = "blixard-proof";
 
-/** In both directions, because the client's clock may be wrong. */
+/** The lifetime applies in both directions, because the client's clock may be wrong. */
 export const PROOF_LIFETIME_MS = 5 * 60_000;
 
 export interface ProvedCall {
   /** The node that the client has called. */
   readonly nodeId: string;
-  /** Such as `blixard.v1.VmService/CreateVm`. */
+  /** A full name such as `blixard.v1.VmService/CreateVm`. */
   readonly method: string;
 }
 
@@ -49,7 +49,7 @@ export function signCalls(privateKeyPem: Secret, nodeId: string, now: () => numb
   };
 }
 
-/** Not a generator, which could not pass on `throw` and `return` while it waits for the next message. */
+/** This is not a generator, which could not pass on `throw` and `return` while it waits for the next message. */
 function resume<T>(first: IteratorResult<T>, rest: AsyncIterator<T>): AsyncIterable<T> {
   const waiting = [first];
   const iterator: AsyncIterator<T> = {

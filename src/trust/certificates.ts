@@ -67,8 +67,8 @@ export interface IssueForNodeOptions extends IssueOptions {
 }
 
 /**
- * For a node's API port, signed by the authority for nodes; for an etcd member, by the one for peers. Both act as
- * server and client.
+ * Issues a certificate for a node's API port, signed by the authority for nodes; for an etcd member, by the one for
+ * peers. Both act as server and client.
  */
 export function issueNodeCertificate({ nodeId, addresses, ...options }: IssueForNodeOptions): Promise<string> {
   const names: SubjectAltName[] = [

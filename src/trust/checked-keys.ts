@@ -23,7 +23,7 @@ import {
 } from "./certificate-holder.ts";
 
 export interface KeyAnswers {
-  /** In the order of the keys. Undefined: the key is refused. */
+  /** The roles are in the order of the keys. Undefined: the key is refused. */
   readonly roles: readonly (KeyAccess | undefined)[];
   /** The server's revision of users and keys. */
   readonly accessRevision: bigint;
@@ -159,7 +159,7 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
     return INTERVAL_MS;
   });
 
-  // Apart from the checks, which may wait for servers.
+  // This runs apart from the checks, which may wait for servers.
   const expiries = tasks.repeat({ name: "key_checks", clock }, async () => {
     if (clock.now() <= nextExpiryMs) return INTERVAL_MS;
     nextExpiryMs = Infinity;

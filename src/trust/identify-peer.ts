@@ -49,7 +49,7 @@ export function isIssuedBy(certificate: X509Certificate, authority: X509Certific
 }
 
 function checkDates(certificate: X509Certificate, nowMs: number): void {
-  // Not `validToDate`: the client for programs also runs on Node.js 20.
+  // This avoids `validToDate`, because the client for programs also runs on Node.js 20.
   const validFromMs = Date.parse(certificate.validFrom);
   const validToMs = Date.parse(certificate.validTo);
   if (nowMs > validToMs) {

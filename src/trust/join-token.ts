@@ -95,7 +95,7 @@ export function checkToken<T extends { readonly value: AccessToken }>(stored: T 
   return stored;
 }
 
-/** For a token of the other kind. */
+/** Returns the error for a token of the other kind. */
 function refuseHolder(wants: TokenHolder): BlixardError {
   const [right, wrong] = wants === "node" ? ["person", "machine"] : ["machine", "person"];
   return refuseToken(`the token is for a ${right}, not for a ${wrong}`, wants);

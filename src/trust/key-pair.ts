@@ -15,7 +15,7 @@ export function createKeyPair(): KeyPair {
 
 /** SHA-256 of the key's SubjectPublicKeyInfo, base64url: 43 characters. */
 export function fingerprintOf(publicKey: KeyObject): string {
-  // Not `hash`: the client for programs also runs on Node.js 20.
+  // This avoids `hash`, because the client for programs also runs on Node.js 20.
   return createHash("sha256")
     .update(publicKey.export({ format: "der", type: "spki" }))
     .digest("base64url");

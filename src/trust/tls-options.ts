@@ -28,7 +28,9 @@ export interface ExpectedServer {
   readonly now: () => number;
 }
 
-/** For a connection to a node, at any address. `material` has no certificate before one was issued. */
+/**
+ * Returns the options for a connection to a node, at any address. `material` has no certificate before one was issued.
+ */
 export function clientTlsOptions(
   material: Pick<TrustMaterial, "authoritiesPem"> | TrustMaterial,
   expected: ExpectedServer,

@@ -13,9 +13,12 @@ import type { Secret } from "#base/secret.ts";
 import { MINIMUM_KEY_BYTES } from "#model/backup/archive.ts";
 
 export interface Codec {
-  /** In hex. Tells keys apart, and reveals nothing about them. Undefined: nothing is encrypted. */
+  /**
+   * A check value of the key, in hex. Tells keys apart, and reveals nothing about them. Undefined: nothing is
+   * encrypted.
+   */
   readonly keyCheck: string | undefined;
-  /** In hex. Without the key, nobody can tell from it whether a target has some known content. */
+  /** Returns the ID in hex. Without the key, nobody can tell from it whether a target has some known content. */
   idOf(content: Buffer): string;
   /** @param key of the object. It cannot be decoded under another one */
   encode(key: string, content: Buffer): Promise<Buffer>;

@@ -7,7 +7,7 @@ import { BlixardError } from "#base/errors.ts";
 import { matchJson, parseJson } from "#base/json.ts";
 import type { BackupSummary } from "#model/backup/archive.ts";
 
-/** Of the target and of each manifest. */
+/** The format version of the target and of each manifest. */
 export const FORMAT_VERSION = 1;
 export const CHUNK_BYTES = 2 * 2 ** 20;
 export const CHUNKS_IN_PAGE = 2048;
@@ -91,7 +91,7 @@ export function chunkCountOf(sizeBytes: number): number {
 }
 
 export interface ChunkPlace {
-  /** In its part. */
+  /** The chunk's position in its part. */
   readonly index: number;
   readonly offset: number;
   readonly length: number;

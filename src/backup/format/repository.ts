@@ -59,7 +59,7 @@ export function manifestKey(id: string): string {
 
 export class Repository {
   readonly objects: TargetObjects;
-  /** Of chunks, as the target has them. */
+  /** The size of chunks, as the target has them. */
   sentBytes = 0;
   receivedBytes = 0;
   readonly #codec: Codec;
@@ -183,7 +183,7 @@ export class Repository {
     return !this.#damaged.has(id) && ((await this.objects.sizeOf(chunkKey(id))) ?? 0) > 0;
   }
 
-  /** Only with the lock of a backup. @returns its ID */
+  /** The caller must hold the lock of a backup. @returns its ID */
   async writeChunk(content: Buffer): Promise<string> {
     if (content.equals(EMPTY_CHUNK.subarray(0, content.length))) return ZEROS;
     const id = this.#codec.idOf(content);

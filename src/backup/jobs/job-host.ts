@@ -39,7 +39,7 @@ export function holderOf({ pid, startTicks }: HostProcess): LockHolder {
   return { machine: machine.slice(0, 16), pid, startTicks };
 }
 
-/** For a process outside the jail. */
+/** The host for a process outside the jail. */
 export const ownHost: JobHost = {
   get holder() {
     return holderOf(readIdentity(process.pid) ?? { pid: process.pid, startTicks: 0 });

@@ -32,7 +32,7 @@ const MAKE_ROOM =
   "Delete backups that you no longer need, or enlarge its file system. `blixard backup prune` frees what failed backups have left.";
 
 export function createFolderStore(root: string): ObjectStore {
-  /** Also those that were only read: the process that changed them may have ended before it synced them. */
+  /** It includes folders that were only read: the process that changed them may have ended before it synced them. */
   const unsynced = new Set<string>();
 
   function noteFolder(folder: string): void {
@@ -48,7 +48,7 @@ export function createFolderStore(root: string): ObjectStore {
     }
   }
 
-  /** For each request again, because a folder that was unmounted or moved is not the target any more. */
+  /** Each request opens the folder again, because one that was unmounted or moved is not the target any more. */
   async function inFolder<T>(folder: string, work: (opened: ForeignFolder) => Promise<T>): Promise<T | undefined> {
     await using opened = await unlessMissing(openTargetFolder(join(root, folder)));
     return opened && (await unlessMissing(work(opened)));

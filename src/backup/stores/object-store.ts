@@ -6,7 +6,7 @@ import { BlixardError } from "#base/errors.ts";
 
 /** Methods throw BlixardError BACKUP_TARGET_UNAVAILABLE, BACKUP_TARGET_REFUSED or BACKUP_TARGET_FULL. */
 export interface ObjectStore extends Disposable {
-  /** For messages. It contains no secret. */
+  /** The store's name for messages. It contains no secret. */
   readonly name: string;
   /** Requests may get lost, so they are repeated. They may also take effect after their sender has given up or ended. */
   readonly isRemote: boolean;
@@ -33,7 +33,7 @@ export interface ObjectPage {
 }
 
 export interface StoredObject {
-  /** Without its folder. */
+  /** The name without its folder. */
   readonly name: string;
   readonly sizeBytes: number;
   /** Unix time in ms, by the target's clock. */

@@ -4,7 +4,7 @@ import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { backoffMs, unlessAborted, withDeadline } from "#base/waiting.ts";
 import type { ObjectStore, StoredObject } from "./object-store.ts";
 
-/** As `ObjectStore`. Methods also throw the reason of the job's signal. */
+/** The methods work like those of `ObjectStore`. Methods also throw the reason of the job's signal. */
 export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote"> {
   get(key: string): Promise<Buffer | undefined>;
   sizeOf(key: string): Promise<number | undefined>;

@@ -51,7 +51,7 @@ export class NodeReader {
     return fits ? { value: node.value, at: node.at } : this.#expected(name, node, `an integer of at least ${minimum}`);
   }
 
-  /** From 0 to 1. */
+  /** Reads a number from 0 to 1. */
   ratio(name: string): Located<number> | undefined {
     const node = this.node(name);
     if (node === undefined) return undefined;

@@ -36,7 +36,7 @@ export interface OtelFileSource {
 
 export interface OtelSetting {
   readonly path: string;
-  /** As text for the key's kind. */
+  /** The value as text for the key's kind. */
   readonly text: string;
   readonly place: Place;
 }

@@ -28,7 +28,7 @@ import { readTar } from "../formats/tar-reader.ts";
 /** Checksums of files in the directory. */
 export interface ArchivedImage {
   readonly config: string;
-  /** From the lowest to the highest. */
+  /** The layers are ordered from the lowest to the highest. */
   readonly layers: readonly string[];
 }
 

@@ -54,7 +54,7 @@ export interface ConvertOptions extends ToolOptions {
   readonly maximumBytes: number;
   /** Selects one of several images in a container archive. */
   readonly containerImage?: string | undefined;
-  /** For tests: opens files for writing. */
+  /** Tests replace how files are opened for writing. */
   readonly open?: OpenFile | undefined;
 }
 

@@ -41,10 +41,10 @@ const MEBIBYTE = 2 ** 20;
 const MINIMUM_DISK_BYTES = 1024 * MEBIBYTE;
 /** The same as mkfs.ext4 chooses for a disk of this size. */
 const DISK_BYTES_PER_INODE = 16_384;
-/** As C libraries number them on Linux. */
+/** C libraries on Linux begin at this number. */
 const FIRST_REAL_TIME_SIGNAL = 34;
 const LAST_SIGNAL = 64;
-/** In this order: owners, files of other owners (two), setgid bits, file capabilities, and device nodes. */
+/** Unpacking needs these for owners, files of other owners (two), setgid bits, file capabilities, and device nodes. */
 const UNPACKING_CAPABILITIES = ["chown", "dac_override", "fowner", "fsetid", "setfcap", "mknod"];
 const UNKNOWN_USER = "Its USER is not in its /etc/passwd or /etc/group. Create the user in the image, or use a number.";
 const AGAIN = "Save it again, and compare its checksum with that of its source.";

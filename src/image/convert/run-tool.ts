@@ -16,7 +16,7 @@ export interface ToolRun extends Pick<RunOptions, "extra" | "timeoutMs"> {
   readonly args: readonly string[];
   /** Default: it sees no file of the import. */
   readonly rules?: ConverterRules;
-  /** In addition to that of the jail. */
+  /** These variables are added to those of the jail. */
   readonly environment?: Readonly<Record<string, string>>;
   /** Removed before the tool runs again. */
   readonly output?: string;

@@ -4,7 +4,7 @@
  */
 
 export interface Likeness {
-  /** With an article: "a zip archive". */
+  /** The file's type, with an article: "a zip archive". */
   readonly what: string;
   /** What to do with it, as a full sentence. */
   readonly hint: string;

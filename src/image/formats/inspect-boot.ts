@@ -120,7 +120,7 @@ function readMbr(start: Buffer): readonly Partition[] {
   }));
 }
 
-/** In hex, as on a disk: the bytes of the first three parts are reversed. */
+/** Returns the GUID in hex, as on a disk: the bytes of the first three parts are reversed. */
 function guid(text: string): string {
   const [first = "", second = "", third = "", ...others] = text.split("-");
   const reversed = [first, second, third].map((part) => Buffer.from(part, "hex").reverse().toString("hex"));

@@ -29,7 +29,7 @@ export function requireKernel(start: Buffer, sizeBytes: number): void {
 function bytesOfBzImage(start: Buffer): number {
   const setupSectors = start.readUInt8(0x1f1) || 4;
   const protocol = start.readUInt16LE(0x206);
-  // In units of 16 bytes. The last one may be incomplete.
+  // The size is in units of 16 bytes. The last one may be incomplete.
   return protocol < 0x204 ? 0 : (setupSectors + 1) * 512 + (start.readUInt32LE(0x1f4) - 1) * 16;
 }
 

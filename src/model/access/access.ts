@@ -31,7 +31,7 @@ export interface TokenUse {
   readonly timeMs: number;
   /** Name of the node or user that got the certificate. */
   readonly name: string;
-  /** Of the certified public key. */
+  /** The fingerprint of the certified public key. */
   readonly keyFingerprint: string;
 }
 
@@ -47,7 +47,7 @@ export interface CertifiedKey {
 export interface User extends Grants {
   readonly name: string;
   readonly createTimeMs: number;
-  /** One for each device, newest last. */
+  /** Each device has one key, and the newest comes last. */
   readonly keys: readonly CertifiedKey[];
 }
 

@@ -37,7 +37,7 @@ export interface AuthorityState {
   readonly removedServers: readonly RemovedServer[];
 }
 
-/** With the private keys. During a replacement, some of those for peers are missing. */
+/** The authorities with the private keys. During a replacement, some of those for peers are missing. */
 export interface ClusterAuthorities extends AuthorityState {
   readonly nodes: readonly Authority[];
 }
@@ -52,7 +52,7 @@ export const noAuthorities: ClusterAuthorities = {
   removedServers: [],
 };
 
-/** In their order. `trust/authority-replacement.ts` explains them. */
+/** The steps of a replacement, in their order. `trust/authority-replacement.ts` explains them. */
 export const replacementSteps = [
   "peers_trust",
   "peers_switch",
@@ -75,16 +75,16 @@ export interface Replacement {
 
 /** An authority names the one that replaces it. */
 export interface Succession {
-  /** Of the successor. */
+  /** The certificate of the successor. */
   readonly certificatePem: string;
-  /** By the predecessor. */
+  /** The signature is made by the predecessor. */
   readonly signature: string;
 }
 
 /** A removed node that has had a copy of the store, and so knows the private keys. */
 export interface RemovedServer {
   readonly nodeId: string;
-  /** Of its last certificates, which clients refuse. */
+  /** The keys of its last certificates, which clients refuse. */
   readonly keyFingerprints: readonly string[];
   /** The running replacement began after the removal. */
   readonly isCovered: boolean;

@@ -13,7 +13,7 @@ import { type Principal, requireRight, type Right } from "./principal.ts";
 
 export interface Power {
   readonly right: Right;
-  /** Of the request, for errors. */
+  /** Errors name this field of the request. */
   readonly field: string;
   /** What exactly is taken. Another value needs the right again. */
   readonly value: string;

@@ -22,9 +22,9 @@ export const allRights = Object.keys(rightRules) as readonly Right[];
 
 /** Roles and rights of a user. */
 export interface Grants {
-  /** In the whole cluster, and so in every project. */
+  /** The role in the whole cluster, and so in every project. */
   readonly role: UserRole | undefined;
-  /** In single projects. Absent: none. */
+  /** The roles in single projects. Absent: none. */
   readonly projects?: ReadonlyMap<string, UserRole> | undefined;
   /** Absent: none. */
   readonly rights?: readonly Right[] | undefined;
@@ -123,7 +123,7 @@ export function selectProjects(principal: Principal, selection: ProjectSelection
   return (project) => (selection.allProjects ? maySee(principal, project) : project === selection.project);
 }
 
-/** For messages and the audit log: `user alice`, `node node-2`, `owner`. */
+/** Names a caller for messages and the audit log: `user alice`, `node node-2`, `owner`. */
 export function describePrincipal(principal: Principal): string {
   switch (principal.kind) {
     case "user":

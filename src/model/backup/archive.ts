@@ -7,7 +7,7 @@ export type TargetLocation =
   | (EndpointBounds & {
       readonly kind: "s3";
       readonly bucket: string;
-      /** Without a slash at either end. May be empty. */
+      /** The prefix has no slash at either end. May be empty. */
       readonly prefix: string;
       /** URL of a server other than Amazon's. */
       readonly endpoint?: string | undefined;

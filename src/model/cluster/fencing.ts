@@ -29,7 +29,7 @@ export interface ConfirmedHeartbeat {
   readonly ttlMs: number;
 }
 
-/** In ms of the host's uptime. */
+/** Returns the deadline in ms of the host's uptime. */
 export function planFenceDeadline({ sentUptimeMs, ttlMs }: ConfirmedHeartbeat): number {
   return sentUptimeMs + ttlMs - Math.min(MAXIMUM_MARGIN_MS, ttlMs * MARGIN_SHARE);
 }

@@ -11,7 +11,7 @@ export interface OwnPorts {
   readonly protocol: HostPort["protocol"];
   readonly first: number;
   readonly last: number;
-  /** For messages: "the API". */
+  /** Messages name the ports' user like this: "the API". */
   readonly purpose: string;
 }
 
@@ -23,7 +23,7 @@ export function whyReserved(own: readonly OwnPorts[], { protocol, hostPort }: Ho
   return `port ${hostPort}/${protocol} is reserved for ${purpose}${first === last ? "" : ` (${first} to ${last})`}`;
 }
 
-/** For the node, which may have joined after the port was accepted. @throws BlixardError PORT_TAKEN */
+/** The node checks this too, because it may have joined after the port was accepted. @throws BlixardError PORT_TAKEN */
 export function requireNotReserved(own: readonly OwnPorts[], ports: readonly HostPort[]): void {
   for (const port of ports) {
     const reason = whyReserved(own, port);

@@ -15,7 +15,7 @@ export interface Processor {
 }
 
 export interface ProcessorModel {
-  /** With its version, for example "EPYC-v2". */
+  /** The model's name with its version, for example "EPYC-v2". */
   readonly name: string;
   /** Names without a version. What they mean depends on the machine type, so guests never get them. */
   readonly aliases: readonly string[];

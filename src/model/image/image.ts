@@ -51,7 +51,7 @@ export interface SavedGuest {
   readonly machine: SavedMachine;
   /** How long the guest had booted, which its clones do not. */
   readonly bootMs: number;
-  /** Of its VM. */
+  /** The spec of the VM that was saved. */
   readonly spec: VmSpec;
   /** The VM was created only to be saved. A boot with the same settings gives the same guest again. */
   readonly fromImage: boolean;
@@ -149,11 +149,10 @@ export interface MaterializedGuest extends SavedGuest {
 /** An image that can be imported by name. */
 export interface CatalogImage {
   readonly name: string;
-  /** For humans. */
   readonly title: string;
   /** Web address. */
   readonly disk: string;
-  /** In hex, or the URL of a list. Empty: unknown. */
+  /** The checksum in hex, or the URL of a list. Empty: unknown. */
   readonly sha256: string;
   readonly sha512: string;
 }

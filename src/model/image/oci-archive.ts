@@ -5,8 +5,9 @@ import { TAR_BLOCK_BYTES } from "#base/tar-header.ts";
 export const OCI_ARCHIVE_BYTES = 8192;
 
 /**
- * In both layouts: `blobs/…` and `index.json`, or `manifest.json` beside files that are named by a checksum. Tools that
- * build images without Docker begin with `sha256:…` (crane, ko, kaniko) or with a compressed layer (Jib).
+ * The first files in both layouts: `blobs/…` and `index.json`, or `manifest.json` beside files that are named by a
+ * checksum. Tools that build images without Docker begin with `sha256:…` (crane, ko, kaniko) or with a compressed layer
+ * (Jib).
  */
 const FIRST_FILES =
   /^(?:\.\/)?(?:blobs\/|index\.json$|oci-layout$|manifest\.json$|repositories$|sha256:[0-9a-f]{64}$|[0-9a-f]{64}(?:\.tar(?:\.gz)?$|\.json$|\/))/;

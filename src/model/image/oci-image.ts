@@ -51,7 +51,7 @@ export const dockerManifestSchema = z.array(z.object({ Config: z.string(), RepoT
 
 export interface OciImage {
   readonly config: OciDescriptor;
-  /** From the lowest to the highest. */
+  /** The layers are ordered from the lowest to the highest. */
   readonly layers: readonly OciDescriptor[];
 }
 

@@ -12,7 +12,7 @@ export interface PrivateNetwork {
   /** Its VMs and services are `NAME.<name>.internal`. Only unique in its project. */
   readonly name: string;
   readonly project: string;
-  /** For example "10.9.0.0/16". It never changes, and may overlap with the range of another network. */
+  /** An address range such as "10.9.0.0/16". It never changes, and may overlap with the range of another network. */
   readonly range: string;
   /** VXLAN network identifier. Unique in the cluster. */
   readonly tunnelId: number;
@@ -26,7 +26,7 @@ export interface PrivateNetwork {
 
 /** A VM in a network. It has its address from its creation until it is deleted. */
 export interface NetworkMember {
-  /** Of the VM. */
+  /** The ID of the VM. */
   readonly id: string;
   readonly networkId: string;
   readonly name: string;
@@ -69,7 +69,7 @@ export interface NetworkService {
   readonly id: string;
   readonly networkId: string;
   readonly name: string;
-  /** In the network's range. */
+  /** The address is in the network's range. */
   readonly address: string;
   readonly selector: Selector;
   readonly protocol: "tcp" | "udp";
@@ -99,13 +99,13 @@ export interface TunnelEndpoint {
 
 /** A node that can take part in private networks. */
 export interface NetworkPeer extends TunnelEndpoint {
-  /** Of the node. */
+  /** The ID of the node. */
   readonly id: string;
   /** It is alive, and is not being drained. */
   readonly isHealthy: boolean;
 }
 
-/** Of all guests. It leaves room for VXLAN inside WireGuard on a path of 1500 bytes. */
+/** All guests have this MTU. It leaves room for VXLAN inside WireGuard on a path of 1500 bytes. */
 export const GUEST_MTU_BYTES = 1390;
 
 /** The full names of a network's VMs and services end with this. */

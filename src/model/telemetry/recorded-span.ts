@@ -14,7 +14,7 @@ export type SpanAttributes = Readonly<Record<string, SpanAttributeValue>>;
 
 export interface SpanStatus {
   readonly code: "unset" | "ok" | "error";
-  /** Only with `error`. */
+  /** Only the status `error` has a message. */
   readonly message?: string;
 }
 
@@ -59,7 +59,7 @@ export interface RecordedSpan {
   readonly name: string;
   readonly kind: SpanKind;
   readonly startUnixNano: bigint;
-  /** Never before `startUnixNano`. */
+  /** The end is never before `startUnixNano`. */
   readonly endUnixNano: bigint;
   readonly status: SpanStatus;
   readonly attributes: SpanAttributes;

@@ -11,9 +11,9 @@ export const telemetryDefaults = {
     attributePerLinkCount: 128,
   },
   recorder: { maximumSpans: 20_000, maximumBytes: 32 * 1024 * 1024 },
-  /** For each VM. */
+  /** Each VM has these limits. */
   guests: { bytesPerSecond: 1024 * 1024, maximumSeries: 20_000 },
   metrics: { exportIntervalMs: 10_000, exportTimeoutMs: 30_000 },
-  /** For one attempt. */
+  /** The timeout applies to each attempt. */
   requestTimeoutMs: 10_000,
 } as const;

@@ -8,7 +8,7 @@ export interface TraceRule {
   readonly vmId: string;
   /** Name of the VM when the rule was created. */
   readonly vmName: string;
-  /** Of the VM. */
+  /** The project of the VM. */
   readonly project: string;
   readonly createTimeMs: number;
   readonly expireTimeMs: number;
@@ -17,7 +17,7 @@ export interface TraceRule {
 }
 
 export const traceRuleLimits = {
-  /** Of all projects together. One gets half. */
+  /** The limit on the rules of all projects together. One gets half. */
   rules: 200,
   minimumDurationMs: 1_000,
   maximumDurationMs: 24 * 3_600_000,

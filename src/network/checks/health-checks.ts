@@ -21,7 +21,7 @@ const verdictSchema = z.object({
   timeMs: z.number(),
 });
 export type Verdict = z.output<typeof verdictSchema>;
-/** By run ID. A check is missing until it has passed once or failed several times. */
+/** The verdicts are listed by run ID. A check is missing until it has passed once or failed several times. */
 export const verdictsSchema = z.object({ revision: z.string(), verdicts: z.record(z.string(), verdictSchema) });
 
 export interface HealthChecks {

@@ -8,7 +8,7 @@ import { shortDigest, removeNetworkPrograms } from "./network-programs.ts";
 export interface EdgeNamespace {
   readonly networkId: string;
   readonly namespacePath: string;
-  /** Of this node in the namespace. It is outside the network's range, and other nodes route it back. */
+  /** The address of this node in the namespace. It is outside the network's range, and other nodes route it back. */
   readonly nodeAddress: string;
 }
 

@@ -40,7 +40,7 @@ export interface EdgeOptions {
   readonly egressGuard: EgressGuard | undefined;
   /** No service gets them. */
   readonly ownPorts: readonly OwnPorts[];
-  /** For tests. Default: a digest of the programs' code. */
+  /** Tests set this. Default: a digest of the programs' code. */
   readonly codeVersion?: string;
   readonly clock: Clock;
   readonly telemetry: Pick<Telemetry, "logger" | "metrics" | "tasks">;

@@ -17,7 +17,7 @@ import { createResponder } from "./responder.ts";
 
 /** The daemon announces its changes, but may end before it does. */
 const READ_INTERVAL_MS = 1_000;
-/** For the connections of a proxy that was replaced. */
+/** A proxy that was replaced gets this long to finish its connections. */
 const HAND_OVER_MS = 3_600_000;
 
 const clock = createSystemClock({ keepsAlive: true });

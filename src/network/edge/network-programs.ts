@@ -216,7 +216,7 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
       for (const program of programs.values()) if (!wanted.includes(program)) unwanted.add(program);
     },
     async commit() {
-      // First, because a new program may need the port of an old one.
+      // Removal comes first, because a new program may need the port of an old one.
       await Promise.all([...[...unwanted].map(remove), ...strayDirs.splice(0).map(removeProgram)]);
       for (const program of programs.values()) {
         const { spec, dir, journal, kept } = program;

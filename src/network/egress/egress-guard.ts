@@ -61,7 +61,7 @@ export interface EgressGuardOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly tasks: Tasks;
-  /** For tests. */
+  /** Tests use another file than the system's. */
   readonly resolverPath?: string;
   /** Interval of the checks. Default 10 s. */
   readonly intervalMs?: number;

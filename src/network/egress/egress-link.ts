@@ -23,7 +23,10 @@ export interface EgressLinkOptions {
   readonly tools: FindToolOptions;
 }
 
-/** From the block for protocols (RFC 6890), which no network or LAN uses. libslirp derives the addresses from the range. */
+/**
+ * These come from the block for protocols (RFC 6890), which no network or LAN uses. libslirp derives the addresses from
+ * the range.
+ */
 export const egressAddresses = {
   range: "192.0.0.0/27",
   own: "192.0.0.15/27",

@@ -15,7 +15,7 @@ export interface EgressRules extends ClusterAddresses {
   readonly suffix: string;
   /** Resolvers of the host, which guests may use too. */
   readonly nameServers: readonly string[];
-  /** By the ID of a group. Empty: it reaches none. Other groups keep what they have. */
+  /** The ranges that each group may reach, by its ID. Empty: it reaches none. Other groups keep what they have. */
   readonly ranges: ReadonlyMap<number, readonly string[]>;
 }
 

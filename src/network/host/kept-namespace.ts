@@ -34,7 +34,6 @@ export interface KeptNamespace extends NetworkTools {
 }
 
 export interface KeptNamespaceOptions {
-  /** Of the file. */
   readonly recordPath: string;
   readonly search: FindToolOptions;
   readonly toolsIn: ToolsIn;

@@ -15,7 +15,7 @@ export interface NetworkTools {
   bridge(lines: readonly string[]): Promise<void>;
   /** One transaction. */
   nft(lines: readonly string[]): Promise<void>;
-  /** For programs that cannot read our stdin, which is a socket. The path of a file is their last argument. */
+  /** Runs a program that cannot read our stdin, which is a socket. The path of a file is their last argument. */
   load(tool: string, args: readonly string[], lines: readonly string[]): Promise<void>;
 }
 

@@ -31,7 +31,7 @@ export interface TunnelsOptions {
   readonly neighbors: () => Neighbors;
   /** Whether this node has a network of that kind. */
   readonly isNeeded: (isEncrypted: boolean) => boolean;
-  /** Of VXLAN. */
+  /** The UDP port of VXLAN. */
   readonly port: number;
   /** Undefined: this node has no WireGuard. */
   readonly privateKey: string | undefined;

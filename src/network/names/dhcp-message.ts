@@ -55,7 +55,7 @@ export function answerDhcp(request: Buffer, zone: Pick<Zone, "settings" | "hostW
   const clientId = options.get(codes.clientId);
   const settings = [
     option(codes.netmask, bytesOf(netmaskOf(range))),
-    // Also without egress: clients of published services come from outside the range.
+    // Guests need a router even without egress: clients of published services come from outside the range.
     option(codes.router, gateway),
     option(codes.nameServer, gateway),
     option(codes.hostName, Buffer.from(host.name)),

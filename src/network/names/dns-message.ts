@@ -3,7 +3,7 @@
  * one record. It never reads other sections, or the answers that it forwards. Pure.
  */
 export interface DnsQuery {
-  /** In lower case, without the last dot. */
+  /** The name is in lower case, without the last dot. */
   readonly name: string;
   readonly type: number;
   /** The header and the question, as they were sent. */

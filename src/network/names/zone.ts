@@ -3,7 +3,7 @@ import { rangeContains, readRange } from "#model/address-range.ts";
 import { type DnsQuery, type DnsRecord, recordTypes } from "./dns-message.ts";
 
 export interface ZoneSettings {
-  /** For example "shop.internal". */
+  /** A domain such as "shop.internal". */
   readonly domain: string;
   readonly range: string;
   /** The name server for all other names. Absent without egress, because queries would carry data out. */
@@ -14,7 +14,7 @@ export interface Host {
   readonly kind: "vm" | "service";
   readonly name: string;
   readonly address: string;
-  /** Only of VMs. */
+  /** Only VMs have one. */
   readonly macAddress?: string;
 }
 
@@ -82,7 +82,7 @@ export function createZone(settings: ZoneSettings): Zone {
         const host = find(`address ${address}`);
         return found(host && { kind: "name", name: `${host.name}.${domain}` });
       }
-      // Not REFUSED: musl ignores it, and waits for 5 seconds.
+      // The answer is not REFUSED: musl ignores it, and waits for 5 seconds.
       return upstream === undefined ? { kind: "unknown" } : { kind: "forward", upstream };
     },
   };

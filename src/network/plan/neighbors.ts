@@ -6,11 +6,11 @@ export interface Neighbor extends TunnelEndpoint {
   readonly id: string;
   /** Its address in every network, and in WireGuard. */
   readonly innerAddress: string;
-  /** Of its end of every network's tunnel. It tells which node has sent a packet. */
+  /** The MAC address of its end of every network's tunnel. It tells which node has sent a packet. */
   readonly macAddress: string;
 }
 
-/** By ID. Includes this node. */
+/** The nodes by ID. Includes this node. */
 export type Neighbors = ReadonlyMap<string, Neighbor>;
 
 /** Link-local, so that it is part of no network. Inner addresses are in 169.254.16.1 to 169.254.159.254. */

@@ -12,7 +12,7 @@ import { type Neighbors, planNeighbors } from "./neighbors.ts";
 
 /** One network, as one node sees it. The maps are by ID, and change in place. */
 export interface NetworkView {
-  /** Of this node. */
+  /** The ID of this node. */
   readonly nodeId: string;
   readonly network: PrivateNetwork;
   readonly members: ReadonlyMap<string, NetworkMember>;
@@ -21,7 +21,7 @@ export interface NetworkView {
   readonly neighbors: Neighbors;
 }
 
-/** By network: the members that have changed, or "all" if something has that concerns all of them. */
+/** Maps each network to the members that have changed, or to "all" if a change concerns all of them. */
 export type Touched = ReadonlyMap<string, ReadonlySet<string> | "all">;
 
 export interface NetworkState {

@@ -13,15 +13,15 @@ const word = z.string().check(z.regex(/^[A-Z][A-Z0-9_,]{0,63}$/));
 
 const connectionSchema = z.object({
   protocol: z.enum(["tcp", "udp"]),
-  /** As the client sees them. */
+  /** The two ends as the client sees them. */
   client: endSchema,
   service: endSchema,
-  /** As the server sees them. */
+  /** The two ends as the server sees them. */
   peer: endSchema,
   server: endSchema,
   timeoutSeconds: z.int().check(z.gte(0)),
   flags: word,
-  /** Only of TCP. */
+  /** Only TCP has a state. */
   state: z.optional(word),
 });
 

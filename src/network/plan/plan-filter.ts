@@ -22,13 +22,15 @@ export const TUNNEL = "blixard-vx";
 export const GUEST_GROUP = 1;
 /** The kernel of every node returns what other nodes send to this UDP port. */
 export const PROBE_PORT = 7;
-/** Of allowed flows, and of refused ones. */
+/** This limit applies to allowed flows, and to refused ones. */
 export const MAXIMUM_FLOWS = 4_096;
 
-/** Of the connections that one VM opens. The kernel's table for a network is finite, and all its VMs share it. */
+/**
+ * Limits on the connections that one VM opens. The kernel's table for a network is finite, and all its VMs share it.
+ */
 export interface ConnectionLimits {
   readonly maxConnections: number;
-  /** Per second. Twice as many may come at once. */
+  /** New connections per second. Twice as many may come at once. */
   readonly maxConnectionRate: number;
 }
 
@@ -91,21 +93,21 @@ export interface Filter {
   /** Declarations of the sets that the node fills. */
   readonly sets: ReadonlyMap<string, string>;
   readonly counters: readonly string[];
-  /** Apart from those of members. */
+  /** The elements of sets, apart from those of members. */
   readonly elements: readonly SetElement[];
 }
 
 export interface FilterOptions {
   readonly self: Neighbor;
   readonly limits: ConnectionLimits;
-  /** Not 0. */
+  /** The generation is never 0. */
   readonly generation: number;
   /** Addresses of the VMs that get the new connections of a service. */
   readonly targetsOf: (service: NetworkService) => readonly string[];
 }
 
 const hooks: Readonly<Record<string, string>> = {
-  // Before fragments are put together. Afterwards, a forged one would be part of another guest's packet.
+  // This runs before fragments are put together. Afterwards, a forged one would be part of another guest's packet.
   sources: "type filter hook prerouting priority -450; policy accept",
   limits: "type filter hook prerouting priority mangle; policy accept",
   guests_to_services: "type nat hook prerouting priority dstnat; policy accept",
@@ -166,7 +168,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
   };
 }
 
-/** By the name of the set that has the selected members. */
+/** Returns the selectors by the name of the set that has the selected members. */
 export function selectorsOf(view: NetworkView): ReadonlyMap<string, Selector> {
   const ofRules = view.rules.values().flatMap(({ from, to }) => (from === "outside" ? [to] : [from, to]));
   const selectors = [...ofRules, ...publishedOf(view).map(({ selector }) => selector)];
@@ -256,7 +258,7 @@ function verdictChains(generation: number): Chains {
       "ct state { invalid, untracked } drop",
       `ct mark != ${generation} jump decide`,
       `ct direction original ${TARGET} @local jump record_allowed`,
-      // To the outside.
+      // This traffic goes to the outside.
       `ct direction original ${FROM_GUEST} oifgroup != ${GUEST_GROUP} oifname != "${TUNNEL}" jump record_allowed`,
       "accept",
     ],

@@ -10,7 +10,7 @@ export type TapState = "waiting" | "arrived" | "connected";
 
 export interface MemberEntry {
   readonly member: NetworkMember;
-  /** As `ip route` takes it. */
+  /** The route as `ip route` takes it. */
   readonly route: string;
   readonly elements: readonly SetElement[];
   /** It is on this node, or on its way here. */
@@ -19,9 +19,9 @@ export interface MemberEntry {
 
 export interface MemberContext {
   readonly view: NetworkView;
-  /** By the name of their set. */
+  /** The selectors by the name of their set. */
   readonly selectors: ReadonlyMap<string, Selector>;
-  /** By the name of the interface. */
+  /** The taps by the name of the interface. */
   readonly taps: ReadonlyMap<string, TapState>;
 }
 

@@ -5,7 +5,7 @@ import type { Neighbor, Neighbors } from "./neighbors.ts";
 import type { NetworkView } from "./network-state.ts";
 import { TUNNEL } from "./plan-filter.ts";
 
-/** Not "wg0": the kernel refuses a name that the host has, even for a device in another namespace. */
+/** The name is not "wg0": the kernel refuses a name that the host has, even for a device in another namespace. */
 export const WIREGUARD = "blixard-wg";
 /** VXLAN adds 50 bytes. */
 export const WIREGUARD_MTU_BYTES = GUEST_MTU_BYTES + 50;
@@ -54,7 +54,7 @@ export const routerSettings: Readonly<Record<string, number>> = {
     ),
   ),
   "ipv4/conf/all/rp_filter": 0,
-  // For taps. It also keeps a guest from filling the ARP table, which all namespaces share.
+  // This setting is for taps. It also keeps a guest from filling the ARP table, which all namespaces share.
   "ipv4/conf/default/rp_filter": 1,
   "ipv4/conf/default/proxy_arp": 1,
   // Packets for a VM that has moved come from its old node.

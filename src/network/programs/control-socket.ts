@@ -22,7 +22,7 @@ const questionSchema = z.union([
 export type Question = z.output<typeof questionSchema>;
 
 export const statusSchema = z.object({
-  /** Since when it counts. */
+  /** The time at which the program began to count. */
   startTimeMs: z.number(),
   counts: z.record(z.string(), z.number()),
   problems: z.array(z.string().check(z.maxLength(1000))).check(z.maxLength(10)),

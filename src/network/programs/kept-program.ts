@@ -43,7 +43,7 @@ export type StartProcess = (program: JailedProgram & Pick<SpawnOptions, "args" |
 
 export interface KeepProgramOptions {
   readonly dir: string;
-  /** For messages, for example "the name server". */
+  /** Messages name the program like this: "the name server". */
   readonly title: string;
   /** Everything that makes a running process outdated when it changes. */
   readonly version: string;
@@ -130,7 +130,7 @@ export function keepProgram(options: KeepProgramOptions): KeptProgram {
     try {
       if (record !== undefined && isAlive(record.identity)) await retire(record.identity);
       else if (record !== undefined && record.version !== "") {
-        logger.warn(`${title} has ended, and is started again: ${lastWords(dir)}`);
+        logger.warn(`${title} has ended, and is started again: ${lastErrorLine(dir)}`);
         options.onRestart();
       }
       record = undefined;
@@ -191,7 +191,8 @@ async function waitUntilReady(child: ChildHandle, { dir, clock }: KeepProgramOpt
   const isReady = new Promise((resolve) => {
     child.stdout?.once("data", () => resolve(true)).once("close", () => resolve(false));
   });
-  if ((await atMost(clock, START_TIMEOUT_MS, isReady)) !== true) throw new BlixardError("TOOL_FAILED", lastWords(dir));
+  if ((await atMost(clock, START_TIMEOUT_MS, isReady)) !== true)
+    throw new BlixardError("TOOL_FAILED", lastErrorLine(dir));
 }
 
 /** Ends a program that nobody keeps, and deletes its directory. Idempotent. */
@@ -207,7 +208,7 @@ function readRecord(dir: string): z.output<typeof recordSchema> | undefined {
   return matchJson(recordSchema, readOrEmpty(join(dir, "record")));
 }
 
-function lastWords(dir: string): string {
+function lastErrorLine(dir: string): string {
   return readOrEmpty(join(dir, "stderr")).trim().split("\n").at(-1)?.slice(-300) || "it wrote no reason";
 }
 

@@ -14,7 +14,7 @@ export interface MemberChoice {
 const AVOID_MS = 10_000;
 
 export function createMemberChoice(clock: Clock): MemberChoice {
-  // In the order of their turns.
+  // The members are in the order of their turns.
   const members = new Map<string, { readonly address: string; avoidedUntilMs: number }>();
   const withAddress = (wanted: string) => members.values().find(({ address }) => address === wanted);
   return {

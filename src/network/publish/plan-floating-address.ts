@@ -6,7 +6,7 @@ export interface FloatingObservation {
   readonly isHolding: boolean;
   /** Its link is up, its proxy runs, and the proxy reaches a VM. */
   readonly canServe: boolean;
-  /** As the cluster last said. */
+  /** The cluster's last verdict about this node. */
   readonly isHealthy: boolean;
   /** Another machine that answers for the address. */
   readonly rival:
@@ -16,7 +16,7 @@ export interface FloatingObservation {
         readonly hasLowerMacAddress: boolean;
       }
     | undefined;
-  /** For how many rounds in a row it has had the address together with this rival. */
+  /** The number of rounds in a row in which both this node and this rival had the address. */
   readonly earlierConflicts: number;
 }
 

@@ -8,9 +8,9 @@ import { MAXIMUM_FLOWS, TABLE_NAME, type TableObject } from "../plan/plan-filter
 import { ROUTE_PROTOCOL } from "../plan/plan-members.ts";
 
 export interface RouterReading extends TableReading {
-  /** By name. */
+  /** The links by name. */
   readonly links: ReadonlyMap<string, LinkReading>;
-  /** By destination, as `ip route` takes them. */
+  /** The routes by destination, as `ip route` takes them. */
   readonly routes: ReadonlyMap<string, string>;
 }
 

@@ -47,17 +47,17 @@ export interface RouterOptions {
   readonly limits: ConnectionLimits;
   /** Nodes that no packet reaches. */
   readonly blockedNodeIds: () => ReadonlySet<string>;
-  /** Between 0 (inclusive) and 1. */
+  /** Returns a number between 0 (inclusive) and 1. */
   readonly random: () => number;
   readonly warn: (message: string, error: unknown) => void;
 }
 
 export interface Router extends RouterOptions {
-  /** By VM. */
+  /** The keys are the IDs of VMs. */
   readonly entries: Map<string, MemberEntry>;
   /** The members of those entries that are local. */
   readonly locals: Map<string, NetworkMember>;
-  /** By the name of the interface. */
+  /** The taps by the name of the interface. */
   readonly taps: Map<string, TapState>;
   /** Interfaces that somebody has deleted under a running guest. */
   readonly lostTaps: Set<string>;
@@ -150,7 +150,7 @@ export async function syncRouter(router: Router): Promise<void> {
   await changeConnections(namespace, [...choices.values().flatMap(({ endFlows }) => endFlows)]);
 }
 
-/** After `sync`. @param serviceIds their targets are chosen again, too */
+/** Call it only after `sync`. @param serviceIds their targets are chosen again, too */
 export async function updateRouter(
   router: Router,
   vmIds: Iterable<string>,

@@ -17,7 +17,10 @@ export interface TargetChoice {
   readonly service: NetworkService;
   readonly addresses: readonly string[];
   readonly isChanged: boolean;
-  /** For `conntrack --load-file`. UDP has no end, so a busy client would stay with a VM that has left for ever. */
+  /**
+   * The input for `conntrack --load-file`. UDP has no end, so a busy client would stay with a VM that has left for
+   * ever.
+   */
   readonly endFlows: readonly string[];
 }
 

@@ -43,8 +43,9 @@ export interface JailRules {
   readonly resolverDir?: string | undefined;
   readonly devices?: readonly Device[];
   /**
-   * Without the prefix, for example `net_admin`. Default: none. With one that overrides the owners or modes of files, it
-   * gets neither /proc nor devices, because it could change those of the host. Then give it only pipes as descriptors.
+   * The names are written without the prefix, for example `net_admin`. Default: none. With one that overrides the
+   * owners or modes of files, it gets neither /proc nor devices, because it could change those of the host. Then give
+   * it only pipes as descriptors.
    */
   readonly capabilities?: readonly string[];
   readonly usesIoUring?: boolean;

@@ -28,7 +28,10 @@ export type IdRange = keyof typeof idRanges;
 /** Their files outlive the node's records, or other nodes share them. So these IDs never change. */
 const FIXED_USERS = { etcd: 1, backups: 2, probes: 3 } as const;
 
-/** For a user namespace with only 65,536 IDs, as in many containers. 65534 is `nobody`, and the others are unused. */
+/**
+ * These IDs are for a user namespace with only 65,536 IDs, as in many containers. 65534 is `nobody`, and the others are
+ * unused.
+ */
 export const sharedIds: Readonly<Record<IdRange, number>> = {
   guests: 65_534,
   relays: 65_534,

@@ -66,7 +66,7 @@ export function joinTransactions(store: KeyValueStore, tracing: Telemetry["traci
   return { ...store, transact };
 }
 
-/** Without prefixes, leases, and results. */
+/** A simple transaction has no prefixes, leases or results. */
 function isSimple({ compare, success }: Transaction): boolean {
   return (
     compare.every(({ kind }) => kind !== "prefixEmpty") &&
@@ -74,7 +74,7 @@ function isSimple({ compare, success }: Transaction): boolean {
   );
 }
 
-/** In order, as many as fit and are independent. Pure. */
+/** Groups transactions in order, as many as fit and are independent. Pure. */
 export function planGroups<T extends { readonly transaction: Transaction }>(waiting: readonly T[]): readonly T[][] {
   const groups: T[][] = [];
   let written = new Set<string>();

@@ -5,7 +5,7 @@ import type { Compare, StoreOperation, Transaction } from "./key-value-store.ts"
 export const MAXIMUM_OPERATIONS = 128;
 export const MAXIMUM_TRANSACTION_BYTES = 1.5 * 1024 * 1024;
 export const MAXIMUM_KEY_LENGTH = 1024;
-/** For a transaction that combines several writes. It may need a few more comparisons. */
+/** The limits for a transaction that combines several writes. It may need a few more comparisons. */
 export const batchLimits = { operations: 120, bytes: 1024 * 1024 };
 
 /** @throws BlixardError INVALID_ARGUMENT, REQUEST_TOO_LARGE */

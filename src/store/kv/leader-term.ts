@@ -17,7 +17,7 @@ export function termCompare(term: LeaderTerm): Compare {
   return { kind: "createRevision", key: term.key, equals: term.createRevision };
 }
 
-/** For the failure branch, to distinguish a lost leadership from other conflicts. */
+/** Reads the term for the failure branch, to distinguish a lost leadership from other conflicts. */
 export function termGet(term: LeaderTerm): StoreOperation {
   return { kind: "get", key: term.key };
 }

@@ -1,4 +1,4 @@
-/** For writes that attach a key to their own lease. */
+/** Support for writes that attach a key to their own lease. */
 import { BlixardError } from "#base/errors.ts";
 import type { CallOptions, KeyValueStore, Lease } from "./key-value-store.ts";
 

@@ -9,11 +9,11 @@ import { checkTerm, type LeaderTerm, termCompare, termGet } from "../kv/leader-t
 import type { RevisionCompare } from "./transaction-parts.ts";
 
 export interface ControlWrite {
-  /** Of the VM or other object that it changes, for the outcome. */
+  /** The ID of the VM or other object that it changes, for the outcome. */
   readonly id: string;
-  /** At most 4. */
+  /** A write has at most 4 comparisons. */
   readonly compare: readonly RevisionCompare[];
-  /** At most 4. */
+  /** A write has at most 4 operations. */
   readonly operations: readonly StoreOperation[];
 }
 

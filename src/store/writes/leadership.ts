@@ -1,7 +1,7 @@
 /**
  * Elects one node as the leader. It holds the leadership key with a lease.
  *
- *   waiting ─► key free ─► in office ─► (lease lost, deadline passed, resigned) ─► waiting
+ *   waiting ─► key free ──► leading ──► (lease lost, deadline passed, resigned) ─► waiting
  *      ▲ watch the key         │ renews every third of the TTL
  *      └───────────────────────┘
  *
@@ -24,7 +24,7 @@ import { absent, deleteKey, putRecord, unchanged } from "./transaction-parts.ts"
 export interface LeadershipOptions {
   readonly store: KeyValueStore;
   readonly clock: Clock;
-  /** Between 0 (inclusive) and 1. */
+  /** Returns a number between 0 (inclusive) and 1. */
   readonly random: () => number;
   readonly logger: Logger;
   readonly tasks: Tasks;
@@ -64,7 +64,7 @@ export function createLeadership(options: LeadershipOptions): Leadership {
     const { signal } = stopping;
     const holder = await store.get(key, { signal });
     if (holder === undefined) {
-      await takeOffice(act);
+      await becomeLeader(act);
       return RETRY.initialMs;
     }
     // This node is campaigning, so it is not the leader, and a key with its name is old.
@@ -73,7 +73,7 @@ export function createLeadership(options: LeadershipOptions): Leadership {
     return 0;
   }
 
-  async function takeOffice(act: (term: LeaderTerm) => Promise<void>): Promise<void> {
+  async function becomeLeader(act: (term: LeaderTerm) => Promise<void>): Promise<void> {
     const lease = await store.grantLease(leaseTtlMs, { signal: stopping.signal });
     const grantedAtMs = clock.monotonicMs();
     try {
@@ -88,7 +88,7 @@ export function createLeadership(options: LeadershipOptions): Leadership {
 
   /** Create revision of the key. Undefined if another node was faster. */
   function claim(lease: Lease): Promise<bigint | undefined> {
-    return settle("take office", async () => {
+    return settle("become leader", async () => {
       const result = await store.transact({
         compare: [absent(key)],
         success: [putRecord(key, leaseHolderCodec, { nodeId, instanceId }, lease.id)],
@@ -149,7 +149,7 @@ export function createLeadership(options: LeadershipOptions): Leadership {
 
 async function endTermOf(store: KeyValueStore, holder: KeyValue): Promise<void> {
   if (holder.leaseId !== undefined) await store.revokeLease(holder.leaseId);
-  // Also applies to a key without a valid lease.
+  // This also removes a key without a valid lease.
   await store.transact({ compare: [unchanged(holder.key, holder)], success: [deleteKey(holder.key)] });
 }
 
@@ -175,7 +175,7 @@ async function renewUntilLost(
   let { ttlMs } = lease;
   while (!signal.aborted) {
     await pause(clock, ttlMs / 3, signal);
-    // Not later than this, because another node may be the leader when the lease expires.
+    // The renewal must not be later, because another node may be the leader when the lease expires.
     const deadlineMs = confirmedAtMs + ttlMs * 0.8;
     const sentAtMs = clock.monotonicMs();
     if (signal.aborted) return;

@@ -21,7 +21,7 @@ import type { RecordCodec, Versioned } from "../records/record-codec.ts";
 import { absent, deleteKey, putRecord, unchanged } from "./transaction-parts.ts";
 
 export const OPERATION_RETENTION_MS = 7 * 24 * 3_600_000;
-/** In place of a project, for requests about the whole cluster. No project can have this name. */
+/** This replaces the project of requests about the whole cluster. No project can have this name. */
 const CLUSTER = "_cluster";
 
 export interface Operation {

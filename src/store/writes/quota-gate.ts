@@ -42,7 +42,7 @@ export interface QuotaGateOptions {
   readonly tracing: Pick<Tracing, "run">;
 }
 
-/** For writers that add nothing, or restore what existed. */
+/** Returns a gate for writers that add nothing, or restore what existed. */
 export function withoutQuotas(store: KeyValueStore): QuotaGate {
   return (_growth, transaction, options) => store.transact(transaction, options);
 }

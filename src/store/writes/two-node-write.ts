@@ -12,9 +12,9 @@ export interface TwoNodes {
   readonly vm: Versioned<VmIntent>;
   readonly placement: Versioned<VmPlacement>;
   readonly toNodeId: string;
-  /** Of the node that has the VM. */
+  /** The assignment of the node that has the VM. */
   readonly sender: Versioned<VmAssignment>;
-  /** For the second node. */
+  /** The assignment for the second node. */
   readonly receiver: VmAssignment;
   /** Revision of its previous assignment. 0: it must have none. */
   readonly receiverRevision: bigint;

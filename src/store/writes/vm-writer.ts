@@ -72,7 +72,7 @@ export function createVmWriter({ store, cache, clock, withinQuota }: VmWriterOpt
   };
 }
 
-/** For the leader, which only removes VMs. It knows neither networks nor quotas. */
+/** Returns a writer for the leader, which only removes VMs. It knows neither networks nor quotas. */
 export function plainVmWriter(store: KeyValueStore): VmWriter {
   return async ({ next }, transactionOf, options) => ({
     ...(await store.transact(transactionOf(next), options)),

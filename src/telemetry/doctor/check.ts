@@ -2,7 +2,7 @@
 import type { OtlpSignal } from "../otlp/destination.ts";
 import type { CheckOutcome, Verdict } from "./findings.ts";
 
-/** In the order of execution. */
+/** The steps are in the order of execution. */
 export const doctorSteps = [
   "configuration",
   "resolve",

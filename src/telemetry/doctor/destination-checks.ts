@@ -17,7 +17,7 @@ import {
   diagnoseAuthentication,
   diagnoseSend,
   hasMetHttp,
-  leavesLanguageOpen,
+  leavesProtocolOpen,
 } from "./diagnose-export.ts";
 import { diagnoseConnect, diagnoseResolve, diagnoseTls } from "./diagnose-network.ts";
 import { diagnoseClock } from "./diagnose-node.ts";
@@ -40,11 +40,11 @@ export interface Route {
 export type RouteGroup = readonly [Route, ...Route[]];
 
 export interface DoctorTiming {
-  /** For each step: name lookup, connection, handshake. */
+  /** The time limit for each step: name lookup, connection, handshake. */
   readonly networkMs: number;
-  /** For the test data of one signal. The destination's own timeout applies if it is shorter. */
+  /** The time limit for the test data of one signal. The destination's own timeout applies if it is shorter. */
   readonly sendMs: number;
-  /** For the probes after a failure. */
+  /** The time limit for the probes after a failure. */
   readonly inquiryMs: number;
   /** Time until backends must have the test data. */
   readonly readBackMs: number;
@@ -83,13 +83,13 @@ export async function* checkDestination(
   const target = targetOf(destination);
   let passed = true;
   let connected = false;
-  for await (const { step, verdict, durationMs } of checkWay(destination, subject, tools)) {
+  for await (const { step, verdict, durationMs } of checkConnection(destination, subject, tools)) {
     passed &&= verdict.outcome !== "failed";
     connected ||= step === "connect" && passed;
     yield { target, step, ...verdict, durationMs };
   }
   if (tools.signal.aborted) return;
-  // Also after a TLS failure, because a wrong clock can be the reason.
+  // The clock is also checked after a TLS failure, because it can be the reason.
   const clock = await timed(tools.clock, async () => (connected ? measureClock(destination, tools) : undefined));
   if (clock.value !== undefined) {
     tools.onClock(clock.value);
@@ -106,7 +106,7 @@ interface StepResult {
 }
 
 /** Stops at the first failure. */
-async function* checkWay(
+async function* checkConnection(
   destination: Destination,
   subject: Subject,
   tools: DestinationTools,
@@ -124,10 +124,10 @@ async function* checkWay(
   yield { step: "connect", verdict: diagnoseConnect(connected.value, subject), durationMs: connected.durationMs };
   if (connected.value.kind === "failed" || !destination.secure) return;
   const { value: tls, durationMs } = await timed(clock, () => probes.tls(destination, within(timing.networkMs)));
-  const language =
-    tls.kind === "failed" ? await probes.language(destination, false, within(timing.inquiryMs)) : undefined;
+  const portProtocol =
+    tls.kind === "failed" ? await probes.portProtocol(destination, false, within(timing.inquiryMs)) : undefined;
   if (signal.aborted) return;
-  yield { step: "tls", verdict: diagnoseTls(tls, subject, language), durationMs };
+  yield { step: "tls", verdict: diagnoseTls(tls, subject, portProtocol), durationMs };
 }
 
 async function* checkRoute(
@@ -178,17 +178,17 @@ async function observe(route: Route, outcome: SendOutcome, tools: DestinationToo
   const { destination, delta } = route;
   const { probes, timing } = tools;
   const signal = AbortSignal.any([tools.signal, AbortSignal.timeout(timing.inquiryMs)]);
-  const open = leavesLanguageOpen(outcome);
-  const [tls, language] = await Promise.all([
+  const open = leavesProtocolOpen(outcome);
+  const [tls, portProtocol] = await Promise.all([
     open && destination.secure ? probes.tls(destination, signal) : undefined,
-    open ? probes.language(destination, destination.secure, signal) : undefined,
+    open ? probes.portProtocol(destination, destination.secure, signal) : undefined,
   ]);
   const observation: SendObservation = {
     outcome,
     authorization: shapeOfCredentials(destination.headers),
     delta,
     ...(tls?.kind === "established" ? { application: tls.application } : {}),
-    ...(language === undefined ? {} : { language }),
+    ...(portProtocol === undefined ? {} : { portProtocol }),
   };
   const isNotFound = "errorType" in outcome && outcome.errorType === "404";
   if (!isNotFound && !hasMetHttp(observation, subjectOf([route]))) return observation;
@@ -237,7 +237,7 @@ function isOtherJson(contentType: string, body: Buffer): boolean {
   return unlessThrown(() => parseExportResponse("traces", body, "json")) === undefined;
 }
 
-/** From the `Date` header of any response; undefined if there is none. gRPC servers do not send it. */
+/** Reads the time from the `Date` header of any response; undefined if there is none. gRPC servers do not send it. */
 async function measureClock(destination: Destination, tools: DestinationTools): Promise<ClockObservation | undefined> {
   if (destination.protocol === "grpc") return undefined;
   const beforeMs = tools.clock.now();

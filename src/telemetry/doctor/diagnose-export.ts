@@ -21,7 +21,7 @@ export function diagnoseSend(observation: SendObservation, subject: Subject): Ve
   const { outcome } = observation;
   if (!isFailure(outcome) || UNAUTHENTICATED.has(outcome.errorType))
     return ok(`sent to ${subject.path || subject.origin}`);
-  if (observation.language?.kind === "client_certificate_refused")
+  if (observation.portProtocol?.kind === "client_certificate_refused")
     return found("client_certificate_required", outcome.reason, subject);
   const protocol = diagnoseProtocol(observation, outcome, subject);
   if (protocol !== undefined) return protocol;
@@ -31,7 +31,7 @@ export function diagnoseSend(observation: SendObservation, subject: Subject): Ve
   if (/^3\d\d$/.test(errorType)) return found("redirected", reason, subject, locationOf(outcome, subject));
   if (errorType === "405") return found("not_otlp", `nothing can be posted to ${subject.path}: ${reason}`, subject);
   if (isWebPage(observation, outcome)) return found("not_otlp", `a web page answers: ${reason}`, subject);
-  const way = cause === undefined ? undefined : wayProblems[cause];
+  const way = cause === undefined ? undefined : connectionFindings[cause];
   if (way !== undefined) return found(way, reason, subject);
   if (CLIENT_CERTIFICATE.test(reason)) return found("client_certificate_required", reason, subject);
   if (isTimeout(outcome)) {
@@ -40,7 +40,7 @@ export function diagnoseSend(observation: SendObservation, subject: Subject): Ve
   // There was a response; the next step checks its content.
   if (/^\d{3}$/.test(errorType)) return ok(`sent to ${subject.path}`);
   if (subject.protocol === "http") return found("connection_lost", `no answer: ${reason}`, subject);
-  return errorType === "UNAVAILABLE" && observation.language?.kind !== "http2"
+  return errorType === "UNAVAILABLE" && observation.portProtocol?.kind !== "http2"
     ? found("connection_lost", `no answer: ${reason}`, subject)
     : ok(`sent to ${subject.origin}`);
 }
@@ -115,16 +115,19 @@ export function isFailure(outcome: SendOutcome): outcome is Failure {
 }
 
 /** Whether it is still unclear which protocol the port uses. */
-export function leavesLanguageOpen(outcome: SendOutcome): boolean {
+export function leavesProtocolOpen(outcome: SendOutcome): boolean {
   return isFailure(outcome) && !/^\d{3}$/.test(outcome.errorType) && !UNAUTHENTICATED.has(outcome.errorType);
 }
 
 /** Whether gRPC was sent to an HTTP port. The next question is then which paths it has. */
-export function hasMetHttp({ outcome, language, application }: SendObservation, subject: SubjectOfProtocol): boolean {
-  if (subject.protocol !== "grpc" || !leavesLanguageOpen(outcome) || !isFailure(outcome)) return false;
+export function hasMetHttp(
+  { outcome, portProtocol, application }: SendObservation,
+  subject: SubjectOfProtocol,
+): boolean {
+  if (subject.protocol !== "grpc" || !leavesProtocolOpen(outcome) || !isFailure(outcome)) return false;
   return (
     outcome.cause === "grpc_to_http1_port" ||
-    language?.kind === "http1" ||
+    portProtocol?.kind === "http1" ||
     outcome.isPlainHttp === true ||
     (subject.secure && application !== "h2") ||
     GRPC_GOT_HTTP.test(outcome.reason)
@@ -135,14 +138,14 @@ type SubjectOfProtocol = Pick<Subject, "protocol" | "secure">;
 
 /** gRPC to an HTTP port, HTTP to a gRPC port, or plain text to a TLS port. */
 function diagnoseProtocol(observation: SendObservation, outcome: Failure, subject: Subject): Verdict | undefined {
-  const { language } = observation;
+  const { portProtocol } = observation;
   const where = `${subject.host}:${subject.port}`;
   const { cause } = outcome;
-  if (!subject.secure && (cause === "plaintext_to_tls_port" || language?.kind === "tls")) {
+  if (!subject.secure && (cause === "plaintext_to_tls_port" || portProtocol?.kind === "tls")) {
     return found("plaintext_to_tls_port", `${where} uses TLS, but the node uses plain text`, subject);
   }
   if (hasMetHttp(observation, subject)) return diagnoseHttpPort(observation, subject);
-  if (subject.protocol === "http" && (cause === "http_to_grpc_port" || language?.kind === "http2")) {
+  if (subject.protocol === "http" && (cause === "http_to_grpc_port" || portProtocol?.kind === "http2")) {
     return found("http_to_grpc_port", `${where} uses gRPC, but the node uses HTTP/1.1`, subject);
   }
   return undefined;
@@ -214,7 +217,7 @@ function unsupported(reason: string, subject: Subject): Verdict {
 }
 
 /** Causes that the transport itself has recognized. */
-const wayProblems: Readonly<Partial<Record<NetworkProblem, FindingId>>> = {
+const connectionFindings: Readonly<Partial<Record<NetworkProblem, FindingId>>> = {
   name_not_found: "name_unknown",
   connection_refused: "connection_refused",
   proxy_unreachable: "proxy_unreachable",
@@ -231,9 +234,9 @@ const wayProblems: Readonly<Partial<Record<NetworkProblem, FindingId>>> = {
   response_too_large: "not_otlp",
 };
 
-function isWebPage({ language }: SendObservation, { errorType, cause }: Failure): boolean {
+function isWebPage({ portProtocol }: SendObservation, { errorType, cause }: Failure): boolean {
   if (cause === "response_not_otlp" || errorType === "invalid_response") return true;
-  return language?.kind === "http1" && language.contentType.startsWith("text/html");
+  return portProtocol?.kind === "http1" && portProtocol.contentType.startsWith("text/html");
 }
 
 function isTimeout({ errorType, cause }: Failure): boolean {

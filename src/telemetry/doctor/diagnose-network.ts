@@ -5,7 +5,7 @@ import { ok } from "./check.ts";
 import type {
   CertificateObservation,
   ConnectObservation,
-  PeerLanguage,
+  PortProtocol,
   ResolveObservation,
   TlsObservation,
 } from "./observations.ts";
@@ -57,8 +57,8 @@ const NOT_TLS = /WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|RECORD_LAYER|UNEXPE
 const NO_APPLICATION_PROTOCOL = /NO_APPLICATION_PROTOCOL/;
 const UNRECOGNIZED_NAME = /UNRECOGNIZED_NAME/;
 
-/** @param language the protocol that the port uses without TLS; probed after a failed handshake */
-export function diagnoseTls(observation: TlsObservation, subject: Subject, language?: PeerLanguage): Verdict {
+/** @param portProtocol the protocol that the port uses without TLS; probed after a failed handshake */
+export function diagnoseTls(observation: TlsObservation, subject: Subject, portProtocol?: PortProtocol): Verdict {
   const where = `${subject.host}:${subject.port}`;
   if (observation.kind === "established") {
     const { problem, certificate, version } = observation;
@@ -67,7 +67,7 @@ export function diagnoseTls(observation: TlsObservation, subject: Subject, langu
       : diagnoseCertificate(problem, certificate, subject);
   }
   const { code, message } = observation;
-  if (NOT_TLS.test(code) || language?.kind === "http1" || language?.kind === "http2") {
+  if (NOT_TLS.test(code) || portProtocol?.kind === "http1" || portProtocol?.kind === "http2") {
     return found("tls_to_plaintext_port", `${where} answers in plain text, not in TLS`, subject);
   }
   if (CLIENT_CERTIFICATE.test(code)) {

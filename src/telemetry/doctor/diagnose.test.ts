@@ -192,9 +192,9 @@ describe("the response to test data", () => {
 
   test("reports a client certificate that is requested after the handshake, also over gRPC", () => {
     const outcome = { kind: "retry", errorType: "UNAVAILABLE", reason: "closed", cause: "connection_reset" } as const;
-    const language = { kind: "client_certificate_refused" } as const;
+    const portProtocol = { kind: "client_certificate_refused" } as const;
     const grpc: Subject = { ...subject, protocol: "grpc", path: "" };
-    const verdict = diagnoseSend(observation({ outcome, language, application: "h2" }), grpc);
+    const verdict = diagnoseSend(observation({ outcome, portProtocol, application: "h2" }), grpc);
     assert.equal(verdict.finding, "client_certificate_required");
   });
 

@@ -344,7 +344,7 @@ export const findings = {
 
 export type FindingId = keyof typeof findings;
 
-/** For findings that concern no destination. */
+/** The subject for findings that concern no destination. */
 export const noSubject: Subject = {
   signals: [],
   section: "traces",

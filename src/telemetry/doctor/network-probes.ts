@@ -11,7 +11,7 @@ import { isForwarded, openProxy, openSocket, openTls } from "../otlp/connection.
 import type { Destination } from "../otlp/destination.ts";
 import type {
   ConnectObservation,
-  PeerLanguage,
+  PortProtocol,
   ProbeFailure,
   ResolveObservation,
   TlsObservation,
@@ -23,7 +23,7 @@ export interface NetworkProbes {
   connect(destination: Destination, signal: AbortSignal): Promise<ConnectObservation>;
   tls(destination: Destination, signal: AbortSignal): Promise<TlsObservation>;
   /** Finds out which protocol the port uses, in plain text or (with `inTls`) within TLS. */
-  language(destination: Destination, inTls: boolean, signal: AbortSignal): Promise<PeerLanguage>;
+  portProtocol(destination: Destination, inTls: boolean, signal: AbortSignal): Promise<PortProtocol>;
 }
 
 /** HTTP/2 client preface and an empty SETTINGS frame (RFC 9113, 3.4 and 6.5). */
@@ -68,7 +68,7 @@ export function createNetworkProbes(): NetworkProbes {
         return failure(error);
       }
     },
-    language: (destination, inTls, signal) => findLanguage(destination, inTls, signal),
+    portProtocol: (destination, inTls, signal) => findPortProtocol(destination, inTls, signal),
   };
 }
 
@@ -78,7 +78,7 @@ interface Greeting {
   readonly application: "h2" | "http/1.1";
 }
 
-async function findLanguage(destination: Destination, inTls: boolean, signal: AbortSignal): Promise<PeerLanguage> {
+async function findPortProtocol(destination: Destination, inTls: boolean, signal: AbortSignal): Promise<PortProtocol> {
   const http1: Greeting = {
     bytes: Buffer.from(`GET / HTTP/1.1\r\nHost: ${destination.host}\r\nConnection: close\r\n\r\n`),
     application: "http/1.1",
@@ -86,13 +86,13 @@ async function findLanguage(destination: Destination, inTls: boolean, signal: Ab
   const http2: Greeting = { bytes: HTTP2_GREETING, application: "h2" };
   // Gateways support both protocols within TLS, so ours comes first.
   const greetings = inTls && destination.protocol !== "grpc" ? [http1, http2] : [http2, http1];
-  let last: PeerLanguage = { kind: "silent" };
+  let last: PortProtocol = { kind: "silent" };
   for (const greeting of greetings) {
     // A port that ignores one protocol may respond to the other.
     const answer = await converse(destination, inTls, greeting, signal);
-    const language = Buffer.isBuffer(answer) ? interpret(answer) : answer;
-    if (!isOpen(language)) return language;
-    last = language;
+    const portProtocol = Buffer.isBuffer(answer) ? interpret(answer) : answer;
+    if (!isOpen(portProtocol)) return portProtocol;
+    last = portProtocol;
   }
   if (inTls) return last;
   const handshake = await openAnyTls(destination, limited(signal)).then(
@@ -103,7 +103,7 @@ async function findLanguage(destination: Destination, inTls: boolean, signal: Ab
   return handshake instanceof Error && !/ALERT/.test(codeOf(handshake)) ? last : { kind: "tls" };
 }
 
-function isOpen({ kind }: PeerLanguage): boolean {
+function isOpen({ kind }: PortProtocol): boolean {
   return kind === "silent" || kind === "closed" || kind === "other";
 }
 
@@ -122,7 +122,7 @@ async function converse(
   inTls: boolean,
   greeting: Greeting,
   signal: AbortSignal,
-): Promise<Buffer | PeerLanguage> {
+): Promise<Buffer | PortProtocol> {
   const until = limited(signal);
   try {
     const connection = inTls ? openAnyTls(destination, until, [greeting.application]) : openSocket(destination, until);
@@ -146,7 +146,7 @@ function saysEnough(answer: Buffer): boolean {
   return answer.toString("latin1", 0, 5) === "HTTP/" ? answer.includes("\r\n\r\n") : answer.length >= 9;
 }
 
-function interpret(answer: Buffer): PeerLanguage {
+function interpret(answer: Buffer): PortProtocol {
   if (answer.length === 0) return { kind: "closed" };
   const text = answer.toString("latin1");
   const http1 = /^HTTP\/1\.[01] (\d{3})/.exec(text);

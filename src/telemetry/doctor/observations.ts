@@ -36,7 +36,7 @@ export interface CertificateObservation {
 }
 
 /** Protocol that a port uses. */
-export type PeerLanguage =
+export type PortProtocol =
   | { readonly kind: "http1"; readonly statusCode: number; readonly contentType: string }
   | { readonly kind: "http2" }
   | { readonly kind: "tls" }
@@ -67,7 +67,7 @@ export interface SendObservation {
   /** Certificate problem of the connection, if it uses TLS. */
   readonly application?: string | undefined;
   /** Only probed if the reason of a failure was unclear. */
-  readonly language?: PeerLanguage;
+  readonly portProtocol?: PortProtocol;
   /** Response of other paths to an empty request. Probed after a 404, or when gRPC reached an HTTP port. */
   readonly paths?: PathObservation;
   /** Metrics only. */

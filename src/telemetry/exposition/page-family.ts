@@ -10,7 +10,7 @@ export interface PageFamily {
   readonly name: string;
   readonly type: PageType;
   readonly help: string;
-  /** Only if the name ends with it. */
+  /** A family has a unit only if its name ends with it. */
   readonly unit: string | undefined;
   readonly descriptor: MetricDescriptor;
   readonly series: readonly Series[];

@@ -31,7 +31,7 @@ class FamilyText {
   readonly #context: PageContext;
   readonly #writer: ChunkWriter;
   readonly #page: PageFamily;
-  /** Without `_total` and `_info`. */
+  /** The name without `_total` and `_info`. */
   readonly #baseName: string;
   readonly #sampleName: string;
   /** Whether the text stored on the series can be used. */

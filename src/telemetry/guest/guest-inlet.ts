@@ -46,7 +46,7 @@ import { encodeSystemMetrics } from "./system-metrics.ts";
 
 export interface InletEnvironment {
   readonly nodeId: string;
-  /** Of the node. */
+  /** The resource of the node. */
   readonly resource: SpanResource;
   readonly scope: SpanScope;
   readonly bytesPerSecond: number;
@@ -83,7 +83,7 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
   const { bytesPerSecond, routes, clock } = environment;
   const identity = { ...vmAttributes(source), "blixard.node.id": environment.nodeId };
   const counters = createCounters(environment.metrics, source);
-  const keeper = environment.traces.open(source);
+  const writer = environment.traces.open(source);
   const rate = createTokenBucket(BURST_SECONDS * bytesPerSecond, bytesPerSecond, () => clock.monotonicMs());
   const admitSeries = createSeriesLimit(environment.maximumSeries, () => clock.monotonicMs());
   const closed = new AbortController();
@@ -119,7 +119,7 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
     routes.forward(source, signal, stamped);
     if (signal !== "traces") return stamped;
     yield;
-    keeper.keep(stamped);
+    writer.keep(stamped);
     const lagMs = source.interruptionLagMs();
     if (lagMs === 0) yield* addHostSpans(stamped);
     else addHostSpansLater(stamped, lagMs).catch(refuseFor);
@@ -144,7 +144,7 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
     const request = queue.take();
     if (request === undefined) return;
     rate.charge(request.bytes.length);
-    keeper.keep(request);
+    writer.keep(request);
     routes.forward(source, "traces", request);
   }
 
@@ -162,7 +162,7 @@ function openPipeline(environment: InletEnvironment, source: GuestSource) {
 
   function close(): void {
     closed.abort();
-    keeper[Symbol.dispose]();
+    writer[Symbol.dispose]();
     counters.remove();
   }
 

@@ -22,7 +22,7 @@ export interface GuestRoutes {
   forward(vm: VmIdentity, signal: GuestSignal, request: EncodedRequest): void;
   /** Replaces the destinations of all projects. Call it again only after it has resolved. */
   setProjects(projects: readonly ProjectDestination[]): Promise<void>;
-  /** As in `OtlpClient`. */
+  /** It works like that of `OtlpClient`. */
   flush(): Promise<void>;
   abort(): void;
   close(): Promise<void>;
@@ -43,7 +43,7 @@ export interface GuestRoutesOptions extends RoutesOptions {
 type Destinations = Readonly<Record<GuestSignal, readonly OtlpOptions[]>>;
 type Outlet = ReturnType<typeof openOutlet>;
 
-/** Per signal. There may be many projects. */
+/** The limit applies per signal. There may be many projects. */
 const PROJECT_SPOOL_BYTES = 32 * 1024 * 1024;
 
 export function createGuestRoutes(options: GuestRoutesOptions): GuestRoutes {

@@ -16,13 +16,13 @@ import { decodeSpan, readSpanHeads } from "./read-spans.ts";
 
 export interface GuestTraces {
   /** Call it once for each machine. The spans outlive it. */
-  open(vm: VmIdentity): GuestTraceKeeper;
+  open(vm: VmIdentity): GuestTraceWriter;
   /** The spans of the trace, and of those that began during its boot or command. */
   read(traceId: string, projects: TraceQuery["projects"]): Promise<GuestTrace>;
   search(query: TraceQuery, search: TraceSearch): Promise<void>;
 }
 
-export interface GuestTraceKeeper extends Disposable {
+export interface GuestTraceWriter extends Disposable {
   keep(request: EncodedRequest): void;
 }
 
@@ -47,18 +47,18 @@ export const guestTraceLimits = {
 };
 /** Reading one piece must not block the node. */
 const PIECE_BYTES = 64 * KIBIBYTE;
-/** Of a piece that cannot be divided. */
+/** The maximum size of a piece that cannot be divided. */
 const MAXIMUM_PIECE_BYTES = 256 * KIBIBYTE;
 const PIECE_OVERHEAD_BYTES = 256;
 const ANSWER = { spans: 2_000, bytes: KIBIBYTE ** 2, linkedTraces: 32 };
 
 interface Piece {
   readonly bytes: Buffer;
-  /** By the node's clock. */
+  /** The time of arrival by the node's clock. */
   readonly arrivalMs: number;
 }
 
-interface Shelf {
+interface VmBuffer {
   readonly vm: VmIdentity;
   /** Oldest first. */
   readonly pieces: Piece[];
@@ -66,7 +66,7 @@ interface Shelf {
   protectedPieces: number;
   bytes: number;
   /** Its newest machine, until that has ended. */
-  keeper: GuestTraceKeeper | undefined;
+  writer: GuestTraceWriter | undefined;
 }
 
 export function createGuestTraces(
@@ -74,33 +74,33 @@ export function createGuestTraces(
   turns: Turns,
   limits: GuestTraceLimits = guestTraceLimits,
 ): GuestTraces {
-  const shelves = new Map<string, Shelf>();
+  const buffers = new Map<string, VmBuffer>();
   let totalBytes = 0;
 
-  function displace(shelf: Shelf): void {
-    const index = Math.min(shelf.protectedPieces, shelf.pieces.length - 1);
-    const [piece] = shelf.pieces.splice(index, 1);
-    shelf.protectedPieces = index;
-    shelf.bytes -= spaceOf(piece);
+  function displace(buffer: VmBuffer): void {
+    const index = Math.min(buffer.protectedPieces, buffer.pieces.length - 1);
+    const [piece] = buffer.pieces.splice(index, 1);
+    buffer.protectedPieces = index;
+    buffer.bytes -= spaceOf(piece);
     totalBytes -= spaceOf(piece);
-    if (shelf.pieces.length === 0) shelves.delete(shelf.vm.vmId);
+    if (buffer.pieces.length === 0) buffers.delete(buffer.vm.vmId);
   }
 
-  /** In the project that has most: a VM that has ended, or else the one that has most. */
-  function victim(): Shelf {
+  /** Chooses from the project that uses most: a VM that has ended, or else the one that uses most. */
+  function victim(): VmBuffer {
     const largest = itemsOfLargestHolder(
-      shelves.values(),
+      buffers.values(),
       ({ vm }) => vm.project,
       ({ bytes }) => bytes,
     );
-    const ended = largest.find(({ keeper }) => keeper === undefined);
-    return ended ?? largest.reduce((most, shelf) => (shelf.bytes > most.bytes ? shelf : most));
+    const ended = largest.find(({ writer }) => writer === undefined);
+    return ended ?? largest.reduce((most, buffer) => (buffer.bytes > most.bytes ? buffer : most));
   }
 
-  function open(vm: VmIdentity): GuestTraceKeeper {
+  function open(vm: VmIdentity): GuestTraceWriter {
     let receivedBytes = 0;
     let isOpen = true;
-    const keeper: GuestTraceKeeper = {
+    const writer: GuestTraceWriter = {
       keep(request) {
         for (const { bytes } of splitRequest("traces", request, PIECE_BYTES)) {
           if (isOpen && bytes.length <= MAXIMUM_PIECE_BYTES) add(bytes);
@@ -108,8 +108,8 @@ export function createGuestTraces(
       },
       [Symbol.dispose]() {
         isOpen = false;
-        const shelf = shelves.get(vm.vmId);
-        if (shelf?.keeper === keeper) shelf.keeper = undefined;
+        const buffer = buffers.get(vm.vmId);
+        if (buffer?.writer === writer) buffer.writer = undefined;
       },
     };
 
@@ -117,44 +117,44 @@ export function createGuestTraces(
       // A small buffer may be part of a pool, which it would keep alive.
       const piece = { bytes: Buffer.allocUnsafeSlow(bytes.length), arrivalMs: clock.now() };
       piece.bytes.set(bytes);
-      const shelf = shelves.getOrInsertComputed(vm.vmId, () => ({
+      const buffer = buffers.getOrInsertComputed(vm.vmId, () => ({
         vm,
         pieces: [],
         protectedPieces: 0,
         bytes: 0,
-        keeper,
+        writer,
       }));
-      if (shelf.keeper !== keeper) Object.assign(shelf, { keeper, protectedPieces: 0 });
+      if (buffer.writer !== writer) Object.assign(buffer, { writer, protectedPieces: 0 });
       receivedBytes += spaceOf(piece);
-      if (receivedBytes <= limits.firstBytes) shelf.pieces.splice(shelf.protectedPieces++, 0, piece);
-      else shelf.pieces.push(piece);
-      shelf.bytes += spaceOf(piece);
+      if (receivedBytes <= limits.firstBytes) buffer.pieces.splice(buffer.protectedPieces++, 0, piece);
+      else buffer.pieces.push(piece);
+      buffer.bytes += spaceOf(piece);
       totalBytes += spaceOf(piece);
-      while (shelf.bytes > limits.vmBytes) displace(shelf);
+      while (buffer.bytes > limits.vmBytes) displace(buffer);
       while (totalBytes > limits.totalBytes) displace(victim());
     }
 
-    return keeper;
+    return writer;
   }
 
-  return { open, ...createReader(shelves, turns) };
+  return { open, ...createReader(buffers, turns) };
 }
 
-function createReader(shelves: ReadonlyMap<string, Shelf>, turns: Turns): Omit<GuestTraces, "open"> {
+function createReader(buffers: ReadonlyMap<string, VmBuffer>, turns: Turns): Omit<GuestTraces, "open"> {
   /** Most pieces are ruled out without reading their spans. @param traceIds empty: all pieces */
-  async function* piecesWith(traceIds: readonly string[], shelf: Shelf): AsyncGenerator<Piece> {
+  async function* piecesWith(traceIds: readonly string[], buffer: VmBuffer): AsyncGenerator<Piece> {
     const ids = traceIds.map((id) => Buffer.from(id, "hex"));
-    for (const piece of [...shelf.pieces]) {
+    for (const piece of [...buffer.pieces]) {
       await turns.end();
       if (ids.every((id) => !piece.bytes.includes(id)) && ids.length > 0) continue;
       yield piece;
     }
   }
 
-  async function tracesLinkedTo(traceId: string, shelf: Shelf): Promise<ReadonlySet<string>> {
+  async function tracesLinkedTo(traceId: string, buffer: VmBuffer): Promise<ReadonlySet<string>> {
     const found = new Set<string>();
     const id = Buffer.from(traceId, "hex");
-    for await (const piece of piecesWith([traceId], shelf)) {
+    for await (const piece of piecesWith([traceId], buffer)) {
       found.add(traceId);
       for (const head of readSpanHeads(piece.bytes)) {
         if (found.size > ANSWER.linkedTraces) return found;
@@ -171,16 +171,16 @@ function createReader(shelves: ReadonlyMap<string, Shelf>, turns: Turns): Omit<G
     async read(traceId, projects) {
       const spans: RecordedSpan[] = [];
       let droppedSpans = 0;
-      const candidates = [...shelves.values()].filter(({ vm }) => isInProjects(projects, vm.project));
-      const found: { readonly shelf: Shelf; readonly traceIds: ReadonlySet<string> }[] = [];
-      for (const shelf of candidates) {
-        const traceIds = await tracesLinkedTo(traceId, shelf);
-        if (traceIds.size > 0) found.push({ shelf, traceIds });
+      const candidates = [...buffers.values()].filter(({ vm }) => isInProjects(projects, vm.project));
+      const found: { readonly buffer: VmBuffer; readonly traceIds: ReadonlySet<string> }[] = [];
+      for (const buffer of candidates) {
+        const traceIds = await tracesLinkedTo(traceId, buffer);
+        if (traceIds.size > 0) found.push({ buffer, traceIds });
       }
-      for (const { shelf, traceIds } of found) {
+      for (const { buffer, traceIds } of found) {
         // Each VM has the same share of the answer.
         const room = { spans: ANSWER.spans / found.length, bytes: ANSWER.bytes / found.length };
-        for await (const piece of piecesWith([...traceIds], shelf)) {
+        for await (const piece of piecesWith([...traceIds], buffer)) {
           for (const head of readSpanHeads(piece.bytes).filter((each) => traceIds.has(each.traceId))) {
             if (room.spans-- <= 0 || room.bytes <= 0) {
               droppedSpans++;
@@ -188,20 +188,20 @@ function createReader(shelves: ReadonlyMap<string, Shelf>, turns: Turns): Omit<G
             }
             room.bytes -= head.bytes.length;
             const span = decodeSpan(head);
-            spans.push({ ...span, attributes: { ...span.attributes, ...vmAttributes(shelf.vm) } });
+            spans.push({ ...span, attributes: { ...span.attributes, ...vmAttributes(buffer.vm) } });
           }
         }
       }
       return { spans, droppedSpans };
     },
     async search({ projects, vmId }, search) {
-      for (const shelf of [...shelves.values()]) {
-        if (!isInProjects(projects, shelf.vm.project) || (vmId !== "" && vmId !== shelf.vm.vmId)) continue;
-        for await (const piece of piecesWith([], shelf)) {
+      for (const buffer of [...buffers.values()]) {
+        if (!isInProjects(projects, buffer.vm.project) || (vmId !== "" && vmId !== buffer.vm.vmId)) continue;
+        for await (const piece of piecesWith([], buffer)) {
           for (const { traceId, name, startTimeMs, endTimeMs, isFailed, resource } of readSpanHeads(piece.bytes)) {
             const times = timesUntil(piece.arrivalMs, startTimeMs, endTimeMs);
             const service = resource.attributes["service.name"];
-            search.add({ ...shelf.vm, ...times, traceId, name, service, isFailed, spans: 1, isOfApplication: true });
+            search.add({ ...buffer.vm, ...times, traceId, name, service, isFailed, spans: 1, isOfApplication: true });
           }
         }
       }

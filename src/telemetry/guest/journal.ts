@@ -31,7 +31,10 @@ const FIELDS = new Set([
   ...Object.keys(attributeOfField),
 ]);
 
-/** By syslog's priority. Source: OpenTelemetry's logs data model, "Appendix B: SeverityNumber example mappings". */
+/**
+ * The severities by syslog's priority. Source: OpenTelemetry's logs data model, "Appendix B: SeverityNumber example
+ * mappings".
+ */
 const severities = [
   [21, "EMERGENCY"],
   [19, "ALERT"],
@@ -48,7 +51,7 @@ export function createJournalParser(): (data: Uint8Array) => JournalEntry[] {
   let entry = new Map<string, string>();
   let parts: Buffer[] = [];
   let keptBytes = 0;
-  /** Of a field with a length. */
+  /** The name of a field with a length. */
   let name = "";
   let expected: "line" | "length" | "value" = "line";
   let missingBytes = 0;
@@ -85,7 +88,7 @@ export function createJournalParser(): (data: Uint8Array) => JournalEntry[] {
 
   function endBytes(bytes: Buffer): void {
     if (expected === "length") {
-      // With its line break.
+      // The value comes with its line break.
       expected = "value";
       missingBytes = Number(bytes.readBigUInt64LE()) + 1;
     } else {

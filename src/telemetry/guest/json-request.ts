@@ -108,7 +108,7 @@ function hexOf(field: FieldRule, text: string): string {
   throw new MalformedError(`${field.descriptor.jsonName} is not hexadecimal`);
 }
 
-/** Also "NaN" and "Infinity". */
+/** Also accepts "NaN" and "Infinity". */
 function doubleOf(field: FieldRule, value: unknown): number {
   if (typeof value === "number" || typeof value === "bigint") return Number(value);
   const number = Number(textOf(field, value));

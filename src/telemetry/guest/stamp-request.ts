@@ -46,7 +46,7 @@ export interface StampedRequest {
   readonly items: number;
   readonly dropped: ReadonlyMap<DropReason, number>;
   readonly removedAttributes: number;
-  /** From the first start to the last end of its spans. */
+  /** The period from the first start to the last end of its spans. */
   readonly startTimeMs: number;
   readonly endTimeMs: number;
 }
@@ -58,7 +58,7 @@ export const MAXIMUM_DEPTH = 32;
 /** A few milliseconds of work at most. */
 export const VALUES_PER_STEP = 2_048;
 const MAXIMUM_ITEMS = 32_768;
-/** Apart from plain attributes. Each costs far more than its few bytes. */
+/** Plain attributes do not count as messages. Each costs far more than its few bytes. */
 const MAXIMUM_MESSAGES = 131_072;
 /** Its series is found in one step. More than 20,000 buckets need. */
 const MAXIMUM_POINT_BYTES = 512 * 1024;
@@ -95,7 +95,7 @@ interface Walk {
   readonly rule: MessageRule;
   readonly reader: WireReader;
   readonly depth: number;
-  /** Of the fields that may be there only once. */
+  /** Has a bit for each field that was seen and may occur only once. */
   seenBits: number;
 }
 

@@ -27,7 +27,7 @@ export interface Refusal {
 
 const REALM = 'realm="blixard metrics"';
 const MAXIMUM_CREDENTIALS_LENGTH = 8_192;
-/** For metrics and for service discovery. */
+/** Prometheus sends these for metrics and for service discovery. */
 const PROMETHEUS_HEADERS = ["x-prometheus-scrape-timeout-seconds", "x-prometheus-refresh-interval-seconds"];
 
 /** Undefined if access is allowed. */

@@ -25,7 +25,7 @@ import { createScrapeSlots, type ScrapeSlot } from "./scrape-slots.ts";
 
 export interface ScrapeOptions extends Pick<PageOptions, "resource" | "scopeLabels" | "created"> {
   readonly source: MetricsSource;
-  /** For metrics about scrapes. */
+  /** Records the metrics about scrapes. */
   readonly metrics: Metrics;
   readonly clock: Clock;
 }

@@ -12,7 +12,7 @@ export function escapeControls(text: string): string {
   return text.replace(UNSAFE, (character) => SHORT[character] ?? unicodeEscape(character));
 }
 
-/** For text that is already JSON: every escape is valid inside a JSON string. */
+/** The text is already JSON, so every escape is valid inside a JSON string. */
 export function escapeJsonControls(json: string): string {
   return json.replace(UNSAFE, unicodeEscape);
 }

@@ -7,7 +7,9 @@ export type LogFormatter = (record: LogRecord) => string;
 
 const JOURNAL_PRIORITY: Readonly<Record<LogLevel, number>> = { debug: 7, info: 6, warn: 4, error: 3 };
 
-/** For systemd's journal, which takes the priority from the beginning of each line and removes it there. */
+/**
+ * Adds a prefix for systemd's journal, which takes the priority from the beginning of each line and removes it there.
+ */
 export function withPriority(format: LogFormatter): LogFormatter {
   return (record) => `<${JOURNAL_PRIORITY[record.level]}>${format(record)}`;
 }

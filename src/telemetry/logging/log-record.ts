@@ -21,7 +21,7 @@ export interface LoggedError {
   /** Causes of the error, outermost first. */
   readonly message: string;
   readonly hint?: string;
-  /** Only for unexpected errors. */
+  /** Only unexpected errors have a stack. */
   readonly stack?: string;
 }
 

@@ -18,7 +18,7 @@ export interface ForecastOptions {
 }
 
 export interface CardinalityForecasts {
-  /** By name, for each metric of the report. */
+  /** The forecast for each metric of the report, by its name. */
   readonly metrics: ReadonlyMap<string, CardinalityForecast>;
   /** Totals. `vmsUntilLimit` is the smallest value of all metrics. */
   readonly total: CardinalityForecast;

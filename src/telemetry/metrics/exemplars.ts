@@ -56,7 +56,7 @@ export class ExemplarKeeper {
     }
   }
 
-  /** For measurements without an explicit span. */
+  /** Returns the context for measurements without an explicit span. */
   active(): TraceContext | undefined {
     return this.#source?.active();
   }

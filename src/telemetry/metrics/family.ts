@@ -115,7 +115,7 @@ export class Family implements MetricFamily, BudgetedFamily, SeriesOwner {
     this.#context.onDropped(reason);
   }
 
-  /** Without the overflow series. */
+  /** The number of series without the overflow series. */
   get #named(): number {
     return this.#byKey.size - (this.#byKey.has(OVERFLOW_KEY) ? 1 : 0);
   }

@@ -29,7 +29,7 @@ export interface Exemplar {
 }
 
 interface SeriesBase {
-  /** In the descriptor's order, without absent ones. Never changes. */
+  /** The attributes are in the descriptor's order, without absent ones. Never changes. */
   readonly attributes: readonly SeriesAttribute[];
   /** Start time of the counts, Unix time in ms. Changes if an observed total is reset. */
   readonly startTimeMs: number;
@@ -62,7 +62,7 @@ export interface HistogramSeries extends SeriesBase {
   readonly kind: "histogram";
   /** Upper bounds of all buckets except the last, which is unbounded. */
   readonly bounds: Float64Array;
-  /** Not cumulative. Has one more item than `bounds`. */
+  /** The counts are not cumulative. Has one more item than `bounds`. */
   readonly bucketCounts: Float64Array;
   readonly sum: number;
   readonly count: number;
@@ -82,7 +82,7 @@ export interface ExponentialBuckets {
   /** Number of measurements that are exactly 0. */
   readonly zeroCount: number;
   readonly positiveOffset: number;
-  /** At most 160. */
+  /** There are at most 160 counts. */
   readonly positiveCounts: ArrayLike<number>;
   /** NaN if nothing was recorded. */
   readonly minimum: number;

@@ -33,7 +33,7 @@ interface DestinationBase {
   readonly requestLimits: RequestLimits;
   /** Absent for direct connections. */
   readonly proxy?: Proxy;
-  /** For humans and logs. Contains no secrets. */
+  /** The destination's name for humans and logs. Contains no secrets. */
   readonly display: string;
 }
 

@@ -73,7 +73,7 @@ function parse<D extends DescMessage>(schema: D, bytes: Uint8Array, encoding: Bo
 
 interface RpcStatus {
   readonly message: string;
-  /** From a `google.rpc.RetryInfo` detail. */
+  /** The delay comes from a `google.rpc.RetryInfo` detail. */
   readonly retryDelayMs: number | undefined;
 }
 
@@ -121,9 +121,9 @@ function readRetryDelayMs(any: Uint8Array): number | undefined {
 
 interface WireField {
   readonly number: number;
-  /** Of a length-delimited field. */
+  /** The value of a length-delimited field. */
   readonly bytes: Uint8Array;
-  /** Of a varint field. */
+  /** The value of a varint field. */
   readonly integer: number;
 }
 

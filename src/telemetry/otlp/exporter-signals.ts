@@ -38,10 +38,10 @@ export interface ExporterSignals {
   waitingSince(timeMs: number): void;
   /** Something to log once: a partial success, or an unusual response. */
   remark(text: string): void;
-  current(): ExporterStanding;
+  current(): ExporterStatus;
 }
 
-type ExporterStanding = Omit<DestinationStatus, "destination" | "signal" | "index" | "queue" | "spool">;
+type ExporterStatus = Omit<DestinationStatus, "destination" | "signal" | "index" | "queue" | "spool">;
 
 export interface ExporterSignalsOptions {
   readonly destination: Destination;
@@ -51,7 +51,7 @@ export interface ExporterSignalsOptions {
   readonly metrics: Metrics;
   /** Writes to stderr only. */
   readonly stderrLogger: Logger;
-  /** For the event about an outage, which is also exported. Default: the other logger. */
+  /** Logs the event about an outage, which is also exported. Default: the other logger. */
   readonly logger?: () => Logger;
   /** Called for exported items, and with `errorType` for lost ones. */
   readonly onExported?: ((destination: Destination, items: number, errorType?: string) => void) | undefined;
@@ -81,7 +81,7 @@ export function createExporterSignals(options: ExporterSignalsOptions): Exporter
   const gap = createGapWatch(options);
   const reportLoss = createLossReport(options);
   const remarked = new Set<string>();
-  let standing: ExporterStanding = {
+  let status: ExporterStatus = {
     state: "starting",
     sinceMs: now(),
     exportedItems: 0,
@@ -90,7 +90,7 @@ export function createExporterSignals(options: ExporterSignalsOptions): Exporter
   };
 
   function enter(state: DestinationState): void {
-    standing = { ...standing, state, sinceMs: now() };
+    status = { ...status, state, sinceMs: now() };
     for (const [candidate, cell] of stateCells) cell.set(candidate === state ? 1 : 0);
   }
 
@@ -111,16 +111,16 @@ export function createExporterSignals(options: ExporterSignalsOptions): Exporter
     exported(count, errorType, error) {
       metrics.bind(exportedMetric[signal], withError(errorType)).add(count);
       options.onExported?.(destination, count, errorType);
-      if (errorType === undefined) standing = { ...standing, exportedItems: standing.exportedItems + count };
+      if (errorType === undefined) status = { ...status, exportedItems: status.exportedItems + count };
       else {
-        standing = { ...standing, failedItems: standing.failedItems + count };
+        status = { ...status, failedItems: status.failedItems + count };
         // The destination rejected these items although it works.
         if (errorType !== "rejected") gap.lost(count);
         reportLoss(count, error);
       }
     },
     missed(count) {
-      standing = { ...standing, droppedItems: standing.droppedItems + count };
+      status = { ...status, droppedItems: status.droppedItems + count };
       gap.lost(count);
       reportLoss(count);
     },
@@ -128,9 +128,9 @@ export function createExporterSignals(options: ExporterSignalsOptions): Exporter
       metrics.bind(otelSdkExporterOperationDuration, withError(errorType)).record(durationSeconds);
     },
     state(state, failure) {
-      if (failure !== undefined) standing = { ...standing, lastError: { ...failure, timeMs: now() } };
+      if (failure !== undefined) status = { ...status, lastError: { ...failure, timeMs: now() } };
       if (state === "failing") gap.opened(now());
-      if (state !== standing.state) {
+      if (state !== status.state) {
         enter(state);
         say(state, failure);
       }
@@ -142,7 +142,7 @@ export function createExporterSignals(options: ExporterSignalsOptions): Exporter
       remarked.add(text);
       stderrLogger.warn(`response of ${destination.display} for ${signal}: ${text}`, where);
     },
-    current: () => standing,
+    current: () => status,
   };
 }
 
@@ -175,7 +175,7 @@ interface GapWatch {
   closed(): void;
 }
 
-/** From the first failure (or the oldest item that an earlier process left) to the first success. */
+/** A gap lasts from the first failure (or the oldest item that an earlier process left) to the first success. */
 function createGapWatch(options: ExporterSignalsOptions): GapWatch {
   const { destination, signal, now } = options;
   let fromMs: number | undefined;

@@ -31,7 +31,7 @@ export interface ForwarderOptions {
 
 const CONCURRENT_FORWARDS = 8;
 const DEFAULT_QUEUED_BYTES = 16 * 1024 * 1024;
-/** Of a request that can be neither delivered nor stored. */
+/** A request that can be neither delivered nor stored is retried for this long. */
 const RETRY_FOR_MS = 60_000;
 /** A small buffer can keep the whole pool alive that it is part of. */
 const LEAST_REQUEST_BYTES = 8_192;

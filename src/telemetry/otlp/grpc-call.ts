@@ -123,7 +123,7 @@ function unframeMessage(body: Buffer): Buffer {
   try {
     return gunzipSync(message, { maxOutputLength: MAXIMUM_RESPONSE_BYTES });
   } catch {
-    // Not a response of an OTLP receiver: the reader of the message reports it.
+    // This is not a response of an OTLP receiver: the reader of the message reports it.
     return message;
   }
 }

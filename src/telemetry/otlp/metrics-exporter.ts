@@ -48,7 +48,7 @@ export interface MetricsExporterOptions {
 
 const FIRST_DELAY_MS = 2_000;
 /** Maximum number of ended series to remember for a destination that is down. */
-const MAXIMUM_UNTOLD = 100_000;
+const MAXIMUM_UNSENT = 100_000;
 
 const COMPONENT_TYPE = "periodic_metric_reader";
 
@@ -66,7 +66,7 @@ function createExport(options: MetricsExporterOptions): () => Promise<void> {
     temporality: options.temporality ?? "cumulative",
     histogramAggregation: options.encoder.histogramAggregation ?? "explicit_bucket_histogram",
     identityOf,
-    maximumEnded: MAXIMUM_UNTOLD,
+    maximumEnded: MAXIMUM_UNSENT,
     onForgotten: (count) => metrics.bind(telemetryTombstonesDropped, {}).add(count),
   });
   const encoder: MetricsEncoderOptions = {
@@ -86,7 +86,7 @@ function createExport(options: MetricsExporterOptions): () => Promise<void> {
       // Deltas need no final point.
       ...ended.filter(({ descriptor, series }) => !deltas.isDelta(descriptor, series)),
     ];
-    const excess = candidates.length - MAXIMUM_UNTOLD;
+    const excess = candidates.length - MAXIMUM_UNSENT;
     if (excess <= 0) return candidates;
     metrics.bind(telemetryTombstonesDropped, {}).add(excess);
     return candidates.slice(excess);

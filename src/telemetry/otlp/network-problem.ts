@@ -204,7 +204,7 @@ function problemOfLargeResponse(length: number): NetworkProblem {
   return bytes.every((byte) => byte >= 0x20 && byte < 0x7f) ? "response_not_otlp" : "response_too_large";
 }
 
-/** For humans: the meaning instead of the original error text. */
+/** People read these meanings instead of the original error text. */
 const WORDS: Readonly<Record<NetworkProblem, string>> = {
   name_not_found: "its name cannot be resolved",
   connection_refused: "nothing listens at this address",

@@ -74,12 +74,12 @@ export interface RoutesOptions {
   readonly spool?: SpoolOptions | undefined;
   readonly scope: SpanScope;
   readonly clock: Clock;
-  /** For the client's own metrics. */
+  /** Records the client's own metrics. */
   readonly selfMetrics: Metrics;
   /** Writes to stderr only. */
   readonly stderrLogger: Logger;
   readonly tasks: Tasks;
-  /** For events that are also exported, such as the one about an outage. Called when needed. */
+  /** Logs events that are also exported, such as the one about an outage. Called when needed. */
   readonly logger: () => Logger;
   /** Whose data the routes carry, if not the node's. It becomes part of their names. */
   readonly owner?: string;

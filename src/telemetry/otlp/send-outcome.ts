@@ -65,7 +65,7 @@ export function grpcOutcome(
   if (code === status.UNIMPLEMENTED) return { kind: "unsupported", ...failure };
   const exhausted = code === status.RESOURCE_EXHAUSTED && retryDelayMs !== undefined;
   if (!exhausted && !RETRYABLE_GRPC.has(code)) return { kind: "refused", ...failure };
-  return { kind: "retry", ...failure, ...patience(retryDelayMs) };
+  return { kind: "retry", ...failure, ...requestedDelay(retryDelayMs) };
 }
 
 /** With gRPC, the connection failed before a response; the code is the one that gRPC uses for this. */
@@ -74,7 +74,7 @@ export function grpcConnectionOutcome(error: ConnectionError): SendOutcome {
   return { kind: "retry", errorType: "UNAVAILABLE", reason: describeProblem(cause, error.message), cause };
 }
 
-/** For responses other than 2xx. */
+/** Returns the outcome for responses other than 2xx. */
 export function httpOutcome(statusCode: number, explanation: string, retryAfterMs: number | undefined): SendOutcome {
   const cause = problemOfHttpStatus(statusCode, explanation);
   const errorType = String(statusCode);
@@ -83,7 +83,8 @@ export function httpOutcome(statusCode: number, explanation: string, retryAfterM
     explanation === "" ? `HTTP ${statusCode}` : `HTTP ${statusCode}: ${explanation}`,
   );
   if (statusCode === 404) return { kind: "unsupported", errorType, reason, cause };
-  if (RETRYABLE_HTTP.has(statusCode)) return { kind: "retry", errorType, reason, cause, ...patience(retryAfterMs) };
+  if (RETRYABLE_HTTP.has(statusCode))
+    return { kind: "retry", errorType, reason, cause, ...requestedDelay(retryAfterMs) };
   return { kind: "refused", errorType, reason, cause };
 }
 
@@ -109,7 +110,7 @@ export function redactOutcome(outcome: SendOutcome, redact: (text: string) => st
   return outcome.note === undefined ? outcome : { ...outcome, note: redact(outcome.note) };
 }
 
-function patience(afterMs: number | undefined): { readonly afterMs?: number } {
+function requestedDelay(afterMs: number | undefined): { readonly afterMs?: number } {
   return afterMs === undefined ? {} : { afterMs: Math.min(afterMs, MAXIMUM_AFTER_MS) };
 }
 

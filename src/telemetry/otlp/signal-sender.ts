@@ -28,7 +28,7 @@ export type Replay =
   | { readonly kind: "delivered" }
   /** The destination refused it for good. */
   | { readonly kind: "refused"; readonly errorType: string }
-  /** Not now. May contain the delay that the server asked for. */
+  /** The destination cannot take it now. May contain the delay that the server asked for. */
   | { readonly kind: "later"; readonly errorType: string; readonly afterMs?: number };
 
 export interface SignalSender {
@@ -39,7 +39,7 @@ export interface SignalSender {
   /** Makes one attempt with a stored request. */
   replay(request: EncodedRequest): Promise<Replay>;
   /** Time until the next attempt makes sense. 0: now. */
-  patienceMs(): number;
+  untilNextAttemptMs(): number;
   /** Number of new requests that were delivered. An increase shows that the destination works. */
   readonly takenRequests: number;
   /** Items that were lost before they became a request, or while they were stored. `error` is logged. */
@@ -107,7 +107,7 @@ function createAttempts(
   /** Makes one attempt. Counts the request's items unless it can be tried again. */
   async function attempt(request: EncodedRequest): Promise<SendOutcome> {
     const startedMs = clock.monotonicMs();
-    const outcome = withPatience(await transport.send(request.bytes, aborted));
+    const outcome = retryIfKnown(await transport.send(request.bytes, aborted));
     const errorType = "errorType" in outcome ? outcome.errorType : undefined;
     signals.attempted((clock.monotonicMs() - startedMs) / 1_000, errorType);
     settle(request, outcome);
@@ -115,7 +115,7 @@ function createAttempts(
   }
 
   /** A signal that was accepted before is probably missing for a short time, such as while a gateway restarts. */
-  function withPatience(outcome: SendOutcome): SendOutcome {
+  function retryIfKnown(outcome: SendOutcome): SendOutcome {
     if (outcome.kind !== "unsupported" || !isProven) return outcome;
     deniedSinceMs ??= clock.monotonicMs();
     const isRecent = clock.monotonicMs() - deniedSinceMs < timing.unsupportedRetryMs;
@@ -242,7 +242,7 @@ export function createSignalSender(options: SignalSenderOptions): SignalSender {
       const afterMs = outcome.kind === "retry" ? outcome.afterMs : undefined;
       return { kind: "later", errorType: outcome.errorType, ...(afterMs === undefined ? {} : { afterMs }) };
     },
-    patienceMs: () => Math.max(0, Math.max(attempts.suspendedUntilMs(), nextAttemptMs) - clock.monotonicMs()),
+    untilNextAttemptMs: () => Math.max(0, Math.max(attempts.suspendedUntilMs(), nextAttemptMs) - clock.monotonicMs()),
     get takenRequests() {
       return takenRequests;
     },

@@ -44,7 +44,7 @@ export interface SpanRecorder {
    * They never promote a trace.
    */
   ingest(spans: readonly RecordedSpan[], source: IngestSource): IngestResult;
-  /** Of all traces. Read them before the next `await`. */
+  /** Returns the spans of all traces. Read them before the next `await`. */
   spans(): Iterable<RecordedSpan>;
   usage(): RecorderUsage;
   /** Replaces the trace rules. Traces of these VMs are exported until the end of each rule. */

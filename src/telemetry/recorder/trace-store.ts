@@ -24,7 +24,7 @@ export interface TraceStoreLimits {
 /** Most traces have one part. */
 export interface StoredTrace {
   readonly traceId: string;
-  /** In the order of their end. */
+  /** The spans are in the order of their end. */
   spans: RecordedSpan[];
   /** The part of `spans` that was not exported. */
   held: RecordedSpan[] | undefined;

@@ -26,7 +26,7 @@ export interface ContainerFacts {
 const ID = "([0-9a-f]{64}|[0-9a-f]{32}-\\d{1,20})";
 /** Part of a cgroup's path: `<id>`, `docker-<id>.scope`, `cri-containerd:<id>`. */
 const CGROUP_PART = new RegExp(`^(?:([a-z][a-z-]*)[-:])?${ID}(?:\\.scope)?$`);
-/** In the root of a mount: `/var/lib/docker/containers/<id>/hostname`. */
+/** Finds the ID in the root of a mount: `/var/lib/docker/containers/<id>/hostname`. */
 const MOUNT_ROOT = new RegExp(
   `/(?:containers|overlay-containers)/${ID}/(?:userdata/)?(?:hostname|hosts|resolv\\.conf)$`,
 );

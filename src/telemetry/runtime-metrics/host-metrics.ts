@@ -152,7 +152,7 @@ async function observePaging(observer: Observer): Promise<void> {
 }
 
 async function observeDisks(observer: Observer): Promise<void> {
-  // Only whole devices. Partitions would count everything twice.
+  // Only whole devices count. Partitions would count everything twice.
   const whole = new Set((await readdir("/sys/block")).filter((name) => !/^(loop|ram|zram)\d/.test(name)));
   const disks = parseDiskstats(await readFile("/proc/diskstats", "utf8")).filter(({ device }) => whole.has(device));
   for (const disk of disks.slice(0, MAXIMUM_DEVICES)) {

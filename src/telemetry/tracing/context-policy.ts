@@ -67,7 +67,7 @@ export function createContextPolicy(options: ContextOptions, metrics: Metrics): 
   };
 }
 
-/** For `Tracing.extract`. */
+/** Implements `Tracing.extract`. */
 export function extractContext(
   { propagation, admit }: ContextPolicy,
   headers: HeaderReader,
@@ -78,7 +78,7 @@ export function extractContext(
   return { context: context === undefined || baggage === undefined ? context : { ...context, baggage }, baggage };
 }
 
-/** For `Tracing.inject`. */
+/** Implements `Tracing.inject`. */
 export function injectContext(
   { propagation }: ContextPolicy,
   context: TraceContext | undefined,

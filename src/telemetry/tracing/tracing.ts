@@ -63,7 +63,7 @@ export interface TracingRuntimeOptions {
   readonly record: (span: RecordedSpan, sampled: boolean, caller: string | undefined) => void;
   /** Receives the errors that end spans. */
   readonly exceptions?: Pick<Exceptions, "record"> | undefined;
-  /** For `otel.sdk.span.*`. */
+  /** Records `otel.sdk.span.*`. */
   readonly metrics: Metrics;
   /** Unix time in ms with fractions. */
   readonly now: () => number;

@@ -107,7 +107,7 @@ export function readError(what: string, failure: CallFailure): BlixardError {
   return new BlixardError(failure.code, messageOf(what, failure), detailsOf({ ...failure, withoutEffect: true }));
 }
 
-/** For a write. Without proof that it had no effect, its outcome is unknown. */
+/** Returns the error of a write. Without proof that it had no effect, its outcome is unknown. */
 export function writeError(what: string, failure: CallFailure): BlixardError {
   if (failure.withoutEffect) return readError(what, failure);
   return new BlixardError("STORE_OUTCOME_UNKNOWN", `${what}: it may or may not have happened`, detailsOf(failure));

@@ -34,7 +34,7 @@ import { NotSentError } from "./call-failure.ts";
 import { describeEndpoint, type EtcdEndpoint, isAddress } from "./endpoint.ts";
 
 export interface EtcdConnectionOptions {
-  /** At least one. All must be members of the same cluster. */
+  /** There is at least one endpoint. All must be members of the same cluster. */
   readonly endpoints: readonly EtcdEndpoint[];
   readonly tls?: ClientTls | undefined;
   /** Trace headers of the current span. etcd >= 3.5 continues W3C traces. */
@@ -173,7 +173,7 @@ export function createEtcdConnection(options: EtcdConnectionOptions): EtcdConnec
       // Without a connection, the next call would take any connected member, also one that hangs.
       if (!(await succeeds(waitForReady(member.client, Date.now() + CHANGE_TIMEOUT_MS, () => closed)))) return;
       current = member;
-      // Also if a failed call has already changed the member: streams at a member that hangs would never end.
+      // A failed call may have changed the member already, but streams at a member that hangs would never end.
       for (const [stream, client] of openStreams) if (client !== member.client) stream.cancel();
     },
     get endpoint() {
@@ -194,7 +194,7 @@ function metadataOf({ traceHeaders }: EtcdConnectionOptions, { requireLeader = t
   return metadata;
 }
 
-/** Not grpc-js's `waitForReady`: it continues after `close`, and its timer keeps the process alive until `deadline`. */
+/** The `waitForReady` of grpc-js continues after `close`, and its timer keeps the process alive until `deadline`. */
 function waitForReady(client: Client, deadline: number, isClosed: () => boolean): Promise<void> {
   const channel = client.getChannel();
   return new Promise((resolve, reject) => {

@@ -48,7 +48,7 @@ export function isAddress(host: string): boolean {
   return isIP(host) !== 0;
 }
 
-/** For logs and `server.address`. */
+/** Returns the address for logs and `server.address`. */
 export function endpointAddress(endpoint: EtcdEndpoint): string {
   return endpoint.kind === "unix" ? endpoint.path : endpoint.host;
 }

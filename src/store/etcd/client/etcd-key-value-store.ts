@@ -28,7 +28,7 @@ import { withRetry } from "./retry.ts";
 export interface EtcdKeyValueStoreOptions {
   readonly connection: EtcdConnection;
   readonly clock: Clock;
-  /** Between 0 (inclusive) and 1. */
+  /** Returns a number between 0 (inclusive) and 1. */
   readonly random: () => number;
   /** Timeout of a call, including retries. Default 5 s. */
   readonly timeoutMs?: number;

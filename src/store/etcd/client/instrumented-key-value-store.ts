@@ -204,7 +204,7 @@ export function createInstrumentedKeyValueStore(store: KeyValueStore, options: I
   };
 }
 
-/** For the etcd client's `onWatchResume`, because watches look uninterrupted from here. */
+/** Returns a counter for the etcd client's `onWatchResume`, because watches look uninterrupted from here. */
 export function createWatchResumeCounter(metrics: Metrics): (prefix: string) => void {
   return (prefix) => metrics.bind(storeWatchResumes, { "db.collection.name": collectionOf(prefix) }).add(1);
 }

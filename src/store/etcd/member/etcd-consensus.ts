@@ -14,7 +14,7 @@ export interface EtcdConsensusOptions {
   readonly supervisor: Pick<EtcdSupervisor, "openToPeers">;
   /** Client socket of the member. */
   readonly socketPath: string;
-  /** For other members. Undefined: the member stays alone. */
+  /** The certificates for calls to other members. Undefined: the member stays alone. */
   readonly peerTls: PeerTlsFiles | undefined;
 }
 

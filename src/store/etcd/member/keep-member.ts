@@ -25,7 +25,7 @@ export interface MemberExit {
 }
 
 export interface KeepMemberOptions extends Pick<MemberOptions, "clock" | "logger"> {
-  /** Between 0 (inclusive) and 1. */
+  /** Returns a number between 0 (inclusive) and 1. */
   readonly random: () => number;
   /** Called after every unexpected exit, before the restart, and when it turns out that no restart can succeed. */
   readonly onExit?: (exit: MemberExit) => void;

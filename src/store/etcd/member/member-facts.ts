@@ -44,7 +44,7 @@ export interface RaftMetricsSource {
   readonly nodeIdOf: (memberId: string) => string | undefined;
   /** Client socket of the member. */
   readonly socketPath: string;
-  /** For other members. Undefined: the member stays alone. */
+  /** The certificates for calls to other members. Undefined: the member stays alone. */
   readonly peerTls: PeerTlsFiles | undefined;
 }
 

@@ -37,7 +37,7 @@ export interface MemberFile {
   readonly bootstrapped: boolean;
   /** Others can join or have joined, so it listens for peers over TCP. */
   readonly openToPeers: boolean;
-  /** In hex. ID from the cluster. Undefined before it was ready. */
+  /** The ID that the cluster has given it, in hex. Undefined before it was ready. */
   readonly memberId: string | undefined;
   /** All members of the cluster that it was invited to, including itself. Undefined if it started its own cluster. */
   readonly joins: readonly PeerMember[] | undefined;

@@ -4,7 +4,7 @@ import { storeMemberRestarts } from "#gen/telemetry/metrics.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { MemberExit } from "./keep-member.ts";
 
-/** For the supervisor's `onExit`. */
+/** Returns a listener for the supervisor's `onExit`. */
 export function createMemberExitReporter(telemetry: Telemetry, nodeId: string): (exit: MemberExit) => void {
   const restarts = telemetry.metrics.bind(storeMemberRestarts, {});
   return ({ pid, code, error, restarting }) => {

@@ -38,7 +38,10 @@ export async function readMembership(dataDir: string): Promise<Membership> {
   return member.joins !== undefined && !member.bootstrapped ? "joining" : "member";
 }
 
-/** For a member that cannot learn of its removal from the others. @throws BlixardError like `readMembership`, DISK_FULL */
+/**
+ * Gives up a member that cannot learn of its removal from the others.
+ * @throws BlixardError like `readMembership`, DISK_FULL
+ */
 export async function giveUpMember(dataDir: string): Promise<void> {
   if ((await readMembership(dataDir)) !== "none") await markRemoved(memberPathsIn(dataDir));
 }

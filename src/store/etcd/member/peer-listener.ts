@@ -20,7 +20,7 @@ export interface PeerListener {
 export interface PeerTlsFiles {
   /** Everyone with a certificate from these authorities is a peer, so they must not sign anything else. */
   readonly certificateAuthoritiesFile: string;
-  /** For both servers and clients. */
+  /** The member uses this certificate as a server and as a client. */
   readonly certificateFile: string;
   readonly keyFile: string;
 }

@@ -87,7 +87,7 @@ export interface RunningMember {
 export const DEFAULT_QUOTA_BYTES = 4 * 1024 ** 3;
 const DEFAULT_RETENTION_MS = 10 * 60_000;
 const START_TIMEOUT_MS = 60_000;
-/** To reach the cluster, and to get its data and a vote. */
+/** A new member gets this long to reach the cluster, and to get its data and a vote. */
 const JOIN_TIMEOUT_MS = 10 * 60_000;
 const STOP_GRACE_MS = 5000;
 const POLL_MS = 25;

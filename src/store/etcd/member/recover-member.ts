@@ -146,7 +146,7 @@ export async function finishRecovery(dataDir: string, nowMs: number): Promise<st
       if (kept === undefined || (await moveMemberDirectory(own, kept))) await rename(work.root, own.root);
       else await replaceContent(own.root, workDir, kept);
     }
-    // First, because a part of the recovered data must never count as complete.
+    // The mark goes first, because a part of the recovered data must never count as complete.
     await rm(join(workDir, COMPLETE));
     await rm(workDir, { recursive: true });
   } catch (cause) {
@@ -155,7 +155,7 @@ export async function finishRecovery(dataDir: string, nowMs: number): Promise<st
   return kept;
 }
 
-/** For a folder that cannot be moved. It can be repeated after a crash. */
+/** Replaces the content of a folder that cannot be moved. It can be repeated after a crash. */
 async function replaceContent(root: string, workDir: string, kept: string): Promise<void> {
   const copying = join(workDir, "copying");
   const old = join(workDir, "old");
@@ -170,7 +170,7 @@ async function replaceContent(root: string, workDir: string, kept: string): Prom
   await rename(old, kept);
 }
 
-/** Not the folder itself, because the copy of a link would be the same data. */
+/** The folder itself is not copied, because the copy of a link would be the same data. */
 async function copyContent(from: string, to: string): Promise<void> {
   await mkdir(to, { recursive: true, mode: 0o700 });
   for (const name of await contentOf(from)) {

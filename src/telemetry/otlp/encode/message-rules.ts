@@ -29,16 +29,16 @@ export interface MessageRule {
   readonly isGroup: boolean;
   /** A span, a log record or a point. */
   readonly isItem: boolean;
-  /** By number. */
+  /** The fields by number. */
   readonly fields: readonly (FieldRule | undefined)[];
-  /** By its name in JSON, and by that in the proto file. */
+  /** Finds a field by its name in JSON, and by that in the proto file. */
   readonly named: ReadonlyMap<string, FieldRule>;
 }
 
 export interface FieldRule {
   readonly number: number;
   readonly name: string;
-  /** Of one value. Repeated numbers may also be packed. */
+  /** The wire type of one value. Repeated numbers may also be packed. */
   readonly wireType: number;
   readonly isRepeated: boolean;
   /** 0 if it is repeated. Otherwise one bit, which the fields of a oneof share. */

@@ -22,7 +22,7 @@ interface Scene {
   readonly givenUp: [items: number, errorType: string][];
   abandoned: number;
   takenRequests: number;
-  patienceMs: number;
+  untilNextAttemptMs: number;
   answer: (text: string) => Replay;
   keep(text: string): Promise<void>;
   turnUntil(what: string, condition: () => boolean): Promise<void>;
@@ -47,7 +47,7 @@ async function start(t: TestContext, maximumBytesPerSecond?: number): Promise<Sc
     givenUp: [],
     abandoned: 0,
     takenRequests: 0,
-    patienceMs: 0,
+    untilNextAttemptMs: 0,
     answer: () => ({ kind: "delivered" }),
     async keep(text) {
       await folder.append({ bytes: Buffer.from(text), items: 1 });
@@ -72,7 +72,7 @@ async function start(t: TestContext, maximumBytesPerSecond?: number): Promise<Sc
         if (answer.kind === "delivered") scene.replayed.push(text.slice(0, 20));
         return answer;
       },
-      patienceMs: () => scene.patienceMs,
+      untilNextAttemptMs: () => scene.untilNextAttemptMs,
       get takenRequests() {
         return scene.takenRequests;
       },
@@ -92,11 +92,11 @@ async function start(t: TestContext, maximumBytesPerSecond?: number): Promise<Sc
 
 test("stored requests are sent in order, and no faster than the limit", async (t) => {
   const scene = await start(t, 1_000);
-  scene.patienceMs = 1_000;
+  scene.untilNextAttemptMs = 1_000;
   for (const name of ["a", "b", "c"]) await scene.keep(`${name}${" ".repeat(1_999)}`);
   await scene.clock.advance(500);
   assert.equal(scene.attempts.length, 0, "not before the sender's own patience ends");
-  scene.patienceMs = 0;
+  scene.untilNextAttemptMs = 0;
   await scene.turnUntil("all three", () => scene.replayed.length === 3);
   assert.deepEqual(
     scene.attempts.map(({ text }) => text.trim()),

@@ -15,7 +15,7 @@ import type { SpoolFolder, SpooledRequest } from "./spool-folder.ts";
 
 export interface ReplayOptions {
   readonly folder: SpoolFolder;
-  readonly sender: Pick<SignalSender, "replay" | "patienceMs" | "takenRequests" | "abandon">;
+  readonly sender: Pick<SignalSender, "replay" | "untilNextAttemptMs" | "takenRequests" | "abandon">;
   readonly clock: Clock;
   readonly tasks: Tasks;
   readonly random: () => number;
@@ -49,7 +49,7 @@ export function startReplay(options: ReplayOptions): Replay {
 
   async function dueTime(): Promise<void> {
     for (;;) {
-      const waitMs = Math.max(sender.patienceMs(), notBeforeMs - clock.monotonicMs());
+      const waitMs = Math.max(sender.untilNextAttemptMs(), notBeforeMs - clock.monotonicMs());
       if (waitMs <= 0) return;
       await clock.delay(waitMs, stopped.signal);
     }

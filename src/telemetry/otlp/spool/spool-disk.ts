@@ -10,7 +10,7 @@ export interface SpoolDisk {
   /** Creates a file. If this fails, a part of it may remain. */
   write(path: string, bytes: Uint8Array): Promise<void>;
   read(path: string): Promise<Buffer>;
-  /** Not an error if the file does not exist. */
+  /** It is not an error if the file does not exist. */
   remove(path: string): Promise<void>;
   /** Keeps the directory if it is not empty. */
   removeDirectory(path: string): Promise<void>;
