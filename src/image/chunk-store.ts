@@ -30,8 +30,8 @@ export interface ChunkStore {
   usedBytes(): Promise<number>;
   /** Syncs the names of all chunks, so that they survive a power failure. */
   sync(): Promise<void>;
-  /** Removes every chunk for which `isReferenced` returns false. */
-  removeUnless(isReferenced: (sha256: string) => boolean): Promise<{ count: number; bytes: number }>;
+  /** Removes every chunk for which `isReferenced` returns false, and returns their number. */
+  removeUnless(isReferenced: (sha256: string) => boolean): Promise<number>;
 }
 
 /**
@@ -81,19 +81,22 @@ export function createChunkStore(directory: string, files: DurableFiles): ChunkS
       for (const name of await readdir(directory)) blocks += await blocksOf(pathOf(name));
       return blocks * 512;
     },
-    async removeUnless(isReferenced) {
-      let count = 0;
-      let bytes = 0;
-      for (const name of await readdir(directory)) {
-        if (isSha256(name) && isReferenced(name)) continue;
-        const path = pathOf(name);
-        bytes += (await stat(path)).size;
-        await rm(path, { recursive: true });
-        count++;
-      }
-      return { count, bytes };
-    },
+    removeUnless: (isReferenced) => removeUnreferenced(directory, isReferenced),
   };
+}
+
+/** Empties a directory except for the referenced checksums. Returns the number of removed entries. */
+export async function removeUnreferenced(
+  directory: string,
+  isReferenced: (sha256: string) => boolean,
+): Promise<number> {
+  let count = 0;
+  for (const name of await readdir(directory)) {
+    if (isSha256(name) && isReferenced(name)) continue;
+    await rm(join(directory, name), { recursive: true });
+    count++;
+  }
+  return count;
 }
 
 async function readSound(path: string, sha256: string, space?: Buffer): Promise<Buffer | "corrupt" | undefined> {

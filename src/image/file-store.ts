@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { ImageFile } from "#model/image/image.ts";
 import { systemCodeOf } from "#base/system-error.ts";
-import { allocateChunkSpace, type ChunkStore } from "./chunk-store.ts";
+import { allocateChunkSpace, type ChunkStore, removeUnreferenced } from "./chunk-store.ts";
 import { syncDirectory, type DurableFiles } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { isUnchanged, markUnchanged } from "#process/unchanged-file.ts";
@@ -26,7 +26,7 @@ export interface FileStore {
   discard(sha256: string): Promise<void>;
   /** Disk space of the files, except hard links to chunks. */
   usedBytes(): Promise<number>;
-  removeUnless(isReferenced: (sha256: string) => boolean): Promise<{ count: number; bytes: number }>;
+  removeUnless(isReferenced: (sha256: string) => boolean): Promise<number>;
 }
 
 export interface FileStoreOptions {
@@ -105,18 +105,7 @@ export function createFileStore({ directory, chunks, files }: FileStoreOptions):
       }
       return blocks * 512;
     },
-    async removeUnless(isReferenced) {
-      let count = 0;
-      let bytes = 0;
-      for (const entry of await readdir(directory)) {
-        if (isSha256(entry) && isReferenced(entry)) continue;
-        const { size, nlink } = await stat(pathOf(entry));
-        await rm(pathOf(entry), { recursive: true });
-        count++;
-        if (nlink === 1) bytes += size;
-      }
-      return { count, bytes };
-    },
+    removeUnless: (isReferenced) => removeUnreferenced(directory, isReferenced),
   };
 }
 

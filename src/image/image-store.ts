@@ -227,12 +227,8 @@ interface RemoveUnneededOptions extends StoredImages {
 }
 
 async function removeUnneeded(options: RemoveUnneededOptions, isHeld: (name: string) => boolean): Promise<void> {
-  const {
-    kept,
-    chunks,
-    files,
-    telemetry: { logger },
-  } = options;
+  const { kept, chunks, files } = options;
+  const { logger } = options.telemetry;
   // The order matters: an image that is imported again in between is in the second list.
   const deleted = new Set((await options.listDeletions()).map(keyOfImage));
   const stored = await options.listManifests();
@@ -254,8 +250,8 @@ async function removeUnneeded(options: RemoveUnneededOptions, isHeld: (name: str
   const chunkSums = new Set(referenced.flatMap((file) => file.chunkSha256));
   const removed = await files.removeUnless((sha256) => fileSums.has(sha256) || isHeld(sha256));
   const removedChunks = await chunks.removeUnless((sha256) => chunkSums.has(sha256) || isHeld(sha256));
-  if (removed.count + removedChunks.count === 0) return;
-  logger.info(`removed ${removedChunks.count} chunks and ${removed.count} files that no image needs`);
+  if (removed + removedChunks === 0) return;
+  logger.info(`removed ${removedChunks} chunks and ${removed} files that no image needs`);
 }
 
 // --- Measures the disk space of this node's images in the background.

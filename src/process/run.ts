@@ -1,5 +1,6 @@
 /** Runs a short command to its end, with limits on time and output. */
 import { BlixardError } from "#base/errors.ts";
+import { LimitedBuffer } from "#base/limited-buffer.ts";
 import { type ExitStatus, type SpawnOptions, spawnProcess } from "./spawn.ts";
 
 export interface RunOptions extends Pick<
@@ -40,12 +41,10 @@ export async function runCommand(options: RunOptions): Promise<RunResult> {
   child.stdin?.end(options.input);
 
   const maximumBytes = options.maximumOutputBytes ?? MAXIMUM_OUTPUT_BYTES;
-  const chunks: Buffer[] = [];
-  let bytes = 0;
+  const output = new LimitedBuffer(maximumBytes);
   child.stdout?.on("data", (chunk: Buffer) => {
-    bytes += chunk.length;
-    if (bytes > maximumBytes) child.kill("SIGKILL");
-    else chunks.push(chunk);
+    output.add(chunk);
+    if (output.isTruncated) child.kill("SIGKILL");
   });
 
   let timedOut = false;
@@ -61,14 +60,14 @@ export async function runCommand(options: RunOptions): Promise<RunResult> {
   options.signal?.removeEventListener("abort", abort);
   options.signal?.throwIfAborted();
 
-  if (bytes > maximumBytes) {
+  if (output.isTruncated) {
     throw new BlixardError("TOOL_FAILED", `${options.command} wrote more than ${maximumBytes} bytes`, {
       hint: "Check that this is the program that it should be.",
     });
   }
   return {
     ...status,
-    stdout: Buffer.concat(chunks).toString("utf8"),
+    stdout: output.bytes.toString("utf8"),
     stderr: child.stderrTail(),
     timedOut,
   };

@@ -16,6 +16,7 @@ import { httpServerRequestDuration, telemetryScrapeRejected } from "#gen/telemet
 import { BlixardError } from "#base/errors.ts";
 import type { Secret } from "#base/secret.ts";
 import { systemCodeOf } from "#base/system-error.ts";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import type { Metrics } from "../port.ts";
 import { type AuthorizationOptions, createAuthorization, type Refusal } from "./authorization.ts";
 import { type ConnectionLimits, type Connections, limitConnections } from "./connection-limits.ts";
@@ -97,28 +98,28 @@ export async function createMetricsServer(options: MetricsServerOptions): Promis
     const route = routeOf(request.url);
     response.setHeader("X-Content-Type-Options", "nosniff");
     if (route === undefined) {
-      sendText(request, response, 404, `not found: this listener has ${routes.join(", ")}\n`);
+      sendText(response, 404, `not found: this listener has ${routes.join(", ")}\n`);
     } else if (request.method !== "GET" && request.method !== "HEAD") {
       response.setHeader("Allow", "GET, HEAD");
-      sendText(request, response, 405, `${request.method} is not allowed here\n`);
+      sendText(response, 405, `${request.method} is not allowed here\n`);
     } else if (route === "/healthz") {
-      sendJson(request, response, 200, { status: "ok" });
+      sendJson(response, 200, { status: "ok" });
     } else if (route === "/readyz") {
       const readiness = readinessNow(options.readiness);
-      sendJson(request, response, readiness.ready ? 200 : 503, readiness);
+      sendJson(response, readiness.ready ? 200 : 503, readiness);
     } else {
       const refusal = refusalOf(request);
-      if (refusal !== undefined) refuse(options.metrics, request, response, refusal);
+      if (refusal !== undefined) refuse(options.metrics, response, refusal);
       else if (route === "/metrics") await scraper.answer(request, response);
-      else answerDiscovery(request, response);
+      else answerDiscovery(response);
     }
   }
 
-  function answerDiscovery(request: IncomingMessage, response: ServerResponse): void {
+  function answerDiscovery(response: ServerResponse): void {
     const answer = discovery.answer();
     if (answer === undefined) {
       response.setHeader("Retry-After", RETRY_AFTER_SECONDS);
-      sendText(request, response, 503, "this node does not know the nodes of its cluster yet\n");
+      sendText(response, 503, "this node does not know the nodes of its cluster yet\n");
       return;
     }
     // Same limit as for scrapes, in case the client reads slowly.
@@ -126,7 +127,7 @@ export async function createMetricsServer(options: MetricsServerOptions): Promis
     response.once("close", () => clearTimeout(timer));
     response.setHeader("Age", answer.ageSeconds);
     response.setHeader("Cache-Control", "no-store");
-    sendBody(request, response, 200, "application/json", answer.body);
+    sendBody(response, 200, "application/json", answer.body);
   }
 
   const server = createListener(tls, limits, (request, response) => {
@@ -201,10 +202,10 @@ function applyTls<T>(apply: () => T): T {
   }
 }
 
-function refuse(metrics: Metrics, request: IncomingMessage, response: ServerResponse, refusal: Refusal): void {
+function refuse(metrics: Metrics, response: ServerResponse, refusal: Refusal): void {
   countRejected(metrics, "auth");
   if (refusal.challenges.length > 0) response.setHeader("WWW-Authenticate", [...refusal.challenges]);
-  sendText(request, response, refusal.status, `${refusal.message}\n`);
+  sendText(response, refusal.status, `${refusal.message}\n`);
 }
 
 function countRejected(metrics: Metrics, reason: "auth" | "busy"): void {
@@ -226,24 +227,18 @@ function readinessNow(readiness: () => Readiness): Readiness {
   }
 }
 
-function sendText(request: IncomingMessage, response: ServerResponse, status: number, text: string): void {
-  sendBody(request, response, status, "text/plain; charset=utf-8", Buffer.from(text));
+function sendText(response: ServerResponse, status: number, text: string): void {
+  sendBody(response, status, "text/plain; charset=utf-8", Buffer.from(text));
 }
 
-function sendJson(request: IncomingMessage, response: ServerResponse, status: number, value: object): void {
+function sendJson(response: ServerResponse, status: number, value: object): void {
   response.setHeader("Cache-Control", "no-store");
-  sendBody(request, response, status, "application/json", Buffer.from(`${JSON.stringify(value)}\n`));
+  sendBody(response, status, "application/json", Buffer.from(`${JSON.stringify(value)}\n`));
 }
 
-function sendBody(
-  request: IncomingMessage,
-  response: ServerResponse,
-  status: number,
-  type: string,
-  body: Buffer,
-): void {
+function sendBody(response: ServerResponse, status: number, type: string, body: Buffer): void {
   response.writeHead(status, { "Content-Type": type, "Content-Length": body.length });
-  response.end(request.method === "HEAD" ? undefined : body);
+  response.end(response.req.method === "HEAD" ? undefined : body);
 }
 
 const knownMethods = ["GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH"] as const;
@@ -279,8 +274,8 @@ function listen(server: Server, bind: MetricsServerOptions["bind"]): Promise<voi
   return promise;
 }
 
-function listenError(error: Error, { host, port }: MetricsServerOptions["bind"]): BlixardError {
-  const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+function listenError(error: Error, bind: MetricsServerOptions["bind"]): BlixardError {
+  const address = formatSocketAddress(bind);
   if (systemCodeOf(error) === "EADDRINUSE") {
     return new BlixardError("PORT_TAKEN", `the address for metrics, ${address}, is already in use`, {
       cause: error,

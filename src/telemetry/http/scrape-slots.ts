@@ -61,7 +61,7 @@ export function createScrapeSlots(options: ScrapeSlotsOptions): ScrapeSlots {
       if (own >= options.maximumPerClient) {
         if (!takeStalled((place) => place.client === client)) return undefined;
       } else if (places.size >= options.maximum) {
-        // Only from clients with more slots than this one.
+        // It takes a slot only from clients that have more than this one.
         if (!takeStalled((place) => place.client === client || countOf(place.client) > own)) return undefined;
       }
       const place: Place = { client, cut, blockedSinceMs: undefined };

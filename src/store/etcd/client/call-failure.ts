@@ -121,21 +121,16 @@ export function statusNameOf(error: unknown): string | undefined {
   return undefined;
 }
 
-function messageOf(what: string, failure: CallFailure): string {
-  switch (failure.code) {
-    case "STORE_UNAVAILABLE":
-      return `${what}: the store does not answer`;
-    case "QUORUM_LOST":
-      return `${what}: the servers of the cluster have lost their quorum`;
-    case "STORE_FULL":
-      return `${what}: the store's database is full`;
-    case "STORE_COMPACTED":
-      return `${what}: the revision has been compacted, list again`;
-    case "LEASE_LOST":
-      return `${what}: the lease has expired`;
-    default:
-      return `${what} failed`;
-  }
+const explanations: Partial<Record<ErrorCode, string>> = {
+  STORE_UNAVAILABLE: "the store does not answer",
+  QUORUM_LOST: "the servers of the cluster have lost their quorum",
+  STORE_FULL: "the store's database is full",
+  STORE_COMPACTED: "the revision has been compacted, list again",
+  LEASE_LOST: "the lease has expired",
+};
+
+function messageOf(what: string, { code }: CallFailure): string {
+  return code in explanations ? `${what}: ${explanations[code]}` : `${what} failed`;
 }
 
 function detailsOf({ cause, hint, code, withoutEffect }: CallFailure): BlixardErrorOptions {

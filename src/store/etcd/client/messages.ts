@@ -1,10 +1,9 @@
 /** Converts between the port's values and etcd's messages. Pure. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import {
-  type Compare as CompareMessage,
   Compare_CompareResult,
   Compare_CompareTarget,
-  CompareSchema,
+  type CompareSchema,
   type RequestOp,
   RequestOpSchema,
   type TxnRequest,
@@ -81,7 +80,7 @@ export function watchEventFromMessage({ type, kv }: Event): WatchEvent | undefin
 
 export function txnRequestOf(transaction: Transaction): TxnRequest {
   return create(TxnRequestSchema, {
-    compare: transaction.compare.map(compareOf),
+    compare: transaction.compare.map(compareInit),
     success: transaction.success.map(requestOpOf),
     failure: (transaction.failure ?? []).map(requestOpOf),
   });
@@ -96,10 +95,6 @@ export function transactionResultOf(response: TxnResponse, transaction: Transact
     return [entry === undefined ? undefined : keyValueFromMessage(entry)];
   });
   return { succeeded: response.succeeded, revision: response.header?.revision ?? 0n, gets };
-}
-
-function compareOf(compare: Compare): CompareMessage {
-  return create(CompareSchema, compareInit(compare));
 }
 
 function compareInit(compare: Compare): MessageInitShape<typeof CompareSchema> {

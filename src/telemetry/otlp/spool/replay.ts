@@ -41,17 +41,16 @@ export function startReplay(options: ReplayOptions): Replay {
   const { folder, sender, clock } = options;
   const backoff = options.backoff ?? DEFAULT_BACKOFF;
   const bytesPerSecond = options.maximumBytesPerSecond ?? DEFAULT_BYTES_PER_SECOND;
-  const stopped = new AbortController();
   let notBeforeMs = Number.NEGATIVE_INFINITY;
   let failures = 0;
   let soleFailures = 0;
   let takenAtFailure = 0;
 
-  async function dueTime(): Promise<void> {
+  async function dueTime(signal: AbortSignal): Promise<void> {
     for (;;) {
       const waitMs = Math.max(sender.untilNextAttemptMs(), notBeforeMs - clock.monotonicMs());
       if (waitMs <= 0) return;
-      await clock.delay(waitMs, stopped.signal);
+      await clock.delay(waitMs, signal);
     }
   }
 
@@ -89,24 +88,16 @@ export function startReplay(options: ReplayOptions): Replay {
     await folder.settle();
   }
 
-  const replaying = options.tasks.repeat(
-    { name: "telemetry_export", clock, backoff, signal: stopped.signal },
-    async () => {
-      await folder.filled(stopped.signal);
-      await dueTime();
-      if (stopped.signal.aborted) return "done";
-      const request = await folder.next();
-      if (request !== undefined) await replayOne(request);
-      // The disk failed, or no readable request remains.
-      else if (folder.usage().items > 0) postpone();
-      return 0;
-    },
-  );
+  const replaying = options.tasks.repeat({ name: "telemetry_export", clock, backoff }, async (signal) => {
+    await folder.filled(signal);
+    await dueTime(signal);
+    if (signal.aborted) return "done";
+    const request = await folder.next();
+    if (request !== undefined) await replayOne(request);
+    // The disk failed, or no readable request remains.
+    else if (folder.usage().items > 0) postpone();
+    return 0;
+  });
   replaying.start();
-  return {
-    async stop() {
-      stopped.abort();
-      await replaying.stop();
-    },
-  };
+  return replaying;
 }
