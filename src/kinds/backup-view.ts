@@ -8,6 +8,7 @@ import { type Backup, type BackupJob, BackupJobState, BackupSchema } from "#gen/
 import type { BackupTargetStatus } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import type { BackupCheck } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { BackupSummary } from "#model/backup/archive.ts";
+import { isDiskName, MAXIMUM_DISKS } from "#model/vm/vm-disk.ts";
 
 /** The writer of a backup chooses what it says about its VM, so the ID alone could name a VM of another project. */
 export interface VmInProject {
@@ -84,8 +85,20 @@ export function backupOf(
     sizeBytes: BigInt(sizeBytes),
     storedBytes: BigInt(summary.addedBytes),
     guest: summary.guest,
+    disks: listedDisks(summary.parts.filter(({ kind }) => kind === "disk")),
     ...(foreign && { foreign, originClusterId: summary.clusterId, originProject: summary.project }),
   });
+}
+
+/** A node or the writer of a target chooses them, so they are cut to what a VM can have. */
+export function listedDisks(disks: readonly { name: string; sizeBytes: number | bigint }[]) {
+  const named = disks.filter(({ name }) => name === "root" || isDiskName(name));
+  return named.slice(0, MAXIMUM_DISKS + 1).map(({ name, sizeBytes }) => ({ name, sizeBytes: BigInt(sizeBytes) }));
+}
+
+/** The backup of a detached volume has the volume's name and ID in place of a VM's. */
+export function isOfVolume({ guest }: Backup): boolean {
+  return guest === "none";
 }
 
 /** Who has written it: `project shop of cluster 1a2b3c4d`. Empty: this project of this cluster. */

@@ -2,7 +2,7 @@
 import type { BackupGuest, ChangeHint, PartDestination, PartSource, BackupPart } from "#model/backup/archive.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
-import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
+import type { VolumeDisk, VolumeVersion } from "#model/vm/vm-volumes.ts";
 
 export interface DiskBackups {
   /**
@@ -18,6 +18,19 @@ export interface DiskBackups {
    * @throws BlixardError DISK_FULL if `dataBytes` do not fit, VM_STATE_CONFLICT if the VM has disks, TOOL_MISSING
    */
   restore(request: DiskRestoreRequest, signal: AbortSignal): Promise<DiskRestore>;
+  /**
+   * Holds the content of a detached volume as one part with this name. A guest may get the file meanwhile.
+   * @throws BlixardError DISK_MISSING, DISK_FULL, BACKUP_INTERRUPTED
+   */
+  readVolume(file: VolumeVersion, name: string): Promise<Pick<DiskReading, "parts"> & AsyncDisposable>;
+  /** The file of the volume exists only after `commit`. @throws BlixardError DISK_FULL, TOOL_MISSING */
+  restoreVolume(request: VolumeRestoreRequest, signal: AbortSignal): Promise<DiskRestore>;
+}
+
+export interface VolumeRestoreRequest {
+  readonly file: VolumeVersion;
+  readonly part: BackupPart;
+  readonly dataBytes: number;
 }
 
 export interface ReadRequest {

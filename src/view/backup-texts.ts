@@ -3,7 +3,7 @@ import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupCheck, VmBackups } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { type BackupJobKind, kindOfJob, readyText } from "#kinds/backup-view.ts";
+import { type BackupJobKind, isOfVolume, kindOfJob, readyText } from "#kinds/backup-view.ts";
 import { enumText } from "./enum-text.ts";
 import { timestampMs } from "./time.ts";
 
@@ -43,6 +43,15 @@ export function checksText({ dataCheck, bootCheck }: Backup): string {
 export function checkText(check: BackupCheck | undefined, nowMs: number): string {
   if (check === undefined) return "";
   return `${clockText(check.time, nowMs)}, ${check.failure === "" ? readyText(check) : `failed: ${check.failure}`}`;
+}
+
+export function subjectText(backup: Backup): string {
+  return isOfVolume(backup) ? `${backup.vm} (volume)` : backup.vm;
+}
+
+/** `root (2 GiB), pgdata (10 GiB)` */
+export function disksText({ disks }: Backup): string {
+  return disks.map(({ name, sizeBytes }) => `${name} (${approximateSize(Number(sizeBytes))})`).join(", ");
 }
 
 export function guestText({ guest }: Backup): string {

@@ -29,16 +29,18 @@ async function start(context: TestContext, options: ApiFixtureOptions = { archiv
 /** A target in the project shop, into which another cluster has written these settings. */
 async function withBackups(
   context: TestContext,
-  ...backups: readonly { spec: object; time?: string; clusterId?: string }[]
+  ...backups: readonly { spec: object; time?: string; clusterId?: string; volumes?: string[] }[]
 ) {
   const scene = await start(context);
   await scene.owner.run("project create shop --max-memory 1GiB");
   await scene.owner.run(`backup target create nas ${scene.place} --key-file ${scene.key} --project shop`);
   const { spec: target } = scene.api.cache.snapshot().object(backupTargetKind, "shop", "nas") ?? assert.fail();
-  for (const [index, { spec, time = "2026-12-01T03:00:00Z", clusterId = "other" }] of backups.entries()) {
+  for (const [index, { spec, time = "2026-12-01T03:00:00Z", clusterId = "other", volumes = [] }] of backups.entries()) {
     const description = aDescription(`${index}-id`, { clusterId, timeMs: Date.parse(time) });
-    const settings = JSON.stringify({ spec: { image: "demo", ...spec }, image: {} });
-    await archive.write(accessOf(target, "shop"), { description, settings, parts: [] }, call);
+    const disks = volumes.map((name) => ({ name, sizeBytes: 2 ** 20 }));
+    const parts = disks.map((disk) => ({ ...disk, kind: "disk", from: { kind: "zeros" } }) as const);
+    const settings = JSON.stringify({ spec: { image: "demo", volumes, ...spec }, image: {}, volumes: disks });
+    await archive.write(accessOf(target, "shop"), { description, settings, parts }, call);
   }
   return { ...scene, ada: await scene.logIn("ada", "--role operator --project shop --allow delete-backups") };
 }
@@ -150,11 +152,20 @@ test("a restore does not guess which cluster's VM is meant if several have its n
   assert.match(await ada.run("backup restore 1-id"), /for backup 1-id/);
 });
 
-test("a backup or an export of a volume says how its data can be saved", async (context) => {
+test("an empty volume is not backed up, and an export of a volume says how its data can be saved", async (context) => {
   const { ada } = await withBackups(context);
   await ada.run("volume create pgdata --size 1MiB");
-  for (const command of ["backup create", "vm export"])
-    assert.match(await ada.fail(`${command} pgdata`), /pgdata is a volume[^]*volume attach pgdata VM/);
+  assert.match(await ada.fail("backup create pgdata"), /pgdata is empty/);
+  assert.match(await ada.fail("vm export pgdata"), /pgdata is a volume[^]*volume attach pgdata VM/);
+});
+
+test("the commands list the disks of a backup, and pass on the names for its volumes", async (context) => {
+  const { ada } = await withBackups(context, { spec: {}, volumes: ["pgdata", "logs"] });
+  assert.match(await ada.run("backup get db"), /Disks +pgdata \(1 MiB\), logs \(1 MiB\)/);
+  assert.match(await ada.fail("backup restore db --volume other"), /no volume "other"[^]*It has pgdata, logs/);
+  assert.match(await ada.fail("backup restore db --rename-volume pgdata=logs"), /the same name/);
+  assert.match(await ada.run("backup restore db --rename-volume logs=new -o json"), /logs is restored as new/);
+  assert.match(await ada.fail("backup restore db --volume pgdata --as new"), /a restore job uses volume new/);
 });
 
 test("a damaged backup is not listed, is never silently replaced by an older one, and can be deleted", async (context) => {

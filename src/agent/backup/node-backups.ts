@@ -23,13 +23,13 @@ interface Running {
   ended: Promise<void>;
   readonly stop: AbortController;
   readonly callers: Set<WakeSignal>;
-  /** Aborted when a caller returns. */
+  /** It is aborted when a caller returns. */
   absence?: AbortController;
 }
 
 /** Each reads and compresses as fast as it can, beside the guests. One project gets half. */
 export const MAXIMUM_TRANSFERS = 4;
-/** Longer than an election, or a restart of the only server. */
+/** A transfer without a caller outlasts an election, or a restart of the only server. */
 const ABSENCE_MS = 300_000;
 
 export function createNodeBackups(environment: TransferEnvironment): RunningBackups {

@@ -1,6 +1,11 @@
-/** Moves the disks of a VM on this node: to a target, from a target, or to a caller. */
+/** Moves the disks of a VM on this node, or a detached volume: to a target, from a target, or to a caller. */
 import { create, toJsonString } from "@bufbuild/protobuf";
-import { BackupSettingsSchema, type Transfer, type TransferReport } from "#gen/api/blixard/node/v1/backup_pb.ts";
+import {
+  BackupSettingsSchema,
+  type Transfer,
+  type TransferredVolume,
+  type TransferReport,
+} from "#gen/api/blixard/node/v1/backup_pb.ts";
 import {
   type Backup,
   type BackupJob,
@@ -36,7 +41,7 @@ export interface TransferEnvironment {
   readonly nodeId: string;
   readonly clusterId: string;
   readonly archive: Archive;
-  readonly runtime: Pick<Runtime, "backups" | "checkCopy" | "describe" | "diskSets">;
+  readonly runtime: Pick<Runtime, "backups" | "checkCopy" | "describe" | "diskSets" | "volumes">;
   readonly images: ImageSource;
   readonly resolveImage: ControlPlane["resolveImage"];
   readonly findVm: (vmId: string) => AgentVm | undefined;
@@ -49,7 +54,6 @@ export interface TransferEnvironment {
 interface Work {
   readonly job: BackupJob;
   readonly access: TargetAccess;
-  readonly assignment: VmAssignment;
   readonly call: ArchiveCall;
   readonly span: ActiveSpan;
 }
@@ -66,10 +70,11 @@ export async function transferDisks(
   signal: AbortSignal,
 ): Promise<Backup | undefined> {
   const { clock, nodeId, telemetry } = environment;
-  const { job, target, vmId, trace } = transfer;
+  const { job, target, vmId, volume, trace } = transfer;
   if (job === undefined || target === undefined) throw invalid("job", "the transfer is incomplete", "Give its job.");
-  const assignment = requireAssignment(environment, vmId);
-  const attributes = { ...vmAttributes(assignment), "blixard.backup.id": job.backupId, "blixard.node.id": nodeId };
+  const subject =
+    volume === undefined ? vmAttributes(requireAssignment(environment, vmId)) : { "blixard.project.name": job.project };
+  const attributes = { ...subject, "blixard.backup.id": job.backupId, "blixard.node.id": nodeId };
   return telemetry.tracing.span(backupTransfer, { attributes, parent: trace ?? null }, (span) => {
     let step = { number: 0, startTimeMs: clock.now() };
     const onProgress: ArchiveCall["onProgress"] = ({ doneBytes, totalBytes }) => {
@@ -81,15 +86,20 @@ export async function transferDisks(
       telemetry.tracing.recordSpan(backupProgress, { attributes: progress, parent: span.context, ...times });
       step = { number, startTimeMs: times.endTimeMs };
     };
-    const work = { job, access: accessOf(target, job.project), assignment, call: { signal, onProgress }, span };
+    const work = { job, access: accessOf(target, job.project), call: { signal, onProgress }, span };
     report({ message: `${job.kind === "backup" ? "reads" : "writes"} the disks on ${nodeId}` });
-    return job.kind === "backup" ? backUp(environment, work, transfer) : restore(environment, work);
+    if (job.kind === "backup")
+      return volume === undefined
+        ? backUp(environment, work, transfer)
+        : backUpVolume(environment, work, transfer, volume);
+    return volume === undefined ? restore(environment, work, vmId) : restoreVolume(environment, work, volume);
   });
 }
 
 async function backUp(environment: TransferEnvironment, work: Work, transfer: Transfer): Promise<Backup> {
   const { archive, clusterId, runtime, telemetry } = environment;
-  const { job, access, assignment, call, span } = work;
+  const { job, access, call, span } = work;
+  const assignment = requireAssignment(environment, transfer.vmId);
   const { vmId, vmName, project } = assignment;
   const { manifest, image } = await provideImage(environment, assignment, call.signal);
   if (manifest.digest !== transfer.imageDigest) throw hasNewImage(vmName);
@@ -102,6 +112,7 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
   const missing = transfer.settings?.volumes.find((volume) => !reading.parts.some(({ name }) => name === volume.name));
   if (missing !== undefined) throw lacksVolume(vmName, missing.name);
   requireDescribed(transfer.settings, requireAssignment(environment, vmId));
+  requireRequestedVolumes(job, requireAssignment(environment, vmId));
   const settings = { ...create(BackupSettingsSchema), ...transfer.settings, image: describeImage(manifest) };
   const request = {
     description: { id: job.backupId, clusterId, project, vmId, vmName, policy: job.policy, timeMs, guest },
@@ -121,6 +132,13 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
   return backupOf(summary, { ...job, clusterId });
 }
 
+/** Another volume may have taken the name of one, so only the IDs count. */
+function requireRequestedVolumes({ disks }: BackupJob, assignment: VmAssignment): void {
+  const attached = new Set(attachedVolumes(assignment).map(({ volume }) => volume.id));
+  const missing = disks.find(({ volumeId }) => volumeId !== "" && !attached.has(volumeId));
+  if (missing !== undefined) throw lacksVolume(assignment.vmName, missing.name);
+}
+
 /**
  * The leader has read the settings before the transfer waited for its turn. A restore would leave out a disk that they
  * lack, and refuse one that is larger than they say.
@@ -136,10 +154,15 @@ function requireDescribed(settings: Transfer["settings"], { spec, vmName }: VmAs
   throw new BlixardError("BACKUP_INTERRUPTED", message, { hint: "Try again." });
 }
 
-async function restore(environment: TransferEnvironment, { job, access, assignment, call }: Work): Promise<undefined> {
+async function restore(
+  environment: TransferEnvironment,
+  { job, access, call }: Work,
+  vmId: string,
+): Promise<undefined> {
   const { archive, runtime } = environment;
-  const { vmId, vmName, project, spec, rootResetTimeMs } = assignment;
-  // Also after the store was restored from a snapshot. The guest may have written to these disks since.
+  const assignment = requireAssignment(environment, vmId);
+  const { vmName, project, spec, rootResetTimeMs } = assignment;
+  // A store that was restored from a snapshot may repeat the job, although a guest has written to these disks since.
   if ((await runtime.describe(vmId))?.description !== undefined) return undefined;
   const { image } = await provideImage(environment, assignment, call.signal);
   const backup = await archive.get(access, job.backupId, call);
@@ -168,12 +191,53 @@ function belongsTo({ spec, imageDiskBytes }: VmAssignment, { name, kind, sizeByt
   const allowedBytes = name === "root" ? imageDiskBytes : spec.disks.find((disk) => disk.name === name)?.sizeBytes;
   if (allowedBytes === undefined || sizeBytes <= Math.ceil(allowedBytes / SECTOR_BYTES) * SECTOR_BYTES)
     return allowedBytes !== undefined;
-  throw new BlixardError("BACKUP_DOES_NOT_FIT", `disk ${name} in the backup is larger than that of the new VM`, {
+  throw doesNotFit(name);
+}
+
+function doesNotFit(name: string): BlixardError {
+  return new BlixardError("BACKUP_DOES_NOT_FIT", `disk ${name} in the backup is larger than the new one`, {
     hint: "Try again. If it fails again, somebody has changed the backup: restore an earlier one.",
   });
 }
 
-/** @param wanted empty: all */
+async function backUpVolume(
+  { archive, clock, clusterId, runtime }: TransferEnvironment,
+  { job, access, call }: Work,
+  { settings = create(BackupSettingsSchema) }: Transfer,
+  volume: TransferredVolume,
+): Promise<Backup> {
+  await using reading = await runtime.backups.readVolume(
+    { volumeId: volume.id, version: Number(volume.version) },
+    volume.part,
+  );
+  const { backupId: id, project, vmId, vm: vmName, policy } = job;
+  const request = {
+    description: { id, clusterId, project, vmId, vmName, policy, timeMs: Math.round(clock.now()), guest: "none" },
+    settings: toJsonString(BackupSettingsSchema, settings),
+    parts: reading.parts,
+  } as const;
+  return backupOf(await archive.write(access, request, call), { ...job, clusterId });
+}
+
+async function restoreVolume(
+  { archive, runtime }: TransferEnvironment,
+  { job, access, call }: Work,
+  volume: TransferredVolume,
+): Promise<undefined> {
+  const file = { volumeId: volume.id, version: Number(volume.version) };
+  if (await runtime.volumes.has(file)) return undefined;
+  const backup = await archive.get(access, job.backupId, call);
+  const part = backup.parts.find(({ name, kind }) => name === volume.part && kind === "disk");
+  if (part === undefined) throw new BlixardError("BACKUP_DAMAGED", `backup ${backup.id} lacks volume ${volume.part}`);
+  if (part.sizeBytes > volume.sizeBytes) throw doesNotFit(part.name);
+  const dataBytes = Math.min(backup.dataBytes, part.sizeBytes);
+  await using disk = await runtime.backups.restoreVolume({ file, part, dataBytes }, call.signal);
+  await archive.restore(access, { id: backup.id, parts: disk.parts }, call);
+  await disk.commit();
+  return undefined;
+}
+
+/** @param wanted is empty for all disks */
 export async function* exportDisks(
   environment: TransferEnvironment,
   vmId: string,

@@ -37,7 +37,7 @@ const manifestSchema = z.object({
   vmName: z.string(),
   policy: z.string(),
   timeMs: z.number(),
-  guest: z.enum(["frozen", "running", "stopped"]),
+  guest: z.enum(["frozen", "running", "stopped", "none"]),
   dataBytes: bytes,
   readBytes: bytes,
   addedBytes: bytes,

@@ -107,7 +107,8 @@ function lockedProjects({ declarations, project = "", principal }: ApplyInput): 
 function inGroups(steps: readonly Step[]): readonly (readonly Step[])[] {
   const groups: Step[][] = [];
   for (const step of steps) {
-    const [last, { kind, action }] = [groups.at(-1), step.change];
+    const last = groups.at(-1);
+    const { kind, action } = step.change;
     const first = last?.[0]?.change;
     if (kind === "vm" && first?.kind === "vm" && (first.action === "delete") === (action === "delete"))
       last?.push(step);

@@ -31,7 +31,7 @@ export async function exportProject(
   const vms = view.vmsByName(project).map(({ intent }) => ({ ...intent, ...wantedSettings(intent) }));
   const kept = vms.filter((intent) => !isBeingDeleted(intent) && !intent.restoreJobId).toArray();
   const imageOf = (vm: VmIntent): ImageManifest | undefined => view.images.get(imageOfVm(vm))?.value;
-  // Also the shared ones that its VMs use, because another cluster may lack them.
+  // The export includes the shared images that its VMs use, because another cluster may lack them.
   const own = view.images.values().flatMap(({ value }) => (value.project === project ? [value] : []));
   const images = new Map([...kept.flatMap((vm) => imageOf(vm) ?? []), ...own].map((image) => [image.name, image]));
   return [
@@ -47,7 +47,7 @@ export async function exportProject(
 }
 
 /**
- * For example `SECRET_SHOP_vm_DB_env_PASSWORD`. Users choose only the parts in upper case and the end, so no choice of
+ * An example is `SECRET_SHOP_vm_DB_env_PASSWORD`. Users choose only the parts in upper case and the end, so no choice of
  * names gives the variable of another object, or one such as `AWS_SECRET_ACCESS_KEY`.
  */
 function variableFor({ project, kind, name }: ObjectName, field: string): string {
@@ -63,7 +63,8 @@ function exportObject(kind: Kind, object: ObjectOf): readonly Declaration[] {
     declareObject(kind, object, (each) => {
       const value = readField(spec, each);
       if (!isSet(spec, each)) return undefined;
-      const [owner, field] = [nameOf(kind, object), each.descriptor.name];
+      const owner = nameOf(kind, object);
+      const field = each.descriptor.name;
       if (each.isSecret)
         return Array.isArray(value)
           ? value.map((_, index) => variableFor(owner, `${field}_${index + 1}`))
@@ -141,7 +142,7 @@ function exportVms({ name, count, first }: Series, image: ImageManifest | undefi
   return create(DeclarationSchema, { name, project, content: { case: "vm", value } });
 }
 
-/** Only these fields, with references in place of secrets. */
+/** Returns only these fields, with references in place of secrets. */
 function specWith(
   owner: ObjectName,
   spec: VmSpec,

@@ -35,19 +35,19 @@ const MAXIMUM_PROBLEMS = 100;
 
 export interface ApplyInput extends Caller {
   readonly header: ApplyHeader;
-  /** For declarations that name none. Undefined: the caller has several. */
+  /** Declarations that name no project get this one. It is undefined if the caller has several. */
   readonly project: string | undefined;
   readonly declarations: readonly Declaration[];
 }
 
 export interface Plan {
-  /** Empty if there are problems. */
+  /** There are no steps if there are problems. */
   readonly steps: readonly Step[];
   readonly problems: readonly ApplyProblem[];
   readonly targets: readonly Target[];
   readonly unchanged: number;
   readonly appliedFrom: string;
-  /** Those that the set has created and that are no longer declared, also if their deletion has begun earlier. */
+  /** The set has created these VMs, and no longer declares them. Their deletion may have begun earlier. */
   readonly prunedVmIds: readonly string[];
 }
 
@@ -83,10 +83,17 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
   const objects = createObjectPlanner(view);
   const planning: Planning = {
     ...input,
-    ...{ view, targets, timeMs, planned: objects.view, appliedFrom: set.own, replaceRootDisk: header.replaceRootDisk },
+    view,
+    targets,
+    timeMs,
+    planned: objects.view,
+    appliedFrom: set.own,
+    replaceRootDisk: header.replaceRootDisk,
+    swapVolumes: header.swapVolumes,
     claim: objects.claim,
     use(target, used) {
-      const [path, kind] = [pathOf(used), kindNamed(used.kind)];
+      const path = pathOf(used);
+      const kind = kindNamed(used.kind);
       if (!uses.has(path)) uses.set(path, { target, used });
       const exists = kind === undefined || targets.has(path) || view.object(kind, used.project, used.name);
       if (!exists) throw objectNotFound(used, used.field);

@@ -21,7 +21,7 @@ import { withoutVolumeDisks } from "#model/vm/vm-volumes.ts";
 
 /** Values of `appliedFrom`: `set shop`, or a name and a location such as `shop.toml#0123456789ab`. */
 export interface ApplySet {
-  /** For new objects. Empty: they belong to no set. */
+  /** New objects get this value. If it is empty, they belong to no set. */
   readonly own: string;
   readonly all: ReadonlySet<string>;
 }
@@ -107,7 +107,7 @@ function objectsIn(view: StoreView, project: string): readonly StoredObject[] {
 }
 
 /**
- * Only in the projects of the declarations, and in those that the set has created. The same file may be applied to a
+ * Searches only the projects of the declarations, and those that the set has created. The same file may be applied to a
  * project for tests and to one for production.
  * @throws BlixardError INVALID_ARGUMENT
  */
@@ -201,7 +201,7 @@ function wouldLoseData(what: string): BlixardError {
   });
 }
 
-/** Without VMs that are being deleted. */
+/** VMs that are being deleted do not count. */
 function usersOf(view: StoreView, object: ObjectName): readonly ObjectName[] {
   const { kind, project } = object;
   const isLeaving = (vm: Vm | undefined): boolean => vm !== undefined && isBeingDeleted(vm.intent);

@@ -7,6 +7,7 @@ import {
   type VmDeclaration,
   VmDeclarationSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
+import { refuseBusyVolumes } from "#kinds/busy-volumes.ts";
 import { nameOf, pathOf } from "#kinds/kind.ts";
 import { noLinks } from "#kinds/links.ts";
 import { networkKind } from "#kinds/network.ts";
@@ -46,7 +47,7 @@ interface Wanted {
   readonly declared: VmDeclaration;
   readonly input: VmSpecInput;
   readonly values: VmSpecValues;
-  /** Undefined: it is still missing. The next call validates what depends on it. */
+  /** It is undefined while it is missing. The next call validates what depends on it. */
   readonly image: ImageManifest | undefined;
   readonly settings: VmSettings;
   /** The cache shares equal specs, so each is compared once. */
@@ -78,85 +79,6 @@ export function createVmPlanner(planning: Planning, requireQuota: QuotaCheck): (
     ports.add(publisher);
   }
 
-  /** A network must have addresses for all its new VMs. */
-  function claimAddress(target: Target, before: VmIntent | undefined, { spec }: VmSettings): void {
-    const vm = { id: before?.id ?? vmIdOf(pathOf(target)), project: target.project, spec: { ...spec, volumes: [] } };
-    const { network } = spec;
-    // A network that is missing here is declared, and has a problem of its own.
-    if (network.kind !== "private" || !planning.planned.object(networkKind, vm.project, network.network)) return;
-    planning.claim({ ...target, id: vm.id }, noLinks, linksOfVm(withAddress(planning.planned, before, vm)));
-  }
-
-  /** One apply does not move a volume between VMs: the first one may still have it when the second is written. */
-  function claimVolumes(target: Target, before: VmIntent | undefined, { spec }: VmSettings): void {
-    const { project } = target;
-    const { claims } = linksOfVm({ project, spec });
-    const held = new Set(linksOfVm(before).claims.map(({ description }) => description));
-    for (const { name } of spec.volumes.map(splitVolume)) {
-      const volume = view.object(volumeKind, project, name);
-      if (volume !== undefined && !held.has(`volume ${name}`)) requireFreeVolume(view, volume);
-    }
-    const added = claims.filter(({ description }) => !held.has(description));
-    planning.claim({ ...target, id: before?.id ?? vmIdOf(pathOf(target)) }, noLinks, { uses: [], claims: added });
-  }
-
-  function planCreation(target: Target, { declared, input, values, image, settings }: Wanted): Step {
-    if (image !== undefined) checkFitsTemplate(values, image);
-    checkUserData(values.userData);
-    requireHostAccess(planning, values);
-    requireQuota(target, undefined, usageOfVm(settings));
-    claimAddress(target, undefined, settings);
-    claimVolumes(target, undefined, settings);
-    const { template, stopped } = declared;
-    const vm = {
-      name: target.name,
-      spec: input,
-      template,
-      stopped,
-      secretReferences: referencesOf(planning, declared),
-      appliedFrom: planning.appliedFrom,
-    };
-    return stepFor("create", target, ({ vms }, request, signal) => vms.createVm({ ...request, ...vm }, signal));
-  }
-
-  function planChange(target: Target, vm: Vm, wanted: Wanted): Step | undefined {
-    const { intent } = vm;
-    if (isBeingDeleted(intent)) throw stateConflict("update", vm);
-    const { declared, input, values, image, settings, differences } = wanted;
-    const before = wantedSettings(intent);
-    const changed = differences.getOrInsertComputed(before.spec, () => differingFields(before.spec, settings.spec));
-    const wasStopped = intent.desiredState === "stopped";
-    if (changed.length === 0 && wasStopped === declared.stopped) return undefined;
-    const { replaceRootDisk, timeMs } = planning;
-    if (changed.length > 0) {
-      requireHostAccess(planning, values, before.spec);
-      requireSamePolicies(view, planning.principal, intent, values.labels);
-      claimAddress(target, intent, settings);
-      claimVolumes(target, intent, settings);
-      if (image === undefined) planSettings(withoutVolumeDisks(intent), settings, { replaceRootDisk, timeMs });
-      const next = image
-        ? planVmUpdate(view, vm, { values, image, replaceRootDisk, timeMs })
-        : { ...intent, pending: settings };
-      requireQuota(target, usageOfVm(intent), usageOfVm(next));
-    }
-    const write: Step["write"] = async ({ vms }, request, signal) => {
-      const named = { ...request, vm: intent.id };
-      const whole = { spec: { ...input, image: values.image }, removedLabels: [], isWhole: true, replaceRootDisk };
-      if (changed.length > 0)
-        await vms.updateVm({ ...named, ...whole, secretReferences: referencesOf(planning, declared) }, signal);
-      if (wasStopped !== declared.stopped) await vms.changeVm(wasStopped ? "start" : "stop", named, signal);
-    };
-    return stepFor("update", target, write, {
-      fields: [
-        ...changed.map((name) => fieldChangeOf(name, before, settings)),
-        ...(wasStopped === declared.stopped ? [] : [{ name: "stopped", cost: "at-once" }]),
-      ],
-      before: showFields(before.spec, changed, wasStopped),
-      after: showFields(settings.spec, changed, declared.stopped),
-      lostDisks: losesRootDisk(intent, settings) ? ["root"] : [],
-    });
-  }
-
   return (target) => {
     const found = view.findVm(target.name, target.project);
     const vm = found?.intent.name === target.name ? found : undefined;
@@ -166,8 +88,119 @@ export function createVmPlanner(planning: Planning, requireQuota: QuotaCheck): (
       parseWanted(planning, target, own),
     );
     requireOwnPorts(target, wanted.values);
-    return vm === undefined ? planCreation(target, wanted) : planChange(target, vm, wanted);
+    return vm === undefined
+      ? planCreation(planning, requireQuota, target, wanted)
+      : planChange(planning, requireQuota, target, vm, wanted);
   };
+}
+
+/** A network must have addresses for all its new VMs. */
+function claimAddress(planning: Planning, target: Target, before: VmIntent | undefined, { spec }: VmSettings): void {
+  const vm = { id: before?.id ?? vmIdOf(pathOf(target)), project: target.project, spec: { ...spec, volumes: [] } };
+  const { network } = spec;
+  // A network that is missing here is declared, and has a problem of its own.
+  if (network.kind !== "private" || !planning.planned.object(networkKind, vm.project, network.network)) return;
+  planning.claim({ ...target, id: vm.id }, noLinks, linksOfVm(withAddress(planning.planned, before, vm)));
+}
+
+/** One apply does not move a volume between VMs: the first one may still have it when the second is written. */
+function claimVolumes(planning: Planning, target: Target, before: VmIntent | undefined, { spec }: VmSettings): void {
+  const { view } = planning;
+  const { project } = target;
+  refuseBusyVolumes(view, before, { project, spec });
+  const { claims } = linksOfVm({ project, spec });
+  const held = new Set(linksOfVm(before).claims.map(({ description }) => description));
+  for (const { name } of spec.volumes.map(splitVolume)) {
+    const volume = view.object(volumeKind, project, name);
+    if (volume !== undefined && !held.has(`volume ${name}`)) requireFreeVolume(view, volume);
+  }
+  const added = claims.filter(({ description }) => !held.has(description));
+  planning.claim({ ...target, id: before?.id ?? vmIdOf(pathOf(target)) }, noLinks, { uses: [], claims: added });
+}
+
+function planCreation(
+  planning: Planning,
+  requireQuota: QuotaCheck,
+  target: Target,
+  { declared, input, values, image, settings }: Wanted,
+): Step {
+  if (image !== undefined) checkFitsTemplate(values, image);
+  checkUserData(values.userData);
+  requireHostAccess(planning, values);
+  requireQuota(target, undefined, usageOfVm(settings));
+  claimAddress(planning, target, undefined, settings);
+  claimVolumes(planning, target, undefined, settings);
+  const { template, stopped } = declared;
+  const vm = {
+    name: target.name,
+    spec: input,
+    template,
+    stopped,
+    secretReferences: referencesOf(planning, declared),
+    appliedFrom: planning.appliedFrom,
+  };
+  return stepFor("create", target, ({ vms }, request, signal) => vms.createVm({ ...request, ...vm }, signal));
+}
+
+function planChange(
+  planning: Planning,
+  requireQuota: QuotaCheck,
+  target: Target,
+  vm: Vm,
+  wanted: Wanted,
+): Step | undefined {
+  const { intent } = vm;
+  if (isBeingDeleted(intent)) throw stateConflict("update", vm);
+  const { declared, input, values, image, settings, differences } = wanted;
+  const before = wantedSettings(intent);
+  const changed = differences.getOrInsertComputed(before.spec, () => differingFields(before.spec, settings.spec));
+  const wasStopped = intent.desiredState === "stopped";
+  if (changed.length === 0 && wasStopped === declared.stopped) return undefined;
+  const { view, replaceRootDisk, timeMs } = planning;
+  if (changed.length > 0) {
+    requireHostAccess(planning, values, before.spec);
+    requireSamePolicies(view, planning.principal, intent, values.labels);
+    if (!planning.swapVolumes) refuseSwap(intent, settings.spec);
+    claimAddress(planning, target, intent, settings);
+    claimVolumes(planning, target, intent, settings);
+    if (image === undefined) planSettings(withoutVolumeDisks(intent), settings, { replaceRootDisk, timeMs });
+    const next = image
+      ? planVmUpdate(view, vm, { values, image, replaceRootDisk, timeMs })
+      : { ...intent, pending: settings };
+    requireQuota(target, usageOfVm(intent), usageOfVm(next));
+  }
+  const write: Step["write"] = async ({ vms }, request, signal) => {
+    const named = { ...request, vm: intent.id };
+    const whole = { spec: { ...input, image: values.image }, removedLabels: [], isWhole: true, replaceRootDisk };
+    if (changed.length > 0)
+      await vms.updateVm({ ...named, ...whole, secretReferences: referencesOf(planning, declared) }, signal);
+    if (wasStopped !== declared.stopped) await vms.changeVm(wasStopped ? "start" : "stop", named, signal);
+  };
+  return stepFor("update", target, write, {
+    fields: [
+      ...changed.map((name) => fieldChangeOf(name, before, settings)),
+      ...(wasStopped === declared.stopped ? [] : [{ name: "stopped", cost: "at-once" }]),
+    ],
+    before: showFields(before.spec, changed, wasStopped),
+    after: showFields(settings.spec, changed, declared.stopped),
+    lostDisks: losesRootDisk(intent, settings) ? ["root"] : [],
+  });
+}
+
+/** After a restore under another name, the file may still declare the volume whose data was ruined. */
+function refuseSwap({ name, spec }: VmIntent, next: VmSpec): void {
+  const had = spec.volumes.map(splitVolume);
+  const wanted = next.volumes.map(splitVolume);
+  const added = wanted.filter((volume) => !had.some((each) => each.name === volume.name));
+  for (const removed of had.filter((volume) => !wanted.some((each) => each.name === volume.name))) {
+    const successor = added.find(({ path }) => path === removed.path);
+    if (successor === undefined) continue;
+    throw invalid(
+      "spec.volumes",
+      `VM ${name} would get volume ${successor.name} in place of ${removed.name}, and so other data`,
+      `To keep its data, declare ${removed.name}. To accept the change, add --swap-volumes.`,
+    );
+  }
 }
 
 function referencesOf({ principal }: Planning, { secretReferences }: Wanted["declared"]): SecretReferences {
@@ -193,7 +226,7 @@ function parseWanted(planning: Planning, target: Target, own: ImageManifest | un
   return { declared, input, values, image, settings, differences: new Map() };
 }
 
-/** Without the image. Its source says whether it has a disk. Without a source, it is like the VM's present image. */
+/** The source of a missing image says whether it has a disk. Without a source, it is like the VM's present image. */
 function guessSettings(
   { targets }: Planning,
   { project }: Target,
@@ -235,7 +268,8 @@ function differingVariables(before: readonly string[], after: readonly string[])
         createHash("sha256").update(variable).digest("hex"),
       ]),
     );
-  const [old, next] = [hashesOf(before), hashesOf(after)];
+  const old = hashesOf(before);
+  const next = hashesOf(after);
   return [...new Set([...old.keys(), ...next.keys()])].filter((name) => old.get(name) !== next.get(name));
 }
 

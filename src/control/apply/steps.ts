@@ -27,7 +27,7 @@ export interface Writers {
 
 export interface Step {
   readonly change: PlannedChange;
-  /** Undefined: the caller has to provide it. */
+  /** It is undefined if the caller has to provide the object. */
   readonly write: ((writers: Writers, request: Request, signal: AbortSignal) => Promise<unknown>) | undefined;
   /** What must exist before the caller can provide it. */
   readonly needs?: readonly ObjectName[];
@@ -41,12 +41,13 @@ export interface Caller {
 
 export interface Planning extends Caller {
   readonly view: StoreView;
-  /** With the objects that are planned so far. */
+  /** This view also has the objects that are planned so far. */
   readonly planned: KindView;
-  /** By their paths. */
+  /** The keys are their paths. */
   readonly targets: ReadonlyMap<string, Target>;
   readonly appliedFrom: string;
   readonly replaceRootDisk: boolean;
+  readonly swapVolumes: boolean;
   readonly timeMs: number;
   /** Records what a declared object needs, so that it is not pruned. */
   use(target: Target, used: UsedObject): void;

@@ -32,14 +32,14 @@ export interface BackupCatalog {
   refresh(target: Target, signal: AbortSignal): Promise<void>;
 }
 
-/** Less than a call may take. */
+/** A check must end before its call times out. */
 const CHECK_TIMEOUT_MS = 25_000;
 const MAXIMUM_CHECKS = 256;
 const LISTING_TIMEOUT_MS = 1_800_000;
-/** In each target. */
+/** The store lists at most this many backups of each target. */
 const MAXIMUM_BACKUPS = 50_000;
 /** The record of a backup with its key, if every name is as long as it can be. */
-const MAXIMUM_RECORD_BYTES = 640;
+const MAXIMUM_RECORD_BYTES = 960;
 const MAXIMUM_UNREADABLE = 10;
 const MAXIMUM_TEXT_LENGTH = 512;
 
@@ -47,7 +47,7 @@ const MAXIMUM_TEXT_LENGTH = 512;
 export function createBackupCatalog(environment: BackupEnvironment, stopped: AbortSignal): BackupCatalog {
   const { archive, cache, clock, clusterId, repository } = environment;
   const refreshes = new Map<string, Promise<void>>();
-  /** By project. Its lists are stored one at a time, because each may take the room that its quota leaves. */
+  /** The lists of a project are stored one at a time, because each may take the room that its quota leaves. */
   const writers = new Map<string, Slots>();
 
   async function read({ metadata, spec }: Target): Promise<Listing> {
@@ -169,7 +169,8 @@ function planListing(view: StoreView, target: Target, listing: Listing): Listing
 /** Everyone who can write to the target chooses these values. */
 function isPlausible(summary: BackupSummary): boolean {
   const { id, clusterId, project, vmId, vmName, policy, timeMs, addedBytes, parts } = summary;
-  const numbers = [Math.round(timeMs), addedBytes, parts.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)];
+  const sizes = parts.map(({ sizeBytes }) => sizeBytes);
+  const numbers = [Math.round(timeMs), addedBytes, ...sizes, sizes.reduce((sum, size) => sum + size, 0)];
   return (
     BACKUP_ID.test(id) &&
     [clusterId, project, vmId, vmName, policy].every((text) => /^[a-z0-9-]{0,63}$/.test(text)) &&

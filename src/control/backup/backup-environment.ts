@@ -18,7 +18,7 @@ import type { VmAdmission } from "../vm/vm-admission.ts";
 
 export interface BackupEnvironment {
   readonly clusterId: string;
-  /** Of this server. */
+  /** The ID of this server. */
   readonly nodeId: string;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe" | "waitForRevision">;
   readonly repository: BackupRepository;
@@ -64,7 +64,7 @@ export function stepIdOf(jobId: string, step: string): string {
   return `${jobId}+${step}`;
 }
 
-/** Undefined if the operation is not a step of a job. */
+/** Returns undefined if the operation is not a step of a job. */
 export function jobIdOfStep(operationId: string): string | undefined {
   return /^(.+)\+/.exec(operationId)?.[1];
 }

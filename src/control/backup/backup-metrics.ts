@@ -60,7 +60,7 @@ function observePolicies(observer: Observer, view: StoreView, nowMs: number): vo
   }
 }
 
-/** Not restores and deletions: a user waits for these. */
+/** Restores and deletions are left out, because a user waits for them. */
 function observeResults(observer: Observer, view: StoreView): void {
   const sorts = Map.groupBy(view.backups.jobs.values(), ({ targetId, vmId, kind }) => [targetId, vmId, kind].join());
   for (const jobs of sorts.values()) {

@@ -25,18 +25,19 @@ import {
 import type { BackupCatalog } from "./backup-catalog.ts";
 import { type BackupEnvironment, type JobEnvironment, jobIdOf, newJob } from "./backup-environment.ts";
 import { observeBackups } from "./backup-metrics.ts";
+import { subjectOfVm } from "./plan-backup.ts";
 import { planDueVms, planForgottenJobs, planRunningJobs } from "./plan-jobs.ts";
 import { runJob } from "./run-job.ts";
 import { deleteRestoredVm } from "./run-restore.ts";
 
 export interface BackupReconcilerOptions extends BackupEnvironment {
   readonly catalog: BackupCatalog;
-  /** Undefined until the node's API has started. */
+  /** Returns undefined until the node's API has started. */
   readonly jobs: () => JobEnvironment | undefined;
 }
 
 const REFRESH_INTERVAL_MS = 900_000;
-/** While a target cannot be read, so that its status and its alert soon show that it works again. */
+/** A target that cannot be read is tried more often, so that its status and its alert soon show that it works again. */
 const PROBLEM_INTERVAL_MS = 60_000;
 const RETRY_MS = 1_000;
 const START_MS = 200;
@@ -46,7 +47,7 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
   const { cache, catalog, clock, repository, telemetry } = options;
   /** Cancels the job's steps. */
   const running = new Map<string, AbortController>();
-  /** By the ID and the generation of the target. */
+  /** The key is the ID and the generation of a target. */
   let refreshedMs = new Map<string, number>();
   let nextRunAtMs = Infinity;
   let metrics: Disposable | undefined;
@@ -87,42 +88,13 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
     }
   }
 
-  function dueJobs(view: StoreView): readonly BackupJob[] {
-    const [nowMs, policies] = [clock.now(), [...view.objects(backupPolicyKind)]];
-    nextRunAtMs = policies.reduce((least, { spec }) => Math.min(least, nextRunMs(spec, nowMs)), Infinity);
-    return policies.flatMap((policy) => {
-      const { project, name } = policy.metadata;
-      const { target } = policy.spec;
-      const targetId = view.object(backupTargetKind, project, target)?.metadata.id ?? "";
-      const { runMs, vms } = planDueVms(view, policy, nowMs);
-      return vms.map(({ intent }) => {
-        const attributes = { ...intentAttributes(intent), "blixard.backup.policy": name };
-        const span = telemetry.tracing.startSpan(backupSchedule, { attributes, parent: null });
-        span.end();
-        const { traceId, spanId, sampled } = span.context;
-        const created = { time: timeOf(nowMs), caller: `policy ${name}`, trace: { traceId, spanId, sampled } };
-        const id = jobIdOf(project, `${policy.metadata.id} ${intent.id} ${runMs}`);
-        return newJob({
-          id,
-          project,
-          kind: "backup",
-          target,
-          targetId,
-          vm: intent.name,
-          vmId: intent.id,
-          policy: name,
-          created,
-        });
-      });
-    });
-  }
-
   function refreshTargets(term: LeaderTerm, view: StoreView): void {
     const earlier = refreshedMs;
     refreshedMs = new Map();
     for (const target of view.objects(backupTargetKind)) {
       const { id, generation } = target.metadata;
-      const [key, nowMs] = [`${id}/${generation}`, clock.monotonicMs()];
+      const key = `${id}/${generation}`;
+      const nowMs = clock.monotonicMs();
       const intervalMs = view.backups.listings.get(id)?.problem === "" ? REFRESH_INTERVAL_MS : PROBLEM_INTERVAL_MS;
       const lastMs = earlier.get(key) ?? -Infinity;
       const isDue = nowMs >= lastMs + intervalMs;
@@ -139,23 +111,6 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
     }
   }
 
-  /** An earlier leader's request may have created a VM after its job has ended. */
-  async function tidyUp(environment: JobEnvironment, { term, view }: ReconcilePass): Promise<PassOutcome> {
-    const leftovers = view()
-      .intents.values()
-      .map(({ value }) => value)
-      .filter((intent) => intent.restoreJobId !== undefined && !isBeingDeleted(intent))
-      .filter(({ restoreJobId = "" }) => !view().backups.activeJobs.has(restoreJobId));
-    for (const intent of leftovers.toArray()) await deleteRestoredVm(environment, intent, term.signal);
-    const { inTargets, listings } = view().backups;
-    const known = new Set([...inTargets.keys(), ...listings.keys()]);
-    const gone = [...known].filter((id) => view().objectById(backupTargetKind, id) === undefined);
-    return joinOutcomes([
-      outcomeOfBatch("forgotten targets", await repository.forgetTargets(term, gone)),
-      outcomeOfBatch("forgotten jobs", await repository.forgetJobs(term, planForgottenJobs(view(), clock.now()))),
-    ]);
-  }
-
   return {
     name: "backup",
     kinds: [BACKUP_JOBS, backupTargetKind.name, backupPolicyKind.name],
@@ -168,7 +123,10 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
       // Jobs change all the time, and the rest looks at all VMs.
       if (objectIds?.values().every((id) => view().backups.jobs.has(id)) === true) return nothingDone;
       refreshTargets(term, view());
-      const scheduled = outcomeOfBatch("scheduled", await repository.add(term, dueJobs(view())));
+      const nowMs = clock.now();
+      const policies = view().objects(backupPolicyKind);
+      nextRunAtMs = policies.reduce((least, { spec }) => Math.min(least, nextRunMs(spec, nowMs)), Infinity);
+      const scheduled = outcomeOfBatch("scheduled", await repository.add(term, dueJobs(options, view(), nowMs)));
       return joinOutcomes([scheduled, await tidyUp(environment, pass)]);
     },
     lookAgainAfterMs: () => (metrics === undefined ? START_MS : Math.min(nextRunAtMs - clock.now(), PERIOD_MS)),
@@ -179,4 +137,40 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
       metrics = undefined;
     },
   };
+}
+
+function dueJobs({ telemetry }: BackupEnvironment, view: StoreView, nowMs: number): readonly BackupJob[] {
+  return [...view.objects(backupPolicyKind)].flatMap((policy) => {
+    const { project, name } = policy.metadata;
+    const { target } = policy.spec;
+    const targetId = view.object(backupTargetKind, project, target)?.metadata.id ?? "";
+    const { runMs, vms } = planDueVms(view, policy, nowMs);
+    return vms.map(({ intent }) => {
+      const attributes = { ...intentAttributes(intent), "blixard.backup.policy": name };
+      const span = telemetry.tracing.startSpan(backupSchedule, { attributes, parent: null });
+      span.end();
+      const { traceId, spanId, sampled } = span.context;
+      const created = { time: timeOf(nowMs), caller: `policy ${name}`, trace: { traceId, spanId, sampled } };
+      const id = jobIdOf(project, `${policy.metadata.id} ${intent.id} ${runMs}`);
+      return newJob({ id, project, kind: "backup", target, targetId, ...subjectOfVm(intent), policy: name, created });
+    });
+  });
+}
+
+/** An earlier leader's request may have created a VM after its job has ended. */
+async function tidyUp(environment: JobEnvironment, { term, view }: ReconcilePass): Promise<PassOutcome> {
+  const { clock, repository } = environment;
+  const leftovers = view()
+    .intents.values()
+    .map(({ value }) => value)
+    .filter((intent) => intent.restoreJobId !== undefined && !isBeingDeleted(intent))
+    .filter(({ restoreJobId = "" }) => !view().backups.activeJobs.has(restoreJobId));
+  for (const intent of leftovers.toArray()) await deleteRestoredVm(environment, intent, term.signal);
+  const { inTargets, listings } = view().backups;
+  const known = new Set([...inTargets.keys(), ...listings.keys()]);
+  const gone = [...known].filter((id) => view().objectById(backupTargetKind, id) === undefined);
+  return joinOutcomes([
+    outcomeOfBatch("forgotten targets", await repository.forgetTargets(term, gone)),
+    outcomeOfBatch("forgotten jobs", await repository.forgetJobs(term, planForgottenJobs(view(), clock.now()))),
+  ]);
 }

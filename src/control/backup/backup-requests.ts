@@ -1,10 +1,12 @@
 /** Accepts users' requests about backups. Each one becomes a job, which the leader runs. */
 import { create } from "@bufbuild/protobuf";
+import type { BackupSettings } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import {
   type Backup,
   type BackupJob,
   type BackupReference,
   BackupReferenceSchema,
+  type BackupRestore,
   BackupRestoreSchema,
   type RestoreBackupRequest,
 } from "#gen/api/blixard/v1/backup_pb.ts";
@@ -12,12 +14,12 @@ import { backupAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
 import { accessOf } from "#kinds/backup-target.ts";
-import { type BackupJobKind, hasEnded, msOf } from "#kinds/backup-view.ts";
+import { type BackupJobKind, hasEnded, isOfVolume, msOf } from "#kinds/backup-view.ts";
+import { statusOfVolume, userOf } from "#kinds/volume.ts";
 import { allRights, hasRight, requireRight } from "#model/access/principal.ts";
 import { describe, invalid, isObjectId, parseVmName } from "#model/names.ts";
 import { projectOption } from "#model/project.ts";
 import { resourcesOf } from "#model/cluster/vm-resources.ts";
-import type { VmIntent } from "#model/vm/vm.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { admit } from "../admission.ts";
@@ -26,26 +28,30 @@ import type { OperationSource, Request } from "../request.ts";
 import { refuseWhileRestored } from "../vm/operation-legality.ts";
 import type { BackupCatalog } from "./backup-catalog.ts";
 import { type BackupEnvironment, jobIdOf, newJob } from "./backup-environment.ts";
+import { findVolume } from "./detached-volumes.ts";
 import {
   findBackup,
+  findNamedVolume,
   findTarget,
   findTargets,
   findUnreadableRival,
   findVmWithDisks,
   listUnreadable,
 } from "./find-backup.ts";
-import { checkRestore, readSettings, testOf } from "./plan-restore.ts";
+import { subjectOfVm, subjectOfVolume } from "./plan-backup.ts";
+import { describeChanges, type NameChoices, planNames } from "./plan-names.ts";
+import { checkRestore, hasNoVm, readSettings, requireVmSettings, type Settings, testOf } from "./plan-restore.ts";
 import { describeGrants } from "./restore-grants.ts";
 import { failureOf } from "./run-job.ts";
 
 type InProject = Request & { readonly project: string; readonly signal: AbortSignal };
 type WithBackup = InProject & { readonly backup?: BackupReference | undefined };
-type RestoreOptions = Pick<RestoreBackupRequest, "name" | "stopped" | "network" | "anywhere">;
+type RestoreOptions = Pick<RestoreBackupRequest, "name" | "stopped" | "network" | "anywhere" | "volume"> & NameChoices;
 
 /** Every method throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, BACKUP_*, OPERATION_ID_REUSED, STORE_*. */
 export interface BackupRequests {
   create(request: InProject & { readonly vm: string; readonly target: string }): Promise<BackupJob>;
-  /** @throws BlixardError also as `checkRestore` */
+  /** @throws BlixardError also as `checkRestore` and `planNames` */
   restore(request: WithBackup & RestoreOptions): Promise<BackupJob>;
   verify(request: WithBackup & { readonly boot: boolean }): Promise<BackupJob>;
   delete(request: InProject & { readonly name: string; readonly target: string }): Promise<BackupJob>;
@@ -65,42 +71,125 @@ type JobFields = Omit<Parameters<typeof newJob>[0], "kind">;
 
 /** A list may be out of date if it says so. A restore must not choose from such a list, so it waits. */
 const LIST_PATIENCE_MS = 15_000;
-/** Of users, in each project. Policies have at most one for each VM. */
+/** This limits the jobs of users in each project. Policies have at most one for each VM. */
 const MAXIMUM_ACTIVE_JOBS = 200;
 
 export function createBackupRequests(options: BackupRequestsOptions): BackupRequests {
-  const { archive, cache, catalog, clock, repository } = options;
+  const { cache, repository } = options;
+  const { find, read, refresh } = createFinder(options);
   const view = (): StoreView => cache.snapshot();
 
-  async function submit(
-    kind: BackupJobKind,
-    request: InProject,
-    content: object,
-    plan: (jobId: string) => Promise<JobFields>,
-    complete?: (job: BackupJob) => Promise<BackupJob>,
-  ): Promise<BackupJob> {
-    const { project, signal } = request;
-    const { job } = await admit(options, request, signal, {
-      action: `backup job ${kind}`,
-      content,
-      span: backupAdmit,
-      attributes: () => ({ "blixard.backup.job.kind": kind }),
-      write(operation) {
-        // Not from the caller's operation ID, with which the caller could choose the ID of a policy's next backup.
-        const id = jobIdOf(project, options.newOperationId());
-        const planJob = async (): Promise<BackupJob> => {
-          requireRoom(view(), project);
-          const planned = newJob({ ...(await plan(id)), id, project, kind, created: changeOf(operation) });
-          return (await complete?.(planned)) ?? planned;
-        };
-        // A project at its quota must be able to free room.
-        const addsRecords = kind !== "delete" && kind !== "prune";
-        const begin = { what: `begin a job to ${kind}`, operation, jobId: id, addsRecords };
-        return repository.request(begin, planJob, { signal });
-      },
-    });
-    return job;
-  }
+  return {
+    create: (request) =>
+      submit(options, "backup", request, { vm: request.vm, target: request.target }, async () => {
+        const subject = planSubject(view(), request.vm, request.project);
+        const { metadata } = findTarget(view(), request.project, request.target);
+        return { ...subject, target: metadata.name, targetId: metadata.id };
+      }),
+    restore(request) {
+      const { name, stopped, network, anywhere, volume, volumeNames, replaceVolumes, signal } = request;
+      const renamed = Object.entries(volumeNames).map(String).toSorted();
+      const content = { ...contentOf(request), name, stopped, network, anywhere, volume, renamed, replaceVolumes };
+      const plan = async (): Promise<JobFields> => fieldsOf(await find(request));
+      return submit(options, "restore", request, content, plan, async (job) => {
+        const settings = readSettings(await read(job, job.backupId, signal));
+        const hasVm = volume === "" && settings.spec !== undefined;
+        const restore = hasVm
+          ? planVmRestore(view(), job, requireVmSettings(settings), request)
+          : planVolumeRestore(view(), job, settings, request);
+        return { ...job, restore: { ...restore, changes: describeChanges(view(), { ...job, restore }, settings) } };
+      });
+    },
+    verify: (request) =>
+      submit(options, request.boot ? "test" : "verify", request, contentOf(request), async (jobId) => {
+        const backup = await find(request);
+        if (request.boot && isOfVolume(backup)) throw hasNoVm();
+        return { ...fieldsOf(backup), ...(request.boot && { restore: testOf(jobId, backup.vm) }) };
+      }),
+    delete: ({ name, target, ...request }) =>
+      submit(options, "delete", request, { name, target }, async () => {
+        if (request.principal !== undefined) requireRight(request.principal, "delete-backups", "name");
+        const backup = await find({ ...request, backup: create(BackupReferenceSchema, { name, target }) }).catch(
+          // A damaged backup is not listed, and stops all pruning until it is deleted.
+          (error: unknown) =>
+            listUnreadable(view(), request.project, target).find(({ id }) => id === name) ?? Promise.reject(error),
+        );
+        if (backup.id !== name) throw invalid("name", "this is the name of a VM", "Give the ID of one backup.");
+        const user = view()
+          .backups.activeJobs.values()
+          .find((job) => job.targetId === backup.targetId && job.backupId === name);
+        if (user === undefined) return fieldsOf(backup);
+        throw new BlixardError("OBJECT_IN_USE", `a job to ${user.kind} uses backup ${name}`, {
+          hint: `Wait for it: \`blixard backup job wait ${user.id}\`.`,
+        });
+      }),
+    prune: (request) =>
+      submit(options, "prune", request, { name: request.name }, async () => {
+        const { metadata } = findTarget(view(), request.project, request.name);
+        return { target: metadata.name, targetId: metadata.id };
+      }),
+    async cancel(request) {
+      const { name, project, signal } = request;
+      if (!isObjectId(name)) throw jobNotFound(name, project);
+      const { job } = await admit(options, request, signal, {
+        action: "cancel backup job",
+        content: { name },
+        span: backupAdmit,
+        attributes: () => ({ "blixard.backup.job.id": name }),
+        write(operation) {
+          const failure = failureOf(new BlixardError("CANCELLED", `${operation.caller} has cancelled the job`));
+          const plan = async (current: BackupJob | undefined): Promise<BackupJob> => {
+            if (current?.project !== project) throw jobNotFound(name, project);
+            if (current.policy !== "" && request.principal !== undefined)
+              requireRight(request.principal, "delete-backups", "name", "cancel the jobs of a backup policy");
+            const isDecided =
+              hasEnded(current) || current.failure !== undefined || current.restore?.isComplete === true;
+            return isDecided ? current : { ...current, failure };
+          };
+          return repository.request({ what: `cancel job ${name}`, operation, jobId: name }, plan, { signal });
+        },
+      });
+      return job;
+    },
+    find,
+    refresh: (project, target, signal) => refresh(project, target, signal, LIST_PATIENCE_MS),
+  };
+}
+
+async function submit(
+  options: BackupRequestsOptions,
+  kind: BackupJobKind,
+  request: InProject,
+  content: object,
+  plan: (jobId: string) => Promise<JobFields>,
+  complete?: (job: BackupJob) => Promise<BackupJob>,
+): Promise<BackupJob> {
+  const { project, signal } = request;
+  const { job } = await admit(options, request, signal, {
+    action: `backup job ${kind}`,
+    content,
+    span: backupAdmit,
+    attributes: () => ({ "blixard.backup.job.kind": kind }),
+    write(operation) {
+      // If the ID followed from the caller's operation ID, the caller could choose that of a policy's next backup.
+      const id = jobIdOf(project, options.newOperationId());
+      const planJob = async (): Promise<BackupJob> => {
+        requireRoom(options.cache.snapshot(), project);
+        const planned = newJob({ ...(await plan(id)), id, project, kind, created: changeOf(operation) });
+        return (await complete?.(planned)) ?? planned;
+      };
+      // A project at its quota must be able to free room.
+      const addsRecords = kind !== "delete" && kind !== "prune";
+      const begin = { what: `begin a job to ${kind}`, operation, jobId: id, addsRecords };
+      return options.repository.request(begin, planJob, { signal });
+    },
+  });
+  return job;
+}
+
+/** Finds backups in the store's copy of the lists, and reads the targets where that is not enough. */
+function createFinder({ archive, cache, catalog, clock }: BackupRequestsOptions) {
+  const view = (): StoreView => cache.snapshot();
 
   async function refresh(project: string, name: string, signal: AbortSignal, patienceMs?: number) {
     const problems = findTargets(view(), project, name).map(async (target) => {
@@ -143,87 +232,56 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
     return archive.get(accessOf(findTarget(view(), project, target).spec, project), id, { signal });
   }
 
-  async function checkRestoreJob(job: BackupJob, signal: AbortSignal): Promise<BackupJob> {
-    const { restore } = job;
-    if (restore === undefined) return job;
-    const settings = readSettings(await read(job, job.backupId, signal));
-    checkRestore(view(), { ...job, restore }, settings);
-    return { ...job, restore: { ...restore, grants: describeGrants(view(), { ...job, restore }, settings) } };
-  }
+  return { find, read, refresh };
+}
 
-  return {
-    create: (request) =>
-      submit("backup", request, { vm: request.vm, target: request.target }, async () => {
-        const { intent } = findVmWithDisks(view(), request.vm, request.project);
-        refuseWhileRestored("back up", intent);
-        requireBackupRoom(view(), intent);
-        const { metadata } = findTarget(view(), request.project, request.target);
-        return { vm: intent.name, vmId: intent.id, target: metadata.name, targetId: metadata.id };
-      }),
-    restore(request) {
-      const { project, stopped, network, anywhere, principal, signal } = request;
-      const content = { ...contentOf(request), name: request.name, stopped, network, anywhere };
-      const plan = async (): Promise<JobFields> => {
-        const backup = await find(request);
-        const name = parseVmName(request.name || backup.vm);
-        const rights = allRights.filter((right) => principal === undefined || hasRight(principal, right));
-        const besideOriginal = [backup.vmId, backup.vm].some((vm) => view().findVm(vm, project) !== undefined);
-        const restore = create(BackupRestoreSchema, { name, stopped, network, anywhere, rights, besideOriginal });
-        return { ...fieldsOf(backup), restore };
-      };
-      return submit("restore", request, content, plan, (job) => checkRestoreJob(job, signal));
-    },
-    verify: (request) =>
-      submit(request.boot ? "test" : "verify", request, contentOf(request), async (jobId) => {
-        const backup = await find(request);
-        return { ...fieldsOf(backup), ...(request.boot && { restore: testOf(jobId, backup.vm) }) };
-      }),
-    delete: ({ name, target, ...request }) =>
-      submit("delete", request, { name, target }, async () => {
-        if (request.principal !== undefined) requireRight(request.principal, "delete-backups", "name");
-        const backup = await find({ ...request, backup: create(BackupReferenceSchema, { name, target }) }).catch(
-          // A damaged backup is not listed, and stops all pruning until it is deleted.
-          (error: unknown) =>
-            listUnreadable(view(), request.project, target).find(({ id }) => id === name) ?? Promise.reject(error),
-        );
-        if (backup.id !== name) throw invalid("name", "this is the name of a VM", "Give the ID of one backup.");
-        const user = view()
-          .backups.activeJobs.values()
-          .find((job) => job.targetId === backup.targetId && job.backupId === name);
-        if (user === undefined) return fieldsOf(backup);
-        throw new BlixardError("OBJECT_IN_USE", `a job to ${user.kind} uses backup ${name}`, {
-          hint: `Wait for it: \`blixard backup job wait ${user.id}\`.`,
-        });
-      }),
-    prune: (request) =>
-      submit("prune", request, { name: request.name }, async () => {
-        const { metadata } = findTarget(view(), request.project, request.name);
-        return { target: metadata.name, targetId: metadata.id };
-      }),
-    async cancel(request) {
-      const { name, project, signal } = request;
-      if (!isObjectId(name)) throw jobNotFound(name, project);
-      const { job } = await admit(options, request, signal, {
-        action: "cancel backup job",
-        content: { name },
-        span: backupAdmit,
-        attributes: () => ({ "blixard.backup.job.id": name }),
-        write(operation) {
-          const failure = failureOf(new BlixardError("CANCELLED", `${operation.caller} has cancelled the job`));
-          const plan = async (current: BackupJob | undefined): Promise<BackupJob> => {
-            if (current?.project !== project) throw jobNotFound(name, project);
-            if (current.policy !== "" && request.principal !== undefined)
-              requireRight(request.principal, "delete-backups", "name", "cancel the jobs of a backup policy");
-            return hasEnded(current) || current.failure !== undefined ? current : { ...current, failure };
-          };
-          return repository.request({ what: `cancel job ${name}`, operation, jobId: name }, plan, { signal });
-        },
-      });
-      return job;
-    },
-    find,
-    refresh: (project, target, signal) => refresh(project, target, signal, LIST_PATIENCE_MS),
-  };
+function planSubject(view: StoreView, name: string, project: string): JobFields {
+  const volume = findNamedVolume(view, name, project);
+  if (volume !== undefined && userOf(view, volume) === undefined) {
+    const { state } = statusOfVolume(view, volume);
+    if (state === "empty" || state === "lost")
+      throw invalid(
+        "vm",
+        `volume ${name} is ${state}, so it has no data to back up`,
+        "Name a VM, or a volume with data.",
+      );
+    requireBackupRoom(view, project, volume.metadata.id, `volume ${name}`);
+    return subjectOfVolume(volume);
+  }
+  const { intent } = findVmWithDisks(view, name, project);
+  refuseWhileRestored("back up", intent);
+  requireBackupRoom(view, project, intent.id, `VM ${intent.name}`);
+  return subjectOfVm(intent);
+}
+
+function planVmRestore(
+  view: StoreView,
+  job: BackupJob,
+  settings: Settings,
+  request: InProject & RestoreOptions,
+): BackupRestore {
+  const { project, stopped, network, anywhere, principal } = request;
+  const name = parseVmName(request.name || job.vm);
+  const rights = allRights.filter((right) => principal === undefined || hasRight(principal, right));
+  const besideOriginal = [job.vmId, job.vm].some((vm) => view.findVm(vm, project) !== undefined);
+  const asked = create(BackupRestoreSchema, { name, stopped, network, anywhere, rights, besideOriginal });
+  checkRestore(view, { ...job, restore: asked }, settings);
+  const restore = { ...asked, ...planNames(view, { ...job, restore: asked }, settings, request) };
+  return { ...restore, grants: describeGrants(view, { ...job, restore }, settings) };
+}
+
+function planVolumeRestore(
+  view: StoreView,
+  job: BackupJob,
+  settings: BackupSettings,
+  request: RestoreOptions,
+): BackupRestore {
+  const original = request.volume || job.vm;
+  const volumeNames = { [original]: request.name || original, ...request.volumeNames };
+  if (Object.keys(volumeNames).length > 1)
+    throw invalid("volumeNames", `only volume ${describe(original)} is restored`, "Give its new name with --as.");
+  const restore = create(BackupRestoreSchema);
+  return { ...restore, ...planNames(view, { ...job, restore }, settings, { ...request, volumeNames }) };
 }
 
 function contentOf({ backup }: WithBackup): object {
@@ -243,12 +301,16 @@ function requireRoom(view: StoreView, project: string): void {
 }
 
 /** Backups that are not written yet count too. Policies never ask, so a quota ends nobody's protection. */
-function requireBackupRoom(view: StoreView, vm: VmIntent): void {
-  const { project, name } = vm;
+function requireBackupRoom(view: StoreView, project: string, subjectId: string, subject: string): void {
+  const bytesOf = (id: string): number => {
+    const vm = view.vm(id);
+    return vm === undefined
+      ? Number(findVolume(view, project, id)?.spec.sizeBytes ?? 0)
+      : resourcesOf(vm.intent).diskBytes;
+  };
   const begun = view.backups.activeJobs.values().filter((job) => job.project === project && job.kind === "backup");
-  const vms = [vm, ...begun.flatMap(({ vmId }) => [view.vm(vmId)?.intent].filter((each) => each !== undefined))];
-  const bytes = vms.reduce((sum, each) => sum + resourcesOf(each).diskBytes, 0);
-  checkHolding(view, { project, title: `a backup of VM ${name}` }, "backupBytes", bytes);
+  const bytes = begun.reduce((sum, { vmId }) => sum + bytesOf(vmId), bytesOf(subjectId));
+  checkHolding(view, { project, title: `a backup of ${subject}` }, "backupBytes", bytes);
 }
 
 export function jobNotFound(id: string, project: string): BlixardError {

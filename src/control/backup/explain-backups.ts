@@ -8,12 +8,14 @@ import { traceContextFromMessage } from "#wire/common-codec.ts";
 import { actorOf, type TimelineEntry } from "../explain/timeline.ts";
 import { jobIdOfStep } from "./backup-environment.ts";
 
-/** Undefined: there is nothing to say. */
+/** Returns undefined if there is nothing to say. */
 export function summarizeBackups(view: BackupView, intent: VmIntent): VmBackups | undefined {
-  const [backups, jobs] = [view.ofVm(intent), view.jobsOfVm(intent)];
+  const backups = view.ofVm(intent);
+  const jobs = view.jobsOfVm(intent);
   const { restoreJobId = "" } = intent;
   const lastOf = (wanted: string) => lastResult(jobs.filter(({ kind }) => kind === wanted));
-  const [backup, test] = [lastOf("backup"), lastOf("test")];
+  const backup = lastOf("backup");
+  const test = lastOf("test");
   if (backups.length === 0 && backup?.failure === undefined && restoreJobId === "") return undefined;
   const failedTest = test?.failure && create(BackupCheckSchema, { time: test.endTime, failure: test.message });
   const tests = [...backups.map(({ bootCheck }) => bootCheck), failedTest].filter((check) => check !== undefined);
@@ -43,6 +45,6 @@ export function backupEntries(view: BackupView, intent: VmIntent): readonly Time
 
 function requestText({ kind, target, backupId, restore }: BackupJob): string {
   if (kind === "backup") return `a backup to ${target}`;
-  if (kind === "restore") return `a restore as ${restore?.name}`;
+  if (kind === "restore") return restore?.name ? `a restore as ${restore.name}` : "the restore of a volume";
   return `${kind === "delete" ? "the deletion" : "a test"} of backup ${backupId}`;
 }

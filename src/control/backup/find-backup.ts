@@ -3,19 +3,19 @@ import { create } from "@bufbuild/protobuf";
 import { type Backup, type BackupReference, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
-import { minuteText, msOf, newest, originText } from "#kinds/backup-view.ts";
+import { isOfVolume, minuteText, msOf, newest, originText } from "#kinds/backup-view.ts";
 import type { KindView } from "#kinds/kind.ts";
 import { findObject } from "#kinds/plan-object.ts";
-import { volumeKind } from "#kinds/volume.ts";
+import { userOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import { BACKUP_ID } from "#model/backup/archive.ts";
 import { describe, invalid } from "#model/names.ts";
 import { projectOption } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { findVm } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Target } from "./backup-catalog.ts";
 import { idTimeOf } from "./backup-environment.ts";
+import { findVolume } from "./detached-volumes.ts";
 
 type Reference = Omit<BackupReference, "$typeName">;
 
@@ -37,23 +37,31 @@ export function findTarget(view: KindView, project: string, name: string): Targe
   throw invalid("target", `there are several backup targets: ${names}`, "Choose one with --target.");
 }
 
-/** For a backup or an export, for which users also name volumes. @throws BlixardError VM_NOT_FOUND, INVALID_ARGUMENT */
+/** A VM comes before a volume with the same name. */
+export function findNamedVolume(view: StoreView, name: string, project: string): VolumeObject | undefined {
+  if (view.findVm(name, project) !== undefined) return undefined;
+  return view.object(volumeKind, project, name) ?? findVolume(view, project, name);
+}
+
+/** Users also name volumes for a backup or an export. @throws BlixardError VM_NOT_FOUND, INVALID_ARGUMENT */
 export function findVmWithDisks(view: StoreView, name: string, project: string): Vm {
-  const isVolume = view.findVm(name, project) === undefined && view.object(volumeKind, project, name) !== undefined;
-  if (!isVolume) return findVm(view, name, project);
-  const user = view
-    .vmsByName(project)
-    .find(({ intent }) => volumeDisksOf(intent.spec).some((disk) => disk.name === name));
+  const volume = findNamedVolume(view, name, project);
+  if (volume === undefined) return findVm(view, name, project);
+  const user = userOf(view, volume);
+  if (user !== undefined)
+    throw invalid(
+      "vm",
+      `${name} is an attached volume, which is backed up and exported with its VM`,
+      `Name its VM, ${user.vm.intent.name}.`,
+    );
   throw invalid(
     "vm",
-    `${name} is a volume, and a volume is backed up and exported with its VM`,
-    user === undefined
-      ? `Attach it to any VM without a path, so that nothing is written to it, and name that VM: \`blixard volume attach ${name} VM --wait${projectOption(project)}\`.`
-      : `Name its VM, ${user.intent.name}.`,
+    `${name} is a volume, and a volume is exported with a VM`,
+    `Attach it to any VM without a path, so that nothing is written to it, and name that VM: \`blixard volume attach ${name} VM --wait${projectOption(project)}\`.`,
   );
 }
 
-/** Those that are damaged or of a newer release. Only their IDs and their targets are known. */
+/** Lists the backups that are damaged or of a newer release. Only their IDs and their targets are known. */
 export function listUnreadable(view: KindView, project: string, target: string): readonly Backup[] {
   return findTargets(view, project, target).flatMap(({ metadata }) =>
     (view.backups.listings.get(metadata.id)?.unreadable ?? [])
@@ -87,7 +95,9 @@ export function findBackup(view: KindView, project: string, reference: Reference
   const byId = all.find(({ id }) => id === name);
   if (byId !== undefined && time !== undefined)
     throw invalid("backup.time", "the ID already names one backup", "Give the name of the VM, or leave the time out.");
-  const ofVm = all.filter(({ vm }) => vm === name);
+  const named = all.filter(({ vm }) => vm === name);
+  // A VM comes before a volume with the same name.
+  const ofVm = named.every(isOfVolume) ? named : named.filter((backup) => !isOfVolume(backup));
   const found = byId ?? chooseNewest(ofVm.filter((backup) => time === undefined || msOf(backup.time) <= msOf(time)));
   if (found !== undefined) return found;
   const before = ofVm.length > 0 ? ` from ${minuteText(time)} or earlier` : "";

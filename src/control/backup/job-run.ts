@@ -1,5 +1,5 @@
 /** One run of a job on the leader: what its steps share. */
-import { create } from "@bufbuild/protobuf";
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type Transfer, TransferSchema } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { ArchiveCall } from "#backup/archive.ts";
@@ -20,20 +20,27 @@ import type { JobEnvironment } from "./backup-environment.ts";
 export interface JobRun extends JobEnvironment {
   readonly catalog: BackupCatalog;
   readonly term: LeaderTerm;
-  /** Aborted with the term, and when a user cancels the job. */
+  /** It is aborted with the term, and when a user cancels the job. */
   readonly signal: AbortSignal;
-  /** As it was last stored. */
+  /** This is the job as it was last stored. */
   job: BackupJob;
 }
 
-/** For a VM that has no node, moves, or is on a node that does not answer. */
+/** A job waits this long for a VM that has no node, moves, or is on a node that does not answer. */
 const PATIENCE_MS = 600_000;
 const MAXIMUM_ATTEMPTS = 8;
 const RETRY = { initialMs: 500, maximumMs: 60_000 };
 const PROGRESS_INTERVAL_MS = 2_000;
 const PASSING: ReadonlySet<ErrorCode> = new Set([
-  ...(["BACKUP_INTERRUPTED", "VM_STATE_CONFLICT", "VM_NOT_ON_NODE", "TOO_MANY_REQUESTS"] as const),
-  ...(["NODE_UNREACHABLE", "SHUTTING_DOWN", "DEADLINE_EXCEEDED", "STORE_UNAVAILABLE", "QUORUM_LOST"] as const),
+  "BACKUP_INTERRUPTED",
+  "VM_STATE_CONFLICT",
+  "VM_NOT_ON_NODE",
+  "TOO_MANY_REQUESTS",
+  "NODE_UNREACHABLE",
+  "SHUTTING_DOWN",
+  "DEADLINE_EXCEEDED",
+  "STORE_UNAVAILABLE",
+  "QUORUM_LOST",
 ] satisfies ErrorCode[]);
 
 /** Afterwards, the view has this change and all earlier ones. */
@@ -60,7 +67,7 @@ export function targetOf({ cache, job }: JobRun): Target {
   throw objectNotFound({ kind: backupTargetKind.name, project: job.project, name: job.target }, "target");
 }
 
-/** For work that the leader does itself. */
+/** Reports the progress of work that the leader does itself. */
 export async function withProgress<T>(
   run: JobRun,
   message: string,
@@ -100,24 +107,56 @@ export function requireVm(view: StoreView, vmId: string, name: string): Vm {
 }
 
 export interface TransferPlan {
-  readonly vmId: string;
-  readonly vmName: string;
-  /** Whether its node can begin. May throw to give up. */
-  isReady(vm: Vm, view: StoreView): boolean;
-  fields?(vm: Vm, view: StoreView): Pick<Transfer, "settings" | "imageDigest">;
+  /** It names the VM or the volume in messages. */
+  readonly subject: string;
+  /** Returns undefined while no node can begin. It may throw to give up. */
+  findPlace(view: StoreView): TransferPlace | undefined;
+  statusOf(view: StoreView): { readonly state: string; readonly message: string };
+}
+
+interface TransferPlace {
+  readonly nodeId: string;
+  readonly fields: Exclude<MessageInitShape<typeof TransferSchema>, Transfer>;
+  /** Whether the data is no longer there. It may throw to give up. */
+  hasLeft(view: StoreView): boolean;
+}
+
+/** @param prepare returns what the node needs, or undefined while the VM is not ready. It may throw to give up */
+export function planVmTransfer(
+  vmId: string,
+  name: string,
+  prepare: (vm: Vm, view: StoreView) => TransferPlace["fields"] | undefined,
+): TransferPlan {
+  return {
+    subject: `VM ${name}`,
+    findPlace(view) {
+      const vm = requireVm(view, vmId, name);
+      const { nodeId = "", epoch } = vm.placement ?? {};
+      const fields = prepare(vm, view);
+      if (fields === undefined || view.node(nodeId)?.alive !== true || vm.status.state === "migrating")
+        return undefined;
+      return {
+        nodeId,
+        fields: { ...fields, vmId },
+        hasLeft: (later) => requireVm(later, vmId, name).placement?.epoch !== epoch,
+      };
+    },
+    statusOf: (view) => requireVm(view, vmId, name).status,
+  };
 }
 
 /**
- * Lets the VM's node move its data. Begins again, wherever the VM is then, after the VM has moved or a daemon has
+ * Lets a node move the data. Begins again, wherever the data is then, after it has moved or a daemon has
  * restarted. Resolves with the backup, if one was made.
  */
 export async function transfer(run: JobRun, plan: TransferPlan): Promise<Backup | undefined> {
   const { clock, signal } = run;
-  for (let [failures, heardMs] = [0, clock.monotonicMs()]; ; failures++) {
-    const vm = await waitUntilReady(run, plan);
+  let heardMs = clock.monotonicMs();
+  for (let failures = 0; ; failures++) {
+    const place = await waitUntilReady(run, plan);
     const attempts = run.job.attempts;
     try {
-      return await transferOnce(run, plan, vm, () => (heardMs = clock.monotonicMs()));
+      return await transferOnce(run, plan, place, () => (heardMs = clock.monotonicMs()));
     } catch (error) {
       signal.throwIfAborted();
       const { code, message } = toBlixardError(error);
@@ -131,47 +170,42 @@ export async function transfer(run: JobRun, plan: TransferPlan): Promise<Backup 
   }
 }
 
-async function waitUntilReady(run: JobRun, plan: TransferPlan): Promise<Vm> {
-  const current = (): Vm => requireVm(run.cache.snapshot(), plan.vmId, plan.vmName);
-  const look = (view: StoreView): Vm | undefined => {
-    const vm = current();
-    const isOnNode = view.node(vm.placement?.nodeId ?? "")?.alive === true && vm.status.state !== "migrating";
-    return plan.isReady(vm, view) && isOnNode ? vm : undefined;
-  };
+async function waitUntilReady(run: JobRun, plan: TransferPlan): Promise<TransferPlace> {
+  const look = (view: StoreView): TransferPlace | undefined => plan.findPlace(view);
   const ready = look(run.cache.snapshot());
   if (ready !== undefined) return ready;
-  await report(run, { message: `waits for VM ${plan.vmName}, which is ${current().status.state}` });
+  await report(run, { message: `waits for ${plan.subject}, which is ${plan.statusOf(run.cache.snapshot()).state}` });
   return withDeadline(run.clock, PATIENCE_MS, run.signal, (signal) =>
     waitFor(run, signal, look).catch((error: unknown) => {
       if (run.signal.aborted || !signal.aborted) throw error;
-      const { state, message } = current().status;
-      throw new BlixardError("VM_STATE_CONFLICT", `VM ${plan.vmName} is still ${state}: ${message}`, {
-        hint: "Try again when the VM is on a node that works.",
+      const { state, message } = plan.statusOf(run.cache.snapshot());
+      throw new BlixardError("VM_STATE_CONFLICT", `${plan.subject} is still ${state}: ${message}`, {
+        hint: "Try again when it is on a node that works.",
       });
     }),
   );
 }
 
-async function transferOnce(run: JobRun, plan: TransferPlan, vm: Vm, onReport: () => void) {
+async function transferOnce(run: JobRun, plan: TransferPlan, place: TransferPlace, onReport: () => void) {
   const { clock, telemetry } = run;
-  const { nodeId = "", epoch } = vm.placement ?? {};
+  const { nodeId } = place;
   const node = run.nodes(nodeId);
   const over = new AbortController();
   const signal = AbortSignal.any([run.signal, over.signal]);
-  const hasLeft = (view: StoreView) => requireVm(view, plan.vmId, plan.vmName).placement?.epoch !== epoch || undefined;
+  const hasLeft = (view: StoreView) => place.hasLeft(view) || undefined;
   const watching = waitFor(run, signal, hasLeft).then(
-    () => over.abort(new BlixardError("BACKUP_INTERRUPTED", `VM ${plan.vmName} has left ${nodeId}`)),
+    () => over.abort(new BlixardError("BACKUP_INTERRUPTED", `${plan.subject} has left ${nodeId}`)),
     (error: unknown) => over.abort(error),
   );
   const request = create(TransferSchema, {
     job: run.job,
     target: targetOf(run).spec,
-    vmId: plan.vmId,
     trace: traceContextToMessage(telemetry.tracing.active()),
-    ...plan.fields?.(vm, run.cache.snapshot()),
+    ...place.fields,
   });
   try {
-    let [reportedMs, result] = [0, undefined as { backup: Backup | undefined } | undefined];
+    let reportedMs = 0;
+    let result: { backup: Backup | undefined } | undefined;
     for await (const { isNew, isComplete, backup, message, doneBytes, totalBytes } of node.runTransfer(
       request,
       signal,
@@ -199,7 +233,7 @@ async function transferOnce(run: JobRun, plan: TransferPlan, vm: Vm, onReport: (
   }
 }
 
-/** For `catch`: ignores errors whose code begins like this, because a user was faster. */
+/** Returns a handler that ignores errors whose code begins like this, because a user was faster. */
 export function unless(prefix: string): (error: unknown) => void {
   return (error) => {
     if (!toBlixardError(error).code.startsWith(prefix)) throw error;

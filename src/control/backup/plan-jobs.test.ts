@@ -14,7 +14,8 @@ function aJob(id: string, kind: string, more: { policy?: string; targetId?: stri
 
 test("a target that is never idle gets a pause for its prune, which never holds up backups for long", () => {
   const long = { ...aJob("long", "backup"), state: BackupJobState.RUNNING };
-  const [prune, next] = [aJob("prune", "prune"), aJob("next", "backup")];
+  const prune = aJob("prune", "prune");
+  const next = aJob("next", "backup");
   function runningAfter(minutes: number, ...jobs: readonly (typeof prune)[]): string {
     const backups = { activeJobs: new Map(jobs.map((job) => [job.id, job])) };
     const view = { backups, vm: () => undefined } as unknown as KindView;

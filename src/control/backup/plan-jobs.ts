@@ -22,7 +22,7 @@ export function planDueVms(view: KindView, policy: ObjectOf<BackupPolicy>, nowMs
   return { runMs, vms: vms.toArray() };
 }
 
-/** Of all projects together. Each gets its share (`base/shares.ts`), because a slow target can hold a job for hours. */
+/** Each project gets a share of these limits (`base/shares.ts`), because a slow target can hold a job for hours. */
 export const jobLimits = {
   backups: 128,
   backupsOnNode: 4,

@@ -9,65 +9,29 @@ import type { StoredBackup } from "#backup/archive.ts";
 import { BlixardError } from "#base/errors.ts";
 import { networkKind, objectsIn } from "#kinds/network.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
-import { volumeKind } from "#kinds/volume.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { allRights, type Principal } from "#model/access/principal.ts";
 import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
-import { parseImageName } from "#model/names.ts";
+import { invalid, parseImageName } from "#model/names.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { inProject, projectOption, SHARED } from "#model/project.ts";
 import { usageOfVm } from "#model/quota.ts";
-import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { isDiskName, splitVolume } from "#model/vm/vm-disk.ts";
 import type { VmSpecValues } from "#model/vm/vm-fields.ts";
 import type { VmNetworkInput } from "#model/vm/vm-network.ts";
 import { decideVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
-import { areVolumesSettled, findAwaitedVolume, volumeDisksOf, withoutVolumeDisks } from "#model/vm/vm-volumes.ts";
 import { checkQuota } from "#store/cache/check-quota.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
-import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { withoutNesting } from "#model/cluster/processor.ts";
 
 export type RestoreJob = BackupJob & { readonly restore: BackupRestore };
 export type Settings = BackupSettings & { readonly image: BackupImage };
 
-/** The settings with which its guest runs, not the pending ones. The node adds the image. */
-export function settingsOf(view: StoreView, intent: VmIntent): BackupSettings {
-  const { spec, isNodeLossDefault } = withoutVolumeDisks(intent);
-  const onNodeLoss = isNodeLossDefault || spec.diskCopies > 1 ? undefined : spec.onNodeLoss;
-  const attached = volumeDisksOf(intent.spec).filter(({ volume }) => volume.state === "attached");
-  const volumes = attached.map(({ name, sizeBytes, volume: { id, copies } }) => {
-    const { metadata, spec: own } = view.objectById(volumeKind, id) ?? {};
-    return {
-      name,
-      sizeBytes: BigInt(sizeBytes),
-      copies,
-      labels: metadata?.labels ?? {},
-      protect: own?.protect ?? false,
-    };
-  });
-  return create(BackupSettingsSchema, { spec: vmSpecToMessage({ ...spec, onNodeLoss }), volumes });
-}
-
-/**
- * Whether the VM's node has exactly the disks of its settings.
- * @throws BlixardError VM_STATE_CONFLICT if waiting would not help
- */
-export function isReadyForBackup({ intent, status }: Vm): boolean {
-  const awaited = findAwaitedVolume(intent.spec);
-  if (awaited?.volume.state === "waiting" && intent.desiredState === "stopped" && status.state === "stopped") {
-    throw new BlixardError("VM_STATE_CONFLICT", `VM ${intent.name} gets volume ${awaited.name} only when it starts`, {
-      hint: `Start it once: \`blixard vm start ${intent.name}\`.`,
-    });
-  }
-  const isBusy = ["pending", "scheduled", "preparing", "stopping"].includes(status.state);
-  return !isBusy && areVolumesSettled(intent.spec, status);
-}
-
 /** @throws BlixardError BACKUP_TOO_NEW, BACKUP_DAMAGED */
-export function readSettings({ id, settings: json }: Pick<StoredBackup, "id" | "settings">): Settings {
+export function readSettings({ id, settings: json }: Pick<StoredBackup, "id" | "settings">): BackupSettings {
   // The parser's messages quote values, which may be secrets.
   const parse = (ignoreUnknownFields: boolean): BackupSettings | undefined => {
     try {
@@ -77,7 +41,7 @@ export function readSettings({ id, settings: json }: Pick<StoredBackup, "id" | "
     }
   };
   const settings = parse(false);
-  if (settings?.spec !== undefined && settings.image !== undefined) return { ...settings, image: settings.image };
+  if (settings !== undefined && isConsistent(settings)) return settings;
   if (settings === undefined && parse(true) !== undefined) {
     throw new BlixardError("BACKUP_TOO_NEW", `backup ${id} has settings that this release does not know`, {
       hint: "Restore it with the release that wrote it, or a newer one.",
@@ -86,6 +50,23 @@ export function readSettings({ id, settings: json }: Pick<StoredBackup, "id" | "
   throw new BlixardError("BACKUP_DAMAGED", `the settings in backup ${id} cannot be read`, {
     hint: "Restore an earlier backup.",
   });
+}
+
+/** A backup has either a VM with its image and its volumes, or one volume. */
+function isConsistent({ spec, image, volumes }: BackupSettings): boolean {
+  const names = volumes.map(({ name }) => name);
+  if (new Set(names).size < names.length || !names.every(isDiskName)) return false;
+  return spec === undefined ? names.length === 1 : image !== undefined && names.length <= spec.volumes.length;
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function requireVmSettings(settings: BackupSettings): Settings {
+  if (settings.spec === undefined || settings.image === undefined) throw hasNoVm();
+  return { ...settings, image: settings.image };
+}
+
+export function hasNoVm(): BlixardError {
+  return invalid("backup", "this backup has only a volume, and no VM", "To check its data, verify it without --boot.");
 }
 
 /** The project's image with this content, or else a free name for it. A template is never used: its guest is older. */
@@ -120,28 +101,6 @@ export function planSpec(job: RestoreJob, settings: Settings, image: string): Vm
   });
   // Nobody restores data to have it deleted again without notice.
   return parseNewVmSpec({ spec: { ...stored, ...changes, volumes, lifetimeMs: 0 } }, undefined);
-}
-
-/** Free names for the new volumes, by their names in the backup. @throws BlixardError BACKUP_DAMAGED */
-export function planVolumes(view: StoreView, job: RestoreJob, { spec, volumes }: Settings): Record<string, string> {
-  const names = volumes.map(({ name }) => name);
-  if (names.length !== spec?.volumes.length || new Set(names).size < names.length || !names.every(isDiskName))
-    throw new BlixardError("BACKUP_DAMAGED", `the volumes in backup ${job.backupId} are not those of its VM`);
-  const others = view.backups.activeJobs.values().filter(({ project }) => project === job.project);
-  const taken = new Set([
-    ...view.objects(volumeKind, { project: job.project }).map(({ metadata }) => metadata.name),
-    ...others.flatMap(({ restore }) => Object.values(restore?.volumes ?? {})),
-    ...spec.disks.map(({ name }) => name),
-  ]);
-  const choose = (name: string, index: number): string => {
-    if (job.kind === "test") return `test-${job.id.slice(0, 8)}-${index}`;
-    let chosen = name;
-    for (let number = 2; taken.has(chosen) || (chosen !== name && names.includes(chosen)); number++)
-      chosen = `${name.slice(0, 15).replace(/-+$/, "")}-${number}`;
-    taken.add(chosen);
-    return chosen;
-  };
-  return Object.fromEntries(names.map((name, index) => [name, choose(name, index)]));
 }
 
 /** The options of a restore that tests a backup of this VM. */
@@ -188,7 +147,7 @@ function seal({ network, readyPort, hostname, cpu }: VmSpecValues, originalName:
   };
 }
 
-/** Undefined for a test, whose settings need no right. */
+/** Returns undefined for a test, whose settings need no right. */
 export function principalOf({ kind, created, restore }: RestoreJob): Principal | undefined {
   if (kind === "test") return undefined;
   const name = (created?.caller ?? "").replace(/^user /, "");
@@ -207,7 +166,7 @@ export function checkRestore(view: StoreView, job: RestoreJob, settings: Setting
   if (isPlanned || view.findVm(restore.name, project) !== undefined) {
     throw new BlixardError("VM_NAME_TAKEN", `a VM named ${restore.name} already exists${inProject(project)}`, {
       field: "name",
-      hint: "A restore never replaces a VM. Choose another name with --as.",
+      hint: "A restore never replaces a VM. Choose another name with --as, or restore only a volume with --volume.",
     });
   }
   const spec = planSpec(job, settings, planImage(view, job, settings).name);

@@ -8,7 +8,7 @@ import { egressRangesOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planImage, planSpec, type RestoreJob, type Settings } from "./plan-restore.ts";
 
-/** Empty for an encrypted target. Viewers see jobs, so commands and secrets are named, but never quoted. */
+/** An encrypted target needs no list. Viewers see jobs, so commands and secrets are named, but never quoted. */
 export function describeGrants(view: StoreView, job: RestoreJob, settings: Settings): string[] {
   if (job.kind === "test" || view.objectById(backupTargetKind, job.targetId)?.spec.noEncryption !== true) return [];
   const image = planImage(view, job, settings);

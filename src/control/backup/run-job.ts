@@ -21,24 +21,30 @@ import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/
 import { approximateSize } from "#base/quantity.ts";
 import { backupPolicyKind } from "#kinds/backup-policy.ts";
 import { accessOf } from "#kinds/backup-target.ts";
-import { type BackupJobKind, hasEnded, msOf, timeOf } from "#kinds/backup-view.ts";
+import { type BackupJobKind, hasEnded, listedDisks, msOf, timeOf } from "#kinds/backup-view.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
 import { jobIdOf, newJob } from "./backup-environment.ts";
 import { changeJob, type JobRun, report, succeed, targetOf, transfer, withProgress } from "./job-run.ts";
 import { planExpiredBackups } from "./plan-jobs.ts";
-import { isReadyForBackup, settingsOf, testOf } from "./plan-restore.ts";
-import { removeRestored, restoreVm, testBackup } from "./run-restore.ts";
+import { planBackup } from "./plan-backup.ts";
+import { testOf } from "./plan-restore.ts";
+import { bringBackReplaced } from "./restored-volumes.ts";
+import { removeRestored, restoreBackup, testBackup } from "./run-restore.ts";
 
 /** These say nothing about the job, which goes on when the store works again. */
 const STORE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
-  ...(["STORE_UNAVAILABLE", "QUORUM_LOST", "STORE_OUTCOME_UNKNOWN", "STORE_CONFLICT", "NOT_LEADER"] as const),
+  "STORE_UNAVAILABLE",
+  "QUORUM_LOST",
+  "STORE_OUTCOME_UNKNOWN",
+  "STORE_CONFLICT",
+  "NOT_LEADER",
 ]);
 const MAXIMUM_TEXT_LENGTH = 512;
 
 const steps: Readonly<Record<BackupJobKind, (run: JobRun) => Promise<void>>> = {
   backup: backUp,
-  restore: restoreVm,
+  restore: restoreBackup,
   verify: verifyData,
   async test(run) {
     const { message, backup } = await testBackup(run);
@@ -94,6 +100,8 @@ export function failureOf(error: unknown): BackupFailure {
 async function recordFailure(run: JobRun, error: unknown): Promise<void> {
   const { code, message } = toBlixardError(error);
   if (run.term.signal.aborted || STORE_TROUBLES.has(code)) throw error;
+  // A failure would remove what now belongs to the user.
+  if (run.job.restore?.isComplete === true) throw error;
   // Other failures, such as a lack of room, say nothing about the backup.
   const check = create(BackupCheckSchema, {
     time: timeOf(run.clock.now()),
@@ -112,28 +120,32 @@ async function recordFailure(run: JobRun, error: unknown): Promise<void> {
 
 async function endAsFailed(run: JobRun): Promise<void> {
   if (run.job.restore !== undefined) await removeRestored(run);
+  const leftovers = await bringBackReplaced(run);
   // A restore does not succeed if its VM disappears at the last moment.
   const failure =
     run.job.failure ?? failureOf(new BlixardError("VM_NOT_FOUND", "the VM was deleted while the job ran"));
-  const message = [failure.message, ...(failure.detail?.causes ?? [])].join(": ");
+  const reason = [failure.message, ...(failure.detail?.causes ?? [])].join(": ");
+  const message = [reason, ...leftovers].join("; ");
   const end = { state: BackupJobState.FAILED, endTime: timeOf(run.clock.now()), failure, message };
   // A full target needs pruning most.
   await changeJob(run, { job: (job) => ({ ...job, ...end }), next: planNext(run) });
 }
 
 async function backUp(run: JobRun): Promise<void> {
-  const described = await transfer(run, {
-    vmId: run.job.vmId,
-    vmName: run.job.vm,
-    isReady: isReadyForBackup,
-    fields: ({ intent }, view) => ({ settings: settingsOf(view, intent), imageDigest: intent.imageDigest }),
-  });
+  const described = await transfer(run, planBackup(run.job));
   if (described === undefined) throw new BlixardError("INTERNAL", "the node has not described the backup");
   // The node knows only the content. It must not name another VM or project, or say that the backup was tested.
   const { time, sizeBytes, storedBytes, guest } = described;
   const { backupId: id, project, target, targetId, vm, vmId, policy } = run.job;
   const ofJob = { id, project, target, targetId, vm, vmId, policy };
-  const backup = create(BackupSchema, { ...ofJob, time, sizeBytes, storedBytes, guest });
+  const backup = create(BackupSchema, {
+    ...ofJob,
+    time,
+    sizeBytes,
+    storedBytes,
+    guest,
+    disks: listedDisks(described.disks),
+  });
   const added = `${approximateSize(Number(backup.storedBytes))} added to ${backup.target}`;
   await succeed(run, `backup ${backup.id} of ${backup.vm} is complete: ${added}`, {
     backup: () => backup,

@@ -1,7 +1,7 @@
 /**
  * The steps of a restore, and of a test, which is a restore that is removed again.
  *
- *   image ─► volumes ─► a VM that cannot start ─► its node writes the disks ─► one transaction: the job has succeeded,
+ *   image ─► volumes ─► a VM that cannot start ─► its node writes the disks ─► one transaction: the restore is complete,
  *                                                                              and the VM is like any other
  *
  * What a job creates has operation IDs that follow from the job's ID. So nothing is created twice, and all of it is found.
@@ -24,6 +24,7 @@ import {
   changeJob,
   type JobRun,
   unless,
+  planVmTransfer,
   report,
   requireVm,
   succeed,
@@ -36,26 +37,55 @@ import {
   checkRestore,
   planImage,
   planSpec,
-  planVolumes,
   principalOf,
   readSettings,
+  requireVmSettings,
   type RestoreJob,
 } from "./plan-restore.ts";
 import { requireShownGrants } from "./restore-grants.ts";
-import { createVolumes, removeVolumes } from "./restored-volumes.ts";
+import { describeChanges, namesOfTest } from "./plan-names.ts";
+import { fillVolume, recordFile } from "./restore-volume.ts";
+import { createdVolumes, createVolumes, deleteReplaced, ignoreRefusal, removeVolumes } from "./restored-volumes.ts";
 
-export async function restoreVm(run: JobRun): Promise<void> {
+export async function restoreBackup(run: JobRun): Promise<void> {
+  if (!jobOf(run).restore.isComplete) await (jobOf(run).restore.name === "" ? restoreVolume(run) : restoreVm(run));
   const { restore, backupId, targetId } = jobOf(run);
-  await createWithDisks(run);
+  // It was cancelled, or its VM was deleted, at the last moment.
+  if (!restore.isComplete) return;
   const time = minuteText(run.cache.snapshot().backups.inTargets.get(targetId)?.get(backupId)?.time);
   const grants = restore.grants.length === 0 ? "" : `, with ${restore.grants.join("; ")}`;
+  const subject = restore.name === "" ? `volume ${Object.values(restore.volumes).join()}` : `VM ${restore.name}`;
+  const result = `${subject} is restored from backup ${backupId}${time && ` of ${time}`}${grants}`;
+  await succeed(run, [result, ...restore.changes, ...(await deleteReplaced(run))].join("; "));
+}
+
+async function restoreVm(run: JobRun): Promise<void> {
+  await createWithDisks(run);
   const release = (vm: VmIntent): VmIntent => ({
-    ...(restore.stopped ? vm : started(run, vm)),
+    ...(jobOf(run).restore.stopped ? vm : started(run, vm)),
     restoreJobId: undefined,
   });
-  await succeed(run, `VM ${restore.name} is restored from backup ${backupId}${time && ` of ${time}`}${grants}`, {
-    vm: { id: vmIdOfJob(run), change: release },
-  });
+  await complete(run, { id: vmIdOfJob(run), change: release });
+}
+
+async function restoreVolume(run: JobRun): Promise<void> {
+  const { backup } = await readBackup(run);
+  await createVolumes(run, jobOf(run), readSettings(backup));
+  await fillVolume(run, jobOf(run));
+  await complete(run);
+}
+
+function complete(run: JobRun, vm?: JobChange["vm"]): Promise<void> {
+  const restore = { ...jobOf(run).restore, isComplete: true };
+  return changeJob(run, { job: (job) => (job.failure ? job : { ...job, restore }), vm });
+}
+
+async function readBackup(run: JobRun) {
+  const access = accessOf(targetOf(run).spec, run.job.project);
+  const backup = await withProgress(run, "reads the settings", (call) =>
+    run.archive.get(access, run.job.backupId, call),
+  );
+  return { access, backup };
 }
 
 /** Resolves with the result when nothing of the test is left. */
@@ -71,12 +101,20 @@ export async function testBackup(run: JobRun): Promise<{ message: string; backup
 
 /** These say nothing about the backup. */
 const FAULTS_OF_HOST: ReadonlySet<VmExitCause | undefined> = new Set([
-  ...(["start_failed", "crash", "killed", "host_out_of_memory", "fenced"] as const),
-  ...(["guardian_lost", "guardian_stopped", "host_shutdown", "host_rebooted"] as const),
+  "start_failed",
+  "crash",
+  "killed",
+  "host_out_of_memory",
+  "fenced",
+  "guardian_lost",
+  "guardian_stopped",
+  "host_shutdown",
+  "host_rebooted",
 ]);
 
 async function bootCopy(run: JobRun): Promise<void> {
-  const [vmId, { name }] = [vmIdOfJob(run), jobOf(run).restore];
+  const vmId = vmIdOfJob(run);
+  const { name } = jobOf(run).restore;
   if (run.cache.snapshot().vm(vmId)?.intent.desiredState !== "running") {
     await createWithDisks(run);
     await changeJob(run, {
@@ -112,23 +150,29 @@ async function bootCopy(run: JobRun): Promise<void> {
 async function createWithDisks(run: JobRun): Promise<void> {
   const vmId = vmIdOfJob(run);
   if (run.cache.snapshot().vm(vmId) === undefined) await createVm(run);
-  await transfer(run, { vmId, vmName: jobOf(run).restore.name, isReady: isReadyForDisks });
+  await transfer(
+    run,
+    planVmTransfer(vmId, jobOf(run).restore.name, (vm) => (isReadyForDisks(vm) ? {} : undefined)),
+  );
 }
 
 async function createVm(run: JobRun): Promise<void> {
   const { cache, signal } = run;
-  const { project, backupId } = run.job;
-  const access = accessOf(targetOf(run).spec, run.job.project);
-  const backup = await withProgress(run, "reads the settings", (call) => run.archive.get(access, backupId, call));
-  const settings = readSettings(backup);
-  // Only once, because the job's own volumes take names and quota from then on.
-  if (Object.keys(jobOf(run).restore.volumes).length === 0) {
-    checkRestore(cache.snapshot(), jobOf(run), settings);
-    await report(run, {
-      restore: { ...jobOf(run).restore, volumes: planVolumes(cache.snapshot(), jobOf(run), settings) },
-    });
-  }
+  const { project } = run.job;
+  const { access, backup } = await readBackup(run);
+  const settings = requireVmSettings(readSettings(backup));
+  // The job's own volumes take quota, so the check would fail when it is repeated.
+  if (createdVolumes(run).length === 0) checkRestore(cache.snapshot(), jobOf(run), settings);
+  // The project's images may have changed since the request.
+  const names =
+    run.job.kind === "test"
+      ? { volumes: namesOfTest(run.job.id, settings) }
+      : { changes: describeChanges(cache.snapshot(), jobOf(run), settings) };
+  await report(run, { restore: { ...jobOf(run).restore, ...names } });
   const job = jobOf(run);
+  // Otherwise, the VM would get a volume that the project already has.
+  if (!settings.volumes.every((volume) => Object.hasOwn(job.restore.volumes, volume.name)))
+    throw new BlixardError("BACKUP_DAMAGED", `the volumes in backup ${job.backupId} have changed since the request`);
   requireShownGrants(cache.snapshot(), job, settings);
   const { name, exists } = planImage(cache.snapshot(), job, settings);
   if (!exists) {
@@ -162,6 +206,9 @@ export async function removeRestored(run: JobRun): Promise<void> {
   const vm = cache.snapshot().vm(vmId);
   if (vm !== undefined) await deleteRestoredVm(run, vm.intent, signal);
   await waitFor(run, signal, (view) => view.vm(vmId) === undefined || undefined);
+  const { nodeId } = jobOf(run).restore;
+  const [volume] = createdVolumes(run);
+  if (nodeId !== "" && volume !== undefined) await recordFile(run, volume.metadata.id, nodeId).catch(ignoreRefusal);
   await removeVolumes(run);
   const image = cache
     .snapshot()
@@ -184,7 +231,9 @@ export async function deleteRestoredVm({ vms }: Pick<JobRun, "vms">, intent: VmI
 
 /** @throws BlixardError VM_STATE_CONFLICT if a user has deleted it */
 function started(run: JobRun, vm: VmIntent): VmIntent {
-  const [trace, timeMs, caller] = [run.telemetry.tracing.active(), run.clock.now(), run.job.created?.caller ?? ""];
+  const trace = run.telemetry.tracing.active();
+  const timeMs = run.clock.now();
+  const caller = run.job.created?.caller ?? "";
   return planIntentChange(vm, {
     operationId: stepIdOf(run.job.id, "start"),
     kind: "start",

@@ -39,7 +39,7 @@ export interface ObjectAdmission {
   readonly create: Accept<ObjectInput>;
   readonly update: Accept<ObjectChanges>;
   readonly delete: Accept<ObjectTarget>;
-  /** A request that only this kind has. It changes what the server has assigned, and counts as an update. */
+  /** A request that only this kind has. It changes the name or what the server has assigned, and counts as an update. */
   act<T extends KindMessage>(
     kind: Kind<T>,
     input: ObjectTarget & Request & ObjectAction<T>,
@@ -139,7 +139,8 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
     act: (kind, input, signal) =>
       accept("update", kind, input, signal, (view, change) => {
         const before = findObject(view, kind, input);
-        return { before, after: { ...input.plan(view, before), metadata: { ...before.metadata, updated: change } } };
+        const after = input.plan(view, before);
+        return { before, after: { ...after, metadata: { ...after.metadata, updated: change } } };
       }),
   };
 }

@@ -49,14 +49,14 @@ export const backupJob = {
   },
 } as const;
 
-/** A node moves the disks of a VM to the target, or from there. */
+/** A node moves the disks of a VM, or a detached volume, to the target, or from there. */
 export const backupTransfer = {
   name: "backup.transfer",
   kind: "internal",
-  brief: "A node moves the disks of a VM to the target, or from there.",
+  brief: "A node moves the disks of a VM, or a detached volume, to the target, or from there.",
   attributes: {
-    "blixard.vm.id": { type: "string", requirement: "required" },
-    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.vm.id": { type: "string", requirement: "conditionally_required" },
+    "blixard.vm.name": { type: "string", requirement: "conditionally_required" },
     "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.backup.id": { type: "string", requirement: "required" },
     "blixard.node.id": { type: "string", requirement: "required" },

@@ -31,8 +31,8 @@ export const MINIMUM_KEY_BYTES = 32;
 /** IDs are names of objects on the target, so they are not encrypted. */
 export const BACKUP_ID = /^[a-z0-9][a-z0-9-]{0,63}$/;
 
-/** How complete the guest's file systems are on the disks. `running`: as after a power cut. */
-export type BackupGuest = "frozen" | "running" | "stopped";
+/** How complete the guest's file systems are on the disks. `running`: as after a power cut. `none`: it is a detached volume. */
+export type BackupGuest = "frozen" | "running" | "stopped" | "none";
 
 /** What the creator of a backup says about it. */
 export interface BackupDescription {

@@ -6,6 +6,7 @@ import type { Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { DiskBackups, DiskReading } from "../disk-backups.ts";
 import type { VmQueues } from "../vm-queues.ts";
+import { readVolume, removeTemporaryDisks, restoreVolume } from "./backup/detached-volumes.ts";
 import { copyToQcow2 } from "./backup/export-disk.ts";
 import { gaveWayTo, type HeldDisks } from "./backup/held-disks.ts";
 import type { MachineBackups } from "./backup/machine-backups.ts";
@@ -111,8 +112,11 @@ export function createQemuBackups(options: QemuBackupsOptions): QemuBackups {
         },
         signal,
       ),
+    readVolume: (file, name) => readVolume(options, file, name),
+    restoreVolume: (request, signal) => restoreVolume(options, request, signal),
     interrupt,
     async recover() {
+      await removeTemporaryDisks(vmsDir);
       for (const vmId of (await readdir(vmsDir)).filter(isVmId)) {
         const { directory } = filesOf(vmId);
         const machine = findMachine(vmId);

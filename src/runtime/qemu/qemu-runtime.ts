@@ -159,6 +159,8 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     }),
     backups: {
       read: async (request, signal) => parts().backups.read(request, signal),
+      readVolume: async (file, name) => parts().backups.readVolume(file, name),
+      restoreVolume: async (request, signal) => parts().backups.restoreVolume(request, signal),
       restore: async (request, signal) => parts().backups.restore(request, signal),
     },
     volumes: createQemuVolumes(vmsDir, parts, withDisks),

@@ -12,19 +12,40 @@ import { type DiskFile, diskNamesOf, lastDescriptionOf, ROOT } from "./host-file
 import type { Daemon } from "./daemon.ts";
 import { diskMissing, type DiskUse, endUse, type Host, requireUsable } from "./host-state.ts";
 import { openSnapshotDisks } from "./snapshots.ts";
-import { requireVolume } from "./volumes.ts";
+import { requireFile, requireVolume, storeFile } from "./volumes.ts";
 
 export function createBackups(daemon: Daemon, inOrder: VmQueues): DiskBackups {
+  const { host } = daemon;
   function alone<T>(vmId: string, work: () => Promise<T>, signal: AbortSignal): Promise<T> {
     const refuse = (): Promise<T> =>
       Promise.reject(
         new BlixardError("VM_STATE_CONFLICT", "a backup, an export or a restore of this VM is in progress"),
       );
-    return inOrder(vmId, () => (daemon.host.uses.has(vmId) ? refuse() : work()), signal);
+    return inOrder(vmId, () => (host.uses.has(vmId) ? refuse() : work()), signal);
   }
   return {
     read: (request, signal) => alone(request.vmId, () => read(daemon, request), signal),
     restore: (request, signal) => alone(request.vmId, () => restore(daemon, request, inOrder), signal),
+    async readVolume(version, name) {
+      await daemon.beforeGrowth();
+      const { sizeBytes, content } = requireUsable(requireFile(host, version), name);
+      const use = beginUse(daemon, version.volumeId);
+      const from = { kind: "zeros" } as const;
+      host.parts.set(from, { use, file: host.files.createFile(sizeBytes, content) });
+      return { parts: [{ name, kind: "disk", sizeBytes, from }], [Symbol.asyncDispose]: use[Symbol.asyncDispose] };
+    },
+    async restoreVolume({ file: version, part }) {
+      await daemon.beforeGrowth();
+      const use = beginUse(daemon, version.volumeId);
+      const to = { kind: "nowhere" } as const;
+      const file = host.files.createFile(part.sizeBytes);
+      host.parts.set(to, { use, file });
+      return {
+        parts: [{ name: part.name, to }],
+        commit: () => daemon.beforeChange().then(() => storeFile(host, version, file)),
+        [Symbol.asyncDispose]: use[Symbol.asyncDispose],
+      };
+    },
   };
 }
 

@@ -64,7 +64,10 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
     },
     // The other parts of a backup are the files of its image.
     readPart: ({ kind, from }) => (kind === "disk" ? fileOfPart(host, from).content : EMPTY),
-    writePart: ({ to }, content) => overwriteFile(fileOfPart(host, to), content),
+    writePart({ to }, content) {
+      // A job that only verifies a backup has no file for it.
+      if (host.parts.has(to)) overwriteFile(fileOfPart(host, to), content);
+    },
     writeCopy(vmId, key, writes) {
       const server = host.copyServers.get(vmId);
       if (server?.key !== key) return false;

@@ -118,7 +118,7 @@ function createVolumeFiles(daemon: Daemon): VolumeFiles {
       await daemon.beforeGrowth();
       // Only `read` makes this text.
       const parts = JSON.parse(text) as [number, number, [string, DiskState][]];
-      replaceFile(host, files.volumes, nameOf(version), files.createFile(...parts));
+      storeFile(host, version, files.createFile(...parts));
     },
     async remove(file) {
       await daemon.wait("file");
@@ -129,7 +129,11 @@ function createVolumeFiles(daemon: Daemon): VolumeFiles {
   };
 }
 
-function requireFile({ files }: Host, version: VolumeVersion): DiskFile {
+export function storeFile(host: Host, version: VolumeVersion, file: DiskFile): void {
+  replaceFile(host, host.files.volumes, nameOf(version), file);
+}
+
+export function requireFile({ files }: Host, version: VolumeVersion): DiskFile {
   const file = files.volumes.get(nameOf(version));
   if (file === undefined) throw new BlixardError("DISK_MISSING", `the file of a volume is missing: ${nameOf(version)}`);
   return file;

@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { refuseBusyVolumes } from "#kinds/busy-volumes.ts";
 import { linksOfVm, withAddress } from "#kinds/vm-links.ts";
 import { growthOfVm } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
@@ -41,6 +42,7 @@ export function createVmWriter({ store, cache, clock, withinQuota }: VmWriterOpt
 
     function decide() {
       const view = cache.snapshot();
+      refuseBusyVolumes(view, before, next);
       const intent = withAddress(view, before, withVolumes(view, before, next));
       return { intent, ...planLinks(view, { ...intent, kind: "vm" }, linksOfVm(before), linksOfVm(intent)) };
     }

@@ -108,12 +108,12 @@ groups:
     type: span
     span_kind: internal
     stability: development
-    brief: A node moves the disks of a VM to the target, or from there.
+    brief: A node moves the disks of a VM, or a detached volume, to the target, or from there.
     annotations:
       blixard: { span_name: backup.transfer }
     attributes:
-      - { ref: blixard.vm.id, requirement_level: required }
-      - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.vm.id, requirement_level: { conditionally_required: if a VM has the disks } }
+      - { ref: blixard.vm.name, requirement_level: { conditionally_required: if a VM has the disks } }
       - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.backup.id, requirement_level: required }
       - { ref: blixard.node.id, requirement_level: required }

@@ -47,6 +47,7 @@ export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boo
     // It gives up by itself, but only after a long time.
     const vm = job.restore === undefined ? view.vm(job.vmId) : view.findVm(job.restore.name, job.project);
     if (vm !== undefined && (isHurt(vm.intent.id) || hasNoPlace(vm))) continue;
+    if (vm === undefined && job.kind === "backup" && isHurt(job.vmId)) continue;
     if (job.kind === "prune" && view.backups.activeJobs.size > 1) continue;
     owe(job.restore?.name ?? (job.vmId || job.id), `${job.kind} job ${job.id} has not ended: ${job.message}`);
   }

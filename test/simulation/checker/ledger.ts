@@ -10,7 +10,8 @@ import { EMPTY, GARBAGE, type GuestDisk } from "#runtime/simulated/simulated-hos
 export interface LedgerDisk {
   /** The ID of a volume, or that of a VM with the name of its own disk. */
   readonly key: string;
-  readonly name: string;
+  /** A restore can give a volume another name. */
+  name: string;
   /** The VM that has opened it last. */
   vmId: string;
   /** The next guest may find one of these: the last synced write, and those after it. */
@@ -60,8 +61,8 @@ export function createLedger(): Ledger {
   let writes = 0;
   return {
     disks,
-    diskOf: (vmId, { name, volumeId }) =>
-      disks.getOrInsertComputed(volumeId ?? `${vmId}/${name}`, (key) => ({
+    diskOf(vmId, { name, volumeId }) {
+      const disk = disks.getOrInsertComputed(volumeId ?? `${vmId}/${name}`, (key) => ({
         key,
         name,
         vmId,
@@ -72,7 +73,10 @@ export function createLedger(): Ledger {
         isAtRisk: false,
         protectedSince: undefined,
         hasRotted: false,
-      })),
+      }));
+      disk.name = name;
+      return disk;
+    },
     ownDisksOf: (vmId) => [...disks.values().filter(({ key }) => key.startsWith(`${vmId}/`))],
     leaveBehind(disk) {
       const key = `${disk.key}${LEFT_BEHIND}${disks.size}`;

@@ -2,7 +2,9 @@
  * Checks that snapshots and backups have all disks of a VM at one moment between their request and their end, and that
  * a restore gives exactly that.
  */
+import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { kindOfJob } from "#kinds/backup-view.ts";
+import { volumeKind } from "#kinds/volume.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { isLeaving } from "#model/vm/vm-volumes.ts";
 import { EMPTY, GARBAGE, type GuestDisk } from "#runtime/simulated/simulated-host.ts";
@@ -23,12 +25,15 @@ export interface MomentChecker {
 export function checkMoments(cluster: SimulatedCluster, ledger: Ledger): MomentChecker {
   const { scheduler, history } = cluster;
   const timelines = new Map<string, { readonly timeMs: number; readonly moment: Moment }[]>();
-  const jobTimesMs = new Map<string, number>();
+  const requests = new Map<string, { readonly timeMs: number; readonly job: BackupJob }>();
   const backups = new Map<string, SimulatedBackup>();
   /** The disks of one restore share their list. Each disk that a guest opens makes it shorter. */
   const restores = new Map<LedgerDisk, { moments: readonly Moment[] }>();
 
   function disksOf(vmId: string): readonly LedgerDisk[] {
+    // In its own backup, a detached volume takes the place of a VM.
+    const volume = ledger.disks.get(vmId);
+    if (volume !== undefined) return [volume];
     const intent = cluster.view().intents.get(vmId)?.value;
     return intent === undefined ? [] : persistentDisksOf(intent).map((disk) => ledger.diskOf(vmId, disk));
   }
@@ -60,7 +65,10 @@ export function checkMoments(cluster: SimulatedCluster, ledger: Ledger): MomentC
     history.record("state", `backup ${id} of ${vmId} has ${[...contents].map((entry) => entry.join("=")).join(" ")}`);
     const isAt = (moment: Moment): boolean =>
       contents.entries().every(([name, content]) => mayHave(moment.get(name), content));
-    if (!momentsSince(vmId, jobTimesMs.get(id) ?? 0).some(isAt))
+    const { timeMs = 0, job } = requests.get(id) ?? {};
+    for (const { name, volumeId } of job?.disks ?? [])
+      if (volumeId !== "" && !contents.has(name)) history.violate(`backup ${id} lacks volume ${name}`, vmId);
+    if (!momentsSince(vmId, timeMs).some(isAt))
       history.violate(`backup ${id} does not have the disks of VM ${vmId} at one moment since its request`, vmId);
   }
 
@@ -81,8 +89,13 @@ export function checkMoments(cluster: SimulatedCluster, ledger: Ledger): MomentC
 
   function onStoreChanged(vmIds: Iterable<string>): void {
     const view = cluster.view();
-    for (const job of view.backups.activeJobs.values())
-      if (kindOfJob(job) === "backup") jobTimesMs.getOrInsert(job.backupId, scheduler.nowMs);
+    for (const job of view.backups.activeJobs.values()) {
+      if (job.restore?.name === "") learnOriginOfVolume(cluster, ledger, job, backups.get(job.backupId));
+      if (kindOfJob(job) !== "backup" || requests.has(job.backupId)) continue;
+      requests.set(job.backupId, { timeMs: scheduler.nowMs, job });
+      for (const disk of job.disks) if (disk.volumeId === job.vmId) ledger.diskOf("", disk);
+      recordNow(job.vmId);
+    }
     for (const vmId of vmIds) {
       const intent = view.intents.get(vmId)?.value;
       if (intent !== undefined) learnOrigin(cluster, ledger, intent, backups);
@@ -141,11 +154,28 @@ function learnOrigin(
     if (named.volumeId === undefined && intent.spec.lifetimeMs !== undefined) disk.isGivenUp = true;
     if (job === undefined || backup === undefined || disk.past.size > 1) continue;
     const renamed = Object.entries(job.restore?.volumes ?? {}).find(([, name]) => name === named.name);
-    const content = backup.contents.get(renamed?.[0] ?? named.name) ?? EMPTY;
-    disk.expected = new Set([content]);
-    disk.past.add(content);
-    // Until a guest writes to it, its content is also that of the original, and a job that fails deletes it.
-    disk.isAtRisk = true;
+    expectRestored(disk, backup.contents.get(renamed?.[0] ?? named.name));
     disk.isGivenUp ||= kindOfJob(job) === "test";
   }
+}
+
+function learnOriginOfVolume(
+  cluster: SimulatedCluster,
+  ledger: Ledger,
+  job: BackupJob,
+  backup: SimulatedBackup | undefined,
+): void {
+  for (const [original, name] of Object.entries(job.restore?.volumes ?? {})) {
+    const { metadata } = cluster.view().object(volumeKind, job.project, name) ?? {};
+    if (job.restore?.isComplete !== true || metadata?.created?.operationId.startsWith(job.id) !== true) continue;
+    const disk = ledger.diskOf("", { name, volumeId: metadata.id });
+    if (disk.past.size === 1) expectRestored(disk, backup?.contents.get(original));
+  }
+}
+
+function expectRestored(disk: LedgerDisk, content = EMPTY): void {
+  disk.expected = new Set([content]);
+  disk.past.add(content);
+  // Until a guest writes to it, its content is also that of the original, and a job that fails deletes it.
+  disk.isAtRisk = true;
 }

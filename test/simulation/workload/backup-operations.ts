@@ -2,7 +2,18 @@
 import type { DescMethod } from "@bufbuild/protobuf";
 import { type Backup, BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
-import { aboutVm, type Operation, operation, pickAny, pickObject, pickVm, type Scene, VM_NAMES } from "./operation.ts";
+import { volumeKind } from "#kinds/volume.ts";
+import {
+  aboutVm,
+  type Operation,
+  operation,
+  pickAny,
+  pickObject,
+  pickVm,
+  type Scene,
+  VM_NAMES,
+  VOLUME_NAMES,
+} from "./operation.ts";
 
 const { method } = BackupService;
 
@@ -17,6 +28,10 @@ function aboutBackup(rpc: DescMethod, weight: number, fieldsOf: (scene: Scene, b
   });
 }
 
+function volumesIn({ disks }: Backup): readonly string[] {
+  return VOLUME_NAMES.filter((name) => disks.some((disk) => disk.name === name));
+}
+
 function aboutJob(rpc: DescMethod, weight: number): Operation {
   return operation(rpc, weight, ({ cluster, random }) => {
     const job = pickAny(random, cluster.view().backups.activeJobs.values());
@@ -29,10 +44,26 @@ export const backupOperations: readonly Operation[] = [
     const vm = pickVm(scene);
     return vm && aboutVm(vm, {});
   }),
-  aboutBackup(method.restoreBackup, 4, ({ random }, { id }) => ({
-    backup: { name: id },
+  operation(method.createBackup, 3, (scene) => {
+    const volume = pickObject(scene, volumeKind);
+    return volume && { request: { vm: volume.metadata.id, project: volume.metadata.project } };
+  }),
+  aboutBackup(method.restoreBackup, 3, ({ random }, backup) => ({
+    backup: { name: backup.id },
+    volume: pickAny(random, volumesIn(backup)),
+    name: random.pick(["", "restored", ...VOLUME_NAMES]),
+    replaceVolumes: random.chance(0.7),
+  })),
+  aboutBackup(method.restoreBackup, 4, ({ random }, backup) => ({
+    backup: { name: backup.id },
     name: random.chance(0.5) ? "" : `${random.pick(VM_NAMES)}-restored`,
     stopped: random.chance(0.3),
+    volumeNames: Object.fromEntries(
+      volumesIn(backup)
+        .filter(() => random.chance(0.3))
+        .map((name) => [name, random.pick(VOLUME_NAMES)]),
+    ),
+    replaceVolumes: random.chance(0.4),
   })),
   aboutBackup(method.verifyBackup, 1, ({ random }, { id }) => ({ backup: { name: id }, boot: random.chance(0.6) })),
   aboutBackup(method.getBackup, 0.3, (_scene, { id }) => ({ backup: { name: id } })),

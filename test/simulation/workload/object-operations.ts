@@ -145,7 +145,13 @@ function planApply(scene: Scene): Plan<typeof ApplyService.method.apply> {
     } as const;
   });
   const items = [...volumes.map((name) => ({ name, content: { case: "object", value: volume } }) as const), ...vms];
-  const header = { name: "app.toml", set: "app", prune: random.chance(0.4), deleteDisks: random.chance(0.5) };
+  const header = {
+    name: "app.toml",
+    set: "app",
+    prune: random.chance(0.4),
+    deleteDisks: random.chance(0.5),
+    swapVolumes: random.chance(0.7),
+  };
   return {
     request: [
       { project, message: { case: "header", value: header } },

@@ -37,6 +37,7 @@ export const apply = defineCommand({
     deleteDisks: flag(
       "Accept that --prune deletes volumes and VMs with persistent disks. Their data goes to the trash.",
     ),
+    swapVolumes: flag("Accept that a VM gets another volume in place of one that it has."),
     ...fileOptions,
   },
   examples: [
@@ -45,9 +46,9 @@ export const apply = defineCommand({
     { command: "blixard apply -f shop/ --prune", explanation: "Apply a folder, and delete what was removed from it" },
   ],
   run: async (context, _arguments, options) => {
-    const { wait, restart, timeout = VM_TIMEOUT_MS, replaceRootDisk, deleteDisks } = options;
+    const { wait, restart, timeout = VM_TIMEOUT_MS, replaceRootDisk, deleteDisks, swapVolumes } = options;
     const request = await readRequest(context, options);
-    const header = { ...request.header, replaceRootDisk, deleteDisks, deferPruning: wait || restart };
+    const header = { ...request.header, replaceRootDisk, deleteDisks, swapVolumes, deferPruning: wait || restart };
     const run = createRun(context, request);
     let plan = await run.apply({ ...header, onlyIfComplete: true });
     const { unchanged } = plan;

@@ -21,7 +21,7 @@ export const diff = defineCommand({
     const { node, printer, signal } = context;
     const request = await readRequest(context, options);
     // A diff loses no data. It shows what an apply would lose.
-    const header = { ...request.header, replaceRootDisk: true, deleteDisks: true };
+    const header = { ...request.header, replaceRootDisk: true, deleteDisks: true, swapVolumes: true };
     const response = await (await node.client(ApplyService)).diff(messagesOf(request, header), { signal });
     const { plan } = response;
     if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");

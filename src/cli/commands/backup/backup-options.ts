@@ -4,7 +4,7 @@ import { anyText, option } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 
 export const backupArgument = {
-  description: "The name of a VM for its newest backup, or the ID of a backup.",
+  description: "The name of a VM or a volume for its newest backup, or the ID of a backup.",
   complete: "vm",
 } as const;
 

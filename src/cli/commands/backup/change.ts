@@ -10,8 +10,8 @@ import { reportJob } from "./follow-job.ts";
 
 export const backupCreate = defineCommand({
   description:
-    "A backup has the VM's settings, its image, and all its disks and volumes at one moment. No policy deletes it.",
-  arguments: { vm: vmArgument },
+    "A backup has the VM's settings, its image, and all its disks and volumes at one moment. Its volumes cannot be detached until the job has ended. No policy deletes it.",
+  arguments: { vm: { ...vmArgument, description: "Name or ID of a VM, or of a detached volume." } },
   options: { target: targetOption("Target of the backup (default: the project's only one)."), ...operationOptions },
   examples: [{ command: "blixard backup create db --target offsite --wait", explanation: "Back up a VM now" }],
   async run(context, { vm }, { target = "", operationId = "", ...options }) {

@@ -33,7 +33,7 @@ export async function followJob(
   const backups = await context.node.client(BackupService);
   const last = await waitFor(context, limit, {
     name: `job ${id}`,
-    label: (kind === "restore" ? restore?.name : vm) || target || "job",
+    label: (kind === "restore" && restore?.name) || vm || target || "job",
     goal: "done",
     hint: `\`blixard backup job wait ${id}\` follows it.`,
     read: (call) => backups.watchBackupJob({ name: id, project }, call),

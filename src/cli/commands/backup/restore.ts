@@ -2,8 +2,9 @@
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { networkToMessage } from "#wire/vm-network-codec.ts";
-import { anyText, defineCommand, flag, option } from "../../command.ts";
+import { anyText, defineCommand, flag, option, repeatedByKey } from "../../command.ts";
 import { printable } from "../../output/text.ts";
+import { usageError } from "../../usage-error.ts";
 import { mergeNetworks } from "../../vm/vm-draft.ts";
 import { networkOf } from "../../vm/vm-options.ts";
 import { waitForVm } from "../../vm/wait-for-vm.ts";
@@ -14,11 +15,18 @@ import { followJob, printJob } from "./follow-job.ts";
 
 export const backupRestore = defineCommand({
   description:
-    "It never replaces anything: the VM and its volumes are new. The image is restored too, if the project lacks it. While the original VM exists, the new one gets other host ports and another MAC address.",
+    "It never replaces a VM. Volumes get their names from the backup, and fill empty volumes with these names. If a name is taken, a VM that is restored with --as gets a volume such as pgdata-2. The command prints every name that changes. The image is restored too, if the project lacks it. While the original VM exists, the new one gets other host ports and another MAC address.",
   arguments: { backup: backupArgument },
   options: {
-    as: option("NAME", "Name of the new VM (default: the name in the backup).", anyText),
+    as: option(
+      "NAME",
+      "Name of the new VM, or of the volume if only one is restored (default: the name in the backup).",
+      anyText,
+    ),
     ...choiceOptions,
+    volume: option("NAME", "Restore only this volume of the backup, and no VM.", anyText),
+    renameVolume: repeatedByKey("OLD=NEW", "Give a volume of the backup another name.", parseRenaming),
+    replaceVolumes: flag("Replace detached volumes that have data. They go to the trash when the restore is complete."),
     stopped: flag("Do not start the VM."),
     network: option("NETWORK", "Another network: the name of a private one, none, user or bridge=NAME.", networkOf),
     anywhere: flag("Leave out the VM's constraints, affinities and processor, which these nodes may not meet."),
@@ -33,6 +41,10 @@ export const backupRestore = defineCommand({
       command: "blixard backup restore db --at 2026-12-24 --as old-db --network none",
       explanation: "Look at earlier data, without disturbing anything",
     },
+    {
+      command: "blixard backup restore db --volume pgdata --replace-volumes --wait",
+      explanation: "Give a detached volume its data from the VM's newest backup",
+    },
   ],
   async run(
     context,
@@ -41,7 +53,19 @@ export const backupRestore = defineCommand({
   ) {
     const chosen = options.network && mergeNetworks(options.network, {});
     const network = chosen && networkToMessage(chosen);
-    const request = { backup: referenceOf(backup, options), name, stopped, network, anywhere, operationId };
+    const { volume = "", replaceVolumes } = options;
+    const volumeNames = Object.fromEntries(options.renameVolume);
+    const request = {
+      backup: referenceOf(backup, options),
+      name,
+      stopped,
+      network,
+      anywhere,
+      volume,
+      volumeNames,
+      replaceVolumes,
+      operationId,
+    };
     const backups = await context.node.client(BackupService);
     const begun = await waitForAnswer(context, backup, (call) => backups.restoreBackup(request, call));
     const grants = begun.restore?.grants ?? [];
@@ -53,10 +77,11 @@ export const backupRestore = defineCommand({
       ];
       await context.io.stderr.write(`${lines.map(printable).join("\n")}\n`);
     }
+    for (const change of begun.restore?.changes ?? []) await context.io.stderr.write(`note: ${printable(change)}\n`);
     if (!options.wait) return printJob(context, begun);
     const limit = startLimit(options.timeout);
     const job = await followJob(context, limit, begun);
-    if (stopped) return printJob(context, job);
+    if (stopped || job.restore?.name === "") return printJob(context, job);
     const vms = await context.node.client(VmService);
     const restored = { vm: job.restore?.name ?? "", project: job.project };
     const { vm } = await waitForAnswer(context, restored.vm, (call) => vms.getVm(restored, call));
@@ -65,3 +90,9 @@ export const backupRestore = defineCommand({
     return printJob(context, job);
   },
 });
+
+function parseRenaming(text: string): readonly [string, string] {
+  const [, original, name] = /^([^=]+)=(.+)$/.exec(text) ?? [];
+  if (original !== undefined && name !== undefined) return [original, name];
+  return usageError(`"${text}" does not have two names`, "Write it like pgdata=pgdata-copy.");
+}

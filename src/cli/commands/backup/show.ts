@@ -2,8 +2,8 @@
 import { create } from "@bufbuild/protobuf";
 import { type Backup, BackupSchema, BackupService, ListBackupsResponseSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { originText } from "#kinds/backup-view.ts";
-import { checksText, checkText, guestText } from "#view/backup-texts.ts";
+import { isOfVolume, originText } from "#kinds/backup-view.ts";
+import { checksText, checkText, disksText, guestText, subjectText } from "#view/backup-texts.ts";
 import { ageText, secondText } from "#view/time.ts";
 import { pagesOf } from "../../client/node-connection.ts";
 import { defineCommand, flag } from "../../command.ts";
@@ -27,12 +27,13 @@ export const backupList = defineCommand({
     const { listBackups } = await node.client(BackupService);
     const request = { vm, target, allProjects, refresh: true };
     const pages = await Array.fromAsync(pagesOf((pageToken) => listBackups({ ...request, pageToken }, { signal })));
-    const [backups, problems] = [pages.flatMap((page) => page.backups), pages.flatMap((page) => page.problems)];
+    const backups = pages.flatMap((page) => page.backups);
+    const problems = pages.flatMap((page) => page.problems);
     for (const problem of problems) await io.stderr.write(`warning: ${printable(problem)}\n`);
     if (quiet) return printer.lines(backups.map(({ id }) => printable(id)));
     const columns: readonly Column<Backup>[] = [
       { title: "ID", value: ({ id }) => id },
-      { title: "VM", value: (backup) => backup.vm },
+      { title: "VM", value: subjectText },
       { title: "TIME", value: ({ time }) => secondText(time) },
       { title: "AGE", align: "right", value: ({ time }) => ageText(time, io.now()) },
       { title: "TARGET", value: (backup) => backup.target },
@@ -63,12 +64,13 @@ export const backupGet = defineCommand({
     const backup = await getBackup({ backup: referenceOf(name, options) }, { signal });
     const properties = [
       ["ID", backup.id],
-      ["VM", `${backup.vm} (${backup.vmId})`],
+      [isOfVolume(backup) ? "Volume" : "VM", `${backup.vm} (${backup.vmId})`],
       ["Time", secondText(backup.time)],
       ["Target", backup.target],
       ["Policy", backup.policy],
       ["Written by", originText(backup)],
       ["Guest", guestText(backup)],
+      ["Disks", disksText(backup)],
       ["Size of disks", approximateSize(Number(backup.sizeBytes))],
       ["Added to target", approximateSize(Number(backup.storedBytes))],
       ["Data verified", checkText(backup.dataCheck, io.now())],

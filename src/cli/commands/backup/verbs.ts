@@ -5,7 +5,7 @@ export const backupNoun: NounEntry = {
   hasKinds: true,
   verbs: {
     create: {
-      summary: "Backs up a VM while it runs.",
+      summary: "Backs up a VM while it runs, or a detached volume.",
       load: async () => (await import("./change.ts")).backupCreate,
     },
     list: {
@@ -17,7 +17,7 @@ export const backupNoun: NounEntry = {
       load: async () => (await import("./show.ts")).backupGet,
     },
     restore: {
-      summary: "Creates a VM from a backup.",
+      summary: "Creates a VM or a volume from a backup.",
       load: async () => (await import("./restore.ts")).backupRestore,
     },
     verify: {

@@ -47,7 +47,7 @@ export async function beginRestore(
   });
   // The empty file of a new volume would otherwise take the place of its restored disk at the first launch.
   for (const disk of volumeDisksOf(request.spec)) await requireVolume(files, disk);
-  await requireRoom(request, folder);
+  await requireRoom(`restoring VM ${request.vmName}`, request.dataBytes, folder);
   await using opening = new AsyncDisposableStack();
   opening.defer(async () => void (await succeeds(discardRestore(directory))));
   const disks = parts.filter(({ kind }) => kind === "disk");
@@ -96,18 +96,14 @@ function checkParts({ parts, image }: DiskRestoreRequest): void {
   }
 }
 
-/** Other guests would be halted if the restore filled the file system. */
-async function requireRoom({ vmName, dataBytes }: DiskRestoreRequest, folder: string): Promise<void> {
+/** Other guests would be halted if the work filled the file system. */
+export async function requireRoom(work: string, dataBytes: number, folder: string): Promise<void> {
   const { freeBytes, reserveBytes } = await readSpace(folder);
   if (dataBytes === 0 || dataBytes + reserveBytes <= freeBytes) return;
   const [needed, free] = [dataBytes + reserveBytes, freeBytes].map((bytes) => Math.ceil(bytes / 2 ** 20));
-  throw new BlixardError(
-    "DISK_FULL",
-    `restoring VM ${vmName} needs ${needed} MiB of free space, and its node has ${free} MiB`,
-    {
-      hint: "Free some space on the node, or restore it on another one.",
-    },
-  );
+  throw new BlixardError("DISK_FULL", `${work} needs ${needed} MiB of free space, and its node has ${free} MiB`, {
+    hint: "Free some space on the node, or use another one.",
+  });
 }
 
 async function moveIntoPlace({ vmId, directory, host }: VmFiles, request: DiskRestoreRequest): Promise<void> {

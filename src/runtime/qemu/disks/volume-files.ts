@@ -47,6 +47,17 @@ async function requireFile(path: string): Promise<string> {
   throw new BlixardError("DISK_MISSING", `the file of a volume is missing: ${path}`);
 }
 
+/** Nothing may write to the file. @throws BlixardError DISK_MISSING */
+export function findVolumeFile(vmsDir: string, file: VolumeVersion): Promise<string> {
+  return requireFile(pathOf(vmsDir, file));
+}
+
+/** Makes a complete disk on the same file system the file of a volume. */
+export async function moveToVolumeFile(vmsDir: string, file: VolumeVersion, source: string): Promise<void> {
+  await makeFolder(vmsDir);
+  await replaceFile({ dir: folderOf(vmsDir), user: undefined }, fileNameOf(file), (path) => rename(source, path));
+}
+
 export function createVolumeFiles(vmsDir: string): VolumeFiles {
   return {
     has: async (file) => exists(pathOf(vmsDir, file)),

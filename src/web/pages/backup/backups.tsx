@@ -3,7 +3,8 @@ import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
-import { backupsText, checksText, jobStateText, jobText } from "#view/backup-texts.ts";
+import { isOfVolume } from "#kinds/backup-view.ts";
+import { backupsText, checksText, jobStateText, jobText, subjectText } from "#view/backup-texts.ts";
 import { objectPath, tracePath, vmPath } from "#view/paths.ts";
 import { secondText, timestampMs } from "#view/time.ts";
 import { commandInProject } from "../data/address.ts";
@@ -99,7 +100,15 @@ function Backups({
   const time: Column<Backup> = { title: "Taken", cell: (backup) => <Time at={backup.time} /> };
   const names: readonly Column<Backup>[] = hidesVm
     ? [{ ...time, kind: "name" }]
-    : [{ title: "VM", kind: "name", cell: ({ vm }) => <a href={`${vmPath(vm)}/storage`}>{vm}</a> }, time];
+    : [
+        {
+          title: "VM",
+          kind: "name",
+          cell: (backup) =>
+            isOfVolume(backup) ? subjectText(backup) : <a href={`${vmPath(backup.vm)}/storage`}>{backup.vm}</a>,
+        },
+        time,
+      ];
   const columns: readonly Column<Backup>[] = [
     ...names,
     {
@@ -120,7 +129,7 @@ function Backups({
       title: "Actions",
       kind: "controls",
       cell: (backup) =>
-        [testing(backup), restoring(backup)].map((change) => (
+        (isOfVolume(backup) ? [restoring(backup)] : [testing(backup), restoring(backup)]).map((change) => (
           <ChangeButton key={change.answer} changes={changes} change={change} subject={subjectOf(backup)} />
         )),
     },
@@ -212,9 +221,10 @@ function restoring(backup: Backup): Change {
   const { id, target } = backup;
   return {
     title: `Restore ${subjectOf(backup)}`,
-    consequence:
-      "This creates a VM with the backup's settings and data, and starts it in the same network. No other VM changes.",
-    nameLabel: "Name of the new VM",
+    consequence: isOfVolume(backup)
+      ? "This creates a volume with the backup's data. No other data changes."
+      : "This creates a VM with the backup's settings and data, and starts it in the same network. No other VM changes.",
+    nameLabel: `Name of the new ${isOfVolume(backup) ? "volume" : "VM"}`,
     command: (name) => commandInProject("backup", "restore", id, "--target", target, "--as", name),
     answer: "Restore",
     run: ({ backups }, request) => backups.restoreBackup({ ...request, backup: { name: id, target } }),

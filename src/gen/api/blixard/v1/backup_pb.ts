@@ -19,7 +19,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/backup.proto.
  */
 export const file_blixard_v1_backup: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL2JhY2t1cC5wcm90bxIKYmxpeGFyZC52MSL0AgoGQmFja3VwEgoKAmlkGAEgASgJEg8KB3Byb2plY3QYAiABKAkSDgoGdGFyZ2V0GAMgASgJEhEKCXRhcmdldF9pZBgEIAEoCRIKCgJ2bRgFIAEoCRINCgV2bV9pZBgGIAEoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZwb2xpY3kYCCABKAkSEgoKc2l6ZV9ieXRlcxgJIAEoBBIUCgxzdG9yZWRfYnl0ZXMYCiABKAQSDQoFZ3Vlc3QYCyABKAkSKwoKZGF0YV9jaGVjaxgMIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSKwoKYm9vdF9jaGVjaxgNIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSDwoHZm9yZWlnbhgOIAEoCBIZChFvcmlnaW5fY2x1c3Rlcl9pZBgPIAEoCRIWCg5vcmlnaW5fcHJvamVjdBgQIAEoCSL6AwoJQmFja3VwSm9iEgoKAmlkGAEgASgJEg8KB3Byb2plY3QYAiABKAkSDAoEa2luZBgDIAEoCRIOCgZ0YXJnZXQYBCABKAkSEQoJdGFyZ2V0X2lkGAUgASgJEgoKAnZtGAYgASgJEg0KBXZtX2lkGAcgASgJEhEKCWJhY2t1cF9pZBgIIAEoCRIOCgZwb2xpY3kYCSABKAkSIwoHY3JlYXRlZBgKIAEoCzISLmJsaXhhcmQudjEuQ2hhbmdlEikKBXN0YXRlGAsgASgOMhouYmxpeGFyZC52MS5CYWNrdXBKb2JTdGF0ZRIPCgdtZXNzYWdlGAwgASgJEhIKCmRvbmVfYnl0ZXMYDSABKAQSEwoLdG90YWxfYnl0ZXMYDiABKAQSDwoHbm9kZV9pZBgPIAEoCRIQCghhdHRlbXB0cxgQIAEoDRIuCgpzdGFydF90aW1lGBEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgSIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKgoHZmFpbHVyZRgTIAEoCzIZLmJsaXhhcmQudjEuQmFja3VwRmFpbHVyZRIqCgdyZXN0b3JlGBQgASgLMhkuYmxpeGFyZC52MS5CYWNrdXBSZXN0b3JlIkkKDUJhY2t1cEZhaWx1cmUSDwoHbWVzc2FnZRgBIAEoCRInCgZkZXRhaWwYAiABKAsyFy5ibGl4YXJkLnYxLkVycm9yRGV0YWlsIrMCCg1CYWNrdXBSZXN0b3JlEgwKBG5hbWUYASABKAkSDwoHc3RvcHBlZBgCIAEoCBImCgduZXR3b3JrGAMgASgLMhUuYmxpeGFyZC52MS5WbU5ldHdvcmsSEAoIYW55d2hlcmUYBCABKAgSNwoHdm9sdW1lcxgFIAMoCzImLmJsaXhhcmQudjEuQmFja3VwUmVzdG9yZS5Wb2x1bWVzRW50cnkSDgoGcmlnaHRzGAYgAygJEhcKD2Jlc2lkZV9vcmlnaW5hbBgHIAEoCBInCgZwYXNzZWQYCCABKAsyFy5ibGl4YXJkLnYxLkJhY2t1cENoZWNrEg4KBmdyYW50cxgJIAMoCRouCgxWb2x1bWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJYChNDcmVhdGVCYWNrdXBSZXF1ZXN0EgoKAnZtGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEg4KBnRhcmdldBgEIAEoCSKPAQoSTGlzdEJhY2t1cHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEg4KBnRhcmdldBgFIAEoCRIKCgJ2bRgGIAEoCRIPCgdyZWZyZXNoGAcgASgIImUKE0xpc3RCYWNrdXBzUmVzcG9uc2USIwoHYmFja3VwcxgBIAMoCzISLmJsaXhhcmQudjEuQmFja3VwEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIQCghwcm9ibGVtcxgDIAMoCSJZCg9CYWNrdXBSZWZlcmVuY2USDAoEbmFtZRgBIAEoCRIOCgZ0YXJnZXQYAiABKAkSKAoEdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiUAoQR2V0QmFja3VwUmVxdWVzdBIrCgZiYWNrdXAYASABKAsyGy5ibGl4YXJkLnYxLkJhY2t1cFJlZmVyZW5jZRIPCgdwcm9qZWN0GAIgASgJIsMBChRSZXN0b3JlQmFja3VwUmVxdWVzdBIrCgZiYWNrdXAYASABKAsyGy5ibGl4YXJkLnYxLkJhY2t1cFJlZmVyZW5jZRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRIMCgRuYW1lGAQgASgJEg8KB3N0b3BwZWQYBSABKAgSJgoHbmV0d29yaxgGIAEoCzIVLmJsaXhhcmQudjEuVm1OZXR3b3JrEhAKCGFueXdoZXJlGAcgASgIIncKE1ZlcmlmeUJhY2t1cFJlcXVlc3QSKwoGYmFja3VwGAEgASgLMhsuYmxpeGFyZC52MS5CYWNrdXBSZWZlcmVuY2USDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSDAoEYm9vdBgEIAEoCCJaChNEZWxldGVCYWNrdXBSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSDgoGdGFyZ2V0GAQgASgJIkoKE1BydW5lQmFja3Vwc1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCSJxChVMaXN0QmFja3VwSm9ic1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSDwoHcHJvamVjdBgDIAEoCRIUCgxhbGxfcHJvamVjdHMYBCABKAgSCgoCdm0YBSABKAkiVgoWTGlzdEJhY2t1cEpvYnNSZXNwb25zZRIjCgRqb2JzGAEgAygLMhUuYmxpeGFyZC52MS5CYWNrdXBKb2ISFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIjYKFVdhdGNoQmFja3VwSm9iUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkiTQoWQ2FuY2VsQmFja3VwSm9iUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJIj0KD0V4cG9ydFZtUmVxdWVzdBIKCgJ2bRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEg0KBWRpc2tzGAMgAygJIlcKEEV4cG9ydFZtUmVzcG9uc2USKAoEZGlzaxgBIAEoCzIYLmJsaXhhcmQudjEuRXhwb3J0ZWREaXNrSAASDgoEZGF0YRgCIAEoDEgAQgkKB21lc3NhZ2UiMAoMRXhwb3J0ZWREaXNrEgwKBG5hbWUYASABKAkSEgoKc2l6ZV9ieXRlcxgCIAEoBCqrAQoOQmFja3VwSm9iU3RhdGUSIAocQkFDS1VQX0pPQl9TVEFURV9VTlNQRUNJRklFRBAAEhwKGEJBQ0tVUF9KT0JfU1RBVEVfV0FJVElORxABEhwKGEJBQ0tVUF9KT0JfU1RBVEVfUlVOTklORxACEh4KGkJBQ0tVUF9KT0JfU1RBVEVfU1VDQ0VFREVEEAMSGwoXQkFDS1VQX0pPQl9TVEFURV9GQUlMRUQQBDKyBwoNQmFja3VwU2VydmljZRJQCgxDcmVhdGVCYWNrdXASHy5ibGl4YXJkLnYxLkNyZWF0ZUJhY2t1cFJlcXVlc3QaFS5ibGl4YXJkLnYxLkJhY2t1cEpvYiII+soYBAgDEAESVgoLTGlzdEJhY2t1cHMSHi5ibGl4YXJkLnYxLkxpc3RCYWNrdXBzUmVxdWVzdBofLmJsaXhhcmQudjEuTGlzdEJhY2t1cHNSZXNwb25zZSIG+soYAggCEkUKCUdldEJhY2t1cBIcLmJsaXhhcmQudjEuR2V0QmFja3VwUmVxdWVzdBoSLmJsaXhhcmQudjEuQmFja3VwIgb6yhgCCAISVAoNUmVzdG9yZUJhY2t1cBIgLmJsaXhhcmQudjEuUmVzdG9yZUJhY2t1cFJlcXVlc3QaFS5ibGl4YXJkLnYxLkJhY2t1cEpvYiIK+soYBggDEAEgARJSCgxWZXJpZnlCYWNrdXASHy5ibGl4YXJkLnYxLlZlcmlmeUJhY2t1cFJlcXVlc3QaFS5ibGl4YXJkLnYxLkJhY2t1cEpvYiIK+soYBggDEAEgARJSCgxEZWxldGVCYWNrdXASHy5ibGl4YXJkLnYxLkRlbGV0ZUJhY2t1cFJlcXVlc3QaFS5ibGl4YXJkLnYxLkJhY2t1cEpvYiIK+soYBggDEAEgARJQCgxQcnVuZUJhY2t1cHMSHy5ibGl4YXJkLnYxLlBydW5lQmFja3Vwc1JlcXVlc3QaFS5ibGl4YXJkLnYxLkJhY2t1cEpvYiII+soYBAgDEAESXwoOTGlzdEJhY2t1cEpvYnMSIS5ibGl4YXJkLnYxLkxpc3RCYWNrdXBKb2JzUmVxdWVzdBoiLmJsaXhhcmQudjEuTGlzdEJhY2t1cEpvYnNSZXNwb25zZSIG+soYAggCElQKDldhdGNoQmFja3VwSm9iEiEuYmxpeGFyZC52MS5XYXRjaEJhY2t1cEpvYlJlcXVlc3QaFS5ibGl4YXJkLnYxLkJhY2t1cEpvYiIG+soYAggCMAESVgoPQ2FuY2VsQmFja3VwSm9iEiIuYmxpeGFyZC52MS5DYW5jZWxCYWNrdXBKb2JSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCPrKGAQIAxABElEKCEV4cG9ydFZtEhsuYmxpeGFyZC52MS5FeHBvcnRWbVJlcXVlc3QaHC5ibGl4YXJkLnYxLkV4cG9ydFZtUmVzcG9uc2UiCPrKGAQIAxABMAFiBnByb3RvMw", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL2JhY2t1cC5wcm90bxIKYmxpeGFyZC52MSKbAwoGQmFja3VwEgoKAmlkGAEgASgJEg8KB3Byb2plY3QYAiABKAkSDgoGdGFyZ2V0GAMgASgJEhEKCXRhcmdldF9pZBgEIAEoCRIKCgJ2bRgFIAEoCRINCgV2bV9pZBgGIAEoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZwb2xpY3kYCCABKAkSEgoKc2l6ZV9ieXRlcxgJIAEoBBIUCgxzdG9yZWRfYnl0ZXMYCiABKAQSDQoFZ3Vlc3QYCyABKAkSKwoKZGF0YV9jaGVjaxgMIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSKwoKYm9vdF9jaGVjaxgNIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSDwoHZm9yZWlnbhgOIAEoCBIZChFvcmlnaW5fY2x1c3Rlcl9pZBgPIAEoCRIWCg5vcmlnaW5fcHJvamVjdBgQIAEoCRIlCgVkaXNrcxgRIAMoCzIWLmJsaXhhcmQudjEuQmFja3VwRGlzayIuCgpCYWNrdXBEaXNrEgwKBG5hbWUYASABKAkSEgoKc2l6ZV9ieXRlcxgCIAEoBCIwCg1SZXF1ZXN0ZWREaXNrEgwKBG5hbWUYASABKAkSEQoJdm9sdW1lX2lkGAIgASgJIqQECglCYWNrdXBKb2ISCgoCaWQYASABKAkSDwoHcHJvamVjdBgCIAEoCRIMCgRraW5kGAMgASgJEg4KBnRhcmdldBgEIAEoCRIRCgl0YXJnZXRfaWQYBSABKAkSCgoCdm0YBiABKAkSDQoFdm1faWQYByABKAkSEQoJYmFja3VwX2lkGAggASgJEg4KBnBvbGljeRgJIAEoCRIjCgdjcmVhdGVkGAogASgLMhIuYmxpeGFyZC52MS5DaGFuZ2USKQoFc3RhdGUYCyABKA4yGi5ibGl4YXJkLnYxLkJhY2t1cEpvYlN0YXRlEg8KB21lc3NhZ2UYDCABKAkSEgoKZG9uZV9ieXRlcxgNIAEoBBITCgt0b3RhbF9ieXRlcxgOIAEoBBIPCgdub2RlX2lkGA8gASgJEhAKCGF0dGVtcHRzGBAgASgNEi4KCnN0YXJ0X3RpbWUYESABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKCGVuZF90aW1lGBIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIqCgdmYWlsdXJlGBMgASgLMhkuYmxpeGFyZC52MS5CYWNrdXBGYWlsdXJlEioKB3Jlc3RvcmUYFCABKAsyGS5ibGl4YXJkLnYxLkJhY2t1cFJlc3RvcmUSKAoFZGlza3MYFSADKAsyGS5ibGl4YXJkLnYxLlJlcXVlc3RlZERpc2siSQoNQmFja3VwRmFpbHVyZRIPCgdtZXNzYWdlGAEgASgJEicKBmRldGFpbBgCIAEoCzIXLmJsaXhhcmQudjEuRXJyb3JEZXRhaWwimAMKDUJhY2t1cFJlc3RvcmUSDAoEbmFtZRgBIAEoCRIPCgdzdG9wcGVkGAIgASgIEiYKB25ldHdvcmsYAyABKAsyFS5ibGl4YXJkLnYxLlZtTmV0d29yaxIQCghhbnl3aGVyZRgEIAEoCBI3Cgd2b2x1bWVzGAUgAygLMiYuYmxpeGFyZC52MS5CYWNrdXBSZXN0b3JlLlZvbHVtZXNFbnRyeRIOCgZyaWdodHMYBiADKAkSFwoPYmVzaWRlX29yaWdpbmFsGAcgASgIEicKBnBhc3NlZBgIIAEoCzIXLmJsaXhhcmQudjEuQmFja3VwQ2hlY2sSDgoGZ3JhbnRzGAkgAygJEiwKCHJlcGxhY2VkGAogAygLMhouYmxpeGFyZC52MS5SZXBsYWNlZFZvbHVtZRIPCgdjaGFuZ2VzGAsgAygJEg8KB25vZGVfaWQYDCABKAkSEwoLaXNfY29tcGxldGUYDSABKAgaLgoMVm9sdW1lc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiTgoOUmVwbGFjZWRWb2x1bWUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIQCghuZXdfbmFtZRgDIAEoCRIQCghoYXNfZGF0YRgEIAEoCCJYChNDcmVhdGVCYWNrdXBSZXF1ZXN0EgoKAnZtGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEg4KBnRhcmdldBgEIAEoCSKPAQoSTGlzdEJhY2t1cHNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEg4KBnRhcmdldBgFIAEoCRIKCgJ2bRgGIAEoCRIPCgdyZWZyZXNoGAcgASgIImUKE0xpc3RCYWNrdXBzUmVzcG9uc2USIwoHYmFja3VwcxgBIAMoCzISLmJsaXhhcmQudjEuQmFja3VwEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIQCghwcm9ibGVtcxgDIAMoCSJZCg9CYWNrdXBSZWZlcmVuY2USDAoEbmFtZRgBIAEoCRIOCgZ0YXJnZXQYAiABKAkSKAoEdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiUAoQR2V0QmFja3VwUmVxdWVzdBIrCgZiYWNrdXAYASABKAsyGy5ibGl4YXJkLnYxLkJhY2t1cFJlZmVyZW5jZRIPCgdwcm9qZWN0GAIgASgJIukCChRSZXN0b3JlQmFja3VwUmVxdWVzdBIrCgZiYWNrdXAYASABKAsyGy5ibGl4YXJkLnYxLkJhY2t1cFJlZmVyZW5jZRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRIMCgRuYW1lGAQgASgJEg8KB3N0b3BwZWQYBSABKAgSJgoHbmV0d29yaxgGIAEoCzIVLmJsaXhhcmQudjEuVm1OZXR3b3JrEhAKCGFueXdoZXJlGAcgASgIEg4KBnZvbHVtZRgIIAEoCRJHCgx2b2x1bWVfbmFtZXMYCSADKAsyMS5ibGl4YXJkLnYxLlJlc3RvcmVCYWNrdXBSZXF1ZXN0LlZvbHVtZU5hbWVzRW50cnkSFwoPcmVwbGFjZV92b2x1bWVzGAogASgIGjIKEFZvbHVtZU5hbWVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJ3ChNWZXJpZnlCYWNrdXBSZXF1ZXN0EisKBmJhY2t1cBgBIAEoCzIbLmJsaXhhcmQudjEuQmFja3VwUmVmZXJlbmNlEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEgwKBGJvb3QYBCABKAgiWgoTRGVsZXRlQmFja3VwUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEg4KBnRhcmdldBgEIAEoCSJKChNQcnVuZUJhY2t1cHNSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkicQoVTGlzdEJhY2t1cEpvYnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYAyABKAkSFAoMYWxsX3Byb2plY3RzGAQgASgIEgoKAnZtGAUgASgJIlYKFkxpc3RCYWNrdXBKb2JzUmVzcG9uc2USIwoEam9icxgBIAMoCzIVLmJsaXhhcmQudjEuQmFja3VwSm9iEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSI2ChVXYXRjaEJhY2t1cEpvYlJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJIk0KFkNhbmNlbEJhY2t1cEpvYlJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCSI9Cg9FeHBvcnRWbVJlcXVlc3QSCgoCdm0YASABKAkSDwoHcHJvamVjdBgCIAEoCRINCgVkaXNrcxgDIAMoCSJXChBFeHBvcnRWbVJlc3BvbnNlEigKBGRpc2sYASABKAsyGC5ibGl4YXJkLnYxLkV4cG9ydGVkRGlza0gAEg4KBGRhdGEYAiABKAxIAEIJCgdtZXNzYWdlIjAKDEV4cG9ydGVkRGlzaxIMCgRuYW1lGAEgASgJEhIKCnNpemVfYnl0ZXMYAiABKAQqqwEKDkJhY2t1cEpvYlN0YXRlEiAKHEJBQ0tVUF9KT0JfU1RBVEVfVU5TUEVDSUZJRUQQABIcChhCQUNLVVBfSk9CX1NUQVRFX1dBSVRJTkcQARIcChhCQUNLVVBfSk9CX1NUQVRFX1JVTk5JTkcQAhIeChpCQUNLVVBfSk9CX1NUQVRFX1NVQ0NFRURFRBADEhsKF0JBQ0tVUF9KT0JfU1RBVEVfRkFJTEVEEAQysgcKDUJhY2t1cFNlcnZpY2USUAoMQ3JlYXRlQmFja3VwEh8uYmxpeGFyZC52MS5DcmVhdGVCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCPrKGAQIAxABElYKC0xpc3RCYWNrdXBzEh4uYmxpeGFyZC52MS5MaXN0QmFja3Vwc1JlcXVlc3QaHy5ibGl4YXJkLnYxLkxpc3RCYWNrdXBzUmVzcG9uc2UiBvrKGAIIAhJFCglHZXRCYWNrdXASHC5ibGl4YXJkLnYxLkdldEJhY2t1cFJlcXVlc3QaEi5ibGl4YXJkLnYxLkJhY2t1cCIG+soYAggCElQKDVJlc3RvcmVCYWNrdXASIC5ibGl4YXJkLnYxLlJlc3RvcmVCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCvrKGAYIAxABIAESUgoMVmVyaWZ5QmFja3VwEh8uYmxpeGFyZC52MS5WZXJpZnlCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCvrKGAYIAxABIAESUgoMRGVsZXRlQmFja3VwEh8uYmxpeGFyZC52MS5EZWxldGVCYWNrdXBSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCvrKGAYIAxABIAESUAoMUHJ1bmVCYWNrdXBzEh8uYmxpeGFyZC52MS5QcnVuZUJhY2t1cHNSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiCPrKGAQIAxABEl8KDkxpc3RCYWNrdXBKb2JzEiEuYmxpeGFyZC52MS5MaXN0QmFja3VwSm9ic1JlcXVlc3QaIi5ibGl4YXJkLnYxLkxpc3RCYWNrdXBKb2JzUmVzcG9uc2UiBvrKGAIIAhJUCg5XYXRjaEJhY2t1cEpvYhIhLmJsaXhhcmQudjEuV2F0Y2hCYWNrdXBKb2JSZXF1ZXN0GhUuYmxpeGFyZC52MS5CYWNrdXBKb2IiBvrKGAIIAjABElYKD0NhbmNlbEJhY2t1cEpvYhIiLmJsaXhhcmQudjEuQ2FuY2VsQmFja3VwSm9iUmVxdWVzdBoVLmJsaXhhcmQudjEuQmFja3VwSm9iIgj6yhgECAMQARJRCghFeHBvcnRWbRIbLmJsaXhhcmQudjEuRXhwb3J0Vm1SZXF1ZXN0GhwuYmxpeGFyZC52MS5FeHBvcnRWbVJlc3BvbnNlIgj6yhgECAMQATABYgZwcm90bzM", [file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_object, file_blixard_v1_vm, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Backup
@@ -46,7 +46,7 @@ export type Backup = Message<"blixard.v1.Backup"> & {
   targetId: string;
 
   /**
-   * Name of the VM when it was backed up.
+   * The name that the VM had when it was backed up. If `guest` is "none", this and `vm_id` belong to a volume.
    *
    * @generated from field: string vm = 5;
    */
@@ -87,6 +87,7 @@ export type Backup = Message<"blixard.v1.Backup"> & {
 
   /**
    * "stopped", "frozen" (its file systems were), or "running" (they are as after a power failure).
+   * It is "none" in the backup of a detached volume.
    *
    * @generated from field: string guest = 11;
    */
@@ -126,6 +127,11 @@ export type Backup = Message<"blixard.v1.Backup"> & {
    * @generated from field: string origin_project = 16;
    */
   originProject: string;
+
+  /**
+   * @generated from field: repeated blixard.v1.BackupDisk disks = 17;
+   */
+  disks: BackupDisk[];
 };
 
 /**
@@ -134,6 +140,54 @@ export type Backup = Message<"blixard.v1.Backup"> & {
  */
 export const BackupSchema: GenMessage<Backup> = /*@__PURE__*/
   messageDesc(file_blixard_v1_backup, 0);
+
+/**
+ * @generated from message blixard.v1.BackupDisk
+ */
+export type BackupDisk = Message<"blixard.v1.BackupDisk"> & {
+  /**
+   * The name of a disk or a volume, or "root".
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: uint64 size_bytes = 2;
+   */
+  sizeBytes: bigint;
+};
+
+/**
+ * Describes the message blixard.v1.BackupDisk.
+ * Use `create(BackupDiskSchema)` to create a new message.
+ */
+export const BackupDiskSchema: GenMessage<BackupDisk> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_backup, 1);
+
+/**
+ * @generated from message blixard.v1.RequestedDisk
+ */
+export type RequestedDisk = Message<"blixard.v1.RequestedDisk"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * It is empty for a VM's own disk.
+   *
+   * @generated from field: string volume_id = 2;
+   */
+  volumeId: string;
+};
+
+/**
+ * Describes the message blixard.v1.RequestedDisk.
+ * Use `create(RequestedDiskSchema)` to create a new message.
+ */
+export const RequestedDiskSchema: GenMessage<RequestedDisk> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_backup, 2);
 
 /**
  * @generated from message blixard.v1.BackupJob
@@ -167,7 +221,7 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
   targetId: string;
 
   /**
-   * The VM that is or was backed up.
+   * The VM or the detached volume that is or was backed up.
    *
    * @generated from field: string vm = 6;
    */
@@ -258,6 +312,13 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
    * @generated from field: blixard.v1.BackupRestore restore = 20;
    */
   restore?: BackupRestore | undefined;
+
+  /**
+   * A "backup" never succeeds without one of these: the persistent disks and the volumes at the time of its request.
+   *
+   * @generated from field: repeated blixard.v1.RequestedDisk disks = 21;
+   */
+  disks: RequestedDisk[];
 };
 
 /**
@@ -265,7 +326,7 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
  * Use `create(BackupJobSchema)` to create a new message.
  */
 export const BackupJobSchema: GenMessage<BackupJob> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 1);
+  messageDesc(file_blixard_v1_backup, 3);
 
 /**
  * @generated from message blixard.v1.BackupFailure
@@ -287,14 +348,14 @@ export type BackupFailure = Message<"blixard.v1.BackupFailure"> & {
  * Use `create(BackupFailureSchema)` to create a new message.
  */
 export const BackupFailureSchema: GenMessage<BackupFailure> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 2);
+  messageDesc(file_blixard_v1_backup, 4);
 
 /**
  * @generated from message blixard.v1.BackupRestore
  */
 export type BackupRestore = Message<"blixard.v1.BackupRestore"> & {
   /**
-   * The new VM gets this name.
+   * The name of the new VM. It is empty if the job restores only a volume.
    *
    * @generated from field: string name = 1;
    */
@@ -352,6 +413,34 @@ export type BackupRestore = Message<"blixard.v1.BackupRestore"> & {
    * @generated from field: repeated string grants = 9;
    */
   grants: string[];
+
+  /**
+   * These volumes had the names that the new ones get.
+   *
+   * @generated from field: repeated blixard.v1.ReplacedVolume replaced = 10;
+   */
+  replaced: ReplacedVolume[];
+
+  /**
+   * Each sentence describes a name that the restore changes, or a volume that it fills or replaces.
+   *
+   * @generated from field: repeated string changes = 11;
+   */
+  changes: string[];
+
+  /**
+   * If the job restores only a volume, this node gets its data.
+   *
+   * @generated from field: string node_id = 12;
+   */
+  nodeId: string;
+
+  /**
+   * All data is there and belongs to the user, so the job cannot be cancelled any more.
+   *
+   * @generated from field: bool is_complete = 13;
+   */
+  isComplete: boolean;
 };
 
 /**
@@ -359,14 +448,48 @@ export type BackupRestore = Message<"blixard.v1.BackupRestore"> & {
  * Use `create(BackupRestoreSchema)` to create a new message.
  */
 export const BackupRestoreSchema: GenMessage<BackupRestore> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 3);
+  messageDesc(file_blixard_v1_backup, 5);
+
+/**
+ * It makes way by taking another name. It is deleted when the restore is complete, and gets its name back otherwise.
+ *
+ * @generated from message blixard.v1.ReplacedVolume
+ */
+export type ReplacedVolume = Message<"blixard.v1.ReplacedVolume"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string new_name = 3;
+   */
+  newName: string;
+
+  /**
+   * @generated from field: bool has_data = 4;
+   */
+  hasData: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.ReplacedVolume.
+ * Use `create(ReplacedVolumeSchema)` to create a new message.
+ */
+export const ReplacedVolumeSchema: GenMessage<ReplacedVolume> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_backup, 6);
 
 /**
  * @generated from message blixard.v1.CreateBackupRequest
  */
 export type CreateBackupRequest = Message<"blixard.v1.CreateBackupRequest"> & {
   /**
-   * Name or ID.
+   * The name or the ID of a VM, or else of a detached volume.
    *
    * @generated from field: string vm = 1;
    */
@@ -395,7 +518,7 @@ export type CreateBackupRequest = Message<"blixard.v1.CreateBackupRequest"> & {
  * Use `create(CreateBackupRequestSchema)` to create a new message.
  */
 export const CreateBackupRequestSchema: GenMessage<CreateBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 4);
+  messageDesc(file_blixard_v1_backup, 7);
 
 /**
  * @generated from message blixard.v1.ListBackupsRequest
@@ -450,7 +573,7 @@ export type ListBackupsRequest = Message<"blixard.v1.ListBackupsRequest"> & {
  * Use `create(ListBackupsRequestSchema)` to create a new message.
  */
 export const ListBackupsRequestSchema: GenMessage<ListBackupsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 5);
+  messageDesc(file_blixard_v1_backup, 8);
 
 /**
  * @generated from message blixard.v1.ListBackupsResponse
@@ -480,7 +603,7 @@ export type ListBackupsResponse = Message<"blixard.v1.ListBackupsResponse"> & {
  * Use `create(ListBackupsResponseSchema)` to create a new message.
  */
 export const ListBackupsResponseSchema: GenMessage<ListBackupsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 6);
+  messageDesc(file_blixard_v1_backup, 9);
 
 /**
  * Names one backup.
@@ -489,7 +612,7 @@ export const ListBackupsResponseSchema: GenMessage<ListBackupsResponse> = /*@__P
  */
 export type BackupReference = Message<"blixard.v1.BackupReference"> & {
   /**
-   * The ID of a backup, or the name of a VM for its newest one.
+   * The ID of a backup, or the name of a VM or else of a volume for its newest one.
    *
    * @generated from field: string name = 1;
    */
@@ -515,7 +638,7 @@ export type BackupReference = Message<"blixard.v1.BackupReference"> & {
  * Use `create(BackupReferenceSchema)` to create a new message.
  */
 export const BackupReferenceSchema: GenMessage<BackupReference> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 7);
+  messageDesc(file_blixard_v1_backup, 10);
 
 /**
  * @generated from message blixard.v1.GetBackupRequest
@@ -537,7 +660,7 @@ export type GetBackupRequest = Message<"blixard.v1.GetBackupRequest"> & {
  * Use `create(GetBackupRequestSchema)` to create a new message.
  */
 export const GetBackupRequestSchema: GenMessage<GetBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 8);
+  messageDesc(file_blixard_v1_backup, 11);
 
 /**
  * @generated from message blixard.v1.RestoreBackupRequest
@@ -559,7 +682,7 @@ export type RestoreBackupRequest = Message<"blixard.v1.RestoreBackupRequest"> & 
   operationId: string;
 
   /**
-   * The new VM gets this name. Empty: the name in the backup.
+   * The name of the new VM, or that of the volume if only one is restored. Default: the name in the backup.
    *
    * @generated from field: string name = 4;
    */
@@ -583,6 +706,27 @@ export type RestoreBackupRequest = Message<"blixard.v1.RestoreBackupRequest"> & 
    * @generated from field: bool anywhere = 7;
    */
   anywhere: boolean;
+
+  /**
+   * Restores only the volume that has this name in the backup, and no VM.
+   *
+   * @generated from field: string volume = 8;
+   */
+  volume: string;
+
+  /**
+   * Gives volumes other names. The keys are their names in the backup.
+   *
+   * @generated from field: map<string, string> volume_names = 9;
+   */
+  volumeNames: { [key: string]: string };
+
+  /**
+   * A detached volume with data may be replaced. It goes to the trash when the restore is complete.
+   *
+   * @generated from field: bool replace_volumes = 10;
+   */
+  replaceVolumes: boolean;
 };
 
 /**
@@ -590,7 +734,7 @@ export type RestoreBackupRequest = Message<"blixard.v1.RestoreBackupRequest"> & 
  * Use `create(RestoreBackupRequestSchema)` to create a new message.
  */
 export const RestoreBackupRequestSchema: GenMessage<RestoreBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 9);
+  messageDesc(file_blixard_v1_backup, 12);
 
 /**
  * @generated from message blixard.v1.VerifyBackupRequest
@@ -624,7 +768,7 @@ export type VerifyBackupRequest = Message<"blixard.v1.VerifyBackupRequest"> & {
  * Use `create(VerifyBackupRequestSchema)` to create a new message.
  */
 export const VerifyBackupRequestSchema: GenMessage<VerifyBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 10);
+  messageDesc(file_blixard_v1_backup, 13);
 
 /**
  * @generated from message blixard.v1.DeleteBackupRequest
@@ -660,7 +804,7 @@ export type DeleteBackupRequest = Message<"blixard.v1.DeleteBackupRequest"> & {
  * Use `create(DeleteBackupRequestSchema)` to create a new message.
  */
 export const DeleteBackupRequestSchema: GenMessage<DeleteBackupRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 11);
+  messageDesc(file_blixard_v1_backup, 14);
 
 /**
  * @generated from message blixard.v1.PruneBackupsRequest
@@ -689,7 +833,7 @@ export type PruneBackupsRequest = Message<"blixard.v1.PruneBackupsRequest"> & {
  * Use `create(PruneBackupsRequestSchema)` to create a new message.
  */
 export const PruneBackupsRequestSchema: GenMessage<PruneBackupsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 12);
+  messageDesc(file_blixard_v1_backup, 15);
 
 /**
  * @generated from message blixard.v1.ListBackupJobsRequest
@@ -730,7 +874,7 @@ export type ListBackupJobsRequest = Message<"blixard.v1.ListBackupJobsRequest"> 
  * Use `create(ListBackupJobsRequestSchema)` to create a new message.
  */
 export const ListBackupJobsRequestSchema: GenMessage<ListBackupJobsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 13);
+  messageDesc(file_blixard_v1_backup, 16);
 
 /**
  * @generated from message blixard.v1.ListBackupJobsResponse
@@ -752,7 +896,7 @@ export type ListBackupJobsResponse = Message<"blixard.v1.ListBackupJobsResponse"
  * Use `create(ListBackupJobsResponseSchema)` to create a new message.
  */
 export const ListBackupJobsResponseSchema: GenMessage<ListBackupJobsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 14);
+  messageDesc(file_blixard_v1_backup, 17);
 
 /**
  * @generated from message blixard.v1.WatchBackupJobRequest
@@ -776,7 +920,7 @@ export type WatchBackupJobRequest = Message<"blixard.v1.WatchBackupJobRequest"> 
  * Use `create(WatchBackupJobRequestSchema)` to create a new message.
  */
 export const WatchBackupJobRequestSchema: GenMessage<WatchBackupJobRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 15);
+  messageDesc(file_blixard_v1_backup, 18);
 
 /**
  * @generated from message blixard.v1.CancelBackupJobRequest
@@ -805,7 +949,7 @@ export type CancelBackupJobRequest = Message<"blixard.v1.CancelBackupJobRequest"
  * Use `create(CancelBackupJobRequestSchema)` to create a new message.
  */
 export const CancelBackupJobRequestSchema: GenMessage<CancelBackupJobRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 16);
+  messageDesc(file_blixard_v1_backup, 19);
 
 /**
  * @generated from message blixard.v1.ExportVmRequest
@@ -836,7 +980,7 @@ export type ExportVmRequest = Message<"blixard.v1.ExportVmRequest"> & {
  * Use `create(ExportVmRequestSchema)` to create a new message.
  */
 export const ExportVmRequestSchema: GenMessage<ExportVmRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 17);
+  messageDesc(file_blixard_v1_backup, 20);
 
 /**
  * Each disk is announced, and followed by its qcow2 file, which has no backing file.
@@ -869,7 +1013,7 @@ export type ExportVmResponse = Message<"blixard.v1.ExportVmResponse"> & {
  * Use `create(ExportVmResponseSchema)` to create a new message.
  */
 export const ExportVmResponseSchema: GenMessage<ExportVmResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 18);
+  messageDesc(file_blixard_v1_backup, 21);
 
 /**
  * @generated from message blixard.v1.ExportedDisk
@@ -893,7 +1037,7 @@ export type ExportedDisk = Message<"blixard.v1.ExportedDisk"> & {
  * Use `create(ExportedDiskSchema)` to create a new message.
  */
 export const ExportedDiskSchema: GenMessage<ExportedDisk> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_backup, 19);
+  messageDesc(file_blixard_v1_backup, 22);
 
 /**
  * @generated from enum blixard.v1.BackupJobState
@@ -971,7 +1115,7 @@ export const BackupService: GenService<{
   },
   /**
    * Creates a new VM with new volumes in the target's project. It cannot start before all its data is there, and is
-   * deleted if the job fails.
+   * deleted if the job fails. It can also create a single volume without a VM.
    *
    * @generated from rpc blixard.v1.BackupService.RestoreBackup
    */

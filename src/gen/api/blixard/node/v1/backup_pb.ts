@@ -19,7 +19,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/backup.proto.
  */
 export const file_blixard_node_v1_backup: GenFile = /*@__PURE__*/
-  fileDesc("ChxibGl4YXJkL25vZGUvdjEvYmFja3VwLnByb3RvEg9ibGl4YXJkLm5vZGUudjEiWgoSQ2hlY2tUYXJnZXRSZXF1ZXN0EiwKBnRhcmdldBgBIAEoCzIcLmJsaXhhcmQudjEuQmFja3VwVGFyZ2V0U3BlYxIWCg50YXJnZXRfcHJvamVjdBgCIAEoCSIVChNDaGVja1RhcmdldFJlc3BvbnNlIt0BCghUcmFuc2ZlchIiCgNqb2IYASABKAsyFS5ibGl4YXJkLnYxLkJhY2t1cEpvYhIsCgZ0YXJnZXQYAiABKAsyHC5ibGl4YXJkLnYxLkJhY2t1cFRhcmdldFNwZWMSDQoFdm1faWQYAyABKAkSMQoIc2V0dGluZ3MYBCABKAsyHy5ibGl4YXJkLm5vZGUudjEuQmFja3VwU2V0dGluZ3MSFAoMaW1hZ2VfZGlnZXN0GAUgASgJEicKBXRyYWNlGAYgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQikwEKDlRyYW5zZmVyUmVwb3J0Eg4KBmlzX25ldxgBIAEoCBIPCgdtZXNzYWdlGAIgASgJEhIKCmRvbmVfYnl0ZXMYAyABKAQSEwoLdG90YWxfYnl0ZXMYBCABKAQSEwoLaXNfY29tcGxldGUYBSABKAgSIgoGYmFja3VwGAYgASgLMhIuYmxpeGFyZC52MS5CYWNrdXAiJQoTU3RvcFRyYW5zZmVyUmVxdWVzdBIOCgZqb2JfaWQYASABKAkiFgoUU3RvcFRyYW5zZmVyUmVzcG9uc2UiMgoSRXhwb3J0RGlza3NSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEg0KBWRpc2tzGAIgAygJIo8BCg5CYWNrdXBTZXR0aW5ncxIgCgRzcGVjGAEgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSKwoFaW1hZ2UYAiABKAsyHC5ibGl4YXJkLm5vZGUudjEuQmFja3VwSW1hZ2USLgoHdm9sdW1lcxgDIAMoCzIdLmJsaXhhcmQubm9kZS52MS5CYWNrdXBWb2x1bWUibgoLQmFja3VwSW1hZ2USDgoGZGlnZXN0GAEgASgJEhQKDGNvbW1hbmRfbGluZRgCIAEoCRITCgtndWVzdF9hZ2VudBgDIAEoCBIQCghmaXJtd2FyZRgEIAEoCRISCgpkaXNrX2J5dGVzGAUgASgEIrsBCgxCYWNrdXBWb2x1bWUSDAoEbmFtZRgBIAEoCRISCgpzaXplX2J5dGVzGAIgASgEEg4KBmNvcGllcxgDIAEoDRI5CgZsYWJlbHMYBCADKAsyKS5ibGl4YXJkLm5vZGUudjEuQmFja3VwVm9sdW1lLkxhYmVsc0VudHJ5Eg8KB3Byb3RlY3QYBSABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ATKLAwoRTm9kZUJhY2t1cFNlcnZpY2USYAoLQ2hlY2tUYXJnZXQSIy5ibGl4YXJkLm5vZGUudjEuQ2hlY2tUYXJnZXRSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLkNoZWNrVGFyZ2V0UmVzcG9uc2UiBvrKGAIIBhJTCgtSdW5UcmFuc2ZlchIZLmJsaXhhcmQubm9kZS52MS5UcmFuc2ZlchofLmJsaXhhcmQubm9kZS52MS5UcmFuc2ZlclJlcG9ydCIG+soYAggGMAESYwoMU3RvcFRyYW5zZmVyEiQuYmxpeGFyZC5ub2RlLnYxLlN0b3BUcmFuc2ZlclJlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuU3RvcFRyYW5zZmVyUmVzcG9uc2UiBvrKGAIIBhJaCgtFeHBvcnREaXNrcxIjLmJsaXhhcmQubm9kZS52MS5FeHBvcnREaXNrc1JlcXVlc3QaHC5ibGl4YXJkLnYxLkV4cG9ydFZtUmVzcG9uc2UiBvrKGAIIBjABYgZwcm90bzM", [file_blixard_v1_backup, file_blixard_v1_backup_target, file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_vm]);
+  fileDesc("ChxibGl4YXJkL25vZGUvdjEvYmFja3VwLnByb3RvEg9ibGl4YXJkLm5vZGUudjEiWgoSQ2hlY2tUYXJnZXRSZXF1ZXN0EiwKBnRhcmdldBgBIAEoCzIcLmJsaXhhcmQudjEuQmFja3VwVGFyZ2V0U3BlYxIWCg50YXJnZXRfcHJvamVjdBgCIAEoCSIVChNDaGVja1RhcmdldFJlc3BvbnNlIpECCghUcmFuc2ZlchIiCgNqb2IYASABKAsyFS5ibGl4YXJkLnYxLkJhY2t1cEpvYhIsCgZ0YXJnZXQYAiABKAsyHC5ibGl4YXJkLnYxLkJhY2t1cFRhcmdldFNwZWMSDQoFdm1faWQYAyABKAkSMQoIc2V0dGluZ3MYBCABKAsyHy5ibGl4YXJkLm5vZGUudjEuQmFja3VwU2V0dGluZ3MSFAoMaW1hZ2VfZGlnZXN0GAUgASgJEicKBXRyYWNlGAYgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSMgoGdm9sdW1lGAcgASgLMiIuYmxpeGFyZC5ub2RlLnYxLlRyYW5zZmVycmVkVm9sdW1lIlIKEVRyYW5zZmVycmVkVm9sdW1lEgoKAmlkGAEgASgJEg8KB3ZlcnNpb24YAiABKAQSDAoEcGFydBgDIAEoCRISCgpzaXplX2J5dGVzGAQgASgEIpMBCg5UcmFuc2ZlclJlcG9ydBIOCgZpc19uZXcYASABKAgSDwoHbWVzc2FnZRgCIAEoCRISCgpkb25lX2J5dGVzGAMgASgEEhMKC3RvdGFsX2J5dGVzGAQgASgEEhMKC2lzX2NvbXBsZXRlGAUgASgIEiIKBmJhY2t1cBgGIAEoCzISLmJsaXhhcmQudjEuQmFja3VwIiUKE1N0b3BUcmFuc2ZlclJlcXVlc3QSDgoGam9iX2lkGAEgASgJIhYKFFN0b3BUcmFuc2ZlclJlc3BvbnNlIjIKEkV4cG9ydERpc2tzUmVxdWVzdBINCgV2bV9pZBgBIAEoCRINCgVkaXNrcxgCIAMoCSKPAQoOQmFja3VwU2V0dGluZ3MSIAoEc3BlYxgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEisKBWltYWdlGAIgASgLMhwuYmxpeGFyZC5ub2RlLnYxLkJhY2t1cEltYWdlEi4KB3ZvbHVtZXMYAyADKAsyHS5ibGl4YXJkLm5vZGUudjEuQmFja3VwVm9sdW1lIm4KC0JhY2t1cEltYWdlEg4KBmRpZ2VzdBgBIAEoCRIUCgxjb21tYW5kX2xpbmUYAiABKAkSEwoLZ3Vlc3RfYWdlbnQYAyABKAgSEAoIZmlybXdhcmUYBCABKAkSEgoKZGlza19ieXRlcxgFIAEoBCK7AQoMQmFja3VwVm9sdW1lEgwKBG5hbWUYASABKAkSEgoKc2l6ZV9ieXRlcxgCIAEoBBIOCgZjb3BpZXMYAyABKA0SOQoGbGFiZWxzGAQgAygLMikuYmxpeGFyZC5ub2RlLnYxLkJhY2t1cFZvbHVtZS5MYWJlbHNFbnRyeRIPCgdwcm90ZWN0GAUgASgIGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEyiwMKEU5vZGVCYWNrdXBTZXJ2aWNlEmAKC0NoZWNrVGFyZ2V0EiMuYmxpeGFyZC5ub2RlLnYxLkNoZWNrVGFyZ2V0UmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5DaGVja1RhcmdldFJlc3BvbnNlIgb6yhgCCAYSUwoLUnVuVHJhbnNmZXISGS5ibGl4YXJkLm5vZGUudjEuVHJhbnNmZXIaHy5ibGl4YXJkLm5vZGUudjEuVHJhbnNmZXJSZXBvcnQiBvrKGAIIBjABEmMKDFN0b3BUcmFuc2ZlchIkLmJsaXhhcmQubm9kZS52MS5TdG9wVHJhbnNmZXJSZXF1ZXN0GiUuYmxpeGFyZC5ub2RlLnYxLlN0b3BUcmFuc2ZlclJlc3BvbnNlIgb6yhgCCAYSWgoLRXhwb3J0RGlza3MSIy5ibGl4YXJkLm5vZGUudjEuRXhwb3J0RGlza3NSZXF1ZXN0GhwuYmxpeGFyZC52MS5FeHBvcnRWbVJlc3BvbnNlIgb6yhgCCAYwAWIGcHJvdG8z", [file_blixard_v1_backup, file_blixard_v1_backup_target, file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_vm]);
 
 /**
  * @generated from message blixard.node.v1.CheckTargetRequest
@@ -103,6 +103,13 @@ export type Transfer = Message<"blixard.node.v1.Transfer"> & {
    * @generated from field: blixard.v1.TraceContext trace = 6;
    */
   trace?: TraceContext | undefined;
+
+  /**
+   * It replaces `vm_id` if the file of a detached volume is read or written.
+   *
+   * @generated from field: blixard.node.v1.TransferredVolume volume = 7;
+   */
+  volume?: TransferredVolume | undefined;
 };
 
 /**
@@ -111,6 +118,40 @@ export type Transfer = Message<"blixard.node.v1.Transfer"> & {
  */
 export const TransferSchema: GenMessage<Transfer> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_backup, 2);
+
+/**
+ * @generated from message blixard.node.v1.TransferredVolume
+ */
+export type TransferredVolume = Message<"blixard.node.v1.TransferredVolume"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * @generated from field: uint64 version = 2;
+   */
+  version: bigint;
+
+  /**
+   * The volume has this name in the backup.
+   *
+   * @generated from field: string part = 3;
+   */
+  part: string;
+
+  /**
+   * @generated from field: uint64 size_bytes = 4;
+   */
+  sizeBytes: bigint;
+};
+
+/**
+ * Describes the message blixard.node.v1.TransferredVolume.
+ * Use `create(TransferredVolumeSchema)` to create a new message.
+ */
+export const TransferredVolumeSchema: GenMessage<TransferredVolume> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_backup, 3);
 
 /**
  * @generated from message blixard.node.v1.TransferReport
@@ -158,7 +199,7 @@ export type TransferReport = Message<"blixard.node.v1.TransferReport"> & {
  * Use `create(TransferReportSchema)` to create a new message.
  */
 export const TransferReportSchema: GenMessage<TransferReport> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_backup, 3);
+  messageDesc(file_blixard_node_v1_backup, 4);
 
 /**
  * @generated from message blixard.node.v1.StopTransferRequest
@@ -175,7 +216,7 @@ export type StopTransferRequest = Message<"blixard.node.v1.StopTransferRequest">
  * Use `create(StopTransferRequestSchema)` to create a new message.
  */
 export const StopTransferRequestSchema: GenMessage<StopTransferRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_backup, 4);
+  messageDesc(file_blixard_node_v1_backup, 5);
 
 /**
  * @generated from message blixard.node.v1.StopTransferResponse
@@ -188,7 +229,7 @@ export type StopTransferResponse = Message<"blixard.node.v1.StopTransferResponse
  * Use `create(StopTransferResponseSchema)` to create a new message.
  */
 export const StopTransferResponseSchema: GenMessage<StopTransferResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_backup, 5);
+  messageDesc(file_blixard_node_v1_backup, 6);
 
 /**
  * @generated from message blixard.node.v1.ExportDisksRequest
@@ -212,10 +253,11 @@ export type ExportDisksRequest = Message<"blixard.node.v1.ExportDisksRequest"> &
  * Use `create(ExportDisksRequestSchema)` to create a new message.
  */
 export const ExportDisksRequestSchema: GenMessage<ExportDisksRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_backup, 6);
+  messageDesc(file_blixard_node_v1_backup, 7);
 
 /**
  * What a restore needs besides the data. Backups contain it as JSON, so its fields must never be renamed.
+ * The backup of a detached volume has only `volumes`.
  *
  * @generated from message blixard.node.v1.BackupSettings
  */
@@ -243,7 +285,7 @@ export type BackupSettings = Message<"blixard.node.v1.BackupSettings"> & {
  * Use `create(BackupSettingsSchema)` to create a new message.
  */
 export const BackupSettingsSchema: GenMessage<BackupSettings> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_backup, 7);
+  messageDesc(file_blixard_node_v1_backup, 8);
 
 /**
  * Its files are the parts "image/kernel", "image/initrd" and "image/disk". A template is kept without its memory.
@@ -288,7 +330,7 @@ export type BackupImage = Message<"blixard.node.v1.BackupImage"> & {
  * Use `create(BackupImageSchema)` to create a new message.
  */
 export const BackupImageSchema: GenMessage<BackupImage> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_backup, 8);
+  messageDesc(file_blixard_node_v1_backup, 9);
 
 /**
  * @generated from message blixard.node.v1.BackupVolume
@@ -325,7 +367,7 @@ export type BackupVolume = Message<"blixard.node.v1.BackupVolume"> & {
  * Use `create(BackupVolumeSchema)` to create a new message.
  */
 export const BackupVolumeSchema: GenMessage<BackupVolume> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_backup, 9);
+  messageDesc(file_blixard_node_v1_backup, 10);
 
 /**
  * The work of backups that needs a VM's disks. The data goes directly between this node and the target.

@@ -1,0 +1,38 @@
+/** Where the data of a detached volume is. No other file in this folder knows how the store records that. Pure. */
+import { create } from "@bufbuild/protobuf";
+import { VolumeFileSchema } from "#gen/api/blixard/v1/volume_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { completeFilesOf, dataOf, isEmpty, volumeKind, type VolumeObject, withData } from "#kinds/volume.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+
+interface FileOnNode {
+  readonly nodeId: string;
+  readonly version: bigint;
+}
+
+export function hasData(volume: VolumeObject): boolean {
+  return !isEmpty(dataOf(volume));
+}
+
+/** Each of these has the volume's present data. There are none while a VM has it. */
+export function filesOf(volume: VolumeObject): readonly FileOnNode[] {
+  return completeFilesOf(dataOf(volume));
+}
+
+/** An empty volume gets the file that a restore has written. */
+export function withFile(volume: VolumeObject, file: FileOnNode): VolumeObject {
+  return withData(volume, { version: file.version, files: [create(VolumeFileSchema, { ...file, state: "complete" })] });
+}
+
+/** A volume in the trash is not found. */
+export function findVolume(view: StoreView, project: string, id: string): VolumeObject | undefined {
+  const volume = view.objectById(volumeKind, id);
+  return volume?.metadata.project === project ? volume : undefined;
+}
+
+/** @throws BlixardError OBJECT_NOT_FOUND */
+export function requireVolume(view: StoreView, project: string, id: string): VolumeObject {
+  const volume = findVolume(view, project, id);
+  if (volume === undefined) throw new BlixardError("OBJECT_NOT_FOUND", "the volume was deleted while the job ran");
+  return volume;
+}

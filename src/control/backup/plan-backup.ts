@@ -1,0 +1,108 @@
+/** What a backup must contain, and which node can read that. Pure. */
+import { create } from "@bufbuild/protobuf";
+import { type BackupSettings, BackupSettingsSchema } from "#gen/api/blixard/node/v1/backup_pb.ts";
+import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { statusOfVolume, userOf, type VolumeObject } from "#kinds/volume.ts";
+import type { Vm, VmIntent } from "#model/vm/vm.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
+import {
+  areVolumesSettled,
+  findAwaitedVolume,
+  ownDisksOf,
+  volumeDisksOf,
+  withoutVolumeDisks,
+} from "#model/vm/vm-volumes.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { filesOf, requireVolume } from "./detached-volumes.ts";
+import { planVmTransfer, type TransferPlan } from "./job-run.ts";
+
+/** Returns the fields of a job that backs up this VM. A volume that is being detached no longer counts. */
+export function subjectOfVm({ id, name, spec }: VmIntent) {
+  const wanted = new Set(spec.volumes.map((text) => splitVolume(text).name));
+  const own = ownDisksOf(spec).filter(({ kind }) => kind === "persistent");
+  const volumes = volumeDisksOf(spec).filter((disk) => wanted.has(disk.name));
+  const disks = [...own, ...volumes].map((disk) => ({ name: disk.name, volumeId: disk.volume?.id ?? "" }));
+  return { vm: name, vmId: id, disks };
+}
+
+/** A detached volume takes the place of the VM, and is its only disk. */
+export function subjectOfVolume({ metadata: { id, name } }: VolumeObject) {
+  return { vm: name, vmId: id, disks: [{ name, volumeId: id }] };
+}
+
+export function planBackup(job: BackupJob): TransferPlan {
+  if (job.disks[0]?.volumeId === job.vmId) return planVolumeBackup(job);
+  return planVmTransfer(job.vmId, job.vm, (vm, view) => {
+    requireRequestedDisks(job, vm.intent);
+    if (!isReadyForBackup(vm)) return undefined;
+    return { settings: settingsOf(view, vm.intent), imageDigest: vm.intent.imageDigest };
+  });
+}
+
+function planVolumeBackup({ project, vm: name, vmId: id }: BackupJob): TransferPlan {
+  return {
+    subject: `volume ${name}`,
+    findPlace(view) {
+      const volume = requireVolume(view, project, id);
+      if (userOf(view, volume) !== undefined) {
+        throw new BlixardError("OBJECT_IN_USE", `volume ${name} was attached before it was backed up`, {
+          hint: "Back up its VM.",
+        });
+      }
+      const file = filesOf(volume).find(({ nodeId }) => view.node(nodeId)?.alive === true);
+      if (file === undefined) return undefined;
+      return {
+        nodeId: file.nodeId,
+        fields: {
+          volume: { id, version: file.version, part: name },
+          settings: { volumes: [{ ...describeVolume(volume), name }] },
+        },
+        hasLeft: (later) => !filesOf(requireVolume(later, project, id)).some(({ nodeId }) => nodeId === file.nodeId),
+      };
+    },
+    statusOf: (view) => statusOfVolume(view, requireVolume(view, project, id)),
+  };
+}
+
+/** @throws BlixardError VM_STATE_CONFLICT */
+function requireRequestedDisks(job: BackupJob, intent: VmIntent): void {
+  const { disks } = subjectOfVm(intent);
+  const missing = job.disks.find(
+    ({ name, volumeId }) => !disks.some((disk) => disk.name === name && disk.volumeId === volumeId),
+  );
+  if (missing === undefined) return;
+  throw new BlixardError("VM_STATE_CONFLICT", `${missing.name} has left VM ${job.vm} since the backup was requested`, {
+    hint: "Back up the VM again. A detached volume needs a backup of its own.",
+  });
+}
+
+/**
+ * Whether the VM's node has exactly the disks of its settings.
+ * @throws BlixardError VM_STATE_CONFLICT if waiting would not help
+ */
+function isReadyForBackup({ intent, status }: Vm): boolean {
+  const awaited = findAwaitedVolume(intent.spec);
+  if (awaited?.volume.state === "waiting" && intent.desiredState === "stopped" && status.state === "stopped") {
+    throw new BlixardError("VM_STATE_CONFLICT", `VM ${intent.name} gets volume ${awaited.name} only when it starts`, {
+      hint: `Start it once: \`blixard vm start ${intent.name}\`.`,
+    });
+  }
+  const isBusy = ["pending", "scheduled", "preparing", "stopping"].includes(status.state);
+  return !isBusy && areVolumesSettled(intent.spec, status);
+}
+
+/** A backup has the settings with which its guest runs, not the pending ones. The node adds the image. */
+function settingsOf(view: StoreView, intent: VmIntent): BackupSettings {
+  const { spec, isNodeLossDefault } = withoutVolumeDisks(intent);
+  const onNodeLoss = isNodeLossDefault || spec.diskCopies > 1 ? undefined : spec.onNodeLoss;
+  const volumes = volumeDisksOf(intent.spec).map(({ volume }) =>
+    describeVolume(requireVolume(view, intent.project, volume.id)),
+  );
+  return create(BackupSettingsSchema, { spec: vmSpecToMessage({ ...spec, onNodeLoss }), volumes });
+}
+
+function describeVolume({ metadata: { name, labels }, spec: { sizeBytes, copies, protect } }: VolumeObject) {
+  return { name, labels, sizeBytes, copies, protect };
+}

@@ -1,0 +1,61 @@
+/** Restores one volume without a VM: the volume is created empty, a node writes a file, and the volume gets that file. */
+import { BlixardError } from "#base/errors.ts";
+import { msOf } from "#kinds/backup-view.ts";
+import { userOf } from "#kinds/volume.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { placementSnapshot } from "../scheduler/placement-snapshot.ts";
+import { hasData, requireVolume, withFile } from "./detached-volumes.ts";
+import { type JobRun, report, transfer } from "./job-run.ts";
+import type { RestoreJob } from "./plan-restore.ts";
+import { changeVolume, createdVolumes } from "./restored-volumes.ts";
+
+export async function fillVolume(run: JobRun, { project, restore }: RestoreJob): Promise<void> {
+  const id = createdVolumes(run)[0]?.metadata.id ?? "";
+  const volume = requireVolume(run.cache.snapshot(), project, id);
+  const { sizeBytes } = volume.spec;
+  // The node never changes, so a job that fails knows where it may have left a file.
+  const nodeId = restore.nodeId || chooseNode(run.cache.snapshot(), Number(sizeBytes));
+  await report(run, { restore: { ...restore, nodeId } });
+  const [part = ""] = Object.keys(restore.volumes);
+  const place = {
+    nodeId,
+    fields: { volume: { id, version: versionOf(run), part, sizeBytes } },
+    hasLeft(view: StoreView): boolean {
+      requireVolume(view, project, id);
+      return view.node(nodeId)?.alive !== true;
+    },
+  };
+  if (!hasData(volume)) {
+    await transfer(run, {
+      subject: `volume ${volume.metadata.name}`,
+      findPlace: (view) => (place.hasLeft(view) ? undefined : place),
+      statusOf: () => ({ state: "unavailable", message: `${nodeId} does not answer` }),
+    });
+  }
+  await recordFile(run, id, nodeId);
+}
+
+/** A job that fails does this too, because nodes delete only the files that the store knows. */
+export async function recordFile(run: JobRun, volumeId: string, nodeId: string): Promise<void> {
+  await changeVolume(run, volumeId, "fill", (view, volume) => {
+    if (hasData(volume) || userOf(view, volume) !== undefined)
+      throw new BlixardError("OBJECT_IN_USE", `a VM has taken volume ${volume.metadata.name} before it had its data`);
+    return withFile(volume, { nodeId, version: versionOf(run) });
+  });
+}
+
+function versionOf({ job }: JobRun): bigint {
+  return BigInt(msOf(job.created?.time));
+}
+
+/** @throws BlixardError RESOURCES_EXHAUSTED */
+function chooseNode(view: StoreView, sizeBytes: number): string {
+  const [emptiest] = placementSnapshot(view, [], Number.POSITIVE_INFINITY)
+    .nodes.filter(({ alive, cordoned }) => alive && !cordoned)
+    .map(({ id, capacity, allocated }) => ({ id, freeBytes: capacity.diskBytes - allocated.diskBytes }))
+    .toSorted((left, right) => right.freeBytes - left.freeBytes);
+  if (emptiest !== undefined && emptiest.freeBytes >= sizeBytes) return emptiest.id;
+  throw new BlixardError("RESOURCES_EXHAUSTED", "no node has room for the volume", {
+    hint: "Make room or add a node, and try again.",
+  });
+}
