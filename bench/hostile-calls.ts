@@ -17,9 +17,9 @@ import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
-import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { MAXIMUM_USER_DATA_BYTES } from "#model/vm/cloud-init.ts";
 import { TestNode } from "#test/support/test-node.ts";
@@ -33,9 +33,9 @@ const services: readonly DescService[] = [
   ExplainService,
   ImageService,
   NodeService,
-  OrphanService,
   TelemetryService,
   TemplateService,
+  TrashService,
   VmService,
 ];
 const VMS = 1000;

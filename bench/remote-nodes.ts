@@ -103,8 +103,8 @@ export async function startRemoteNodes(store: KeyValueStore, address: string, co
     let sequence = 0;
     const noteStart = ({ vmId, epoch }: VmAssignment): void => void startedGuests.add(`${vmId} ${epoch}`);
     const report = async (assignment: VmAssignment): Promise<void> => {
-      const { vmId, epoch, generation, desiredState } = assignment;
-      const removed = desiredState === "deleted";
+      const { vmId, epoch, generation, role } = assignment;
+      const removed = role === "former";
       const status = aStatus({ vmId, nodeId, epoch, observedGeneration: generation, removed });
       await retry(() => controlPlane.reportStatus({ status, sequence: ++sequence }, signal), signal);
       if (!removed) noteStart(assignment);

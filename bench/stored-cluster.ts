@@ -1,7 +1,6 @@
 /** Writes a large cluster to a store: live nodes and running VMs. */
 import type { VmIntent } from "#model/vm/vm.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
-import { planAssignment } from "#control/scheduler/plan-assignment.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { assignmentKey, imageUserKey, placementKey, statusKey, vmKey, vmNameKey } from "#store/kv/keys.ts";
 import type { KeyValueStore, StoreOperation } from "#store/kv/key-value-store.ts";
@@ -11,6 +10,7 @@ import { imageUserCodec, vmIntentCodec, vmNameCodec } from "#store/records/vm-co
 import { vmStatusCodec } from "#store/records/vm-status-codec.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
+import { aPlacement, primaryAssignment } from "#test/support/placement-fixtures.ts";
 import { anImage, aRegistration, aStatus } from "#test/support/store-fixtures.ts";
 
 export interface ClusterSize {
@@ -85,21 +85,16 @@ function recordsOf(intent: VmIntent, nodeId: string | undefined): readonly Store
     put(imageUserKey(intent.spec.image, id), imageUserCodec.encode({ vmId: id })),
   ];
   if (nodeId === undefined) return requested;
-  const placement = {
+  const placement = aPlacement({
     vmId: id,
     nodeId,
-    refusals: [],
     timeMs,
-    attempts: 1,
-    epoch: 1,
-    move: undefined,
     history: [{ timeMs, nodeId, choiceCount: 1, refusals: [], move: undefined }],
-    exits: [],
-  };
+  });
   return [
     ...requested,
     put(placementKey(id), placementCodec.encode(placement)),
-    put(assignmentKey(nodeId, id), assignmentCodec.encode(planAssignment(intent, undefined, 1))),
+    put(assignmentKey(nodeId, id), assignmentCodec.encode(primaryAssignment(intent))),
     put(statusKey(nodeId, id), vmStatusCodec.encode(aStatus({ vmId: id, nodeId }))),
   ];
 }

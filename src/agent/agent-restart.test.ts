@@ -144,7 +144,7 @@ describe("a restarted agent", () => {
   test("completes a deletion whose assignment disappears", async (t) => {
     const bench = createAgentBench(t);
     await bench.start(anAssignment());
-    const deletion = anAssignment({ generation: 2, operationKind: "delete", desiredState: "deleted" });
+    const deletion = anAssignment({ generation: 2, operationKind: "delete", desiredState: "deleted", role: "former" });
     bench.controlPlane.send({ kind: "assigned", assignment: deletion });
     bench.controlPlane.send({ kind: "withdrawn", vmId: "vm-1" });
     await bench.clock.advance(1000);

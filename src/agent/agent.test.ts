@@ -109,7 +109,9 @@ describe("an agent", () => {
     });
     await bench.start(anAssignment());
     assert.equal(bench.controlPlane.lastReport("vm-1")?.state, "preparing");
-    await bench.assign(anAssignment({ generation: 2, operationKind: "delete", desiredState: "deleted" }));
+    await bench.assign(
+      anAssignment({ generation: 2, operationKind: "delete", desiredState: "deleted", role: "former" }),
+    );
     assert.ok(aborted);
     assert.equal(bench.controlPlane.lastReport("vm-1")?.removed, true);
     assert.deepEqual(bench.launches, []);

@@ -9,11 +9,10 @@
  */
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
-import { DEFAULT_SCRUB_INTERVAL_MS, diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
+import { DEFAULT_SCRUB_INTERVAL_MS, incomingCopyOf } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
-import { isReceiver } from "#model/vm/vm-migration.ts";
 import { backoffMs, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
 import {
   COPY_CHANNEL,
@@ -23,15 +22,15 @@ import {
   type RuntimeCapabilities,
 } from "#runtime/runtime.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import type { AgentRegistration, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
-import { createAssignedVms } from "./assigned-vms.ts";
+import type { AgentRegistration, AssignmentEvent, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
+import { type AssignedVms, createAssignedVms } from "./assigned-vms.ts";
 import { createFencing } from "./node/fencing.ts";
 import { createHeartbeats } from "./node/heartbeat.ts";
 import type { ImageSource } from "./image-source.ts";
 import { createLogCourier, type LogCourier } from "./log/log-courier.ts";
 import { readVmLog } from "./log/read-log.ts";
 import type { Guests, Machines } from "./machines.ts";
-import { createLaunchGate } from "./node/launch-gate.ts";
+import { createLaunchGate, type LaunchGate } from "./node/launch-gate.ts";
 import type { NodeServices } from "./node/node-networks.ts";
 import { createSlots } from "#base/slots.ts";
 import { createStatusReporter } from "./node/status-reporter.ts";
@@ -49,7 +48,6 @@ export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint"> {
   readonly registration: AgentRegistration;
   /** The run of the daemon, under which the control plane stores its reports. */
   readonly instanceId: string;
-  /** Result of `runtime.start()`. */
   readonly capabilities: RuntimeCapabilities;
   readonly runtime: Runtime;
   readonly images: ImageSource;
@@ -58,7 +56,6 @@ export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint"> {
   /** Uptime of the host, including time in suspension. */
   readonly readUptimeMs: () => number;
   readonly readHostTotals: () => HostTotals;
-  /** Between 0 (inclusive) and 1. */
   readonly random: () => number;
   /** A new ID for each run of a guest. */
   readonly newInstanceId: () => string;
@@ -109,8 +106,7 @@ export interface AgentVm {
   readonly olderDiskBytes?: number;
 }
 
-/** From image to hypervisor. */
-/** One project gets half. */
+/** A launch lasts from fetching the image until the hypervisor runs. One project gets half of them. */
 export const MAXIMUM_CONCURRENT_LAUNCHES = 8;
 const WATCH_RETRY = { initialMs: 200, maximumMs: 5000 };
 
@@ -118,27 +114,6 @@ export function createAgent(options: AgentOptions): Agent {
   const { runtime, controlPlane, clock, telemetry, registration, capabilities } = options;
   const stopped = new AbortController();
   const launches = createLaunchGate(createSlots(MAXIMUM_CONCURRENT_LAUNCHES));
-  /** Watches assignments. It ends with the lease, because they may then be outdated. */
-  let watch = new AbortController();
-  let registered = Promise.withResolvers<void>();
-  registered.resolve();
-  let hasFoundGuests = false;
-  const heartbeats = createHeartbeats({
-    controlPlane,
-    registration: () => ({ ...registration, ...(hasFoundGuests ? {} : { emptyInstanceId: options.instanceId }) }),
-    fencing: createFencing(runtime),
-    async onLeaseLost() {
-      registered = Promise.withResolvers();
-      watch.abort();
-      await launches.close();
-    },
-    onReturned: () => registered.resolve(),
-    onGrant: options.onGrant ?? (() => undefined),
-    onConfirmed: () => launches.readmit(),
-    clock,
-    readUptimeMs: options.readUptimeMs,
-    telemetry,
-  });
   const reporter = createStatusReporter({
     reportStatus: (report, signal) => controlPlane.reportStatus(report, signal),
     clock,
@@ -183,9 +158,68 @@ export function createAgent(options: AgentOptions): Agent {
     clock,
   });
   usage.onReading(({ vm, guest }) => guest && vms.get(vm.vmId)?.guestSignals.reportSystem(guest));
+  const link = createControlLink(options, launches, stopped.signal, (event) => {
+    vms.follow(event);
+    logs.follow(event);
+  });
+
+  return {
+    ...createVmAccess(environment, vms, logs),
+    async start(signal) {
+      const runningGuests = await vms.recover();
+      signal?.throwIfAborted();
+      await link.start(runningGuests, signal);
+    },
+    async stop({ timeoutMs }) {
+      stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
+      await Promise.all([link.stop(), vms.stop()]);
+      await withDeadline(clock, timeoutMs, undefined, (signal) => reporter.flush(signal));
+      await reporter.stop();
+    },
+    get vms() {
+      return vms.list();
+    },
+    get lastHeartbeat() {
+      return link.lastHeartbeat();
+    },
+    appendLog: logs.receive,
+    readVolume: (file) => runtime.volumes.read(file),
+    usage,
+  };
+}
+
+/** Keeps the node's lease, and follows its assignments while it has one. */
+function createControlLink(
+  options: AgentOptions,
+  launches: LaunchGate,
+  stopped: AbortSignal,
+  onEvent: (event: AssignmentEvent) => void,
+) {
+  const { runtime, controlPlane, clock, telemetry, registration } = options;
+  /** Watches assignments. It ends with the lease, because they may then be outdated. */
+  let watch = new AbortController();
+  let registered = Promise.withResolvers<void>();
+  registered.resolve();
+  let hasFoundGuests = false;
+  const heartbeats = createHeartbeats({
+    controlPlane,
+    registration: () => ({ ...registration, ...(hasFoundGuests ? {} : { emptyInstanceId: options.instanceId }) }),
+    fencing: createFencing(runtime),
+    async onLeaseLost() {
+      registered = Promise.withResolvers();
+      watch.abort();
+      await launches.close();
+    },
+    onReturned: () => registered.resolve(),
+    onGrant: options.onGrant ?? (() => undefined),
+    onConfirmed: () => launches.readmit(),
+    clock,
+    readUptimeMs: options.readUptimeMs,
+    telemetry,
+  });
   const firstSnapshot = Promise.withResolvers<void>();
   const warning = "lost the watch on assignments; retrying";
-  const retried = { clock, backoff: WATCH_RETRY, random: options.random, signal: stopped.signal };
+  const retried = { clock, backoff: WATCH_RETRY, random: options.random, signal: stopped };
   const watching = telemetry.tasks.repeat({ name: "assignments", warning, ...retried }, watchAssignments);
 
   async function watchAssignments(stopping: AbortSignal, onProgress: () => void): Promise<number> {
@@ -195,8 +229,7 @@ export function createAgent(options: AgentOptions): Agent {
     try {
       for await (const event of controlPlane.watchAssignments(AbortSignal.any([stopping, signal]))) {
         if (signal.aborted) break;
-        vms.follow(event);
-        logs.follow(event);
+        onEvent(event);
         onProgress();
         if (event.kind !== "snapshot") continue;
         launches.open();
@@ -208,6 +241,28 @@ export function createAgent(options: AgentOptions): Agent {
     return backoffMs(0, WATCH_RETRY, options.random);
   }
 
+  return {
+    async start(runningGuests: number, signal: AbortSignal | undefined): Promise<void> {
+      hasFoundGuests = runningGuests > 0;
+      await heartbeats.start(signal);
+      watching.start();
+      await unlessAborted(firstSnapshot.promise, signal);
+    },
+    stop: () => Promise.all([watching.stop(), heartbeats.stop()]),
+    lastHeartbeat: () => heartbeats.last,
+  };
+}
+
+/** Answers the calls of users and of other nodes about single VMs. */
+function createVmAccess(
+  environment: VmEnvironment,
+  vms: AssignedVms,
+  logs: LogCourier,
+): Machines & Guests & Pick<Agent, "receiveGuest" | "openChannel"> {
+  const { runtime, clock, identity } = environment;
+  const { telemetry } = environment.vmTelemetry;
+  const { logFiles } = runtime;
+
   function requireVm(vmId: string): VmSupervisor {
     const supervisor = vms.get(vmId);
     if (supervisor !== undefined) return supervisor;
@@ -215,7 +270,7 @@ export function createAgent(options: AgentOptions): Agent {
   }
 
   function notHere(vmId: string): BlixardError {
-    return new BlixardError("VM_NOT_ON_NODE", `VM ${vmId} is not on node ${registration.id}`, {
+    return new BlixardError("VM_NOT_ON_NODE", `VM ${vmId} is not on node ${identity.nodeId}`, {
       hint: `\`blixard vm get ${vmId}\` shows where it is, or why it does not start.`,
     });
   }
@@ -239,62 +294,35 @@ export function createAgent(options: AgentOptions): Agent {
   }
 
   return {
-    async start(signal) {
-      hasFoundGuests = (await vms.recover()) > 0;
-      signal?.throwIfAborted();
-      await heartbeats.start(signal);
-      watching.start();
-      await unlessAborted(firstSnapshot.promise, signal);
-    },
-    async stop({ timeoutMs }) {
-      stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
-      await Promise.all([watching.stop(), heartbeats.stop(), vms.stop()]);
-      await withDeadline(clock, timeoutMs, undefined, (signal) => reporter.flush(signal));
-      await reporter.stop();
-    },
-    get vms() {
-      return vms.list();
-    },
-    get lastHeartbeat() {
-      return heartbeats.last;
-    },
     async *readLog(vmId, logOptions, signal) {
       const { assignment, status } = requireVm(vmId);
       const epoch = assignment?.epoch ?? status.epoch;
-      // The VM is coming back, and this is still its earlier life here.
+      // The VM is coming back, and the supervisor is still that of its earlier placement here.
       if (logOptions.earlier?.some((stay) => stay.epoch === epoch) === true) throw notHere(vmId);
       await logs.trim(vmId);
       yield* readVmLog({ logFiles, vmId, epoch, clock }, logOptions, signal);
     },
-    appendLog: logs.receive,
-    readVolume: (file) => runtime.volumes.read(file),
     openConsole: async (vmId, signal) => requireMachine(vmId).console(signal),
     openSsh: async (vmId, signal) => requireActiveMachine(vmId).ssh(signal),
     ...createGuests(environment.vmTelemetry, (vmId) => {
       const { vmName, project, guestSignals } = requireVm(vmId);
       return { vmId, vmName, project, guest: requireActiveMachine(vmId).guest, onBegin: guestSignals.beginCommand };
     }),
-    usage,
     receiveGuest: async (vmId, epoch, state) => requireVm(vmId).receive(epoch, state),
     async openChannel(vmId, fromNodeId, channel) {
       const { assignment, machine } = requireVm(vmId);
       const sender =
-        assignment && keepsCopy(assignment) ? (diskCopyOfKeeper(assignment) ?? assignment.migration) : undefined;
+        assignment && keepsCopy(assignment) ? (incomingCopyOf(assignment) ?? assignment.migration) : undefined;
       if (channel === COPY_CHANNEL && sender?.fromNodeId === fromNodeId) return runtime.openCopy(vmId);
-      if (
-        channel !== COPY_CHANNEL &&
-        machine !== undefined &&
-        assignment?.migration?.fromNodeId === fromNodeId &&
-        isReceiver(assignment)
-      ) {
+      const isExpected = assignment?.role === "receiver" && assignment.migration?.fromNodeId === fromNodeId;
+      if (channel !== COPY_CHANNEL && isExpected && machine !== undefined)
         return machine.migration.openArrival(channel);
-      }
-      throw new BlixardError("VM_NOT_ON_NODE", `node ${registration.id} does not expect VM ${vmId} from ${fromNodeId}`);
+      throw new BlixardError("VM_NOT_ON_NODE", `node ${identity.nodeId} does not expect VM ${vmId} from ${fromNodeId}`);
     },
     listSnapshots: async (vmId) => requireVm(vmId).readSnapshots(),
     async changeSnapshots(vmId, change) {
       const { assignment, readSnapshots, copier } = requireVm(vmId);
-      if (assignment === undefined || diskCopyOfKeeper(assignment) !== undefined) throw notHere(vmId);
+      if (assignment === undefined || assignment.role === "copy" || assignment.role === "former") throw notHere(vmId);
       try {
         return await changeVmSnapshots(environment, copier, assignment, change);
       } finally {

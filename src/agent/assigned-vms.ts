@@ -7,8 +7,10 @@
  */
 import { nodeStartRecover } from "#gen/telemetry/spans.ts";
 import { momentOf } from "#base/clock.ts";
+import { isLive } from "#model/disks/disk-set.ts";
+import { asFormer } from "#model/vm/vm-assignments.ts";
+import { isOutdated } from "#model/vm/vm-placement.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
-import { isOutdated } from "#model/vm/vm-epoch.ts";
 import type { RecoveredMachine } from "#runtime/runtime.ts";
 import type { AssignmentEvent } from "./control-plane.ts";
 import type { VmGoal } from "./state/plan-vm-step.ts";
@@ -69,19 +71,20 @@ export function createAssignedVms(environment: VmEnvironment): AssignedVms {
 
   function adopt(assignment: VmAssignment, status: VmStatus | undefined): void {
     const { vmId } = assignment;
-    if (status !== undefined && isOutdated(status, assignment.epoch) && assignment.desiredState !== "deleted") {
-      // The VM has been on another node since. Its disks here are set aside before it starts again.
-      adopt({ ...assignment, epoch: status.epoch, desiredState: "deleted", force: true }, status);
+    if (status !== undefined && isOutdated(status, assignment.epoch) && assignment.role !== "former") {
+      // The VM has been on another node since. It leaves this one before it comes back.
+      const diskSets = assignment.diskSets.filter((set) => !isLive(set));
+      adopt({ ...asFormer(assignment), epoch: status.epoch, diskSets }, status);
       assign(assignment, undefined);
       return;
     }
     const restored = restoreObservation(assignment, status, foundOnHost(vmId), momentOf(clock));
-    const observation = restored.machine === undefined ? restored : withMachineVolumes(restored, status?.volumesKey);
+    const observation = restored.machine === undefined ? restored : withMachineVolumes(restored, status?.volumes);
     supervise(vmId, { kind: "assigned", assignment }, observation, status);
   }
 
   function keepOrphan(vmId: string, status: VmStatus | undefined): void {
-    logger.warn("found a VM that the cluster has no record of, and kept it; see `blixard orphan list`", {
+    logger.warn("found a VM that the cluster has no record of, and kept it; see `blixard trash list`", {
       "blixard.vm.id": vmId,
     });
     supervise(vmId, { kind: "orphaned" }, observeOrphan(foundOnHost(vmId), clock.now()), status);

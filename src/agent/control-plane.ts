@@ -14,9 +14,8 @@ import type { MigrationEnd } from "#model/vm/vm-migration.ts";
 import type { VmMigration } from "#model/vm/vm-placement.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import type { ObjectUpdate } from "#kinds/delivered-object.ts";
-import type { VolumeChange, VolumeVersion } from "#model/vm/vm-volumes.ts";
+import type { VolumeChange, VolumeFile } from "#model/vm/vm-volumes.ts";
 
-/** Last confirmed heartbeat. */
 export interface Heartbeat extends ConfirmedHeartbeat {
   /** Wall-clock time, only for display. */
   readonly sentTimeMs: number;
@@ -33,12 +32,11 @@ export type AssignmentEvent =
   | { readonly kind: "snapshot"; readonly assignments: readonly VmAssignment[]; readonly statuses: readonly VmStatus[] }
   | { readonly kind: "assigned"; readonly assignment: VmAssignment }
   /**
-   * The assignment no longer exists. This deletes nothing. A node only removes a VM whose assignment has the desired
-   * state `deleted`; a VM that moved to another node gets one, too.
+   * The assignment no longer exists. This deletes nothing. A node only removes a VM whose assignment has the role
+   * `former`.
    */
   | { readonly kind: "withdrawn"; readonly vmId: string };
 
-/** Registration of a node. */
 export type AgentRegistration = Omit<NodeRegistration, "fenced">;
 
 export interface ControlPlane {
@@ -85,9 +83,9 @@ export interface PeerNodes {
   prepareMigration(vmId: string, migration: VmMigration, state: GuestState, signal: AbortSignal): Promise<void>;
   /** Connections to that machine, or to a copy of the VM's disks. */
   connect(vmId: string, route: Pick<VmMigration, "toNodeId" | "toAddress">): ConnectChannel;
-  /** As `Agent.readVolume` of the node at this address. */
-  readVolume(address: string, file: VolumeVersion, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** As `Agent.appendLog` of the node at this address. */
+  /** Calls `Agent.readVolume` of the node at this address. */
+  readVolume(address: string, file: VolumeFile, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Calls `Agent.appendLog` of the node at this address. */
   appendLog(
     vmId: string,
     address: string,

@@ -130,7 +130,9 @@ describe("an agent", () => {
     assert.equal(bench.controlPlane.lastReport("vm-1")?.reason, "pause_requested");
     await bench.assign(anAssignment({ generation: 3, operationKind: "resume" }));
     assert.equal(bench.controlPlane.lastReport("vm-1")?.reason, "disk_full");
-    await bench.assign(anAssignment({ generation: 4, operationKind: "delete", desiredState: "deleted" }));
+    await bench.assign(
+      anAssignment({ generation: 4, operationKind: "delete", desiredState: "deleted", role: "former" }),
+    );
     assert.equal(bench.controlPlane.lastReport("vm-1")?.removed, true);
   });
 

@@ -17,7 +17,7 @@ export interface Machines {
   openSsh(vmId: string, signal: AbortSignal): Promise<MachineConsole>;
   /** Saves a running guest for a template. @throws BlixardError as `Runtime.save` */
   saveGuest(vmId: string, signal: AbortSignal): Promise<GuestSave>;
-  /** Oldest first. */
+  /** The oldest comes first. */
   listSnapshots(vmId: string): Promise<readonly VmSnapshot[]>;
   /** @throws BlixardError SNAPSHOT_UNSUPPORTED, and as `Runtime.changeSnapshots` */
   changeSnapshots(vmId: string, change: SnapshotChange): Promise<VmSnapshot>;

@@ -5,12 +5,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Moment } from "#base/clock.ts";
-import type { VmMigration, VmPlacement } from "#model/vm/vm-placement.ts";
+import { nextEpoch, type VmMigration, type VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import { changeDiskCopy, completeDiskCopy, diskCopyOfSender } from "#model/vm/disk-copy.ts";
-import { endAssignments, endMigration, isReceiver, type MigrationEnd } from "#model/vm/vm-migration.ts";
-import { nextEpoch } from "#model/vm/vm-epoch.ts";
+import { changeDiskCopy, completeDiskCopy, outgoingCopyOf } from "#model/vm/disk-copy.ts";
+import { moveVm } from "#model/vm/move-vm.ts";
+import { asFormer, completePlacement, planAssignments } from "#model/vm/vm-assignments.ts";
+import { endMigration, type MigrationEnd } from "#model/vm/vm-migration.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
+import { intentOf } from "#test/support/cache-scene.ts";
+import { aPlacement } from "#test/support/placement-fixtures.ts";
 import { copyKept } from "./state/copy-observation.ts";
 import {
   arrivalFailed,
@@ -33,6 +36,7 @@ import {
 import { newObservation, settle, type VmObservation, vmRemoved } from "./state/vm-observation.ts";
 
 const NOW: Moment = { timeMs: 0, monotonicMs: 0 };
+const intent = { ...intentOf("vm-1", 1), spec: { ...anAssignment().spec, diskCopies: 2 } };
 const machine = { instanceId: "run", startTimeMs: 0, publishedPorts: [] };
 const ARRIVED: MigrationEnd = { kind: "arrived", haltTimeMs: 0 };
 const CALLED_OFF: MigrationEnd = { kind: "called_off", failure: "it failed" };
@@ -109,14 +113,10 @@ function begin(): World {
     NOW,
   );
   const sender = { ...running, migration };
-  const receiver = { ...running, migration, epoch: migration.epoch, desiredState: "stopped" } as const;
+  const receiver = { ...running, migration, epoch: migration.epoch, role: "receiver" } as const;
   const agent = { step: "none", isUp: true, wasOffered: false, hasSent: false } as const;
   return {
-    placement: {
-      ...{ vmId: running.vmId, nodeId: "a", epoch: 1, refusals: [], timeMs: 0, attempts: 1, history: [], exits: [] },
-      move: undefined,
-      migration,
-    },
+    placement: aPlacement({ nodeId: "a", migration }),
     assignments: { sender, receiver },
     a: { ...agent, guest: "runs", assignment: running, observed: settle(booted, running) },
     b: { ...agent, guest: "none", assignment: receiver, observed: newObservation(0) },
@@ -143,7 +143,7 @@ function act(world: World, name: "a" | "b"): World | undefined {
       assert.notEqual(world.stale, name, "a guest continues only with all its data");
       return {
         ...next({ guest: "runs", observed: guestArrived(observed, assignment, 0, NOW) }),
-        ...(diskCopyOfSender(assignment) === undefined && { stale: "a" }),
+        ...(outgoingCopyOf(assignment) === undefined && { stale: "a" }),
       };
     case "drop_arrival":
       return next({ guest: "none", observed: arrivalFailed(observed) });
@@ -173,9 +173,18 @@ function act(world: World, name: "a" | "b"): World | undefined {
   }
 }
 
+/** Every write of the placement also writes the assignments that follow from it. */
+function store(world: World, planned: VmPlacement): World {
+  if (planned === world.placement) return world;
+  const { sender, receiver } = world.assignments;
+  const placement = completePlacement(intent, planned, 0);
+  const next = planAssignments(intent, placement, new Map(Object.entries({ a: sender, b: receiver })));
+  return { ...world, placement, assignments: { sender: next.get("a") ?? sender, receiver: next.get("b") ?? receiver } };
+}
+
 function endCopy(world: World): World {
   const ended = { kind: "ended", epoch: world.placement.epoch, reason: "it ended" } as const;
-  return { ...world, placement: changeDiskCopy(world.placement, ended, 0) };
+  return store(world, changeDiskCopy(world.placement, ended, 0));
 }
 
 function ask(world: World, end: MigrationEnd): World {
@@ -197,12 +206,9 @@ function forget(world: World): World {
 /** The transaction of the store. */
 function decide(world: World, { end, isAwaited }: Request): World {
   const { migration: current = migration } = world.placement;
-  const placement = endMigration(world.placement, current.epoch, end, { timeMs: 0 }) ?? world.placement;
-  const isNew = placement !== world.placement;
+  const placement = endMigration(world.placement, current.epoch, end, { timeMs: 0 });
   return {
-    ...world,
-    placement,
-    assignments: isNew ? endAssignments(world.assignments, current, end, placement) : world.assignments,
+    ...store(world, placement),
     answer: isAwaited ? { stays: placement.nodeId === "a" && placement.epoch < migration.epoch } : world.answer,
   };
 }
@@ -221,12 +227,12 @@ function* followers(world: World): Generator<World> {
     if (a.step === "sending" && isOver) yield ask(told, CALLED_OFF);
     else yield a.step === "leaving" && isOver ? { ...told, a: { ...told.a, step: "none" } } : told;
   }
-  if (b.isUp && b.assignment !== assignments.receiver) {
+  if (b.isUp && JSON.stringify(b.assignment) !== JSON.stringify(assignments.receiver)) {
     yield { ...world, b: { ...b, assignment: assignments.receiver } };
   }
   if (a.isUp && a.step === "sending") {
     yield ask(world, CALLED_OFF);
-    if (b.isUp && !b.wasOffered && b.guest === "none" && isReceiver(b.assignment)) {
+    if (b.isUp && !b.wasOffered && b.guest === "none" && b.assignment.role === "receiver") {
       yield { ...world, b: { ...b, wasOffered: true, observed: guestOffered(b.observed) } };
     }
     if (b.isUp && b.guest === "incomplete") {
@@ -277,7 +283,7 @@ function* followers(world: World): Generator<World> {
 /** A node removes what it has of one life before it follows the assignment of the next one. */
 function assignmentOf({ assignment, observed }: Agent, newest: VmAssignment): VmAssignment {
   const mustLeave = newest.epoch > assignment.epoch && !observed.removed;
-  return mustLeave ? { ...assignment, desiredState: "deleted", force: true } : newest;
+  return mustLeave ? asFormer(assignment) : newest;
 }
 
 function* faults(world: World): Generator<World> {
@@ -293,12 +299,10 @@ function* faults(world: World): Generator<World> {
   if (copy !== undefined) yield endCopy(world);
   // A is lost, and the VM is placed on its copy, whatever the migration has reached.
   if (copy?.toNodeId === "b") {
-    const gone = { migration: undefined, diskCopy: undefined };
+    const destination = { nodeId: "b", epoch: copy.epoch, timeMs: 0, move: undefined };
     yield {
-      ...forget(world),
+      ...store(forget(world), moveVm(world.placement, destination, undefined)),
       isALost: true,
-      placement: { ...world.placement, ...gone, nodeId: "b", epoch: copy.epoch },
-      assignments: { ...world.assignments, receiver: { ...world.assignments.sender, ...gone, epoch: copy.epoch } },
       a: { ...a, isUp: false, step: "none", guest: "none" },
     };
   }

@@ -20,13 +20,11 @@ import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
-import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { volumeKind } from "#kinds/volume.ts";
 import { forwardCalls, type ForwardCallsOptions } from "#peer/forward-calls.ts";
 import { nameCaller } from "./call/forwarded-caller.ts";
 import { type AccessHandlerOptions, createAccessHandler } from "./handlers/access-handler.ts";
@@ -53,7 +51,6 @@ import { createMachineHandler, type MachineHandlerOptions } from "./handlers/mac
 import { createMembershipHandler, type MembershipHandlerOptions } from "./handlers/membership-handler.ts";
 import { createNodeHandler, type NodeHandlerOptions } from "./handlers/node-handler.ts";
 import { createObjectHandler, type ObjectHandlerOptions } from "./handlers/object-handler.ts";
-import { createOrphanHandler, type OrphanHandlerOptions } from "./handlers/orphan-handler.ts";
 import {
   createNodeTelemetryHandler,
   createTelemetryHandler,
@@ -63,7 +60,6 @@ import {
 import { createTemplateHandler, type TemplateHandlerOptions } from "./handlers/template-handler.ts";
 import { createNodeUsageHandler, createUsageHandler, type NodeUsageHandlerOptions } from "./handlers/usage-handler.ts";
 import { createVmHandler, type VmHandlerOptions } from "./handlers/vm-handler.ts";
-import { createVolumeHandler } from "./handlers/disks/volume-handler.ts";
 import type { ServedService } from "./routes.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { createTrashHandler, type TrashHandlerOptions } from "./handlers/disks/trash-handler.ts";
@@ -83,7 +79,6 @@ export type ApiServicesOptions = LocalServicesOptions &
   TemplateHandlerOptions &
   ClusterHandlerOptions &
   TelemetryHandlerOptions &
-  OrphanHandlerOptions &
   TrashHandlerOptions &
   ConnectionHandlerOptions &
   ObjectHandlerOptions &
@@ -117,17 +112,12 @@ export const apiServices: readonly ApiService[] = [
   service(UsageService, createUsageHandler),
   service(ImageService, createImageHandler),
   service(TemplateService, createTemplateHandler),
-  ...allKinds.map((kind) =>
-    service(kind.service, (options) =>
-      kind.name === volumeKind.name ? createVolumeHandler(options) : createObjectHandler(kind, options),
-    ),
-  ),
+  ...allKinds.map((kind) => service(kind.service, (options) => createObjectHandler(kind, options))),
   service(BackupService, createBackupHandler),
   service(ApplyService, createApplyHandler),
   service(NodeService, createNodeHandler),
   service(ExplainService, createExplainHandler),
   service(ConnectionService, createConnectionHandler),
-  service(OrphanService, createOrphanHandler),
   service(TrashService, createTrashHandler),
   service(ClusterService, createClusterHandler),
   service(AccessService, createAccessHandler),

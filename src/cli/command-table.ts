@@ -73,27 +73,19 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
     },
   },
   trash: {
-    summary: "deleted VMs and volumes that can still be restored",
+    summary: "what can be restored: deleted VMs and volumes, older data, orphans",
     verbs: {
-      list: { summary: "Lists them.", load: async () => (await import("./commands/trash.ts")).trashList },
-      restore: { summary: "Undoes a deletion.", load: async () => (await import("./commands/trash.ts")).trashRestore },
+      list: {
+        summary: "Lists what can be restored.",
+        load: async () => (await import("./commands/trash.ts")).trashList,
+      },
+      restore: {
+        summary: "Brings a VM or a volume back, or its older data.",
+        load: async () => (await import("./commands/trash.ts")).trashRestore,
+      },
       purge: {
         summary: "Deletes the data for good.",
         load: async () => (await import("./commands/trash.ts")).trashPurge,
-      },
-    },
-  },
-  orphan: {
-    summary: "VMs that are on a node but not in the cluster's records",
-    verbs: {
-      list: { summary: "Lists orphans.", load: async () => (await import("./commands/orphan/list.ts")).orphanList },
-      adopt: {
-        summary: "Adds an orphan to the cluster's records again.",
-        load: async () => (await import("./commands/orphan/adopt.ts")).orphanAdopt,
-      },
-      delete: {
-        summary: "Deletes an orphan and its disks.",
-        load: async () => (await import("./commands/orphan/delete.ts")).orphanDelete,
       },
     },
   },
@@ -272,10 +264,6 @@ export const kindVerbs: Readonly<Record<string, NounEntry["verbs"]>> = {
     delete: {
       summary: "Deletes a volume.",
       load: async () => (await import("./commands/volume/delete.ts")).volumeDelete,
-    },
-    revert: {
-      summary: "Continues a lost volume from its earlier data.",
-      load: async () => (await import("./commands/volume/revert.ts")).volumeRevert,
     },
   },
   network: {

@@ -9,6 +9,7 @@
 import type { Clock } from "#base/clock.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { projectOrDefault } from "#model/project.ts";
+import type { VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { Operation } from "#store/writes/operations.ts";
@@ -66,4 +67,11 @@ export async function admit<D extends SpanDescriptor, Written extends { readonly
     await readBack(cache, clock, written.revision, signal);
     return written;
   });
+}
+
+export function vmOperationOf(
+  { operationId, trace, timeMs, caller }: AdmittedOperation,
+  kind: VmOperationKind,
+): VmOperation {
+  return { operationId, kind, trace, timeMs, caller };
 }

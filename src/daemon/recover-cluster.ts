@@ -10,7 +10,7 @@ import { createClusterRepository } from "#store/repositories/cluster-repository.
 import { recoverMember } from "#store/etcd/member/recover-member.ts";
 import { kindPrefix } from "#store/kv/keys.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
-import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
+import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { checkSnapshot, restoreSnapshot, type SnapshotSummary } from "#store/snapshot-file.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -81,7 +81,10 @@ export async function recoverCluster(options: RecoverClusterOptions): Promise<Re
       fill: snapshotFile === undefined ? undefined : (store) => restoreSnapshot(store, createReadStream(snapshotFile)),
       inspect: async (store) => {
         recovered = await describeStore(store);
-        await createDiskCopyRepository(store).endAll("the cluster was recovered", clock.now());
+        await createPlacementRepository(store).distrustAll({
+          reason: "the cluster was recovered",
+          timeMs: clock.now(),
+        });
       },
     });
     return { ...recovered, oldDataPath };

@@ -27,8 +27,7 @@ export async function sweepOrphans(stateDir: string): Promise<number> {
   const directory = readDirectoryIdentity(stateDir);
   const orphans = findProcesses(
     (environment) =>
-      environment.includes(`${MARK}=${stateDir}`) &&
-      (environment.includes(`${DIRECTORY_MARK}=${directory}`) || !environment.some(isDirectoryMark)),
+      environment.includes(`${MARK}=${stateDir}`) && environment.includes(`${DIRECTORY_MARK}=${directory}`),
   );
   await Promise.all(orphans.map((orphan) => endProcess(orphan, { graceMs: 0 })));
   return orphans.length;
@@ -42,10 +41,6 @@ export function findGuardians(directory: string): readonly number[] {
   const parents = pids.flatMap((pid) => readProcessStat(pid)?.parentPid ?? []);
   // The processes that wait for a guest in the jail are marked too.
   return [...new Set(parents)].filter((pid) => !pids.includes(pid));
-}
-
-function isDirectoryMark(variable: string): boolean {
-  return variable.startsWith(`${DIRECTORY_MARK}=`);
 }
 
 function findProcesses(matches: (environment: readonly string[]) => boolean): ProcessIdentity[] {

@@ -154,7 +154,7 @@ interface KindRules<T extends KindMessage> {
    * What remains of an object that a user deletes: nothing, or an object in the project `TRASH`.
    * @throws BlixardError to refuse the request
    */
-  remains?(object: ObjectOf<T>, change: Change): ObjectOf<T> | undefined;
+  remains?(object: ObjectOf<T>, change: Change, view: KindView): ObjectOf<T> | undefined;
   /** Computes the part `status` for get, list and watch. */
   status?(object: ObjectOf<T>, view: KindView): InitOf<T["status"]>;
   /** Columns of lists, after the name. */

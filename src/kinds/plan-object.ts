@@ -114,7 +114,7 @@ export function planDelete<T extends KindMessage>(
   if (name.name === kind.builtIn) {
     throw invalid("name", `the ${nounOf(kind.name)} ${name.name} always exists`, "Delete the objects in it instead.");
   }
-  const after = kind.remains?.(before, change);
+  const after = kind.remains?.(before, change, view);
   const users = view.usersOf(name);
   if (users.size > 0) throw objectInUse(name, users);
   return { before, after };

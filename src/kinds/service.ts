@@ -157,7 +157,8 @@ function normalize(spec: ServiceSpec): ServiceSpec {
 }
 
 function powers(spec: ServiceSpec): readonly Power[] {
-  const [published, protocol] = [readPublished(spec.publish), spec.protocol === "udp" ? "udp" : "tcp"] as const;
+  const published = readPublished(spec.publish);
+  const protocol: "tcp" | "udp" = spec.protocol === "udp" ? "udp" : "tcp";
   const floating = { hostAddress: spec.address, hostPort: published?.hostPort ?? spec.port, protocol };
   return [
     ...(published === undefined ? [] : [powerOfPort("spec.publish", { ...published, protocol })]),

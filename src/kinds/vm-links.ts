@@ -4,12 +4,12 @@ import type { KindView } from "./kind.ts";
 import { type Links, noLinks, useOfProject } from "./links.ts";
 import { claimOfAddress, findNetwork, planAddress, useOfNetwork } from "./network.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
-import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { volumeKind } from "./volume.ts";
 
 /** What the links of a VM follow from. An apply has this before the VM exists. */
-interface LinkedVm extends Pick<VmIntent, "project" | "pending" | "networkAddress"> {
-  readonly spec: Pick<VmIntent["spec"], "network" | "volumes" | "disks">;
+interface LinkedVm
+  extends Pick<VmIntent, "project" | "pending" | "networkAddress">, Partial<Pick<VmIntent, "desiredState">> {
+  readonly spec: Pick<VmIntent["spec"], "network" | "volumes">;
 }
 
 /** The network of pending settings counts too, so that it still exists when the VM starts in it. */
@@ -19,8 +19,8 @@ export function linksOfVm(intent: LinkedVm | undefined): Links {
   const networks = [spec.network, pending?.spec.network].flatMap((network) =>
     network?.kind === "private" ? [{ ...useOfNetwork(network.network), project }] : [],
   );
-  // A volume stays with the VM until it is detached.
-  const volumes = [...new Set([...spec.volumes.map(splitVolume), ...volumeDisksOf(spec)].map(({ name }) => name))];
+  // The record of a volume names the VM until it is detached.
+  const volumes = intent.desiredState === "deleted" ? [] : spec.volumes.map((text) => splitVolume(text).name);
   return {
     uses: [
       useOfProject(project),

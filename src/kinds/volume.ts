@@ -1,35 +1,28 @@
 /** A volume is a disk that outlives its VM. `model/vm/vm-volumes.ts` has the rules for its data. */
 import { create } from "@bufbuild/protobuf";
-import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { type DiskSet as DiskSetMessage, DiskSetSchema } from "#gen/api/blixard/v1/disk_set_pb.ts";
 import {
   type Volume,
   type VolumeAssigned,
   VolumeAssignedSchema,
   VolumeDeletionSchema,
-  type VolumeFile,
   VolumeSchema,
   VolumeService,
 } from "#gen/api/blixard/v1/volume_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { type DiskSet, type DiskSetState, expireWithOwner, isRestorable, TRASH_MS } from "#model/disks/disk-set.ts";
 import { invalid } from "#model/names.ts";
 import { noUsage } from "#model/quota.ts";
-import type { Node } from "#model/cluster/node.ts";
+import { isGone } from "#model/cluster/node.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
-import { olderDisksOf } from "#model/vm/older-disks.ts";
-import type { OlderDisks } from "#model/vm/vm-placement.ts";
+import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { diskSizeLimits, isDiskName } from "#model/vm/vm-disk.ts";
 import { flagField, integerField, sizeField } from "#model/vm/vm-field-kinds.ts";
-import {
-  diskProblemOf,
-  diskWarningPrefix,
-  hasArrived,
-  hasFollowedVolumes,
-  isLackedBy,
-  type VolumeDisk,
-  volumeDisksOf,
-} from "#model/vm/vm-volumes.ts";
+import { findVolumeReport, hasArrived, isLeaving, isWanted, type VolumeDisk, volumesOf } from "#model/vm/vm-volumes.ts";
 import { minuteText } from "./backup-view.ts";
 import { defineKind, type Kind, type KindView, nameOf, type ObjectOf, TRASH } from "./kind.ts";
 
@@ -70,10 +63,10 @@ export const volumeKind: Kind<Volume> = defineKind({
     }
     const before = view.objectById(volumeKind, id);
     if (before !== undefined) checkUpdate(view, before, volume);
-    return dataOf(volume);
+    return volume.assigned ?? create(VolumeAssignedSchema);
   },
   usage: ({ sizeBytes, copies }) => ({ ...noUsage, diskBytes: Number(sizeBytes) * copies }),
-  remains(volume, { time }) {
+  remains(volume, { time }, view) {
     const { name, project, id } = volume.metadata;
     if (volume.spec.protect) {
       throw new BlixardError("DELETION_PROTECTED", `volume ${name} is protected, so it cannot be deleted`, {
@@ -81,9 +74,12 @@ export const volumeKind: Kind<Volume> = defineKind({
         hint: `To allow it: \`blixard volume update ${name} --unprotect\`.`,
       });
     }
-    if (dataOf(volume).files.length === 0) return undefined;
+    const user = userOf(view, volume);
+    if (user !== undefined && !isWanted(user.vm.intent, user.disk)) throw volumeInUse(user, "name");
+    const diskSets = expireWithOwner(dataOf(volume).diskSets, time && timestampMs(time) + TRASH_MS);
+    if (diskSets.length === 0) return undefined;
     const deletion = create(VolumeDeletionSchema, { project, name, time });
-    return { ...withData(volume, { deletion }), metadata: { ...volume.metadata, project: TRASH, name: id } };
+    return { ...withData(volume, { deletion, diskSets }), metadata: { ...volume.metadata, project: TRASH, name: id } };
   },
   status: (volume, view) => statusOfVolume(view, volume),
   columns: [
@@ -101,7 +97,7 @@ export const volumeKind: Kind<Volume> = defineKind({
     return `It is ${use}${where}.${where && ` It ${survives ? "survives" : "does not survive"} the loss of a node.`}`;
   },
   warnings: ({ status }) => (status === undefined || status.message === "" ? [] : [status.message]),
-  deliverTo: (volume) => dataOf(volume).files.map(({ nodeId }) => nodeId),
+  deliverTo: (volume) => dataOf(volume).diskSets.map(({ nodeId }) => nodeId),
 });
 
 function checkUpdate(view: VolumeView, before: VolumeObject, { spec, metadata }: VolumeObject): void {
@@ -122,31 +118,46 @@ function redundancyText({ spec, status }: VolumeObject): string {
   return status.hasAllCopies ? "protected by a copy" : "NOT protected by a copy";
 }
 
-export function dataOf({ assigned }: Volume): VolumeAssigned {
-  return assigned ?? create(VolumeAssignedSchema);
+/** Says where the data of a volume is. */
+export interface VolumeData extends Pick<VolumeAssigned, "hasData" | "vmId" | "nodeAddresses" | "deletion"> {
+  readonly diskSets: readonly DiskSet[];
 }
 
-export function withData(volume: VolumeObject, change: Partial<VolumeAssigned>): VolumeObject {
-  return { ...volume, assigned: { ...dataOf(volume), ...change } };
+export function dataOf({ assigned = create(VolumeAssignedSchema) }: Volume): VolumeData {
+  return { ...assigned, diskSets: assigned.diskSets.map(diskSetFromMessage) };
 }
 
-/** No guest has ever had it. Only such a volume may be created as an empty disk. */
-export function isEmpty({ version, vmId }: VolumeAssigned): boolean {
-  return version === 0n && vmId === "";
+export function withData(volume: VolumeObject, { diskSets, ...change }: Partial<VolumeData>): VolumeObject {
+  const { assigned = create(VolumeAssignedSchema) } = volume;
+  return {
+    ...volume,
+    assigned: { ...assigned, ...change, diskSets: diskSets?.map(diskSetToMessage) ?? assigned.diskSets },
+  };
 }
 
-/** Whether the file has the volume's present data, once it is complete. */
-export function isCurrent({ version, vmId }: VolumeAssigned, file: VolumeFile): boolean {
-  return vmId === "" && file.version === version;
+function diskSetFromMessage({ time, expiryTime, state, ...fields }: DiskSetMessage): DiskSet {
+  const times = { timeMs: time ? timestampMs(time) : 0, expiryTimeMs: expiryTime && timestampMs(expiryTime) };
+  return { ...fields, ...times, state: state as DiskSetState };
 }
 
-/** The record of a node's file, in whatever state. */
-export function findFile(volume: Volume, nodeId: string, version: number): VolumeFile | undefined {
-  return dataOf(volume).files.find((file) => file.nodeId === nodeId && file.version === BigInt(version));
+function diskSetToMessage({ timeMs, expiryTimeMs, ...fields }: DiskSet): DiskSetMessage {
+  const expiry = expiryTimeMs !== undefined && { expiryTime: timestampFromMs(Math.round(expiryTimeMs)) };
+  return create(DiskSetSchema, { ...fields, ...expiry, volumeIds: [], time: timestampFromMs(Math.round(timeMs)) });
 }
 
-export function completeFilesOf(data: VolumeAssigned): readonly VolumeFile[] {
-  return data.files.filter((file) => file.state === "complete" && isCurrent(data, file));
+/** These files have the volume's present data. */
+export function completeFilesOf({ diskSets }: VolumeData): readonly DiskSet[] {
+  return diskSets.filter(({ state }) => state === "current");
+}
+
+export function incomingFilesOf({ diskSets }: VolumeData): readonly DiskSet[] {
+  return diskSets.filter(({ state }) => state === "receiving");
+}
+
+/** A VM on this node can take the volume from this set. The ID is empty if it has no data, and undefined if the VM must wait. */
+export function sourceSetIdOn(data: VolumeData, nodeId: string): string | undefined {
+  if (data.vmId !== "") return undefined;
+  return data.hasData ? completeFilesOf(data).find((file) => file.nodeId === nodeId)?.id : "";
 }
 
 /** Those of which the node has a complete file, also in the trash. */
@@ -163,61 +174,68 @@ export interface VolumeUser {
 
 export function userOf(view: VolumeView, volume: VolumeObject): VolumeUser | undefined {
   const [vmId = ""] = view.usersOf(nameOf(volumeKind, volume)).keys();
-  const vm = view.vm(vmId);
-  const disk = vm && volumeDisksOf(vm.intent.spec).find((each) => each.volume.id === volume.metadata.id);
+  const vm = view.vm(volume.assigned?.vmId || vmId);
+  const disk = vm && volumesOf(vm).find((each) => each.volume.id === volume.metadata.id);
   return vm && disk && { vm, disk };
 }
 
-/** An operator has declared that the machine will not return. */
-export function isGone(node: Node | undefined): boolean {
-  return node === undefined || (node.removed && !node.alive);
+export function volumeInUse({ vm: { intent }, disk }: VolumeUser, field: string): BlixardError {
+  const detach = `\`blixard volume detach ${disk.name} --wait\``;
+  return new BlixardError("OBJECT_IN_USE", `VM ${intent.name} uses volume ${disk.name}, and only one VM can`, {
+    field,
+    hint: isWanted(intent, disk) ? `Detach it first: ${detach}.` : `It is being detached. ${detach} waits for that.`,
+  });
 }
 
 /** The complete files with the present data, on nodes that answer or may return. */
-export function remainingFilesOf(view: VolumeView, data: VolumeAssigned): readonly VolumeFile[] {
+export function remainingFilesOf(view: VolumeView, data: VolumeData): readonly DiskSet[] {
   return completeFilesOf(data).filter(({ nodeId }) => !isGone(view.node(nodeId)));
 }
 
 /** The VM's older disks that have the volume, on nodes that answer or may return. Oldest first. */
-export function olderDisksWith(view: VolumeView, { vm, disk }: VolumeUser): readonly OlderDisks[] {
-  if (!hasArrived(disk)) return [];
-  return olderDisksOf(vm.placement).filter((older) => !isLackedBy(disk, older) && !isGone(view.node(older.nodeId)));
+export function olderDisksWith(view: VolumeView, { vm, disk }: VolumeUser): readonly DiskSet[] {
+  return olderDisksOf(vm.placement).filter(
+    (older) => older.volumeIds.includes(disk.volume.id) && !isGone(view.node(older.nodeId)),
+  );
 }
 
 /** The VM's node has made the file of a volume that leaves, or never will. */
 export function hasNodeFinished(view: VolumeView, { vm, disk }: VolumeUser): boolean {
   if (isGone(view.node(vm.placement?.nodeId ?? ""))) return true;
   return (
-    disk.volume.state === "released" && vm.status.state !== "lost" && hasFollowedVolumes(vm.intent.spec, vm.status)
+    disk.volume.state === "released" && vm.status.state !== "lost" && findVolumeReport(vm.status, disk)?.isDone === true
   );
 }
 
-/** The newest one that does not have the present data. */
-export function earlierFileOf(view: VolumeView, data: VolumeAssigned): VolumeFile | undefined {
-  return data.files
-    .filter((file) => file.state === "complete" && !isCurrent(data, file) && !isGone(view.node(file.nodeId)))
-    .toSorted((left, right) => Number(left.version - right.version))
-    .at(-1);
+/** The volume's present data is among the disks of this VM. */
+export function isInVm(
+  user: VolumeUser | undefined,
+): user is VolumeUser & { readonly vm: { readonly placement: VmPlacement } } {
+  return user?.disk.volume.state === "attached" || user?.disk.volume.state === "leaving";
 }
 
 export function statusOfVolume(view: VolumeView, volume: VolumeObject) {
-  const [data, user] = [dataOf(volume), userOf(view, volume)];
-  const { placement } = user?.vm.intent.id === data.vmId ? user.vm : {};
+  const data = dataOf(volume);
+  const user = userOf(view, volume);
+  const { placement } = isInVm(user) ? user.vm : {};
   const nodeIds =
     placement?.nodeId === undefined
       ? completeFilesOf(data).map(({ nodeId }) => nodeId)
       : [placement.nodeId, completeDiskCopy(placement)?.toNodeId].filter((nodeId) => nodeId !== undefined);
   const silent = nodeIds.filter((nodeId) => view.node(nodeId)?.alive !== true);
-  const hasAllCopies = isEmpty(data) || nodeIds.length - silent.length >= volume.spec.copies;
+  const hasAllCopies = !data.hasData || nodeIds.length - silent.length >= volume.spec.copies;
   const known = {
     vm: user?.vm.intent.name ?? "",
     path: user?.disk.path ?? "",
     nodeIds,
     hasAllCopies,
-    earlierVersion: 0n,
+    hasFailed:
+      user !== undefined &&
+      problemOf(user) !== undefined &&
+      findVolumeReport(user.vm.status, user.disk)?.isPassing !== true,
   };
-  const state = user === undefined ? (isEmpty(data) ? "empty" : "detached") : stateOfUse(user);
-  if (isEmpty(data) || silent.length < nodeIds.length) {
+  const state = user === undefined ? (data.hasData ? "detached" : "empty") : stateOfUse(user);
+  if (!data.hasData || silent.length < nodeIds.length) {
     const lack = hasAllCopies ? "" : whyNoCopy(data, user, silent);
     return { ...known, state, message: (user && (problemOf(user) ?? whyWaiting(user, data))) ?? lack };
   }
@@ -234,68 +252,60 @@ export function statusOfVolume(view: VolumeView, volume: VolumeObject) {
     return { ...known, state: "unavailable", message };
   }
   const why = nodeIds.length === 0 ? "no node has its data" : `${nodeIds.join(" and ")} was removed with its data`;
-  const earlierVersion = earlierFileOf(view, data)?.version ?? 0n;
-  return { ...known, state: "lost", earlierVersion, message: `${why}. ${whatIsLeft(view, volume, user)}` };
+  // The leader detaches a lost volume in a moment, unless older disks have it.
+  const hasFailed =
+    user !== undefined && (isWanted(user.vm.intent, user.disk) || olderDisksWith(view, user).length > 0);
+  return { ...known, hasFailed, state: "lost", message: `${why}. ${whatIsLeft(view, volume, user)}` };
 }
 
-/** Of a lost volume, the newest first. */
+/** Names the newest data that is left of a lost volume. */
 function whatIsLeft(view: VolumeView, volume: VolumeObject, user: VolumeUser | undefined): string {
-  const { name } = volume.metadata;
-  const older = user && olderDisksWith(view, user).at(-1);
-  if (user !== undefined && older !== undefined) {
-    const command = `\`blixard vm older-disks restore ${user.vm.intent.name}\``;
-    return `Older disks on ${older.nodeId} have it as of ${minuteText(timestampFromMs(Math.round(older.timeMs)))}: ${command}`;
-  }
-  const file = earlierFileOf(view, dataOf(volume));
-  if (file === undefined) return "Delete the volume, and restore a backup";
-  const detach = user !== undefined && hasArrived(user.disk) ? `\`blixard volume detach ${name} --wait\`, then ` : "";
-  return `${file.nodeId} has it as of ${versionText(file.version)}: ${detach}\`blixard volume revert ${name}\``;
-}
-
-/** A version is the time at which the volume was detached. */
-export function versionText(version: bigint): string {
-  return minuteText(timestampFromMs(Number(version)));
+  const ofVm = user && olderDisksWith(view, user).at(-1);
+  const set = ofVm ?? dataOf(volume).diskSets.findLast((file) => isRestorable(file) && !isGone(view.node(file.nodeId)));
+  if (set === undefined) return "Delete the volume, and restore a backup";
+  const mustDetach = ofVm === undefined && user !== undefined && hasArrived(user.disk);
+  const first = mustDetach ? `\`blixard volume detach ${volume.metadata.name} --wait\`, then ` : "";
+  const time = minuteText(timestampFromMs(Math.round(set.timeMs)));
+  return `${set.nodeId} has it as of ${time}: ${first}\`blixard trash restore ${set.id}\``;
 }
 
 function stateOfUse({ vm, disk }: VolumeUser): string {
   const { state } = disk.volume;
-  if (state === "leaving" || state === "released") return "detaching";
+  if (isLeaving(disk) || !isWanted(vm.intent, disk)) return "detaching";
   const { intent, status } = vm;
   // A stopped VM takes it when it starts.
   if (intent.desiredState === "stopped") return "attached";
-  const isInGuest = status.state !== "running" || hasFollowedVolumes(intent.spec, status);
+  const isInGuest = status.state !== "running" || findVolumeReport(status, disk)?.isDone === true;
   return state === "attached" && isInGuest && problemOf({ vm, disk }) === undefined ? "attached" : "attaching";
 }
 
-/** As the VM's node reports it. */
+/** Returns what the VM's node reports, unless the user has given the attempt up. */
 function problemOf({ vm, disk }: VolumeUser): string | undefined {
-  const prefix = diskWarningPrefix(disk);
-  // The node may not have heard yet that the user has given up.
-  const present = `${prefix}${diskProblemOf(disk)}`;
-  return vm.status.warnings?.find((warning) => warning.startsWith(present))?.slice(prefix.length);
+  const isStillWanted = isLeaving(disk) || isWanted(vm.intent, disk);
+  return (isStillWanted && findVolumeReport(vm.status, disk)?.problem) || undefined;
 }
 
-function whyWaiting({ vm, disk }: VolumeUser, data: VolumeAssigned): string | undefined {
+function whyWaiting({ vm, disk }: VolumeUser, data: VolumeData): string | undefined {
   if (vm.status.state === "paused" && disk.volume.state !== "attached") {
     return `it waits until VM ${vm.intent.name}, which is paused, runs again`;
   }
-  const own = data.files.find((file) => file.nodeId === vm.placement?.nodeId && isCurrent(data, file));
-  if (disk.volume.state !== "waiting" || own?.state !== "wanted") return undefined;
-  return completeFilesOf(data).some(({ address }) => address !== "")
+  const own = incomingFilesOf(data).find((file) => file.nodeId === vm.placement?.nodeId);
+  if (disk.volume.state !== "waiting" || own === undefined) return undefined;
+  return completeFilesOf(data).some(({ nodeId }) => Object.hasOwn(data.nodeAddresses, nodeId))
     ? `its data is being copied to ${own.nodeId}, where VM ${vm.intent.name} is`
     : `its data cannot be copied to ${own.nodeId}, because its node has no fixed address (node.bind)`;
 }
 
-function whyNoCopy(data: VolumeAssigned, user: VolumeUser | undefined, silent: readonly string[]): string {
-  if (data.vmId !== "") {
-    const { placement, status, intent } = user?.vm ?? {};
-    const { state, toNodeId = "", reason = "" } = placement?.diskCopy ?? {};
+function whyNoCopy(data: VolumeData, user: VolumeUser | undefined, silent: readonly string[]): string {
+  if (isInVm(user)) {
+    const { placement, status, intent } = user.vm;
+    const { state, toNodeId = "", reason = "" } = placement.diskCopy ?? {};
     if (state === "copying") return `it is being copied to ${toNodeId}`;
     if (silent.length > 0) return `${silent.join()} does not answer`;
-    if (status?.state !== "running") return `it gets its second copy when VM ${intent?.name} runs`;
+    if (status.state !== "running") return `it gets its second copy when VM ${intent.name} runs`;
     return `it has no second copy${reason === "" ? " yet" : `: ${reason}`}`;
   }
-  const wanted = data.files.find((file) => file.state === "wanted" && isCurrent(data, file));
+  const [wanted] = incomingFilesOf(data);
   if (wanted !== undefined) return `it is being copied to ${wanted.nodeId}`;
   const lack = "it has no second copy: no other node that answers has room for it and a fixed address";
   if (user?.disk.volume.state !== "released") return lack;

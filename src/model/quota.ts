@@ -2,12 +2,12 @@
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import type { VmShare } from "./cluster/node.ts";
-import { resourcesOf } from "./cluster/vm-resources.ts";
+import { resourcesOf, resourcesOfVm } from "./cluster/vm-resources.ts";
 import type { ImageManifest } from "./image/image.ts";
-import { olderDisksOf } from "./vm/older-disks.ts";
+import type { VmPlacement } from "./vm/vm-placement.ts";
 import type { Vm, VmIntent, VmSettings } from "./vm/vm.ts";
 import { isSuspended } from "./vm/vm-intent.ts";
-import { volumeDisksOf } from "./vm/vm-volumes.ts";
+import { effectiveSpecOf, volumeDisksOf } from "./vm/vm-volumes.ts";
 
 export type Usage = VmShare;
 export type Resource = keyof Usage;
@@ -93,31 +93,29 @@ export function grows(growth: Usage): boolean {
  * but for those that its volumes count themselves.
  * While settings are pending, the larger value counts.
  */
-export function usageOfVm(vm: Pick<VmIntent, "spec" | "imageDiskBytes" | "pending">): Usage {
+export function usageOfVm(
+  vm: Pick<VmIntent, "spec" | "imageDiskBytes" | "pending" | "volumes">,
+  placement?: VmPlacement,
+): Usage {
   const usageOf = (settings: Pick<VmSettings, "spec" | "imageDiskBytes">): Usage => {
-    const { vcpus, memoryBytes, diskBytes } = resourcesOf(settings);
-    const ofVolumes = volumeDisksOf(settings.spec).reduce((sum, disk) => sum + disk.sizeBytes * disk.volume.copies, 0);
-    return { vmCount: 1, vcpus, memoryBytes, diskBytes: diskBytes * settings.spec.diskCopies - ofVolumes };
+    const spec = effectiveSpecOf({ intent: { spec: settings.spec, volumes: vm.volumes }, placement });
+    const { vcpus, memoryBytes, diskBytes } = resourcesOf({ spec, imageDiskBytes: settings.imageDiskBytes });
+    const ofVolumes = volumeDisksOf(spec).reduce((sum, disk) => sum + disk.sizeBytes * disk.volume.copies, 0);
+    return { vmCount: 1, vcpus, memoryBytes, diskBytes: diskBytes * spec.diskCopies - ofVolumes };
   };
   return vm.pending === undefined ? usageOf(vm) : combine(usageOf(vm), usageOf(vm.pending), Math.max);
 }
 
-/** Each snapshot and each set of older disks can become as large as the disks that the guest sees. */
+/** Counts its snapshots and its saved memory. */
 export function keptBytesOfVm(vm: Vm): number {
-  const { intent, placement, status } = vm;
+  const { intent, status } = vm;
   const hasMemory = status.hasSavedMemory || isSuspended(vm);
-  // Any node can claim disks of which the cluster has no record.
-  const recorded = olderDisksOf(placement).filter(({ isUnknown }) => !isUnknown);
-  return (
-    status.snapshots.length * bytesOfSnapshot(intent) +
-    recorded.length * resourcesOf(intent).diskBytes +
-    (hasMemory ? intent.spec.memoryBytes : 0)
-  );
+  return status.snapshots.length * bytesOfSnapshot(vm) + (hasMemory ? intent.spec.memoryBytes : 0);
 }
 
-/** Every copy of the disks has it. */
-export function bytesOfSnapshot(intent: VmIntent): number {
-  return resourcesOf(intent).diskBytes * intent.spec.diskCopies;
+/** A snapshot can become as large as the disks that the guest sees, and every copy of them has it. */
+export function bytesOfSnapshot(vm: Pick<Vm, "intent" | "placement">): number {
+  return resourcesOfVm(vm).diskBytes * effectiveSpecOf(vm).diskCopies;
 }
 
 /** Its files count once, however many nodes have them. */

@@ -35,10 +35,10 @@ export function createPeerNodes(peers: PeerConnections): PeerNodes {
       const { receiveGuest } = peers.transferClient(MachineService, toAddress);
       await translateRpcErrors(() => receiveGuest(request, { signal, timeoutMs: PREPARATION_TIMEOUT_MS }));
     },
-    async *readVolume(address, { volumeId, version }, signal) {
+    async *readVolume(address, { volumeId, diskSetId }, signal) {
       const { readVolume } = peers.transferClient(MachineService, address);
       try {
-        for await (const { data } of readVolume({ volumeId, version: BigInt(version) }, { signal })) yield data;
+        for await (const { data } of readVolume({ volumeId, diskSetId }, { signal })) yield data;
       } catch (error) {
         throw fromRpcError(error);
       }

@@ -97,7 +97,7 @@ test("a connection whose certificate has expired is replaced by one with the ren
   assert.equal(connections, 2);
 });
 
-const volumeFile = { volumeId: "volume-1", version: 1 };
+const volumeFile = { volumeId: "volume-1", diskSetId: "set-1" };
 
 function beginLongCalls(peers: PeerConnections, address: string, signal: AbortSignal): Promise<unknown>[] {
   const nodes = createPeerNodes(peers);

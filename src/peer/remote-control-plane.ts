@@ -75,7 +75,7 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
     changeVolume: (change) =>
       translateRpcErrors(async () => {
         const epoch = BigInt("epoch" in change ? change.epoch : 0);
-        return (await client.changeVolume({ ...change, version: BigInt(change.version), epoch })).accepted;
+        return (await client.changeVolume({ ...change, epoch })).accepted;
       }),
     async findLogDestination(vmId) {
       const { kind, address } = await translateRpcErrors(() => client.findLogDestination({ vmId }));

@@ -21,10 +21,9 @@ import { succeeds } from "#base/waiting.ts";
 
 type DisksState = "running" | "suspended" | "stopped";
 
-/** The disks of one VM. */
 export interface SnapshotDisks {
   readRecord(): Promise<SnapshotRecord>;
-  /** Durable. */
+  /** The record is durable when this resolves. */
   writeRecord(record: SnapshotRecord): Promise<void>;
   /** Whether a guest uses the disks, or continues with them later. */
   readState(): Promise<DisksState>;
@@ -32,7 +31,7 @@ export interface SnapshotDisks {
   list(): Promise<readonly string[]>;
   /** All disks as they are at one moment. If this fails, some may have it. */
   take(tag: string): Promise<SnapshotGuest>;
-  /** Of a stopped VM. Somebody may have replaced or deleted the file of the disk. */
+  /** Checks a stopped VM. Somebody may have replaced or deleted the file of the disk. */
   contains(disk: string, tag: string): Promise<boolean>;
   /** Repeating it has no further effect. */
   restore(tag: string, disks: readonly string[]): Promise<void>;

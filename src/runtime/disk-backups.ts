@@ -2,7 +2,7 @@
 import type { BackupGuest, ChangeHint, PartDestination, PartSource, BackupPart } from "#model/backup/archive.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
-import type { VolumeDisk, VolumeVersion } from "#model/vm/vm-volumes.ts";
+import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
 
 export interface DiskBackups {
   /**
@@ -22,13 +22,13 @@ export interface DiskBackups {
    * Holds the content of a detached volume as one part with this name. A guest may get the file meanwhile.
    * @throws BlixardError DISK_MISSING, DISK_FULL, BACKUP_INTERRUPTED
    */
-  readVolume(file: VolumeVersion, name: string): Promise<Pick<DiskReading, "parts"> & AsyncDisposable>;
+  readVolume(file: VolumeFile, name: string): Promise<Pick<DiskReading, "parts"> & AsyncDisposable>;
   /** The file of the volume exists only after `commit`. @throws BlixardError DISK_FULL, TOOL_MISSING */
   restoreVolume(request: VolumeRestoreRequest, signal: AbortSignal): Promise<DiskRestore>;
 }
 
 export interface VolumeRestoreRequest {
-  readonly file: VolumeVersion;
+  readonly file: VolumeFile;
   readonly part: BackupPart;
   readonly dataBytes: number;
 }
@@ -37,7 +37,7 @@ export interface ReadRequest {
   readonly vmId: string;
   /** Those that are attached. A VM that got one while it was stopped has not taken its file yet. */
   readonly volumes?: readonly VolumeDisk[] | undefined;
-  /** That the root disk was made from. */
+  /** The root disk was made from this image. */
   readonly image: MaterializedImage;
   /** Changes are recorded from one backup to the next in each series, such as a target's ID. Undefined: not at all. */
   readonly tracking?: { readonly series: string; readonly backupId: string } | undefined;
@@ -66,7 +66,7 @@ export interface DiskReading extends AsyncDisposable {
 
 export interface ExportedDisk {
   readonly sizeBytes: number;
-  /** In pieces of at most 1 MiB. Can be read once. */
+  /** The data comes in pieces of at most 1 MiB, and can be read once. */
   readonly data: AsyncIterable<Uint8Array>;
 }
 
@@ -75,11 +75,10 @@ export interface DiskRestoreRequest {
   readonly project: string;
   readonly vmName: string;
   readonly spec: VmSpec;
-  /** As in `VmSettings`. */
   readonly rootResetTimeMs?: number | undefined;
   /** The root disk becomes an overlay over it, and gets only what differs. */
   readonly image: MaterializedImage;
-  /** Those that a reading had. */
+  /** These are the parts that the reading had. */
   readonly parts: readonly BackupPart[];
   readonly dataBytes: number;
 }

@@ -60,7 +60,7 @@ export interface GuestCommand {
   readonly directory?: string | undefined;
   /** With a terminal, all output arrives on `stdout`. */
   readonly terminal?: TerminalSize | undefined;
-  /** For Blixard's own work: runs as root beside a container image, with busybox. The image's files are in /container. */
+  /** Blixard's own work runs as root beside a container image, with busybox. The image's files are in /container. */
   readonly isOutsideContainer?: boolean | undefined;
 }
 
@@ -97,7 +97,7 @@ export interface GuestFiles {
   write(path: string, content: AsyncIterable<Uint8Array>, facts: NewFileFacts, signal: AbortSignal): Promise<void>;
   /** Does not follow a symbolic link, unless the path ends with a slash. */
   stat(path: string, signal: AbortSignal): Promise<GuestFileInfo>;
-  /** In no particular order. Names are never empty, `.` or `..`, and contain no slash. */
+  /** The order is undefined. Names are never empty, `.` or `..`, and contain no slash. */
   list(path: string, signal: AbortSignal): AsyncIterable<GuestFileInfo & { readonly name: string }>;
   /** Also creates missing parents. An existing directory stays as it is. */
   makeDirectory(path: string, mode: number, signal: AbortSignal): Promise<void>;
@@ -118,7 +118,7 @@ export interface GuestFileInfo {
   readonly mode: number;
   readonly sizeBytes: number;
   readonly modifiedTimeMs: number;
-  /** Only for a link. */
+  /** Only a link has a target. */
   readonly target?: string | undefined;
 }
 
@@ -138,7 +138,7 @@ export interface GuestFileSystem {
   readonly type: string;
   readonly totalBytes: number;
   readonly usedBytes: number;
-  /** For users other than root. */
+  /** Users other than root can write this much. */
   readonly availableBytes: number;
 }
 

@@ -25,7 +25,6 @@ export interface MemoryLogFiles extends LogFiles {
 
 const OWN = "serial-0.log";
 
-/** For simulated guests. */
 export function createMemoryLogFiles(): MemoryLogFiles {
   const folders = new Map<string, Map<string, Uint8Array>>();
   const contentOf = (vmId: string, name: string): Uint8Array => folders.get(vmId)?.get(name) ?? new Uint8Array();

@@ -17,7 +17,7 @@ import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import type { DiskDifference } from "#model/vm/vm-placement.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
-import type { Accelerator, KeptVm, ReadinessSource, RuntimeDriver, SetAsideDisks, VmSpec } from "#model/vm/vm.ts";
+import type { Accelerator, DiskSetReport, KeptVm, ReadinessSource, RuntimeDriver, VmSpec } from "#model/vm/vm.ts";
 import type { DiskBackups } from "./disk-backups.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import type { LogFiles } from "./log-files.ts";
@@ -26,7 +26,6 @@ import type { Volumes } from "./volumes.ts";
 export interface RuntimeCapabilities {
   readonly driver: RuntimeDriver;
   readonly accelerator: Accelerator;
-  /** For example "probe guest ran in 43 ms". */
   readonly acceleratorReason: string;
   /** Whether a guest ran with KVM. Undefined: not tested, because KVM is disabled. */
   readonly kvmUsable: boolean | undefined;
@@ -51,7 +50,7 @@ export interface LaunchRequest {
   readonly instanceId: string;
   readonly spec: VmSpec;
   readonly image: MaterializedImage;
-  /** For a guest that boots, if its spec names no processor. Default: the best of this host. */
+  /** A guest boots with this processor if its spec names none. Default: the best of this host. */
   readonly commonCpu?: string | undefined;
   /** Passed to the guest (fw_cfg), as the parent of its boot spans. */
   readonly trace: TraceContext | undefined;
@@ -59,7 +58,7 @@ export interface LaunchRequest {
   readonly forgetsMemory: boolean;
   /** A guest of this VM has run here. If a persistent disk is missing, the launch fails instead of creating a new one. */
   readonly hasDisks: boolean;
-  /** As in `VmSettings`. An older root disk is replaced, if it does not fit the spec. */
+  /** A root disk from before this time is replaced, if it does not fit the spec. */
   readonly rootResetTimeMs?: number | undefined;
   /** The machine waits for this guest, which another host sends. It runs only after `arrive`. With `hasDisks`, it uses the copy here. */
   readonly arriving?: GuestState | undefined;
@@ -81,6 +80,8 @@ export interface CopyRequest extends Pick<
 > {
   /** Distinguishes it from other copies of the same VM. */
   readonly epoch: number;
+  /** Each disk of a new copy begins as a clone from the first of these idle sets that has it. */
+  readonly seedSetIds?: readonly string[];
 }
 
 /** What a guest needs to continue on another host. */
@@ -119,7 +120,7 @@ export interface Runtime {
   launch(request: LaunchRequest, signal: AbortSignal): Promise<Machine>;
   /**
    * Keeps a copy of the disks of a VM whose guest runs on another host. Creates them if no copy was kept before,
-   * from disks that were set aside if there are any. Repeating it has no further effect. The copy ends with `launch`,
+   * from idle disk sets if there are any. Repeating it has no further effect. The copy ends with `launch`,
    * which uses its disks, or with `remove`.
    * @throws BlixardError DISK_FULL, DISK_MISSING, TOOL_MISSING
    */
@@ -132,7 +133,7 @@ export interface Runtime {
    * What is wrong with the files of a copy. Undefined: nothing. A damaged copy accepts no more writes.
    * @param when `start`: a guest is about to start from it, so the check may take longer, and ends all writes
    */
-  checkCopy(vmId: string, when: "idle" | "start"): Promise<string | undefined>;
+  checkCopy(vmId: string, when: "idle" | "start", onlyDisk?: string): Promise<string | undefined>;
   readonly diskSets: DiskSets;
   readonly backups: DiskBackups;
   readonly volumes: Volumes;
@@ -140,7 +141,7 @@ export interface Runtime {
   keptVmIds(): Promise<readonly string[]>;
   /** Description of a VM's data. Undefined: there is none. */
   describe(vmId: string): Promise<KeptVm | undefined>;
-  /** Removes a VM's disks and own log files, but not what was set aside. The machine must have exited. Idempotent. */
+  /** Removes a VM's disks and own log files, but not its idle disk sets. The machine must have exited. Idempotent. */
   remove(vmId: string): Promise<void>;
   /**
    * Saves a running guest for a template. The guest is halted during this time.
@@ -156,7 +157,7 @@ export interface Runtime {
   suspend(vmId: string): Promise<void>;
   /** Whether a memory is saved from which the next launch continues. */
   isSuspended(vmId: string): Promise<boolean>;
-  /** Oldest first. */
+  /** The oldest comes first. */
   listSnapshots(vmId: string): Promise<readonly VmSnapshot[]>;
   /**
    * Creates or deletes a snapshot of all disks of a VM, or brings them back to one. Happens completely or not at all:
@@ -178,21 +179,23 @@ export interface Runtime {
   stop(): Promise<void>;
 }
 
-/** Keeps the disks of a VM's lives on this host apart (`agent/vm/claim-disks.ts`). Every change is durable. */
+/** A label lies beside the disks of a set. */
+export type DiskLabel = Pick<DiskSetReport, "id" | "hasRun">;
+
+/** Keeps the disk sets of a VM on this host apart (`agent/vm/claim-disks.ts`). Every change is durable. */
 export interface DiskSets {
-  /** To which life the disks in the VM's directory belong. Undefined: they have no mark. */
-  readMark(vmId: string): Promise<SetAsideDisks | undefined>;
-  writeMark(vmId: string, mark: SetAsideDisks): Promise<void>;
-  removeMark(vmId: string): Promise<void>;
-  /** Whether the VM's directory contains a disk. */
+  /** Reads the label of the active set, which is in the VM's directory. */
+  readLabel(vmId: string): Promise<DiskLabel | undefined>;
+  writeLabel(vmId: string, label: DiskLabel): Promise<void>;
+  /** Says whether the VM's directory contains a disk. */
   hasDisks(vmId: string): Promise<boolean>;
-  /** Moves the VM's directory away, under a number that is free. The VM must have no machine. */
-  setAside(vmId: string, epoch: number): Promise<void>;
-  /** Replaces the VM's directory, which must contain no disk. */
-  takeBack(vmId: string, epoch: number): Promise<void>;
-  list(vmId: string): Promise<readonly SetAsideDisks[]>;
-  /** Idempotent. */
-  remove(vmId: string, epoch: number): Promise<void>;
+  /** Moves the VM's directory away, as the idle set with this ID. The VM must have no machine. */
+  deactivate(vmId: string, setId: string): Promise<void>;
+  /** An idle set replaces the VM's directory, which must contain no disk. */
+  activate(vmId: string, setId: string): Promise<void>;
+  listIdle(vmId: string): Promise<readonly DiskLabel[]>;
+  /** Deletes an idle set. Repeating it has no effect. */
+  remove(vmId: string, setId: string): Promise<void>;
 }
 
 /** A saved guest. Disposing of it removes its temporary files. */
@@ -354,7 +357,7 @@ export interface GuestBoot {
   readonly bootId: string;
   readonly uptimeSeconds: number;
   readonly marks: Readonly<Record<string, number>>;
-  /** As the guest read it from fw_cfg. */
+  /** The guest has read this from fw_cfg. */
   readonly traceparent: string | undefined;
   /** Baggage, unless there was none or it was too long. */
   readonly baggage?: string | undefined;
@@ -375,7 +378,7 @@ export interface MachineUsage {
   readonly cpuWaitSeconds?: number | undefined;
   /** Time in which its CPU limit held it back. Undefined: this host cannot limit it. */
   readonly cpuThrottledSeconds?: number | undefined;
-  /** As the guest sees the direction. Undefined without a tap interface. */
+  /** The directions are those of the guest. Only a tap interface has these figures. */
   readonly network?: { readonly receivedBytes: number; readonly sentBytes: number } | undefined;
   readonly disks: readonly DiskUsage[];
 }

@@ -1,13 +1,15 @@
 /** The files of volumes on this host, and their way to and from guests (`model/vm/vm-volumes.ts`). All can be repeated. */
 import type { VmDisk } from "#model/vm/vm-disk.ts";
-import type { VolumeDisk, VolumeVersion } from "#model/vm/vm-volumes.ts";
+import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
 
 export interface Volumes extends VolumeFiles {
   /**
-   * Puts the volume's file, or for version 0 an empty one, beside the VM's disks. It becomes one of them with the next
-   * launch or `plug` that names it. @throws BlixardError DISK_MISSING, DISK_FULL
+   * Puts the volume's file, or an empty one if it has no data, beside the VM's disks. It becomes one of them with the next
+   * launch, `adopt` or `plug` that names it. @throws BlixardError DISK_MISSING, DISK_FULL
    */
   stage(vmId: string, disk: VolumeDisk): Promise<void>;
+  /** Makes a staged file one of the disks. It has no effect if there is none. */
+  adopt(vmId: string, disk: VolumeDisk): Promise<void>;
   /** How large the VM's running machine has it. Undefined: it has no such disk. */
   pluggedBytes(vmId: string, disk: VolumeDisk): Promise<number | undefined>;
   /**
@@ -21,16 +23,16 @@ export interface Volumes extends VolumeFiles {
   mount(vmId: string, disk: VmDisk): Promise<void>;
   /** @throws BlixardError GUEST_REQUEST_FAILED if a program still uses it */
   unmount(vmId: string, disk: VolumeDisk): Promise<void>;
-  /** Turns the disk, which no machine has, into the file of its new version. Resolves with whether this host has that. */
+  /** Turns the disk, which no machine has, into the volume's new file. Resolves with whether this host has that. */
   release(vmId: string, disk: VolumeDisk): Promise<boolean>;
 }
 
 /** Detached volumes. A file is complete or absent, also after a crash. */
 export interface VolumeFiles {
-  has(file: VolumeVersion): Promise<boolean>;
-  /** In pieces of at most 1 MiB. @throws BlixardError DISK_MISSING */
-  read(file: VolumeVersion): AsyncIterable<Uint8Array>;
+  has(file: VolumeFile): Promise<boolean>;
+  /** Yields pieces of at most 1 MiB. @throws BlixardError DISK_MISSING */
+  read(file: VolumeFile): AsyncIterable<Uint8Array>;
   /** @throws BlixardError DISK_FULL; errors of `content` */
-  write(file: VolumeVersion, content: AsyncIterable<Uint8Array>): Promise<void>;
-  remove(file: VolumeVersion): Promise<void>;
+  write(file: VolumeFile, content: AsyncIterable<Uint8Array>): Promise<void>;
+  remove(file: VolumeFile): Promise<void>;
 }

@@ -105,7 +105,7 @@ function vmProblem({ kind, count, vms, stateTime }: VmTrouble): readonly Problem
 function troubleTexts(kind: VmTroubleKind, vm: Vm): readonly [one: string, many: string, reason: string] {
   const { status, migration, olderDisks, diskCopy } = vm;
   const reason = status?.message || status?.reason || status?.errorCode || "no reason is known";
-  const unknown = olderDisks.find((older) => older.unknown);
+  const unknown = olderDisks.find(({ state }) => state === "found");
   switch (kind) {
     case VmTroubleKind.FAILED:
       return ["has failed", "have failed", reason];

@@ -1,12 +1,13 @@
 /** What people read about a VM, in the terminal and in the browser. */
 import { durationMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
+import type { DiskSet } from "#gen/api/blixard/v1/disk_set_pb.ts";
 import {
   type PublishedPort,
   ReadinessSource,
   type Vm,
   type VmDiskCopy,
-  type VmOlderDisks,
   VmState,
+  type VmVolume,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { bootTimeoutOf, stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { answersOnEveryNode } from "#model/vm/port-route.ts";
@@ -19,9 +20,9 @@ import type { VmNetwork } from "#model/vm/vm-network.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import { enumText } from "./enum-text.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
-import { ownDisksOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { labelsText } from "./labels-text.ts";
 import { secondText, shortDuration, timestampMs, timestampText } from "./time.ts";
+import { keptDataText } from "./trash-texts.ts";
 
 /** `running` */
 export function stateName(state: VmState | undefined): string {
@@ -86,8 +87,8 @@ export function migrationText({ migration }: Vm): string {
 }
 
 /** `complete on node-2 since 2026-01-01T12:00:00.000Z` */
-export function diskCopyText({ diskCopy, spec }: Vm): string {
-  if (diskCopy === undefined) return (spec?.diskCopies ?? 1) > 1 ? "none yet" : "";
+export function diskCopyText({ diskCopy, effectiveDiskCopies }: Vm): string {
+  if (diskCopy === undefined) return effectiveDiskCopies > 1 ? "none yet" : "";
   const { state, nodeId, time, reason, retryTime } = diskCopy;
   const pause =
     retryTime === undefined ? "" : `. Copies keep failing, so the next one waits until ${timestampText(retryTime)}`;
@@ -104,20 +105,9 @@ export function scrubText({ scrub, scrubRequestTime }: VmDiskCopy): string {
   return `compared ${timestampText(scrub.time)}: ${found.join(", ") || "both copies are equal"}`;
 }
 
-/** `number 3 on node-1, with the data until 2026-01-01T12:00:00.000Z (node-1 was lost)` */
-export function olderDisksText({ epoch, nodeId, time, reason, unknown, differs }: VmOlderDisks): string {
-  const kept = differs ? "; they differed from the other copy, so only a user deletes them" : "";
-  return `number ${epoch} on ${nodeId}, ${unknown ? "found" : "with the data until"} ${timestampText(time)} (${reason}${kept})`;
-}
-
-/** What a user gives up when the VM continues from these disks. */
-export function restoreLossText({ name, spec, status }: Vm, { nodeId, time, reason, unknown }: VmOlderDisks): string {
-  const lost = unknown
-    ? `What only its disks on ${status?.nodeId} contain is lost.`
-    : `Everything that its guest wrote after ${timestampText(time)} is lost. Earlier writes that it had not synced may be lost, too.`;
-  const proof = (spec?.diskCopies ?? 1) > 1 ? "has booted and its copy is complete" : "has booted";
-  const volumes = spec?.disks.some(({ volume }) => volume !== undefined) ? " Its volumes go back, too." : "";
-  return `${name} will boot from its older disks on ${nodeId}, which were kept because ${reason}. ${lost}${volumes} Its present disks on ${status?.nodeId} are deleted when the VM ${proof}.`;
+/** It begins with the ID that the trash accepts. */
+export function olderDisksText(set: DiskSet): string {
+  return `${set.id}: ${keptDataText({ ...set, nodeIds: [set.nodeId] })}`;
 }
 
 /** The settings that apply, from the table of fields. */
@@ -141,7 +131,8 @@ export function pendingText({ name: vm, pending }: Vm): string {
 }
 
 /** Settings whose effect depends on the image, the node or other settings. */
-function appliedTexts({ imageDiskBytes, status, createTime }: Vm, spec: VmSpec): Partial<Record<VmFieldName, string>> {
+function appliedTexts(vm: Vm, spec: VmSpec): Partial<Record<VmFieldName, string>> {
+  const { imageDiskBytes, status, createTime, effectiveDiskCopies } = vm;
   const guest = { spec, imageDiskBytes: Number(imageDiskBytes) };
   const defaultText = (timeoutOf: typeof stopTimeoutOf): string => {
     const usual = formatDuration(timeoutOf(guest, "kvm"));
@@ -156,7 +147,10 @@ function appliedTexts({ imageDiskBytes, status, createTime }: Vm, spec: VmSpec):
     ...(spec.lifetimeMs > 0 && { lifetimeMs: lifetimeText(timestampMs(createTime) ?? 0, spec) }),
     ...(spec.bootTimeoutMs === 0 && { bootTimeoutMs: defaultText(bootTimeoutOf) }),
     ...(spec.stopTimeoutMs === 0 && { stopTimeoutMs: defaultText(stopTimeoutOf) }),
-    ...(spec.diskCopies > 1 && { onNodeLoss: "restart on the node with the complete disk copy" }),
+    ...(vm.volumes.length > 0 && { volumes: vm.volumes.map(volumeText).join(", ") }),
+    ...(effectiveDiskCopies > spec.diskCopies && { diskCopies: `${effectiveDiskCopies} (because of its volumes)` }),
+    ...(vm.needsItsDisks && { onNodeLoss: "hold" }),
+    ...(effectiveDiskCopies > 1 && { onNodeLoss: "restart on the node with the complete disk copy" }),
   };
 }
 
@@ -174,7 +168,6 @@ function cpuText(wanted: string, given: string): string {
 function fieldText(name: VmFieldName, spec: VmSpec): string {
   const value = spec[name];
   const field = vmFields[name];
-  if (name === "volumes") return volumeDisksOf(spec).map(diskText).join(", ");
   switch (field.kind) {
     case "integer":
       return Number(value) === 0 ? "" : String(Number(value));
@@ -202,30 +195,31 @@ function fieldText(name: VmFieldName, spec: VmSpec): string {
     case "document":
       return "";
     case "disks":
-      return ownDisksOf(spec).map(diskText).join(", ");
+      return spec.disks.map(diskText).join(", ");
     case "network":
       return networkText(spec.network);
   }
 }
 
-const volumeStateTexts = {
+const volumeStateTexts: Readonly<Record<string, string>> = {
   waiting: "not here yet",
   arriving: "attaching",
-  attached: "",
   leaving: "detaching",
   released: "detaching",
 };
 
-function diskText({ name, sizeBytes, kind, path, volume }: VmDisk): string {
-  const state = volume === undefined ? "" : volumeStateTexts[volume.state];
-  const parts = [
-    name,
-    approximateSize(sizeBytes),
-    volume === undefined && kind,
-    path && `at ${path}`,
-    state && `(${state})`,
-  ];
-  return parts.filter(Boolean).join(" ");
+export function volumeStateText({ state }: VmVolume): string {
+  return volumeStateTexts[state] ?? state;
+}
+
+function volumeText(volume: VmVolume): string {
+  const { name, sizeBytes, path, state } = volume;
+  const progress = state === "attached" ? "" : `(${volumeStateText(volume)})`;
+  return joined(name, approximateSize(Number(sizeBytes)), path && `at ${path}`, progress);
+}
+
+function diskText({ name, sizeBytes, kind, path = "" }: VmDisk): string {
+  return joined(name, approximateSize(sizeBytes), kind, path && `at ${path}`);
 }
 
 /** `ada@laptop`, or the fingerprint of a key without a comment. */

@@ -1,24 +1,24 @@
 /** Maps a VM's intent, placement and assignment to their records. */
-import { fromBinary, toBinary } from "@bufbuild/protobuf";
+import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { DiskSetSchema } from "#gen/api/blixard/v1/disk_set_pb.ts";
+import { PlacementRefusalSchema, VmMoveSchema, VmOperationSchema, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import {
-  PlacementRefusalSchema,
-  VmMoveSchema,
-  VmOlderDisksSchema,
-  VmOperationSchema,
-  VmSpecSchema,
-} from "#gen/api/blixard/v1/vm_pb.ts";
-import {
+  ArrivalRecordSchema,
   AssignmentRecordSchema,
   DiskCopyRecordSchema,
+  DiskVolumeRecordSchema,
+  type EffectiveSpecRecord,
+  EffectiveSpecRecordSchema,
   MigrationRecordSchema,
-  OwnSettingsRecordSchema,
   PlacementEventRecordSchema,
   PlacementRecordSchema,
   VmRecordSchema,
   VmSettingsRecordSchema,
+  VolumeDiskRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
+import { type DiskSet, diskSetStates } from "#model/disks/disk-set.ts";
+import type { DiskVolume } from "#model/vm/vm-disk.ts";
 import {
-  type OlderDisks,
   type PlacementEvent,
   type PlacementRefusal,
   placementRefusalReasons,
@@ -28,6 +28,7 @@ import {
   vmMoveReasons,
   type VmPlacement,
 } from "#model/vm/vm-placement.ts";
+import { ownDisksOf, type VolumeDisk, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import {
   type VmAssignment,
   type VmIntent,
@@ -38,10 +39,11 @@ import {
 } from "#model/vm/vm.ts";
 import { traceCodec } from "./common-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
-import { type Codec, omitEmpty, oneOf, orElse, orUndefined } from "./field-rules.ts";
+import { type Codec, omitEmpty, oneOf, orElse, orUndefined, required } from "./field-rules.ts";
 import { mapModel } from "./mapping.ts";
+import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { vmSpecFromMessage, vmSpecToMessage } from "./vm-spec-codec.ts";
-import { completionMapping, exitMapping } from "./vm-status-codec.ts";
+import { completionMapping, exitMapping, volumeStateCodec } from "./vm-status-codec.ts";
 
 const MAXIMUM_SHARED_SPECS = 10_000;
 /** Longer specs contain data of a single VM. */
@@ -67,21 +69,14 @@ const operationKind = orElse(oneOf(vmOperationKinds), "create");
 const moveReason = orElse(oneOf(vmMoveReasons), "node_lost");
 const trace = orUndefined(traceCodec);
 
-const settingsRules = {
-  spec: encodedSpecCodec,
-  beforeVolumes: mapModel<NonNullable<VmSettings["beforeVolumes"]>>().to(OwnSettingsRecordSchema, {
-    onNodeLoss: orElse(oneOf(["restart", "hold"]), "hold"),
-  }),
-};
-
 export const vmIntentMapping = mapModel<VmIntent>().to(VmRecordSchema, {
-  ...settingsRules,
+  spec: encodedSpecCodec,
   desiredState,
   origin: trace,
   operations: mapModel<VmOperation>().to(VmOperationSchema, { kind: operationKind, trace }),
   suspension: omitEmpty(oneOf(["requested", "earlier"])),
-  pending: mapModel<VmSettings>().to(VmSettingsRecordSchema, settingsRules),
-  formerVolumes: omitEmpty(),
+  pending: mapModel<VmSettings>().to(VmSettingsRecordSchema, { spec: encodedSpecCodec }),
+  volumes: omitEmpty(),
 });
 
 const refusalMapping = mapModel<PlacementRefusal>().to(PlacementRefusalSchema, {
@@ -97,10 +92,32 @@ const diskCopyMapping = mapModel<VmDiskCopy>().to(DiskCopyRecordSchema, {
   state: orElse(oneOf(["copying", "complete", "ended"]), "ended"),
 });
 
-export const olderDisksMapping = mapModel<OlderDisks>().to(VmOlderDisksSchema, {
-  unknown: { property: "isUnknown" },
-  differs: omitEmpty(),
+export const diskSetMapping = mapModel<DiskSet>().to(DiskSetSchema, {
+  // A set in a state of a newer version is never deleted.
+  state: orElse(oneOf(diskSetStates), "found"),
+  expiryTime: omitEmpty(),
 });
+
+const volumeDiskMapping = mapModel<VolumeDisk>().to(VolumeDiskRecordSchema, {
+  kind: orElse(oneOf(["ephemeral", "persistent"]), "persistent"),
+  volume: required(mapModel<DiskVolume>().to(DiskVolumeRecordSchema, { state: volumeStateCodec })),
+});
+
+const effectiveSpecCodec: Codec<VmSpec, EffectiveSpecRecord> = {
+  toWire: (spec) =>
+    restoreUnknown(
+      spec,
+      create(EffectiveSpecRecordSchema, {
+        spec: encodedSpecCodec.toWire({ ...spec, disks: ownDisksOf(spec) }),
+        volumes: volumeDisksOf(spec).map(volumeDiskMapping.toWire),
+      }),
+    ),
+  fromWire(record) {
+    const spec = keepUnknown(encodedSpecCodec.fromWire(record.spec), record);
+    const volumes = record.volumes.map(volumeDiskMapping.fromWire);
+    return volumes.length === 0 ? spec : { ...spec, disks: [...spec.disks, ...volumes] };
+  },
+};
 
 const decisionRules = { nodeId: orUndefined(), refusals: refusalMapping, move: orUndefined(moveMapping) };
 
@@ -110,12 +127,12 @@ export const placementMapping = mapModel<VmPlacement>().to(PlacementRecordSchema
   exits: exitMapping,
   migration: migrationMapping,
   diskCopy: diskCopyMapping,
-  olderDisks: omitEmpty(olderDisksMapping),
-  earlierEpochs: omitEmpty(),
+  diskSets: diskSetMapping,
+  volumes: volumeDiskMapping,
 });
 
 export const assignmentMapping = mapModel<VmAssignment>().to(AssignmentRecordSchema, {
-  spec: encodedSpecCodec,
+  spec: required(effectiveSpecCodec),
   desiredState,
   operationKind,
   cause: trace,
@@ -124,6 +141,10 @@ export const assignmentMapping = mapModel<VmAssignment>().to(AssignmentRecordSch
   updateCause: traceCodec,
   migration: migrationMapping,
   diskCopy: diskCopyMapping,
-  obsoleteDisks: omitEmpty(),
-  formerVolumes: omitEmpty(),
+  // In a role of a newer version, the node runs no guest, and keeps its disk sets.
+  role: orElse(oneOf(["primary", "copy", "receiver", "former"]), "former"),
+  diskSets: diskSetMapping,
+  arrival: mapModel<NonNullable<VmAssignment["arrival"]>>().to(ArrivalRecordSchema, {
+    migration: required(migrationMapping),
+  }),
 });

@@ -4,6 +4,7 @@ import { toBinary } from "@bufbuild/protobuf";
 import { VmSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import { aPlacement } from "#test/support/placement-fixtures.ts";
 import { aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import { vmToMessage } from "./vm-message.ts";
 
@@ -58,8 +59,7 @@ test("a lost VM does not seem to be lost for as long as it has run", () => {
 });
 
 test("a VM can be sent whatever number of restarts its node reports", () => {
-  const placed = { vmId: "vm-1", nodeId: "node-1", epoch: 1, timeMs: 0, attempts: 1, move: undefined };
-  const placement = { ...placed, refusals: [], history: [], exits: [], counts: { restarts: 1, reboots: 1 } };
+  const placement = aPlacement({ counts: { restarts: 1, reboots: 1 } });
   const most = 2 ** 32 - 1;
   const message = vmToMessage({ ...vm, placement, status: aStatus({ restarts: most, reboots: most }) });
   assert.equal(message.status?.restarts, most);

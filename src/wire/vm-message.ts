@@ -7,23 +7,25 @@ import {
   VmMoveSchema,
   VmOperationSchema,
   VmSchema,
+  VmVolumeSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { ChangeSchema, type Metadata, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import type { TraceContext } from "#base/trace-context.ts";
+import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import type { DiskVolume, VmDisk } from "#model/vm/vm-disk.ts";
 import type { VmDiskCopy, VmMigration, VmMove } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent, VmOperation } from "#model/vm/vm.ts";
 import { requestFieldName } from "#model/vm/vm-fields.ts";
-import { isBeingDeleted, needsStop } from "#model/vm/vm-intent.ts";
+import { needsStop } from "#model/vm/vm-intent.ts";
 import { differingFields, findRootChange } from "#model/vm/vm-update.ts";
 import { creationOf, statusWithHistory } from "#model/vm/vm-history.ts";
-import { olderDisksOf } from "#model/vm/older-disks.ts";
-import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
+import { areVolumesSettled, effectiveSpecOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { timeToMessage, traceCodec } from "./common-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
 import { vmSpecToReply } from "./vm-spec-codec.ts";
 import { vmStatusToMessage } from "./vm-status-codec.ts";
 import { mapModel } from "./mapping.ts";
-import { olderDisksMapping } from "./vm-codec.ts";
+import { diskSetMapping } from "./vm-codec.ts";
 
 /** Baggage belongs to its caller and is not shown to others. */
 const trace = { toWire: (context: TraceContext) => traceCodec.toWire({ ...context, baggage: "" }) };
@@ -32,6 +34,7 @@ const operationToMessage = mapModel<VmOperation>().oneWayTo(VmOperationSchema, {
 const changeToMessage = mapModel<VmOperation>().oneWayTo(ChangeSchema, { trace });
 const moveToMessage = mapModel<VmMove>().oneWayTo(VmMoveSchema, { trace });
 const migrationToMessage = mapModel<VmMigration>().oneWayTo(VmMigrationSchema, { trace });
+const volumeToMessage = mapModel<VmDisk & DiskVolume>().oneWayTo(VmVolumeSchema);
 const diskCopyToMessage = mapModel<VmDiskCopy>().oneWayTo(VmDiskCopySchema, { nodeId: { property: "toNodeId" } });
 
 export function vmToMessage(vm: Vm): VmMessage {
@@ -39,7 +42,9 @@ export function vmToMessage(vm: Vm): VmMessage {
 }
 
 /** Omits the metadata, which repeats other fields and would make a list much larger. */
-export function listedVmToMessage({ intent, placement, status }: Vm): VmMessage {
+export function listedVmToMessage(vm: Vm): VmMessage {
+  const { intent, placement, status } = vm;
+  const effective = effectiveSpecOf(vm);
   const { move, migration, diskCopy } = placement ?? {};
   const current = statusWithHistory({ intent, placement, status });
   const isWaiting = status.state === "pending" && placement !== undefined;
@@ -49,7 +54,7 @@ export function listedVmToMessage({ intent, placement, status }: Vm): VmMessage 
     project: intent.project,
     name: intent.name,
     spec: vmSpecToReply(intent.spec),
-    desiredState: desiredVmStateCodec.toWire(isBeingDeleted(intent) ? "deleted" : intent.desiredState),
+    desiredState: desiredVmStateCodec.toWire(intent.desiredState),
     generation: BigInt(intent.generation),
     createTime: timeToMessage(intent.createTimeMs),
     // The time is that of the last state that the node has reported, not that of its loss.
@@ -61,9 +66,12 @@ export function listedVmToMessage({ intent, placement, status }: Vm): VmMessage 
     migration: migration && migrationToMessage(migration),
     address: intent.networkAddress?.address ?? "",
     diskCopy: diskCopy && diskCopyToMessage(diskCopy),
-    olderDisks: olderDisksOf(placement).map(olderDisksMapping.toWire),
-    pending: pendingToMessage(intent),
-    volumesSettled: areVolumesSettled(intent.spec, status),
+    olderDisks: olderDisksOf(placement).map(diskSetMapping.toWire),
+    volumes: volumeDisksOf(effective).map(({ volume, ...disk }) => volumeToMessage({ ...disk, ...volume })),
+    effectiveDiskCopies: effective.diskCopies,
+    needsItsDisks: effective.onNodeLoss === "hold",
+    pending: pendingToMessage(vm),
+    volumesSettled: areVolumesSettled(vm),
   });
 }
 
@@ -76,14 +84,14 @@ function metadataOf(intent: VmIntent): Metadata {
   return create(MetadataSchema, { id, name, project, generation, labels: spec.labels, created, updated, appliedFrom });
 }
 
-function pendingToMessage(intent: VmIntent) {
+function pendingToMessage({ intent, placement }: Vm) {
   const { pending } = intent;
   return (
     pending && {
       spec: vmSpecToReply(pending.spec),
       fields: differingFields(intent.spec, pending.spec).map(requestFieldName),
       newRootDisk: findRootChange(intent, pending) !== undefined,
-      needsStop: needsStop(intent),
+      needsStop: needsStop({ intent, placement }),
     }
   );
 }
@@ -99,14 +107,15 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   for (const term of [...spec.constraints, ...spec.affinity, ...spec.antiAffinity]) bytes += 4 + 3 * term.length;
   bytes += spec.cpu.length;
   bytes += spec.commandLine.length + spec.hostname.length + spec.disks.length * 40 + status.publishedPorts.length * 40;
-  for (const { path = "", volume } of spec.disks) bytes += 2 * path.length + (volume === undefined ? 0 : 100);
+  for (const { path = "", volume } of effectiveSpecOf({ intent, placement }).disks)
+    bytes += 2 * path.length + (volume === undefined ? 0 : 100);
   for (const key of spec.sshKeys) bytes += 4 + 3 * key.length;
   for (const [key, value] of Object.entries(spec.labels)) bytes += 8 + key.length + 3 * value.length;
   bytes += 3 * (status.message.length + (status.lastExit?.detail.length ?? 0));
   if (status.machine !== undefined) bytes += 32 + status.machine.cpu.length;
   for (const warning of status.warnings ?? []) bytes += 4 + 3 * warning.length;
   bytes += 3 * (placement?.migration?.failure.length ?? 0);
-  for (const { nodeId, reason } of placement?.olderDisks ?? []) bytes += 32 + nodeId.length + 3 * reason.length;
+  for (const { nodeId, reason } of olderDisksOf(placement)) bytes += 200 + nodeId.length + 3 * reason.length;
   for (const check of status.checks ?? []) bytes += 64 + check.serviceName.length + 3 * check.message.length;
   if (status.state === "pending") {
     for (const refusal of placement?.refusals ?? []) bytes += 64 + refusal.nodeId.length + 3 * refusal.message.length;

@@ -7,11 +7,10 @@ import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wk
 import {
   type Disk as DiskMessage,
   DiskSchema,
-  DiskVolumeSchema,
   type VmSpec as VmSpecMessage,
   VmSpecSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
-import { type DiskVolume, diskVolumeStates, type VmDisk, type VmDiskInput } from "#model/vm/vm-disk.ts";
+import type { VmDisk, VmDiskInput } from "#model/vm/vm-disk.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import {
   requestFieldName,
@@ -23,8 +22,7 @@ import {
 import { decideVmSpec, type VmSpecInput, withoutSecrets } from "#model/vm/vm-spec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { networkFromMessage, networkInputFromMessage, networkToMessage } from "./vm-network-codec.ts";
-import { type Codec, omitEmpty, oneOf, orElse } from "./field-rules.ts";
-import { mapModel } from "./mapping.ts";
+import type { Codec } from "./field-rules.ts";
 
 /** Encodes a spec for the API and the store. Absent fields have their defaults. */
 export function vmSpecToMessage(spec: { readonly [Name in VmFieldName]?: VmSpec[Name] | undefined }): VmSpecMessage {
@@ -160,7 +158,6 @@ function diskFromMessage(message: DiskMessage): VmDisk {
     sizeBytes: Number(message.sizeBytes),
     kind: message.kind.case === "persistent" ? "persistent" : "ephemeral",
     ...(message.path !== "" && { path: message.path }),
-    ...(message.volume && { volume: volumeMapping.fromWire(message.volume) }),
   };
   const kept = keepUnknown(disk, message);
   return message.kind.value === undefined ? kept : keepUnknown(kept, message.kind.value);
@@ -172,7 +169,6 @@ function diskToMessage(disk: VmDisk): DiskMessage {
     sizeBytes: BigInt(disk.sizeBytes),
     kind: { case: disk.kind, value: {} },
     path: disk.path ?? "",
-    volume: disk.volume && volumeMapping.toWire(disk.volume),
   });
   if (message.kind.value !== undefined) restoreUnknown(disk, message.kind.value);
   return restoreUnknown(disk, message);
@@ -180,12 +176,6 @@ function diskToMessage(disk: VmDisk): DiskMessage {
 
 /** Reads the disk of a request, which the model then validates. */
 function diskInputFromMessage(disk: DiskMessage): VmDiskInput {
-  const { name, sizeBytes, kind, path, volume } = disk;
-  return { name, sizeBytes, kind: kind.case, ...(path !== "" && { path }), ...(volume && { volume }) };
+  const { name, sizeBytes, kind, path } = disk;
+  return { name, sizeBytes, kind: kind.case, ...(path !== "" && { path }) };
 }
-
-const volumeMapping = mapModel<DiskVolume>().to(DiskVolumeSchema, {
-  // In a state of a newer version, no guest starts and nothing is done to the file.
-  state: orElse(oneOf(diskVolumeStates), "waiting"),
-  lackingEpochs: omitEmpty(),
-});

@@ -2,13 +2,24 @@
 import { GuestMachineSchema, VmCheckSchema, VmExitSchema, VmStatusSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import {
   CompletionRecordSchema,
+  DiskSetReportRecordSchema,
   KeptVmRecordSchema,
   VmDescriptionRecordSchema,
   VmStatusRecordSchema,
+  VolumeReportRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
+import { diskVolumeStates, type VolumeReport } from "#model/vm/vm-disk.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH, type VmExit, vmExitCauses } from "#model/vm/vm-exit.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
-import type { GuestMachine, KeptVm, VmCheck, VmCompletion, VmDescription, VmStatus } from "#model/vm/vm.ts";
+import type {
+  DiskSetReport,
+  GuestMachine,
+  KeptVm,
+  VmCheck,
+  VmCompletion,
+  VmDescription,
+  VmStatus,
+} from "#model/vm/vm.ts";
 import { readinessCodec, vmStateCodec } from "./enum-codec.ts";
 import { omitEmpty, oneOf, orElse, orUndefined, required, unchanged } from "./field-rules.ts";
 import { mapModel } from "./mapping.ts";
@@ -30,6 +41,9 @@ export interface ReportedVmStatus extends VmStatus {
 export const driverCodec = oneOf(["qemu", "simulated"]);
 export const acceleratorCodec = oneOf(["kvm", "tcg", "none"]);
 export const machineTypeCodec = orElse(oneOf(["q35", "microvm"]), "q35");
+
+/** In a state of a newer version, no guest starts and nothing is done to the file. */
+export const volumeStateCodec = orElse(oneOf(diskVolumeStates), "waiting");
 
 const exitCause = orElse(oneOf(vmExitCauses), "crash");
 
@@ -65,8 +79,12 @@ export const vmStatusMapping = mapModel<ReportedVmStatus>().to(VmStatusRecordSch
   earlierExits: omitEmpty(exitMapping),
   nextRestartTimeMs: orUndefined(),
   errorCode: orUndefined(),
-  setAsideDisks: omitEmpty(),
-  volumesKey: omitEmpty(),
+  diskSets: omitEmpty(
+    mapModel<DiskSetReport>().to(DiskSetReportRecordSchema, {
+      state: orElse(oneOf(["active", "idle", "missing"]), "idle"),
+    }),
+  ),
+  volumes: omitEmpty(mapModel<VolumeReport>().to(VolumeReportRecordSchema, { state: volumeStateCodec })),
   completion: completionMapping,
   orphan: keptVmMapping,
 });

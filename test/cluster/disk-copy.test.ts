@@ -147,15 +147,21 @@ test("a scrub in the background finds a changed block on either node, and a repa
       assert.match((await node.cli(["vm", "scrub", "db", "--wait"])).stdout, /both copies are equal/);
     }
 
+    async function differingDisks() {
+      const { olderDisks } = await copied(caller);
+      return olderDisks.find(({ state }) => state === "differing") ?? assert.fail("the replaced copy is not kept");
+    }
+
     await damageAndRepair(fileOn(diskCopy?.nodeId));
-    const [kept = assert.fail("it has older disks")] = (await copied(caller)).olderDisks;
-    assert.ok((await readFile(fileOn(kept.nodeId, `${id}.older/${kept.epoch}`))).includes("PRECIOUS"));
-    await node.json(["vm", "older-disks", "delete", "db", "--yes"]);
+    const kept = await differingDisks();
+    assert.ok((await readFile(fileOn(kept.nodeId, `${id}.older/${kept.id}`))).includes("PRECIOUS"));
+    await node.json(["trash", "purge", kept.id, "--yes"]);
 
     // The repair copies the damage. The runbook gets the good data back.
     await damageAndRepair(fileOn(status?.nodeId));
+    const good = await differingDisks();
     await node.json(["vm", "stop", "db", "--wait"]);
-    await node.json(["vm", "older-disks", "restore", "db", "--yes"]);
+    await node.json(["trash", "restore", good.id, "--yes"]);
     await node.json(["vm", "start", "db", "--wait"]);
     assert.equal(await run(node, "head -n 1 /dev/vda"), "precious\n");
   }));

@@ -160,8 +160,8 @@ test(`${FAULTS} faults on ${NODES} nodes lose no change, start no VM twice, and 
       check(cluster, what);
     }
     for (const machine of cluster.machines) {
-      const { stdout } = await machine.node.cli(["orphan", "list"]);
-      assert.doesNotMatch(stdout, /vm-|held-|traced-/, "nothing is left without an owner");
+      const { stdout } = await machine.node.cli(["trash", "list"]);
+      assert.doesNotMatch(stdout, /orphaned|found/, "nothing is left without an owner");
     }
   }));
 

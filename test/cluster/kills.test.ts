@@ -98,8 +98,8 @@ async function untilAcknowledged(workload: Workload, count: number): Promise<voi
 async function leavesNothing(cluster: TestCluster, vms: readonly Vm[]): Promise<void> {
   const known = new Set(vms.map(({ id }) => id));
   for (const machine of cluster.machines) {
-    const { stdout } = await machine.node.cli(["orphan", "list"]);
-    assert.doesNotMatch(stdout, /vm-/, "nothing is left without an owner");
+    const { stdout } = await machine.node.cli(["trash", "list"]);
+    assert.doesNotMatch(stdout, /orphaned|found/, "nothing is left without an owner");
     await waitFor(`${machine.id} to have no files of deleted VMs`, async () =>
       (await machine.vmDirectories()).every((vmId) => known.has(vmId)),
     );

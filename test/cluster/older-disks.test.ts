@@ -89,14 +89,14 @@ test("after two failures in a row, the older disk is kept and shown, and the VM 
     await first.start();
     await until("the second loss", ({ status }) => status?.state === VmState.LOST);
     const shown = await witness.node.cli(["vm", "get", "db"]);
-    assert.match(shown.stdout, new RegExp(`Older disks +number 1 on ${first.id}, with the data until`));
-    assert.match(shown.stdout, /blixard vm older-disks restore/);
+    assert.match(shown.stdout, new RegExp(`Older disks +[0-9a-f]{12}: older, on ${first.id}, with the data until`));
+    assert.match(shown.stdout, /blixard trash list/);
 
-    const unconfirmed = await witness.node.cli(["vm", "older-disks", "restore", "db"]);
+    const unconfirmed = await witness.node.cli(["trash", "restore", "db"]);
     assert.notEqual(unconfirmed.exitCode, 0);
-    assert.match(unconfirmed.stderr, /Everything that its guest wrote after .* is lost/);
+    assert.match(unconfirmed.stderr, /Everything that was written after .* is lost/);
     await waitFor("the first node to be ready", async () => {
-      return (await witness.node.cli(["vm", "older-disks", "restore", "db", "--yes"])).exitCode === 0;
+      return (await witness.node.cli(["trash", "restore", "db", "--yes"])).exitCode === 0;
     });
     const restored = await until("the VM to run", ({ status }) => status?.state === VmState.RUNNING);
     assert.equal(await inGuest("head -n 1 /dev/vda"), "precious\n");

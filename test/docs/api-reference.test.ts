@@ -10,7 +10,6 @@ import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
-import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
@@ -32,7 +31,6 @@ const services = [
   ClusterService,
   AccessService,
   ExplainService,
-  OrphanService,
   TrashService,
   TelemetryService,
   Health,

@@ -78,13 +78,16 @@ test("following the advice for a corrupt store brings back every VM, disk and im
   await node.endDaemon();
   await writeFile(join(node.dataDirectory, "etcd", "member.json"), "");
   node.watch.expectEnd(/DATA_DIRECTORY_CORRUPT/);
-  await assert.rejects(node.startDaemon(), /DATA_DIRECTORY_CORRUPT[^]*move it away[^]*blixard orphan adopt --all/);
+  await assert.rejects(
+    node.startDaemon(),
+    /DATA_DIRECTORY_CORRUPT[^]*move it away[^]*blixard trash restore --all-orphans/,
+  );
 
   await rename(join(node.dataDirectory, "etcd"), join(node.directory, "damaged-etcd"));
   await node.startDaemon();
   const listed = await node.cli(["vm", "list"]);
-  assert.match(listed.stderr, /2 more .*blixard orphan list/);
-  await waitFor("the adoption", async () => (await node.cli(["orphan", "adopt", "--all"])).exitCode === 0);
+  assert.match(listed.stderr, /2 more .*blixard trash list/);
+  await waitFor("the adoption", async () => (await node.cli(["trash", "restore", "--all-orphans"])).exitCode === 0);
   const adopted = await waitFor("both VMs as they were", async () => {
     const vms = await list();
     return vms.map((vm) => vm.status.state).join() === "VM_STATE_STOPPED,VM_STATE_RUNNING" ? vms : undefined;
@@ -107,13 +110,13 @@ test("restoring the store from a backup deletes nothing that was created after i
   const restored = await node.cli(["cluster", "recover", "--config", node.configFile, "--snapshot", snapshot, "--yes"]);
   assert.equal(restored.exitCode, 0, restored.stderr);
   await node.startDaemon();
-  await waitFor("the orphan", async () => (await node.cli(["orphan", "list"])).stdout.includes("db"));
+  await waitFor("the orphan", async () => (await node.cli(["trash", "list"])).stdout.includes("db"));
   const known = await list();
   assert.deepEqual(
     known.map(({ id, status }) => [id, status.startTime]),
     [[web?.id, web?.status.startTime]],
   );
-  await node.json(["orphan", "adopt", "db"]);
+  await node.json(["trash", "restore", "db"]);
   assert.deepEqual(
     (await list()).map(({ id }) => id),
     [db?.id, web?.id],

@@ -11,6 +11,7 @@ import { findVolumeFile, moveToVolumeFile } from "#runtime/qemu/disks/volume-fil
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";
 import { archive, prepareScene } from "#test/support/archive-contract.ts";
 import { aDescription, call, folderTarget, temporaryFolder } from "#test/support/archive-scene.ts";
+import { diskSetId } from "#test/support/placement-fixtures.ts";
 import { never, testTools } from "#test/support/qemu-scene.ts";
 
 const run = promisify(execFile);
@@ -25,8 +26,8 @@ it("restores a detached volume as it was, although a guest wrote to it during th
   };
   const root = await temporaryFolder(context);
   const { target } = await prepareScene(context, async () => folderTarget(root));
-  const original = { volumeId: randomUUID(), version: 1 };
-  const restored = { volumeId: randomUUID(), version: 2 };
+  const original = { volumeId: randomUUID(), diskSetId: diskSetId(1) };
+  const restored = { volumeId: randomUUID(), diskSetId: diskSetId(2) };
   const access = async (file: typeof original, command: string) =>
     run("qemu-io", ["-c", command, await findVolumeFile(vmsDir, file)]);
   await run("qemu-img", ["create", "-f", "qcow2", join(vmsDir, "new"), "16M"]);

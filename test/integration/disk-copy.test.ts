@@ -19,6 +19,7 @@ import { connectSecurely } from "#runtime/qemu/copy/secure-nbd.ts";
 import type { CopyAtRest } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { type CopyHost, createCopyScene } from "#test/support/copy-scene.ts";
+import { diskSetId } from "#test/support/placement-fixtures.ts";
 import { never } from "#test/support/qemu-scene.ts";
 import { createSeededRandom, type SeededRandom, testSeed } from "#test/support/seeded-random.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -60,7 +61,7 @@ test("a copy catches up by differences after a crash and after a failover, and l
   await first.killGuest();
   await change(await first.startGuest(), 0);
   await second.keep(3);
-  const older = fileOf(join(second.files.directory.older, "2"));
+  const older = fileOf(join(second.files.directory.older, diskSetId(2)));
   const before = hash("sha256", await readFile(older));
   const afterCrash = await first.mirror.begin(second.route, {}, never);
   assert.ok(afterCrash < SIZE_BYTES / 20, `${afterCrash} bytes`);
@@ -348,8 +349,8 @@ test(`no acknowledged write is lost in ${FAULTS} faults while copies catch up (s
   async function newCopy(): Promise<void> {
     await interrupt();
     await keeper.keep(++epoch);
-    for (const set of (await keeper.diskSets.list(keeper.files.vmId)).slice(0, -1)) {
-      await keeper.diskSets.remove(keeper.files.vmId, set.epoch);
+    for (const set of (await keeper.diskSets.listIdle(keeper.files.vmId)).slice(0, -1)) {
+      await keeper.diskSets.remove(keeper.files.vmId, set.id);
     }
     state = "copying";
     follow();

@@ -1,12 +1,13 @@
 /** The guardian as a real process, with small programs instead of QEMU. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { cp, readFile, readdir, rm, stat, writeFile, rename } from "node:fs/promises";
+import { cp, mkdir, readFile, readdir, rm, stat, writeFile, rename } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { ensureGuardian } from "#guardian/ensure-guardian.ts";
 import { readGuardianState } from "#guardian/state-file.ts";
+import { guestEnvironment } from "#guardian/orphan-sweep.ts";
 import { isAlive, readUptimeSeconds } from "#process/identity.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
 import { NODE_FLAGS } from "#process/node-flags.ts";
@@ -117,10 +118,12 @@ describe("the guardian", () => {
   });
 
   it("ends processes that an earlier guardian left behind", async () => {
+    const stateDir = join(bench.root, "state");
+    await mkdir(stateDir, { recursive: true, mode: 0o700 });
     const orphan = await spawnProcess({
       command: "/bin/sleep",
       args: ["600"],
-      environment: { BLIXARD_GUARDIAN_STATE: join(bench.root, "state") },
+      environment: guestEnvironment(stateDir),
     });
     await ensure();
     assert.equal((await orphan.exited).signal, "SIGKILL");

@@ -12,7 +12,6 @@ import { apiServices } from "#api/api-services.ts";
 import { rulesOf } from "#api/call/method-rules.ts";
 import { BlixardError, causeChain } from "#base/errors.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { VolumeFileSchema } from "#gen/api/blixard/v1/volume_pb.ts";
 import { nameOf } from "#kinds/kind.ts";
 import { volumeKind, withData } from "#kinds/volume.ts";
 import { objectKey, placementKey } from "#store/kv/keys.ts";
@@ -22,6 +21,7 @@ import { createStatusRepository } from "#store/repositories/status-repository.ts
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { noMachines } from "#test/support/api-server.ts";
 import { assignVm } from "#test/support/assign-vm.ts";
+import { aDiskSet, aPlacement } from "#test/support/placement-fixtures.ts";
 import { startProjects } from "#test/support/project-scene.ts";
 import { buildSpan } from "#test/support/spans.ts";
 import { anImage, aRegistration, aReportOrder, aSavedMachine, aSpec, aStatus } from "#test/support/store-fixtures.ts";
@@ -71,8 +71,11 @@ async function startShop(context: TestContext) {
   await run("network create web");
   await run("volume create web --size 1MiB");
   const volume = api.cache.snapshot().object(volumeKind, "shop", "web") ?? assert.fail();
-  const file = create(VolumeFileSchema, { nodeId: "node-1", version: 1n, state: "complete", address: `${IPV4}:7001` });
-  const stored = withData(volume, { version: 1n, files: [file] });
+  const stored = withData(volume, {
+    hasData: true,
+    diskSets: [aDiskSet()],
+    nodeAddresses: { "node-1": `${IPV4}:7001` },
+  });
   await api.store.transact({
     compare: [],
     success: [putRecord(objectKey(nameOf(volumeKind, volume)), objectCodec(volumeKind), stored)],
@@ -81,8 +84,8 @@ async function startShop(context: TestContext) {
   const options = `--cmdline ${commands.commandLine} --ready-command ${commands.readyCommand} --renew-command ${commands.renewCommand}`;
   await run(`vm create web --image web --network web --label app=web ${options}`);
   const vmId = api.cache.snapshot().findVm("web", "shop")?.intent.id ?? assert.fail();
-  const placement = { vmId, nodeId: "node-1", refusals: [], timeMs: 1, attempts: 1, epoch: 1, history: [], exits: [] };
-  const success = [putRecord(placementKey(vmId), placementCodec, { ...placement, move: undefined })];
+  const placement = aPlacement({ vmId, diskSets: [aDiskSet({ ownerId: vmId, state: "older", reason: TROUBLE })] });
+  const success = [putRecord(placementKey(vmId), placementCodec, placement)];
   await api.store.transact({ compare: [], success });
   await assignVm(api.store, vmId);
   const statuses = createStatusRepository(api.store);
@@ -164,7 +167,7 @@ test("viewers see no commands and no kernel arguments", async (context) => {
   const operator = await scene.logIn("ada", "--role operator --project shop");
   assertIncludes(
     await sweep(operator.transport(agent), marked, "reads"),
-    "GetVm ListVms SearchVms WatchVms GetImage ListImages GetTemplate ListOrphans GetTrace",
+    "GetVm ListVms SearchVms WatchVms GetImage ListImages GetTemplate GetTrace",
   );
   const viewer = await scene.logIn("bob", "--role viewer");
   assert.deepEqual(await sweep(viewer.transport(), marked), []);
@@ -197,7 +200,7 @@ test("users of a project see the names of nodes, but not their addresses", async
   const viewer = await scene.logIn("bob", "--role viewer");
   assertIncludes(
     await sweep(viewer.transport(), ADDRESS, "reads"),
-    "GetVm ListVms WatchVms ExplainVm ReadVmLog ListOrphans GetTrace ExplainConnection InspectNetwork GetVolume",
+    "GetVm ListVms WatchVms ExplainVm ReadVmLog ListTrash GetTrace ExplainConnection InspectNetwork GetVolume",
   );
   const eve = await scene.logIn("eve", "--role admin --project shop --allow host-ports");
   assert.match(await eve.run("vm get web"), /cannot reach node-1:7001/);

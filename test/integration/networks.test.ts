@@ -16,6 +16,7 @@ import { vmStatusCodec } from "#store/records/vm-status-codec.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { type ApiFixture, type ApiFixtureOptions, startApi } from "#test/support/api-server.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { aPlacement } from "#test/support/placement-fixtures.ts";
 import { anImage, aRegistration, aStatus } from "#test/support/store-fixtures.ts";
 
 const quietNode: NetworkReport = { problems: [], flows: [], isTruncated: false, paths: [], floatingServiceIds: [] };
@@ -50,17 +51,7 @@ async function registerNode({ nodes, cache }: ApiFixture, node: Partial<NodeRegi
 /** What the scheduler and the node would store. */
 async function runVmOn({ store, cache }: ApiFixture, { intent }: Vm, nodeId: string, status: Partial<VmStatus> = {}) {
   const vmId = intent.id;
-  const placement = {
-    vmId,
-    nodeId,
-    refusals: [],
-    timeMs: 0,
-    attempts: 1,
-    epoch: 1,
-    move: undefined,
-    history: [],
-    exits: [],
-  };
+  const placement = aPlacement({ vmId, nodeId });
   const success = [
     putRecord(placementKey(vmId), placementCodec, placement),
     putRecord(statusKey(nodeId, vmId), vmStatusCodec, aStatus({ vmId, nodeId, ...status })),

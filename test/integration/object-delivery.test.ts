@@ -11,10 +11,10 @@ import { changesOf, followObjects } from "#agent/node/node-objects.ts";
 import { type Call, callKey } from "#api/call/call.ts";
 import { createControlPlaneHandler } from "#api/handlers/control-plane-handler.ts";
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
-import { planOrphanRemoval } from "#control/scheduler/plan-assignment.ts";
 import type { DerivedKind, Kind } from "#kinds/kind.ts";
 import { noLinks, useOfProject } from "#kinds/links.ts";
 import { projectKind } from "#kinds/project.ts";
+import { planRecall } from "#model/vm/vm-assignments.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { assignmentKey, vmKey } from "#store/kv/keys.ts";
@@ -26,6 +26,7 @@ import { putRecord } from "#store/writes/transaction-parts.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
 import { intentOf } from "#test/support/cache-scene.ts";
 import { createObjectScene } from "#test/support/object-scene.ts";
+import { aPlacement } from "#test/support/placement-fixtures.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -139,7 +140,7 @@ test("a node that must only remove its orphan of a VM does not get the VM's grou
   const cluster = await startCluster(context);
   const second = cluster.startNode("node-2");
   await cluster.addVm("web", "shop", "node-1");
-  const removal = planOrphanRemoval(intentOf("web", 1), undefined, 1);
+  const removal = planRecall(intentOf("web", 1), aPlacement({ vmId: "web" }), "node-2");
   await cluster.put(assignmentKey("node-2", "web"), assignmentCodec.encode(removal));
   await cluster.addVm("wiki", "blog", "node-2");
   await second.has("blog", "wiki");

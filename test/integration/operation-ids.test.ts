@@ -17,7 +17,6 @@ import { file_blixard_v1_explain } from "#gen/api/blixard/v1/explain_pb.ts";
 import { DiskFormat, file_blixard_v1_image, ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { CallerRole, rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { file_blixard_v1_node, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
-import { file_blixard_v1_orphan, OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
 import { file_blixard_v1_telemetry, LogLevel, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { file_blixard_v1_template, TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { file_blixard_v1_vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -27,19 +26,27 @@ import { assignmentKey, STORE_PREFIX } from "#store/kv/keys.ts";
 import { OPERATION_RETENTION_MS } from "#store/writes/operations.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import type { Machines } from "#agent/machines.ts";
+import { file_blixard_v1_trash, TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { noMachines, startApi } from "#test/support/api-server.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { theBackup } from "#test/support/no-backups.ts";
 import { anImage, aRegistration, aReportOrder, aSavedMachine, aSpec, aStatus } from "#test/support/store-fixtures.ts";
-import { type Caller, copiedWeb, movableWeb, runningWeb, webWithOlderDisks } from "#test/support/placed-web.ts";
+import {
+  type Caller,
+  copiedWeb,
+  movableWeb,
+  OLDER_DISKS_ID,
+  runningWeb,
+  webWithOlderDisks,
+} from "#test/support/placed-web.ts";
 
 const services = [
   ...[file_blixard_v1_access, file_blixard_v1_cluster, file_blixard_v1_explain, file_blixard_v1_image],
   ...[
     file_blixard_v1_backup,
     file_blixard_v1_node,
-    file_blixard_v1_orphan,
+    file_blixard_v1_trash,
     file_blixard_v1_telemetry,
     file_blixard_v1_template,
     file_blixard_v1_vm,
@@ -70,7 +77,6 @@ interface Change {
 const spec = { image: "demo" };
 const createWeb = ({ client }: Caller) => client(VmService).createVm({ name: "web", spec });
 const deleteWeb = ({ client }: Caller) => client(VmService).deleteVm({ vm: "web", force: true });
-const olderDisks = { vm: "web", node: "node-1", epoch: 7n };
 const role = CallerRole.OPERATOR;
 
 async function keepOrphan({ api }: Caller): Promise<void> {
@@ -179,15 +185,15 @@ const changes: Readonly<Record<string, Change>> = {
     call: ({ client }, operationId) => client(VmService).cancelVmMigration({ vm: "web", operationId }),
     other: ({ client }, operationId) => client(VmService).stopVm({ vm: "web", operationId }),
   },
-  RestoreVmOlderDisks: {
+  RestoreFromTrash: {
     before: (caller) => webWithOlderDisks(caller, "stopped"),
-    call: ({ client }, operationId) => client(VmService).restoreVmOlderDisks({ ...olderDisks, operationId }),
-    other: ({ client }, operationId) => client(VmService).deleteVmOlderDisks({ ...olderDisks, operationId }),
+    call: ({ client }, operationId) => client(TrashService).restoreFromTrash({ item: OLDER_DISKS_ID, operationId }),
+    other: ({ client }, operationId) => client(TrashService).purgeFromTrash({ item: OLDER_DISKS_ID, operationId }),
   },
-  DeleteVmOlderDisks: {
+  PurgeFromTrash: {
     before: (caller) => webWithOlderDisks(caller, "running"),
-    call: ({ client }, operationId) => client(VmService).deleteVmOlderDisks({ ...olderDisks, operationId }),
-    other: ({ client }, operationId) => client(VmService).deleteVmOlderDisks({ ...olderDisks, epoch: 8n, operationId }),
+    call: ({ client }, operationId) => client(TrashService).purgeFromTrash({ item: OLDER_DISKS_ID, operationId }),
+    other: ({ client }, operationId) => client(TrashService).purgeFromTrash({ item: "other", operationId }),
   },
   SuspendVm: {
     before: runningWeb,
@@ -304,10 +310,11 @@ const changes: Readonly<Record<string, Change>> = {
     meanwhile: ({ client }) => client(AccessService).createUser({ name: "ada", role }),
     other: ({ client }, operationId) => client(AccessService).revokeUser({ name: "bob", operationId }),
   },
-  AdoptOrphan: {
+  "RestoreFromTrash of an orphan": {
     before: keepOrphan,
-    call: ({ client }, operationId) => client(OrphanService).adoptOrphan({ vm: "lost", operationId }),
-    other: ({ client }, operationId) => client(OrphanService).adoptOrphan({ vm: "lost", newName: "x", operationId }),
+    call: ({ client }, operationId) => client(TrashService).restoreFromTrash({ item: "lost", operationId }),
+    other: ({ client }, operationId) =>
+      client(TrashService).restoreFromTrash({ item: "lost", newName: "x", operationId }),
   },
   CreateVmSnapshot: {
     before: createWeb,
@@ -327,11 +334,11 @@ const changes: Readonly<Record<string, Change>> = {
     meanwhile: ({ client }) => client(VmService).createVmSnapshot({ vm: "web", name: "a" }),
     other: ({ client }, operationId) => client(VmService).createVmSnapshot({ vm: "web", name: "a", operationId }),
   },
-  DeleteOrphan: {
+  "PurgeFromTrash of an orphan": {
     before: keepOrphan,
-    call: ({ client }, operationId) => client(OrphanService).deleteOrphan({ vm: "lost", operationId }),
+    call: ({ client }, operationId) => client(TrashService).purgeFromTrash({ item: "lost", operationId }),
     meanwhile: forgetOrphan,
-    other: ({ client }, operationId) => client(OrphanService).deleteOrphan({ vm: ORPHAN, operationId }),
+    other: ({ client }, operationId) => client(TrashService).purgeFromTrash({ item: ORPHAN, operationId }),
   },
   CreateTraceRule: {
     before: createWeb,
@@ -430,9 +437,14 @@ for (const method of services.flatMap((service) => service.methods)) {
     continue;
   }
   if (exceptions[method.name] !== undefined) continue;
-  test(`${method.name}: a late retry gets the first response and changes nothing`, async (context) => {
+  const variants = Object.keys(changes).filter((name) => name.startsWith(`${method.name} `));
+  for (const name of [method.name, ...variants]) testRetry(method, name);
+}
+
+function testRetry(method: DescMethod, name: string): void {
+  test(`${name}: a late retry gets the first response and changes nothing`, async (context) => {
     assert.ok(takesOperationId(method), "the request has no operation id");
-    const change = changes[method.name];
+    const change = changes[name];
     assert.ok(change !== undefined, "this method is missing in the table of this test");
     const caller = await start(context);
     await change.before?.(caller);

@@ -113,7 +113,7 @@ test("nested guests need a right, however the VM gets its processor", async (con
     "vm create lab --image demo --cpu EPYC-Rome,+npt,+svm",
     "vm create lab --template saved",
     "vm update web --cpu host,+svm",
-    "orphan adopt left",
+    "trash restore left",
   ])
     assert.match(await eve.fail(command), /needs the right nested-guests/, command);
   for (const kind of ["vm", "template"]) {

@@ -17,13 +17,16 @@ import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { nounOf, type ObjectOf } from "#kinds/kind.ts";
-import { STORE_PREFIX } from "#store/kv/keys.ts";
+import { placementKey, STORE_PREFIX } from "#store/kv/keys.ts";
+import { placementCodec } from "#store/records/placement-codec.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
+import { putRecord } from "#store/writes/transaction-parts.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { theBackup } from "#test/support/no-backups.ts";
+import { aDiskSet, aPlacement, diskSetId } from "#test/support/placement-fixtures.ts";
 import { type ProjectScene, startProjects } from "#test/support/project-scene.ts";
 import { buildSpan } from "#test/support/spans.ts";
-import { anImage, aReportOrder, aSavedMachine, aSpec, aStatus } from "#test/support/store-fixtures.ts";
+import { anImage, aRegistration, aReportOrder, aSavedMachine, aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 
 /** What a request names. Each is either a name or an ID. */
@@ -56,7 +59,6 @@ const aboutVm =
   ({ vm }) => [{ vm, ...more }];
 const intoVm: Requests = ({ vm }) => [[{ message: { case: "vm", value: vm } }]];
 const aboutImage: Requests = () => [{ name: IMAGE }, { name: TEMPLATE }];
-const aboutOrphan: Requests = ({ orphan }) => [{ vm: orphan }];
 const withNames = (service: string, methods: string, value: Requests | typeof DENIED) =>
   methods.split(" ").map((method) => [`${service}/${method}`, value] as const);
 
@@ -103,7 +105,6 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["VmService/WatchVms", ({ vm }) => [{}, { vm }]],
   ...withNames("VmService", "GetVm StartVm StopVm RestartVm PauseVm ResumeVm SuspendVm MigrateVm", aboutVm()),
   ...withNames("VmService", "CancelVmMigration ScrubVm ListVmSnapshots ReadVmLog DeleteVm", aboutVm()),
-  ...withNames("VmService", "RestoreVmOlderDisks DeleteVmOlderDisks", aboutVm({ node: "node-1", epoch: 1n })),
   ...withNames("VmService", "CreateVmSnapshot RestoreVmSnapshot DeleteVmSnapshot", aboutVm({ name: "before" })),
   ...withNames("VmService", "AttachVmConsole ConnectVmSsh", intoVm),
   [
@@ -122,14 +123,13 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["TelemetryService/ListTraceRules", nothing],
   ["TelemetryService/CreateTraceRule", aboutVm({ duration: { seconds: 60n } })],
   ["TelemetryService/DeleteTraceRule", ({ ruleId }) => [{ ruleId }]],
-  ["VolumeService/RevertVolume", ({ objects }) => [{ name: objects.get("volume") }]],
   ["TrashService/ListTrash", nothing],
-  ...withNames("TrashService", "RestoreFromTrash PurgeFromTrash", ({ vm, objects }) => [
+  ...withNames("TrashService", "RestoreFromTrash PurgeFromTrash", ({ vm, orphan, objects }) => [
     { item: vm },
+    { item: orphan },
+    { item: diskSetId(1) },
     { item: objects.get("volume") },
   ]),
-  ["OrphanService/ListOrphans", nothing],
-  ...withNames("OrphanService", "AdoptOrphan DeleteOrphan", aboutOrphan),
   ["ImageService/ListImages", () => [{}, { pageSize: 1 }]],
   ...withNames("ImageService", "GetImage DeleteImage", aboutImage),
   ["TemplateService/ListTemplates", nothing],
@@ -216,9 +216,11 @@ test("this test knows every call of the API", () => {
   assert.deepEqual([...new Set(allMethods.map(lineOf))].toSorted(), [...table.keys()].toSorted());
 });
 
-/** Both clusters have the user's own project, and a shared image. */
+/** Both clusters have a node, the user's own project, and a shared image. */
 async function startCluster(context: TestContext, throughAgent: boolean) {
   const scene = await startProjects(context);
+  const registration = aRegistration({ tunnel: { address: "192.0.2.1", port: 7002, wireGuard: undefined } });
+  await scene.api.nodes.register({ registration, instanceId: "first", leaseTtlMs: 600_000 });
   await scene.owner.run(`project create ${OWN}`);
   await scene.addImage(OWN, "common");
   await scene.owner.run(`image share common --project ${OWN}`);
@@ -253,6 +255,8 @@ async function fillProject(scene: ProjectScene, project: string): Promise<readon
   const { rule } = await victim.client(TelemetryService).createTraceRule({ vm: vmId, duration: { seconds: 600n } });
   const parent = buildSpan({ traceId: TRACE_ID, attributes: { "blixard.vm.id": vmId } });
   api.traces.set(TRACE_ID, [parent, buildSpan({ traceId: TRACE_ID, parentSpanId: parent.spanId })]);
+  const placement = aPlacement({ vmId, nodeId: undefined, diskSets: [aDiskSet({ ownerId: vmId, state: "older" })] });
+  await api.store.transact({ compare: [], success: [putRecord(placementKey(vmId), placementCodec, placement)] });
   const description = {
     project,
     vmName: "secret-orphan",
@@ -265,6 +269,7 @@ async function fillProject(scene: ProjectScene, project: string): Promise<readon
     (await victim.client(TelemetryService).getTrace({ subject: { case: "traceId", value: TRACE_ID } })).spans.length,
     2,
   );
+  assert.match(await victim.run("trash list"), /^secret-vm .* older /m);
   const objectsBy = (key: "name" | "id") => new Map([...objects].map(([kind, { metadata }]) => [kind, metadata[key]]));
   const ruleId = rule?.ruleId ?? "";
   await victim.client(BackupService).listBackups({ refresh: true });

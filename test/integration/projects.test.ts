@@ -9,6 +9,7 @@ import { placementCodec } from "#store/records/placement-codec.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { assignVm } from "#test/support/assign-vm.ts";
+import { aPlacement } from "#test/support/placement-fixtures.ts";
 import { type ProjectScene, startProjects } from "#test/support/project-scene.ts";
 import { aDiskFile, anImage, aRegistration, aReportOrder, aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -89,7 +90,7 @@ describe("names", () => {
       "context list",
       "template list",
       "network list",
-      "orphan list",
+      "trash list",
       "vm update web --label a=b",
       "export",
     ];
@@ -180,17 +181,17 @@ describe("roles", () => {
       scene.api.cache.waitForRevision((await statuses.report(aStatus({ vmId, orphan }), aReportOrder())) ?? 0n);
     await report({ description: undefined, diskBytes: 1 });
     const eve = await scene.logIn("eve", "--role operator --project default");
-    assert.match(await eve.fail(`orphan delete ${vmId}`), /no orphan/);
-    assert.match(await scene.owner.run("orphan list"), new RegExp(vmId));
+    assert.match(await eve.fail(`trash purge ${vmId} --yes`), /the trash has no item/);
+    assert.match(await scene.owner.run("trash list"), new RegExp(vmId));
 
     // Another project has an image with its digest.
     await report({
       description: { project: "shop", vmName: "db", spec: aSpec(), imageDigest: anImage().digest },
       diskBytes: 1,
     });
-    assert.match(await scene.owner.fail("orphan adopt --all"), /IMAGE_NOT_FOUND/);
+    assert.match(await scene.owner.fail("trash restore --all-orphans"), /IMAGE_NOT_FOUND/);
     await scene.owner.run("image share demo");
-    await scene.owner.run("orphan adopt --all");
+    await scene.owner.run("trash restore --all-orphans");
     assert.equal(intentOf(scene, "shop", "db").isImageShared, true);
   });
 
@@ -228,19 +229,9 @@ describe("rights", () => {
     ] as const) {
       await owner.run(`vm create ${name} --image demo --project ${project} --on-node-loss hold`);
       const { id: vmId } = intentOf(scene, project, name);
-      const placement = {
-        vmId,
-        nodeId: "node-1",
-        refusals: [],
-        timeMs: 1,
-        attempts: 1,
-        epoch: 1,
-        history: [],
-        exits: [],
-      };
       await api.store.transact({
         compare: [],
-        success: [putRecord(placementKey(vmId), placementCodec, { ...placement, move: undefined })],
+        success: [putRecord(placementKey(vmId), placementCodec, aPlacement({ vmId }))],
       });
       await assignVm(api.store, vmId);
       await createStatusRepository(api.store).report(aStatus({ vmId }), aReportOrder());

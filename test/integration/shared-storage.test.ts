@@ -28,8 +28,9 @@ import { assignVm } from "#test/support/assign-vm.ts";
 import { aRawDisk, imageTools } from "#test/support/image-files.ts";
 import { startImageStore } from "#test/support/image-fixture.ts";
 import { noArchive, theBackup } from "#test/support/no-backups.ts";
+import { aDiskSet, aPlacement, diskSetId } from "#test/support/placement-fixtures.ts";
 import { type Person, startProjects } from "#test/support/project-scene.ts";
-import { aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
+import { aRegistration, aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { createTestFolder } from "#test/support/test-folder.ts";
 
@@ -47,17 +48,10 @@ async function start(context: TestContext, quotas: string, options: ApiFixtureOp
   const bob = await scene.logIn("bob", "--role operator --project default");
 
   /** Does what the leader and a node would do for the shop's VM `db`. */
-  async function report(status: Partial<VmStatus>, olderEpochs: readonly number[] = []): Promise<void> {
+  async function report(status: Partial<VmStatus>, olderSets: readonly number[] = []): Promise<void> {
     const vmId = cache.snapshot().findVm("db", "shop")?.intent.id ?? assert.fail();
-    const olderDisks = olderEpochs.map((epoch) => ({
-      nodeId: "node-2",
-      epoch,
-      timeMs: 0,
-      reason: "",
-      isUnknown: false,
-    }));
-    const placed = { vmId, nodeId: "node-1", refusals: [], timeMs: 0, attempts: 1, history: [], exits: [] };
-    const placement = { ...placed, epoch: 9, move: undefined, olderDisks };
+    const diskSets = olderSets.map((number) => aDiskSet({ id: diskSetId(number), nodeId: "node-2", state: "older" }));
+    const placement = aPlacement({ vmId, epoch: 9, diskSets });
     await store.transact({ compare: [], success: [putRecord(placementKey(vmId), placementCodec, placement)] });
     await assignVm(store, vmId, "node-1", 9);
     const revision = await createStatusRepository(store).report(aStatus({ vmId, epoch: 9, ...status }), aReportOrder());
@@ -199,7 +193,8 @@ test("snapshots count with the size of their disks, also when many are asked for
 });
 
 test("older disks and saved memory count, and a project above that quota can still start, stop and delete", async (context) => {
-  const { eve, report } = await start(context, "--max-kept 1GiB");
+  const { api, eve, report } = await start(context, "--max-kept 1GiB");
+  await api.nodes.register({ registration: aRegistration({ id: "node-2" }), instanceId: "a", leaseTtlMs: 600_000 });
   await eve.run("vm create db --image demo --memory 512MiB --disk name=data,size=1GiB,persistent --on-node-loss hold");
   await report({}, [1]);
   await assert.rejects(eve.client(VmService).suspendVm({ vm: "db" }), /the memory of VM db needs 512 MiB more/);

@@ -1,8 +1,6 @@
 /** What users may and may not do with volumes, through the commands and the real API. No node runs the VMs. */
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
-import { create } from "@bufbuild/protobuf";
-import { VolumeFileSchema } from "#gen/api/blixard/v1/volume_pb.ts";
 import { runCli } from "#cli/run-cli.ts";
 import { nameOf } from "#kinds/kind.ts";
 import { volumeKind, withData } from "#kinds/volume.ts";
@@ -11,12 +9,14 @@ import { objectCodec } from "#store/records/object-codec.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { createApplyScene, vmTable } from "#test/support/apply-scene.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { aDiskSet } from "#test/support/placement-fixtures.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 
 async function createScene(context: TestContext) {
   const scene = await createApplyScene(context);
   const { api } = scene;
   const run = (line: string) => scene.succeed(...line.split(" "));
+  await api.nodes.register({ registration: aRegistration(), instanceId: "i", leaseTtlMs: 600_000 });
   await run("volume create data --size 1GiB");
   return {
     ...scene,
@@ -29,11 +29,11 @@ async function createScene(context: TestContext) {
     /** A node has a file of it. */
     async fill(name: string): Promise<void> {
       const volume = api.cache.snapshot().object(volumeKind, "default", name) ?? assert.fail();
-      const files = [create(VolumeFileSchema, { nodeId: "node-1", state: "complete" })];
+      const diskSets = [aDiskSet({ ownerId: volume.metadata.id })];
       const put = putRecord(
         objectKey(nameOf(volumeKind, volume)),
         objectCodec(volumeKind),
-        withData(volume, { files }),
+        withData(volume, { hasData: true, diskSets }),
       );
       await api.cache.waitForRevision((await api.store.transact({ compare: [], success: [put] })).revision);
     },
@@ -107,7 +107,7 @@ test("a deleted volume frees its name, and comes back once for each request, unt
   await refuse("trash purge data --operation-id undo", /OPERATION_ID_REUSED/);
   assert.equal(await run("volume list -q"), "data\nold\n");
   await run("volume delete old --purge");
-  await refuse("trash restore old", /the trash has no VM or volume old/);
+  await refuse("trash restore old", /the trash has no item old/);
 });
 
 test("a project cannot fill its nodes through the trash, but it can always delete and restore", async (context) => {
@@ -126,22 +126,21 @@ test("a project cannot fill its nodes through the trash, but it can always delet
 
 test("a lost volume goes back to its earlier data after a confirmation, once for each request", async (context) => {
   const { api, run, refuse } = await createScene(context);
-  await refuse("volume revert data --yes", /volume data is empty/);
-  await api.nodes.register({ registration: aRegistration(), instanceId: "i", leaseTtlMs: 15_000 });
+  await refuse("trash restore data --yes", /the trash has no item data/);
   const volume = api.cache.snapshot().object(volumeKind, "default", "data") ?? assert.fail("there is a volume");
-  const version = BigInt(Date.UTC(2026, 11, 24, 3));
-  const files = [create(VolumeFileSchema, { nodeId: "node-1", version, state: "complete" })];
+  const older = aDiskSet({ ownerId: volume.metadata.id, state: "older", timeMs: Date.UTC(2026, 11, 24, 3) });
   const taken = putRecord(
     objectKey(nameOf(volumeKind, volume)),
     objectCodec(volumeKind),
-    withData(volume, { version, files, vmId: "gone" }),
+    withData(volume, { hasData: true, diskSets: [older] }),
   );
   await api.cache.waitForRevision((await api.store.transact({ compare: [], success: [taken] })).revision);
-  assert.match(await run("volume get data"), /node-1 has it as of 2026-12-24 03:00 UTC: `blixard volume revert data`/);
-  await refuse("volume revert data", /written to volume data after 2026-12-24 03:00 UTC is lost.*--yes/s);
+  assert.match(await run("volume get data"), /node-1 has it as of 2026-12-24 03:00 UTC: `blixard trash restore 0+1`/);
+  await refuse("trash restore data", /volume data .* written after 2026-12-24T03:00\S+ is lost.*--yes/s);
   for (const _ of [1, 2])
-    assert.match(await run("volume revert data --yes --operation-id back"), /has its data of 2026-12-24/);
-  await refuse("volume revert data --yes", /volume data is detached/);
+    assert.match(await run(`trash restore ${older.id} --yes --operation-id back`), /goes back to its older data/);
+  await refuse("trash restore data --yes", /the trash has no item data/);
+  assert.match(await run("volume list"), /^data .* detached/m);
 });
 
 test("on a terminal, deleting a VM with a persistent disk asks first", async (context) => {

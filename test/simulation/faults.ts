@@ -1,7 +1,8 @@
 /** Everything that can go wrong in a run. Each fault ends by itself, or at the latest when `endFaults` is called. */
+import { TRASH_MS } from "#model/disks/disk-set.ts";
+import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { SimulatedFault } from "#runtime/simulated/simulated-host.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
-import { TRASH_MS } from "#model/vm/vm-intent.ts";
 import { isVolume } from "./checker/ledger.ts";
 import { pickAny, pickVm, type Scene } from "./workload/operation.ts";
 import { allow } from "./workload/permits.ts";
@@ -56,8 +57,12 @@ function damageCopy(scene: Scene): BegunFault | undefined {
       random,
       moments.disksOf(vm.intent.id).filter(({ expected }) => !expected.has(0)),
     );
-  const file = copy?.host.storedDisks().find(({ content }) => disk?.expected.has(content));
+  // A VM that was restored from a backup of this one has the same content.
+  const files = copy?.host.storedDisks().filter(({ path }) => path.startsWith(`vms/${vm?.intent.id}/`));
+  const file = files?.find(({ content }) => disk?.expected.has(content));
   if (own === undefined || disk === undefined || file === undefined) return undefined;
+  // A machine that waits for a guest has checked and opened its files, so nothing could notice the damage.
+  if (currentMigration(vm?.placement) !== undefined) return undefined;
   // No boot shows that a volume has rotted, because it can be attached to a guest that runs.
   const damage = random.pick(
     isVolume(disk) ? (["destroy", "corrupt"] as const) : (["destroy", "corrupt", "rot", "rot"] as const),

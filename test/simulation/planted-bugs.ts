@@ -14,15 +14,15 @@ export interface PlantedBug {
 export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   "unproved-successor": {
     commit: "3b8411d5",
-    file: "model/vm/older-disks.ts",
-    right: "differs || !hasProvedGood(facts)",
-    wrong: "differs",
+    file: "model/disks/disk-set.ts",
+    right: 'set.state === "older" && hasProvedGood',
+    wrong: 'set.state === "older"',
   },
   "silent-guest": {
     commit: "133ba2b6",
-    file: "model/vm/older-disks.ts",
-    right: "isDetaching || (placement.guestReports === true && !hasReported(status))",
-    wrong: "isDetaching",
+    file: "model/vm/vm-disk-sets.ts",
+    right: "hasStarted && !isSilent",
+    wrong: "hasStarted",
   },
   "unchecked-backup": {
     commit: "099c0021",
@@ -32,15 +32,15 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
   "early-detach": {
     commit: "1904a4a0",
-    file: "control/disks/plan-volumes.ts",
-    right: " && olderDisksWith(view, user).length === 0",
+    file: "control/disks/plan-attachments.ts",
+    right: " || olderDisksWith(view, user).length > 0",
     wrong: "",
   },
   "forgotten-disks": {
     commit: "4ec87894",
-    file: "model/vm/older-disks.ts",
-    right: "placement.earlierEpochs?.includes(epoch) !== true && (hasRun || epoch >= nextEpoch(placement))",
-    wrong: "false",
+    file: "model/vm/vm-disk-sets.ts",
+    right: 'state: "found", reason, timeMs',
+    wrong: 'state: "older", reason, timeMs',
   },
 };
 

@@ -14,6 +14,7 @@ import { createMemoryTelemetry } from "./memory-telemetry.ts";
 import { anImage, aReportOrder, aStatus } from "./store-fixtures.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
+import { aPlacement } from "./placement-fixtures.ts";
 
 export async function createBench(t: { after(fn: () => Promise<void>): void }) {
   const clock = createSystemClock();
@@ -39,17 +40,7 @@ export async function createBench(t: { after(fn: () => Promise<void>): void }) {
 
   /** As the leader would do it. */
   async function place(vmId: string): Promise<void> {
-    const placement = {
-      vmId,
-      nodeId: "node-1",
-      refusals: [],
-      timeMs: 0,
-      attempts: 1,
-      epoch: 1,
-      move: undefined,
-      history: [],
-      exits: [],
-    };
+    const placement = aPlacement({ vmId });
     await store.transact({
       compare: [],
       success: [{ kind: "put", key: placementKey(vmId), value: placementCodec.encode(placement) }],

@@ -146,7 +146,9 @@ export function anAssignment(
     operationTimeMs: 1_700_000_000_000,
     imageDigest: anImage().digest,
     imageDiskBytes: 0,
+    role: "primary",
     epoch: 1,
+    diskSets: [],
     ...overrides,
   };
 }

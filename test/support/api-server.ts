@@ -34,8 +34,6 @@ import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createObjectAdmission } from "#control/objects/object-admission.ts";
 import { createObjectRepository } from "#store/repositories/object-repository.ts";
-import { createOrphans } from "#control/vm/orphans.ts";
-import { createMigrations } from "#control/moves/migrations.ts";
 import { createServerAdmission } from "#control/cluster/server-admission.ts";
 import { createNodeGateway } from "#control/cluster/node-gateway.ts";
 import { createPortRoutes } from "#control/cluster/port-routes.ts";
@@ -59,10 +57,7 @@ import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { createNodeRepository, type NodeRepository } from "#store/repositories/node-repository.ts";
-import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
-import { createMigrationRepository } from "#store/repositories/migration-repository.ts";
 import { createApplyLocks } from "#store/repositories/apply-locks.ts";
-import { createOrphanRepository } from "#store/repositories/orphan-repository.ts";
 import type { Consensus } from "#store/kv/consensus.ts";
 import { createServerRepository } from "#store/repositories/server-repository.ts";
 import { writeSnapshot } from "#store/snapshot-file.ts";
@@ -76,11 +71,10 @@ import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { NodePlanes } from "#network/network-plane.ts";
 import { createVmWriter, type VmWriter } from "#store/writes/vm-writer.ts";
 import { createQuotaGate, type QuotaGate } from "#store/writes/quota-gate.ts";
-import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
-import { createScrubRequests } from "#control/disks/scrub-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createObjectDelivery, type ObjectDelivery } from "#control/objects/object-delivery.ts";
 import { createTrash } from "#control/disks/trash.ts";
+import { createPlacementRequests } from "#control/moves/placement-requests.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 import { loopToMessage } from "#wire/node-message.ts";
@@ -339,7 +333,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
   const writing = { cache, clock, telemetry, newOperationId: (): string => randomUUID() };
   const { writeVm, withinQuota } = parts;
   const machines = options.machines ?? noMachines;
-  const migrations = createMigrationRepository(store, withinQuota);
+  const placements = createPlacementRepository(store, withinQuota);
   const { checks, ...backups } = backupServices(store, { ...writing, withinQuota }, options);
   return createApiServices({
     ...writing,
@@ -355,9 +349,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     nodeId: "node-1",
     admission: createVmAdmission({ ...writing, vms, images: manifests }),
     nodeAdmission: createNodeAdmission({ ...writing, nodes }),
-    requestScrub: createScrubRequests({ ...writing, repository: createDiskCopyRepository(store, withinQuota) }),
-    olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store, withinQuota) }),
-    migrations: createMigrations({ ...writing, repository: migrations, maximumVmsPerNode: 1000 }),
+    placements: createPlacementRequests({ ...writing, repository: placements, maximumVmsPerNode: 1000 }),
     objects: createObjectAdmission({
       ...writing,
       repository: createObjectRepository(store, cache, clock, withinQuota),
@@ -370,7 +362,6 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     }),
     ...backups,
     applyLocks: createApplyLocks(store, clock),
-    orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, writeVm) }),
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),
@@ -386,8 +377,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
         assignments: createAssignmentRepository(store),
         statuses: createStatusRepository(store),
         images: manifests,
-        migrations,
-        diskCopies: createDiskCopyRepository(store),
+        placements,
         volumes: createVolumeRepository(store),
         clock,
         objects: parts.delivery,

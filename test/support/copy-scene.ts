@@ -26,6 +26,7 @@ import type { CopyAtRest, CopyRequest, CopyRoute, MachineEvent } from "#runtime/
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { launchRequest, never, testCopyPorts, testTools } from "./qemu-scene.ts";
 import { strictTasks } from "./strict-tasks.ts";
+import { diskSetId } from "./placement-fixtures.ts";
 
 interface CopyScene extends AsyncDisposable {
   readonly hosts: readonly [CopyHost, CopyHost];
@@ -112,9 +113,10 @@ export class CopyHost {
   /** Sets its disks aside, and keeps a new copy. */
   async keep(epoch: number): Promise<void> {
     const { vmId } = this.files;
-    if (await this.diskSets.hasDisks(vmId)) await this.diskSets.setAside(vmId, this.#epoch);
+    if (await this.diskSets.hasDisks(vmId)) await this.diskSets.deactivate(vmId, diskSetId(this.#epoch));
     this.#epoch = epoch;
-    await this.#server.keep({ ...this.#request, epoch }, never);
+    const seedSetIds = (await this.diskSets.listIdle(vmId)).map(({ id }) => id).toReversed();
+    await this.#server.keep({ ...this.#request, epoch, seedSetIds }, never);
   }
 
   async startGuest(copy?: CopyAtRest): Promise<NbdClient> {

@@ -3,7 +3,7 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { runCli } from "#cli/run-cli.ts";
 import {
   DesiredVmState,
-  type DiskSchema,
+  type VmVolumeSchema,
   type Vm,
   type VmMigrationSchema,
   type VmOperationSchema,
@@ -18,7 +18,7 @@ export interface VmInit {
   readonly name?: string;
   readonly generation?: bigint;
   readonly desiredState?: DesiredVmState;
-  readonly disks?: MessageInitShape<typeof DiskSchema>[];
+  readonly volumes?: MessageInitShape<typeof VmVolumeSchema>[];
   readonly status?: MessageInitShape<typeof VmStatusSchema>;
   readonly operations?: MessageInitShape<typeof VmOperationSchema>[];
   readonly migration?: MessageInitShape<typeof VmMigrationSchema>;
@@ -30,7 +30,8 @@ export function fakeVm(init: VmInit = {}): Vm {
     id: "11111111-1111-4111-8111-111111111111",
     generation: init.generation ?? 1n,
     desiredState: init.desiredState ?? DesiredVmState.RUNNING,
-    spec: { vcpus: 1, memoryBytes: 256n << 20n, image: "demo", disks: init.disks ?? [] },
+    spec: { vcpus: 1, memoryBytes: 256n << 20n, image: "demo" },
+    volumes: init.volumes ?? [],
     name: init.name ?? "web",
     status: init.status ?? { state: VmState.PENDING },
     operations: init.operations ?? [],

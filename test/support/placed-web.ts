@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { DescService } from "@bufbuild/protobuf";
 import type { Client } from "@connectrpc/connect";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { OlderDisks } from "#model/vm/vm-placement.ts";
+import type { DiskSet } from "#model/disks/disk-set.ts";
 import type { VmState, VmStatus } from "#model/vm/vm.ts";
 import { placementKey } from "#store/kv/keys.ts";
 import { placementCodec } from "#store/records/placement-codec.ts";
@@ -12,14 +12,17 @@ import { createStatusRepository } from "#store/repositories/status-repository.ts
 import { assignVm } from "./assign-vm.ts";
 import type { ApiFixture } from "./api-server.ts";
 import { aRegistration, aReportOrder, aStatus } from "./store-fixtures.ts";
+import { aDiskSet, aPlacement, diskSetId } from "./placement-fixtures.ts";
 
 export interface Caller {
   readonly api: ApiFixture;
   client<S extends DescService>(service: S): Client<S>;
 }
 
+export const OLDER_DISKS_ID = diskSetId(7);
+
 export function webWithOlderDisks(caller: Caller, state: VmState): Promise<void> {
-  const older = { nodeId: "node-1", epoch: 7, timeMs: 0, reason: "", isUnknown: true };
+  const older = aDiskSet({ id: OLDER_DISKS_ID, state: "found" });
   return placeWeb(caller, { state, observedGeneration: 1 }, [older]);
 }
 
@@ -30,12 +33,12 @@ export function runningWeb(caller: Caller): Promise<void> {
 async function placeWeb(
   { api, client }: Caller,
   reported: Partial<Pick<VmStatus, "state" | "observedGeneration">>,
-  older: readonly OlderDisks[],
+  older: readonly DiskSet[],
 ): Promise<void> {
   const { vm } = await client(VmService).createVm({ name: "web", spec: { image: "demo" } });
   const vmId = vm?.id ?? "";
-  const placed = { vmId, nodeId: "node-1", refusals: [], timeMs: 0, attempts: 1, history: [], exits: [] };
-  const value = placementCodec.encode({ ...placed, epoch: 1, move: undefined, olderDisks: older });
+  const diskSets = older.map((set) => ({ ...set, ownerId: vmId }));
+  const value = placementCodec.encode(aPlacement({ vmId, diskSets }));
   await api.store.transact({ compare: [], success: [{ kind: "put", key: placementKey(vmId), value }] });
   await assignVm(api.store, vmId);
   const status = aStatus({ vmId, ...reported });

@@ -3,6 +3,7 @@ import type { Vm, VmIntent, VmStatus } from "#model/vm/vm.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import { intentOf } from "./cache-scene.ts";
 import { aStatus } from "./store-fixtures.ts";
+import { aPlacement } from "./placement-fixtures.ts";
 
 export interface VmParts {
   readonly intent?: Partial<VmIntent>;
@@ -11,14 +12,13 @@ export interface VmParts {
 }
 
 const intent = intentOf("", 1);
-const placement = { refusals: [], timeMs: 0, attempts: 1, epoch: 1, move: undefined, history: [], exits: [] };
 
 /** By default, it runs on node-1. Its ID is `id-NAME`. */
 export function aStoredVm(name: string, parts: VmParts = {}): Vm {
   const status = aStatus({ vmId: `id-${name}`, ...parts.status });
   return {
     intent: { ...intent, id: status.vmId, name, ...parts.intent },
-    placement: { ...placement, vmId: status.vmId, nodeId: status.nodeId, ...parts.placement },
+    placement: aPlacement({ vmId: status.vmId, nodeId: status.nodeId, ...parts.placement }),
     status,
   };
 }

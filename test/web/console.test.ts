@@ -47,6 +47,8 @@ before(async () => {
   page = await context.newPage();
   errors = collectErrors(page);
   await page.goto(link);
+  // The session begins only when the page has used the link.
+  await page.getByRole("banner").waitFor();
 });
 after(() => resources.disposeAsync());
 afterEach(() => assert.deepEqual(errors.splice(0), []));

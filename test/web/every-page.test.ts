@@ -37,6 +37,7 @@ const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<
 const revealed: typeof views = [
   ["/vms", (page) => page.getByLabel("Select db").check()],
   ["/vms/db/storage", (page) => press(page, "Create a snapshot")],
+  ["/trash", (page) => press(page, "Restore db")],
   [`/traces/${TRACE_ID}`, (page) => press(page, /vm\.wait/)],
   ["/networks/shop", (page) => press(page, /^Why/).then(() => page.getByText("No rule allows").waitFor())],
   ["/doctor", (page) => press(page, "Run the checks").then(() => page.getByText("All checks").first().click())],

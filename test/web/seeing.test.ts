@@ -122,3 +122,22 @@ test("the cluster's page shows its members, and how well its peers are reached",
     .getByRole("row", { name: /node-2 .* 400µs \+2ms/ })
     .waitFor();
 });
+
+test("the trash says which writes a restore loses, and waits for a confirmation", async () => {
+  const restored: string[] = [];
+  await using console = await openScriptedConsole(browser, {
+    ...shopScript,
+    RestoreFromTrash({ item }: { item: string }) {
+      restored.push(item);
+      return {};
+    },
+  });
+  const dialog = console.page.getByRole("dialog");
+  await console.open("/trash");
+  await console.page.getByRole("button", { name: "Restore db" }).click();
+  await dialog.getByText(/Everything that was written after .* is lost/).waitFor();
+  assert.equal(restored.length, 0);
+  await dialog.getByRole("button", { name: "Restore" }).click();
+  await dialog.waitFor({ state: "hidden" });
+  assert.deepEqual(restored, ["5f0c2a9be417"]);
+});

@@ -22,6 +22,7 @@ const [MIB, GIB] = [2 ** 20, 2 ** 30];
 export const TRACE_ID = "6b2fbf5816224f5d75a0be00e2710891";
 const startMs = Date.now();
 const ago = (minutes: number) => timestampFromMs(Math.round(startMs - minutes * 60_000));
+const olderDisks = { id: "5f0c2a9be417", state: "older", reason: "node-3 was drained", time: ago(3) };
 
 export function shopVm(name: string, status: MessageInitShape<typeof VmStatusSchema> = {}): Vm {
   return create(VmSchema, {
@@ -31,22 +32,16 @@ export function shopVm(name: string, status: MessageInitShape<typeof VmStatusSch
     createTime: ago(300),
     address: "10.9.0.5",
     lastMove: { fromNodeId: "node-3", reason: "drained", time: ago(3), trace: { traceId: TRACE_ID } },
+    ...(name === "db" && {
+      volumes: [{ name: "pgdata", sizeBytes: BigInt(10 * GIB), path: "/var/lib/postgresql", state: "attached" }],
+      effectiveDiskCopies: 2,
+      olderDisks: [{ ...olderDisks, nodeId: "node-3" }],
+    }),
     imageDiskBytes: BigInt(10 * GIB),
     spec: {
       vcpus: 2,
       memoryBytes: BigInt(GIB),
       image: "debian-13-generic",
-      disks:
-        name === "db"
-          ? [
-              {
-                name: "pgdata",
-                sizeBytes: BigInt(10 * GIB),
-                path: "/var/lib/postgresql",
-                volume: { state: "attached", copies: 2 },
-              },
-            ]
-          : [],
       network: { kind: { case: "private", value: { network: "shop" } } },
     },
     operations: [{ kind: "create", time: ago(300), trace: { traceId: TRACE_ID } }],
@@ -267,7 +262,13 @@ export const shopScript: Script = {
       jobs: [{ kind: "backup", vm: "db", state: BackupJobState.RUNNING, created: { time: ago(1) }, ...progress }],
     };
   },
-  ListTrash: () => ({ items: [{ kind: "vm", id: "1", name: "old-db", deleteTime: ago(60), purgeTime: ago(-1_380) }] }),
+  ListTrash: () => ({
+    items: [
+      { ...olderDisks, name: "db" },
+      { id: "1", name: "old-db", state: "deleted", time: ago(60), purgeTime: ago(-1_380) },
+      { id: "2", state: "orphaned", reason: "the cluster has no record of this VM, which is stopped", time: ago(5) },
+    ].map((item) => ({ kind: "vm", nodeIds: ["node-3"], sizeBytes: BigInt(10 * GIB), ...item })),
+  }),
   ListNetworks: () => ({ items: [network] }),
   GetNetwork: () => network,
   ListServices: () => ({ items: [service] }),

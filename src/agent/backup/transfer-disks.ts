@@ -27,8 +27,8 @@ import { describe, invalid } from "#model/names.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
-import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
-import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
+import { isSender } from "#model/vm/vm-migration.ts";
+import { incomingCopyOf } from "#model/vm/disk-copy.ts";
 import { findAwaitedVolume, guestSpecOf, type VolumeDisk, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import type { Runtime } from "#runtime/runtime.ts";
 import type { ActiveSpan, Telemetry } from "#telemetry/port.ts";
@@ -207,7 +207,7 @@ async function backUpVolume(
   volume: TransferredVolume,
 ): Promise<Backup> {
   await using reading = await runtime.backups.readVolume(
-    { volumeId: volume.id, version: Number(volume.version) },
+    { volumeId: volume.id, diskSetId: volume.diskSetId },
     volume.part,
   );
   const { backupId: id, project, vmId, vm: vmName, policy } = job;
@@ -224,7 +224,7 @@ async function restoreVolume(
   { job, access, call }: Work,
   volume: TransferredVolume,
 ): Promise<undefined> {
-  const file = { volumeId: volume.id, version: Number(volume.version) };
+  const file = { volumeId: volume.id, diskSetId: volume.diskSetId };
   if (await runtime.volumes.has(file)) return undefined;
   const backup = await archive.get(access, job.backupId, call);
   const part = backup.parts.find(({ name, kind }) => name === volume.part && kind === "disk");
@@ -268,9 +268,9 @@ export async function* exportDisks(
 /** A node that keeps a copy of the disks, or receives them, does not have the VM. */
 function requireAssignment({ findVm, nodeId }: TransferEnvironment, vmId: string): VmAssignment {
   const assignment = findVm(vmId)?.assignment;
-  if (assignment === undefined || assignment.desiredState === "deleted" || diskCopyOfKeeper(assignment) !== undefined)
+  if (assignment === undefined || assignment.role === "former" || incomingCopyOf(assignment) !== undefined)
     throw new BlixardError("VM_NOT_ON_NODE", `VM ${vmId} is not on node ${nodeId}`);
-  if (!isSender(assignment) && !isReceiver(assignment)) return assignment;
+  if (!isSender(assignment) && assignment.role !== "receiver") return assignment;
   throw new BlixardError("VM_STATE_CONFLICT", `VM ${assignment.vmName} is moving to another node`, {
     hint: "Try again when it is there.",
   });
@@ -291,7 +291,7 @@ async function provideImage(environment: TransferEnvironment, assignment: VmAssi
 async function refuseDamagedCopy({ runtime }: TransferEnvironment, assignment: VmAssignment): Promise<void> {
   const { vmId, vmName, desiredState, completion } = assignment;
   const staysDown = desiredState === "stopped" || completion !== undefined;
-  if (!staysDown || (await runtime.diskSets.readMark(vmId))?.hasRun !== false) return;
+  if (!staysDown || (await runtime.diskSets.readLabel(vmId))?.hasRun !== false) return;
   const damage = await runtime.checkCopy(vmId, "start");
   if (damage === undefined) return;
   throw new BlixardError("DISK_MISSING", `the copy of the disks of VM ${vmName} is damaged: ${damage}`, {

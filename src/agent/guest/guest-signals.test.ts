@@ -61,12 +61,12 @@ test("after a move, the new node knows when the old one halted the guest, by the
   const bench = prepare(t, { launch: async () => ({ ...machine, guest }) });
   const nodes = { fromNodeId: "node-2", toNodeId: "node-1", toAddress: "" };
   const migration = { ...nodes, epoch: 2, reason: "drained", timeMs: 0, trace: trace("d"), failure: "" } as const;
-  await bench.start(anAssignment({ epoch: 2, desiredState: "stopped", migration }));
+  await bench.start(anAssignment({ epoch: 2, role: "receiver", migration }));
   const received = bench.agent.receiveGuest("vm-1", 2, { machine: undefined as never, bootMs: 0 });
   await bench.clock.advance(1000);
   await received;
   const haltTimeMs = bench.clock.now() - 2000;
-  await bench.assign(anAssignment({ epoch: 2, migration: { ...migration, haltTimeMs } }));
+  await bench.assign(anAssignment({ epoch: 2, arrival: { migration, haltTimeMs } }));
   assert.deepEqual(bench.interruptions(), [{ text: "halted: node-2 was drained", cause: "d", lostSeconds: 2 }]);
   assert.equal(bench.sources[0]?.interruptions()[0]?.startTimeMs, haltTimeMs + 60_000);
 });

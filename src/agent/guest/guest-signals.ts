@@ -8,7 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { pause } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
+import { isSender } from "#model/vm/vm-migration.ts";
 import type { GuestFigures } from "#runtime/guest-channel.ts";
 import type { Machine, MachineEvent } from "#runtime/runtime.ts";
 import type { GuestInlet, GuestSource } from "#telemetry/guest-port.ts";
@@ -120,7 +120,8 @@ export function createGuestSignals(
 
   function follow(event: MachineEvent, faultTrace: TraceContext | undefined): void {
     const current = assignment();
-    if (event.kind === "paused" && current !== undefined && !isReceiver(current)) halted(event, current, faultTrace);
+    if (event.kind === "paused" && current !== undefined && current.role !== "receiver")
+      halted(event, current, faultTrace);
     // A suspended guest continues in a new machine.
     if (event.kind === "resumed" || event.kind === "ready") history.continued(event.timeMs);
     if (event.kind === "ready" && attached?.wantsJournal === true) startJournal(attached, clock, telemetry);

@@ -48,7 +48,6 @@ export interface LogCourierOptions {
   readonly stopped: AbortSignal;
 }
 
-/** When a VM needs the next pass. */
 type NextPass = "never" | "retry" | { readonly delayMs: number };
 
 const MIRROR_INTERVAL_MS = 1_000;
@@ -59,46 +58,20 @@ const LEAVE_MS = 30_000;
 const FAILURES_BEFORE_WARNING = 8;
 
 export function createLogCourier(options: LogCourierOptions): LogCourier {
-  const { logFiles, findVm, controlPlane, peerNodes, clock, stopped } = options;
+  const { logFiles, findVm, controlPlane, clock, stopped } = options;
   const { logger, tasks } = options.telemetry;
-  const changes = createVmQueues();
+  const stored = createStoredLogs(options);
   const passes = createVmQueues();
   const followed = new Map<string, { readonly replaced: AbortController; isInPass: boolean }>();
-  /** By VM: what its successor was sent last. */
+  /** Remembers what the successor of each VM was sent last. */
   const mirrored = new Map<string, string>();
   /** VMs about which another node has asked since their hand-over began. That node relies on the answer. */
   const asked = new Set<string>();
 
-  const list = async (vmId: string, ownEpoch?: number): Promise<readonly LogFile[]> =>
-    orderLogFiles(await logFiles.list(vmId), ownEpoch);
-
-  function epochHere(vmId: string): number | undefined {
-    return findVm(vmId)?.assignment?.epoch;
-  }
-
-  async function remove(vmId: string, files: readonly LogFile[]): Promise<void> {
-    for (const { name } of files) await logFiles.remove(vmId, name);
-  }
-
-  const trim = (vmId: string): Promise<void> =>
-    changes(vmId, async () => remove(vmId, planTrim(await list(vmId, epochHere(vmId)))));
-
-  async function send(vmId: string, files: readonly LogFile[], address: string): Promise<void> {
-    const known = await peerNodes.appendLog(vmId, address, undefined, stopped);
-    for (const { epoch, offset, isComplete } of partsOf(files)) {
-      const theirs = known.find((part) => part.epoch === epoch) ?? { epoch, offset: 0, isComplete: false };
-      if (theirs.offset >= offset && (theirs.isComplete || !isComplete)) continue;
-      const part = files.filter((file) => file.epoch === epoch);
-      for await (const block of readFrom({ logFiles, vmId }, part, theirs)) {
-        await peerNodes.appendLog(vmId, address, { ...block, isLast: block.data.length === 0 }, stopped);
-      }
-    }
-  }
-
   async function keep(vmId: string, assignment: VmAssignment | undefined): Promise<NextPass> {
-    if (assignment?.desiredState === "deleted") return "retry";
-    await trim(vmId);
-    const files = await list(vmId, epochHere(vmId));
+    if (assignment?.role === "former") return "retry";
+    await stored.trim(vmId);
+    const files = await stored.listWithOwn(vmId);
     const address = assignment && successorAddressOf(assignment);
     if (address === undefined) {
       mirrored.delete(vmId);
@@ -106,7 +79,7 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
       return mayShrink ? { delayMs: TRIM_INTERVAL_MS } : "never";
     }
     const news = JSON.stringify([assignment?.migration?.epoch, assignment?.diskCopy, partsOf(files)]);
-    if (mirrored.get(vmId) !== news) await send(vmId, files, address);
+    if (mirrored.get(vmId) !== news) await send(options, vmId, files, address);
     mirrored.set(vmId, news);
     return { delayMs: MIRROR_INTERVAL_MS };
   }
@@ -114,15 +87,15 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
   async function handOver(vmId: string): Promise<NextPass> {
     mirrored.delete(vmId);
     asked.delete(vmId);
-    const files = await list(vmId);
+    const files = await stored.list(vmId);
     if (files.length === 0) return "never";
     const destination = await controlPlane.findLogDestination(vmId);
-    if ("address" in destination) await send(vmId, files, destination.address);
+    if ("address" in destination) await send(options, vmId, files, destination.address);
     if (destination.kind === "later" || destination.kind === "relay") return "retry";
-    return changes(vmId, async () => {
+    return stored.change(vmId, async () => {
       // The VM may be coming back, and two nodes must not both delete what the other one has.
       if (asked.has(vmId)) return "retry";
-      await remove(vmId, files);
+      await stored.remove(vmId, files);
       return "never";
     });
   }
@@ -156,14 +129,6 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
     tasks.repeat({ ...task, clock, backoff: RETRY }, pass).start(delayMs);
   }
 
-  async function endOwnPart(vmId: string, epoch: number): Promise<void> {
-    const files = await list(vmId, epoch);
-    for (const file of files)
-      if (file.kind === "own") await logFiles.rename(vmId, file.name, logFileName(file, "piece"));
-    const end = partsOf(files).find((part) => part.epoch === epoch) ?? { epoch, offset: 0 };
-    await logFiles.append(vmId, logFileName(end, "end"), new Uint8Array());
-  }
-
   async function resume(): Promise<void> {
     for (const vmId of await logFiles.vmIds()) follow(vmId);
   }
@@ -176,12 +141,9 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
       }
       if (event.kind === "snapshot") tasks.run({ name: "vm_log", warning: "could not list the logs of VMs" }, resume);
     },
-    async leave(assignment) {
-      const { vmId, operationKind } = assignment;
-      const close = async (): Promise<void> =>
-        operationKind === "delete" ? remove(vmId, await list(vmId)) : endOwnPart(vmId, assignment.epoch);
+    async leave({ vmId, epoch, operationKind }) {
       // A full disk must not keep the VM here.
-      await changes(vmId, close).catch((error: unknown) => {
+      await stored.close(vmId, epoch, operationKind === "delete").catch((error: unknown) => {
         logger.warn("could not keep the log of a VM that leaves this node", { "blixard.vm.id": vmId }, error);
       });
       if (!stopped.aborted) await atMost(clock, LEAVE_MS, new Promise<void>((resolve) => follow(vmId, 0, resolve)));
@@ -190,15 +152,64 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
       asked.add(vmId);
       // A pass that has begun may not see what arrives now.
       if (followed.get(vmId)?.isInPass !== false) follow(vmId, RETRY.initialMs);
-      const ownEpoch = epochHere(vmId);
-      await changes(vmId, async () => {
-        // The other node has these bytes from this one.
-        if (piece === undefined || piece.epoch === ownEpoch) return;
-        for (const [name, data] of planAppend(await list(vmId), piece)) await logFiles.append(vmId, name, data);
-      });
-      await trim(vmId);
-      return partsOf(await list(vmId, ownEpoch));
+      return stored.append(vmId, piece);
     },
-    trim,
+    trim: stored.trim,
   };
+}
+
+/** Changes the log files on this node, one change at a time for each VM. */
+function createStoredLogs({ logFiles, findVm }: LogCourierOptions) {
+  const change = createVmQueues();
+  const epochHere = (vmId: string) => findVm(vmId)?.assignment?.epoch;
+  const list = async (vmId: string, ownEpoch?: number) => orderLogFiles(await logFiles.list(vmId), ownEpoch);
+  const listWithOwn = (vmId: string) => list(vmId, epochHere(vmId));
+  const trim = (vmId: string) => change(vmId, async () => remove(vmId, planTrim(await listWithOwn(vmId))));
+
+  async function remove(vmId: string, files: readonly LogFile[]): Promise<void> {
+    for (const { name } of files) await logFiles.remove(vmId, name);
+  }
+
+  async function endOwnPart(vmId: string, epoch: number): Promise<void> {
+    const files = await list(vmId, epoch);
+    for (const file of files)
+      if (file.kind === "own") await logFiles.rename(vmId, file.name, logFileName(file, "piece"));
+    const end = partsOf(files).find((part) => part.epoch === epoch) ?? { epoch, offset: 0 };
+    await logFiles.append(vmId, logFileName(end, "end"), new Uint8Array());
+  }
+
+  function close(vmId: string, epoch: number, isDeleted: boolean): Promise<void> {
+    return change(vmId, async () => (isDeleted ? remove(vmId, await list(vmId)) : endOwnPart(vmId, epoch)));
+  }
+
+  async function append(vmId: string, piece: LogPiece | undefined): Promise<readonly LogPart[]> {
+    const ownEpoch = epochHere(vmId);
+    await change(vmId, async () => {
+      // The other node has these bytes from this one.
+      if (piece === undefined || piece.epoch === ownEpoch) return;
+      for (const [name, data] of planAppend(await list(vmId), piece)) await logFiles.append(vmId, name, data);
+    });
+    await trim(vmId);
+    return partsOf(await list(vmId, ownEpoch));
+  }
+
+  return { change, list, listWithOwn, trim, remove, close, append };
+}
+
+async function send(
+  options: LogCourierOptions,
+  vmId: string,
+  files: readonly LogFile[],
+  address: string,
+): Promise<void> {
+  const { logFiles, peerNodes, stopped } = options;
+  const known = await peerNodes.appendLog(vmId, address, undefined, stopped);
+  for (const { epoch, offset, isComplete } of partsOf(files)) {
+    const theirs = known.find((part) => part.epoch === epoch) ?? { epoch, offset: 0, isComplete: false };
+    if (theirs.offset >= offset && (theirs.isComplete || !isComplete)) continue;
+    const part = files.filter((file) => file.epoch === epoch);
+    for await (const block of readFrom({ logFiles, vmId }, part, theirs)) {
+      await peerNodes.appendLog(vmId, address, { ...block, isLast: block.data.length === 0 }, stopped);
+    }
+  }
 }

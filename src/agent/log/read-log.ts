@@ -16,7 +16,7 @@ import type { LogChunk, ReadLogOptions } from "../machines.ts";
 export interface VmLogSource {
   readonly logFiles: LogFiles;
   readonly vmId: string;
-  /** Of the VM's life on this node. */
+  /** The VM has this epoch on this node. */
   readonly epoch: number;
   readonly clock: Clock;
 }

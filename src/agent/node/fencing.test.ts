@@ -97,7 +97,7 @@ describe("an agent of a cluster with other nodes", () => {
     await bench.clock.advance(60_000);
     assert.equal(bench.launches.length, 1, "the node has registered, but nobody said that the VM is still its own");
     bench.controlPlane.fail("heartbeat", undefined);
-    const moved = anAssignment({ desiredState: "deleted", generation: 2 });
+    const moved = anAssignment({ role: "former", generation: 2 });
     bench.controlPlane.send({ kind: "snapshot", assignments: [moved], statuses: [] });
     await bench.clock.advance(60_000);
     assert.equal(bench.launches.length, 1);

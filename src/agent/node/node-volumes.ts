@@ -2,12 +2,12 @@
  * Keeps the files of detached volumes that the leader wants on this node: copies them from other nodes, notices when one
  * has vanished, and deletes those that the leader calls obsolete. It never deletes a file for lack of a record.
  */
-import type { VolumeFile } from "#gen/api/blixard/v1/volume_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { pause } from "#base/waiting.ts";
 import { completeFilesOf, dataOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import type { DiskSet } from "#model/disks/disk-set.ts";
 import type { VolumeFiles } from "#runtime/volumes.ts";
 import type { ControlPlane, PeerNodes } from "../control-plane.ts";
 import { changesOf, type NodeObjects } from "./node-objects.ts";
@@ -27,7 +27,7 @@ const CHECK_MS = 60_000;
 const RETRY = { initialMs: 200, maximumMs: 15_000 };
 
 interface KeptVolume {
-  /** Of the volume's record, as far as it concerns this node. */
+  /** This changes with the volume's record, as far as that concerns this node. */
   readonly key: string;
   readonly over: AbortController;
   readonly done: Promise<void>;
@@ -38,28 +38,21 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
   const { nodeId, objects, files, controlPlane, peerNodes, clock, tasks } = options;
   const kept = new Map<string, KeptVolume>();
   const slots = createSlots(CONCURRENT_COPIES);
-  const ownFilesOf = (volume: VolumeObject | undefined): readonly VolumeFile[] =>
-    volume === undefined ? [] : dataOf(volume).files.filter((file) => file.nodeId === nodeId);
+  const ownFilesOf = (volume: VolumeObject | undefined): readonly DiskSet[] =>
+    volume === undefined ? [] : dataOf(volume).diskSets.filter((file) => file.nodeId === nodeId);
 
   /** @param attempt chooses among the nodes that have the file */
-  async function followFile(
-    volume: VolumeObject,
-    own: VolumeFile,
-    attempt: number,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const file = { volumeId: volume.metadata.id, version: Number(own.version) };
+  async function followFile(volume: VolumeObject, own: DiskSet, attempt: number, signal: AbortSignal): Promise<void> {
+    const file = { volumeId: volume.metadata.id, diskSetId: own.id };
     if (own.state === "obsolete") await files.remove(file);
-    if (own.state === "wanted" && !(await files.has(file))) {
-      const sources = completeFilesOf(dataOf(volume)).filter(
-        (each) => each.version === own.version && each.address !== "",
-      );
-      const { address } = sources[attempt % sources.length] ?? {};
+    if (own.state === "receiving" && !(await files.has(file))) {
+      const sources = sourcesOf(volume);
+      const address = sources[attempt % sources.length];
       if (address === undefined) return;
       await slots.run(signal, () => files.write(file, peerNodes.readVolume(address, file, signal)));
     }
     const exists = await files.has(file);
-    if (!exists || own.state !== "complete")
+    if (!exists || own.state === "receiving")
       await controlPlane.changeVolume({ ...file, kind: exists ? "stored" : "absent" });
   }
 
@@ -73,7 +66,9 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
       const volume = objects.list(volumeKind).get(id);
       if (volume === undefined) return false;
       // What is obsolete may be the space for the next one.
-      const own = ownFilesOf(volume).toSorted((a, b) => Number(a.state === "wanted") - Number(b.state === "wanted"));
+      const own = ownFilesOf(volume).toSorted(
+        (a, b) => Number(a.state === "receiving") - Number(b.state === "receiving"),
+      );
       const source = attempt++;
       for (const file of own) await followFile(volume, file, source, signal);
       return true;
@@ -81,7 +76,7 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
     while (await tasks.retry({ ...task, clock, backoff: RETRY }, check)) await pause(clock, CHECK_MS, signal);
   }
 
-  // Also after a bug, because the next call starts all work again.
+  // The work also ends after a bug, because the next call starts all of it again.
   const ended = new AbortController();
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(async () => {
@@ -90,9 +85,9 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
   });
   for await (const changes of objects.subscribe(stopped)) {
     for (const { id, after } of changesOf(volumeKind, changes)) {
-      const own = ownFilesOf(after).map(({ version, state }) => `${version} ${state}`);
+      const own = ownFilesOf(after).map((file) => `${file.id} ${file.state}`);
       // A file that waits for a source needs to hear of one.
-      const sources = after === undefined ? [] : completeFilesOf(dataOf(after)).map(({ address }) => address);
+      const sources = after === undefined ? [] : sourcesOf(after);
       const key = [...own, ...sources].join();
       const before = kept.get(id);
       if (before?.key === key) continue;
@@ -107,4 +102,10 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
       kept.set(id, { key, over, done: keeping.ended });
     }
   }
+}
+
+/** Returns the addresses of the nodes that have the present data. */
+function sourcesOf(volume: VolumeObject): readonly string[] {
+  const data = dataOf(volume);
+  return completeFilesOf(data).flatMap(({ nodeId }) => data.nodeAddresses[nodeId] ?? []);
 }

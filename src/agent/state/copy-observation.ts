@@ -1,6 +1,6 @@
 /** How the state of a VM changes on the node that has the copy of its disks. Pure. */
 import type { Moment } from "#base/clock.ts";
-import { COPY_DAMAGED, COPY_UNUSABLE } from "#model/vm/older-disks.ts";
+import { COPY_DAMAGED, COPY_UNUSABLE } from "#model/vm/vm-disk-sets.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { acknowledge, enterState, newObservation, settle, type VmObservation } from "./vm-observation.ts";
 
@@ -10,15 +10,15 @@ const CHECK_INTERVAL_MS = 2000;
 /** The copy is ready for writes. Users see the message only when the VM is about to start from it. */
 export function copyKept(observed: VmObservation, assignment: VmAssignment, now: Moment): VmObservation {
   const message = "its node has a copy of its disks, and starts it from that";
-  const kept = enterState(asKeeper(observed, assignment), "scheduled", "disk_copy", message, now.timeMs);
+  const kept = enterState(asCopy(observed, assignment), "scheduled", "disk_copy", message, now.timeMs);
   return { ...kept, hasDisks: true, copyCheckAtMs: now.monotonicMs + CHECK_INTERVAL_MS };
 }
 
 /** A machine may have waited here for a guest that did not come. It does not count as a start of the VM. */
-function asKeeper(observed: VmObservation, assignment: VmAssignment): VmObservation {
+function asCopy(observed: VmObservation, assignment: VmAssignment): VmObservation {
   if (observed.state === "scheduled") return acknowledge(observed, assignment);
-  const { hasDisks, setAsideDisks, isOffered, stateTimeMs } = observed;
-  return acknowledge({ ...newObservation(stateTimeMs), hasDisks, setAsideDisks, isOffered }, assignment);
+  const { hasDisks, diskSets, isOffered, stateTimeMs } = observed;
+  return acknowledge({ ...newObservation(stateTimeMs), hasDisks, diskSets, isOffered }, assignment);
 }
 
 /** The leader ends the copy when it sees this. */
@@ -28,7 +28,7 @@ export function copyDamaged(
   damage: string,
   nowMs: number,
 ): VmObservation {
-  const damaged = enterState(asKeeper(observed, assignment), "scheduled", COPY_DAMAGED, damage, nowMs);
+  const damaged = enterState(asCopy(observed, assignment), "scheduled", COPY_DAMAGED, damage, nowMs);
   return { ...damaged, copyCheckAtMs: undefined };
 }
 
@@ -40,9 +40,7 @@ export function copyUnusable(
   nowMs: number,
 ): VmObservation {
   const next =
-    assignment.restoredEpoch === undefined
-      ? "The VM goes back to the disks on its previous node when that node is ready"
-      : `\`blixard vm get ${assignment.vmName}\` shows whether it has other older disks`;
+    "After a failover, the VM goes back to the disks on its previous node when that node is ready. `blixard trash list` shows its older disks";
   const message = `the copy of its disks is unusable: ${damage}. ${next}`;
   const preparing = enterState(observed, "preparing", COPY_UNUSABLE, message, nowMs);
   return {

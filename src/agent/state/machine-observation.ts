@@ -2,7 +2,7 @@
 import type { Moment } from "#base/clock.ts";
 import { exitMeanings, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
 import { limitsOf, type VmLimits } from "#model/vm/vm-limits.ts";
-import type { ReadinessSource, VmAssignment } from "#model/vm/vm.ts";
+import { PAUSED, type ReadinessSource, type VmAssignment } from "#model/vm/vm.ts";
 import type { DiskFault, MachineEvent } from "#runtime/runtime.ts";
 import { acknowledge, enterState, type NewMachine, type VmObservation } from "./vm-observation.ts";
 
@@ -31,7 +31,6 @@ export function launchBegan(
   };
 }
 
-/** For programs and for people. */
 function whyLaunched(byItself: boolean, lastExit: VmExit | undefined): readonly [reason: string, message: string] {
   if (!byItself) return ["start_requested", "preparing the image, the disks and the network"];
   const message = lastExit?.cause === "reboot" ? "the guest is rebooting" : "starting again after the guest ended";
@@ -136,7 +135,7 @@ export function machinePaused(observed: VmObservation, timeMs: number): VmObserv
     failedSteps: 0,
   };
   return observed.state === "running" || observed.state === "paused"
-    ? enterState(paused, "paused", "pause_requested", "paused on request", timeMs)
+    ? enterState(paused, "paused", PAUSED, "paused on request", timeMs)
     : paused;
 }
 

@@ -52,7 +52,7 @@ export function machineArriving(
     machine: {
       ...machine,
       phase: "arriving",
-      ...(assignment.migration?.swap && { swapEpoch: assignment.migration.epoch }),
+      arrivesBy: assignment.migration,
       readyAtMs: undefined,
       bootTimeoutMs,
       bootUntilMs: Infinity,

@@ -46,6 +46,8 @@ function assignment(overrides: Partial<VmAssignment> = {}): VmAssignment {
     vmName: "web",
     spec: parseVmSpec({ image: "demo", restartPolicy: "always", bootTimeoutMs: 10_000 }),
     desiredState: "running",
+    role: overrides.desiredState === "deleted" ? "former" : "primary",
+    diskSets: [],
     generation: 1,
     restartGeneration: 0,
     force: false,
@@ -111,7 +113,7 @@ function play(goal: VmGoal, world: World): boolean {
       world.observed = machineLimited(observed, wanted.spec);
       return true;
     case "keep_copy":
-    case "delete_older_disks":
+    case "follow_disk_sets":
     case "migrate":
     case "receive":
     case "drop_arrival":

@@ -14,13 +14,13 @@
  * A VM is removed only if its assignment says so. A VM without a record in the control plane is an orphan: the store
  * may be new, restored or damaged. The node keeps it unchanged until an operator adopts or deletes it.
  */
-import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
+import { hasSameContent } from "#base/same-content.ts";
+import { COPY_DAMAGED } from "#model/vm/vm-disk-sets.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { haveSameLimits } from "#model/vm/vm-limits.ts";
-import { isReceiver, isSender, movesToCopy } from "#model/vm/vm-migration.ts";
+import { isSender, movesToCopy } from "#model/vm/vm-migration.ts";
 import type { StopPurpose } from "./machine-observation.ts";
 import { isKept, type VmObservation } from "./vm-observation.ts";
-import { COPY_DAMAGED } from "#model/vm/older-disks.ts";
 import { findAwaitedVolume } from "#model/vm/vm-volumes.ts";
 import { volumesDueAtMs, WAITING_FOR_VOLUME } from "./volume-observation.ts";
 
@@ -57,11 +57,12 @@ export type VmAction =
   | { readonly kind: "continue" }
   /** The VM is in the assigned state. The node only has to report that, and the state if it is given. */
   | { readonly kind: "settle"; readonly state: "stopped" | undefined }
-  /** Deletes the VM, or sets its disks aside if it only leaves this node. */
+  /** Gives the VM up. Its disk set becomes idle. */
   | { readonly kind: "remove" }
   /** Gives the machine the VM's limits: when it is new or was adopted, and when they have changed. */
   | { readonly kind: "limit" }
-  | { readonly kind: "delete_older_disks" }
+  /** Deletes obsolete disk sets, and reports the others. */
+  | { readonly kind: "follow_disk_sets" }
   /** Does what the states of its volumes ask for: takes, attaches, grows, detaches and releases them. */
   | { readonly kind: "follow_volumes" }
   /** Reports that the guest starts only when this volume has arrived. */
@@ -84,19 +85,21 @@ export function planVmStep(goal: VmGoal, observed: VmObservation, nowMs: number)
  * is forced if a user requests it. All other steps are completed first.
  */
 export function supersedes(goal: VmGoal, underWay: VmAction): boolean {
-  const wantsMachine =
-    goal.kind === "assigned" &&
-    (goal.assignment.desiredState === "running" || goal.assignment.desiredState === "paused");
+  const wantsMachine = goal.kind === "assigned" && wantsGuest(goal.assignment);
   if (underWay.kind === "launch") return !wantsMachine;
   if (underWay.kind === "migrate") return !wantsMachine || !isSender(goal.assignment);
-  if (underWay.kind === "receive") return goal.kind === "orphaned" || !isReceiver(goal.assignment);
+  if (underWay.kind === "receive") return goal.kind === "orphaned" || goal.assignment.role !== "receiver";
   if (underWay.kind === "keep_copy") return goal.kind === "orphaned" || !keepsCopy(goal.assignment);
   return underWay.kind === "stop" && goal.kind === "assigned" && goal.assignment.force && !wantsMachine;
 }
 
+function wantsGuest({ role, desiredState }: VmAssignment): boolean {
+  return role === "primary" && (desiredState === "running" || desiredState === "paused");
+}
+
 /** Another node writes to the disks here. */
 export function keepsCopy(assignment: VmAssignment): boolean {
-  return diskCopyOfKeeper(assignment) !== undefined || (isReceiver(assignment) && movesToCopy(assignment.migration));
+  return assignment.role === "copy" || (assignment.role === "receiver" && movesToCopy(assignment.migration));
 }
 
 function planOrphan(observed: VmObservation): VmStep {
@@ -109,15 +112,13 @@ function planAssigned(assignment: VmAssignment, observed: VmObservation, nowMs: 
   const step = planVolumes(planAssignment(assignment, observed, nowMs), assignment, observed, nowMs);
   if (step.kind !== "none" && step.kind !== "wait") return step;
   if (needsLimits(assignment, observed)) return { kind: "limit" };
-  const hasObsolete = observed.setAsideDisks.some(({ epoch }) => assignment.obsoleteDisks?.includes(epoch) === true);
-  return hasObsolete ? { kind: "delete_older_disks" } : step;
+  return hasSameContent(assignment.diskSets, observed.followedDiskSets) ? step : { kind: "follow_disk_sets" };
 }
 
 /** Volumes come before a launch, and otherwise when there is nothing else to do. */
 function planVolumes(step: VmStep, assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
-  const { spec, desiredState } = assignment;
-  const isOwner = desiredState !== "deleted" && !isReceiver(assignment) && diskCopyOfKeeper(assignment) === undefined;
-  if (!isOwner || (step.kind !== "launch" && step.kind !== "none" && step.kind !== "wait")) return step;
+  const { spec, role } = assignment;
+  if (role !== "primary" || (step.kind !== "launch" && step.kind !== "none" && step.kind !== "wait")) return step;
   const dueAtMs = volumesDueAtMs(spec, observed);
   if (dueAtMs !== undefined && dueAtMs <= nowMs) return { kind: "follow_volumes" };
   if (step.kind === "launch") {
@@ -137,17 +138,18 @@ function needsLimits({ spec }: VmAssignment, { machine }: VmObservation): boolea
 }
 
 function planAssignment(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
-  if (assignment.desiredState === "deleted") return planDeletion(assignment, observed);
+  if (assignment.role === "former") return planLeaving(assignment, observed);
   if (isCalledOff(assignment, observed)) return { kind: "drop_arrival" };
   const isOffered = observed.isOffered && observed.copyCheckAtMs !== undefined;
-  const receives = isReceiver(assignment) && (!keepsCopy(assignment) || isOffered || observed.machine !== undefined);
+  const receives =
+    assignment.role === "receiver" && (!keepsCopy(assignment) || isOffered || observed.machine !== undefined);
   if (receives) return planReceiver(observed);
-  if (keepsCopy(assignment)) return planKeeper(observed, nowMs);
-  // Also if the guest is halted or has ended: only the control plane knows whether it has left already.
+  if (keepsCopy(assignment)) return planCopy(observed, nowMs);
+  // This holds even if the guest is halted or has ended: only the control plane knows whether it has left already.
   const isMoving = isSender(assignment) && assignment.migration?.epoch !== observed.failedMigration;
   if (isMoving && observed.machine?.phase !== "arriving") return { kind: "migrate" };
   if (observed.machine !== undefined) return planMachine(assignment, observed, observed.machine, nowMs);
-  if (assignment.desiredState === "stopped") {
+  if (!wantsGuest(assignment)) {
     return observed.state === "stopped" && observed.rest?.kind !== "waiting" && isSettled(assignment, observed)
       ? { kind: "none", reason: "stopped" }
       : { kind: "settle", state: "stopped" };
@@ -160,11 +162,12 @@ function planAssignment(assignment: VmAssignment, observed: VmObservation, nowMs
  * the memory that has arrived may be incomplete.
  */
 function isCalledOff({ migration, diskCopy }: VmAssignment, { machine }: VmObservation): boolean {
-  if (machine?.phase !== "arriving" || machine.swapEpoch === undefined) return false;
-  return migration?.epoch !== machine.swapEpoch && diskCopy?.epoch !== machine.swapEpoch;
+  if (machine?.phase !== "arriving" || machine.arrivesBy?.swap === undefined) return false;
+  const { epoch } = machine.arrivesBy;
+  return migration?.epoch !== epoch && diskCopy?.epoch !== epoch;
 }
 
-function planKeeper({ reason, copyCheckAtMs = 0, machine }: VmObservation, nowMs: number): VmStep {
+function planCopy({ reason, copyCheckAtMs = 0, machine }: VmObservation, nowMs: number): VmStep {
   if (machine !== undefined) return { kind: "none", reason: "a restored store has forgotten that the VM runs here" };
   if (reason === COPY_DAMAGED) return { kind: "none", reason: "the copy is damaged" };
   return nowMs < copyCheckAtMs
@@ -178,7 +181,7 @@ function planReceiver({ machine, isOffered }: VmObservation): VmStep {
   return { kind: "none", reason: machine === undefined ? "the other node has not begun" : "the guest is arriving" };
 }
 
-function planDeletion(assignment: VmAssignment, observed: VmObservation): VmStep {
+function planLeaving(assignment: VmAssignment, observed: VmObservation): VmStep {
   if (observed.machine !== undefined) return { kind: "stop", purpose: "delete", force: assignment.force };
   if (observed.removed) return { kind: "none", reason: "removed, waits for the control plane to forget it" };
   return { kind: "remove" };
@@ -191,7 +194,7 @@ function planMachine(
   nowMs: number,
 ): VmStep {
   if (machine.phase === "arriving") return { kind: "continue" };
-  if (assignment.desiredState === "stopped") {
+  if (!wantsGuest(assignment)) {
     return assignment.operationKind === "suspend"
       ? { kind: "suspend" }
       : { kind: "stop", purpose: "stop", force: assignment.force };

@@ -17,6 +17,8 @@ const assigned: VmAssignment = {
   vmName: "web",
   spec: parseVmSpec({ image: "demo" }),
   desiredState: "running",
+  role: "primary",
+  diskSets: [],
   generation: 3,
   restartGeneration: 1,
   force: false,
@@ -122,9 +124,12 @@ describe("a restarted daemon", () => {
 
   test("repeats a deletion and its report", () => {
     const removed = status({ state: "stopped", removed: true });
-    assert.equal(nextStep(removed, { kind: "nothing" }, { desiredState: "deleted" }), "none");
-    assert.equal(nextStep(status({ state: "stopped" }), { kind: "nothing" }, { desiredState: "deleted" }), "remove");
-    assert.equal(nextStep(status({}), machine(), { desiredState: "deleted" }), "stop");
+    assert.equal(nextStep(removed, { kind: "nothing" }, { desiredState: "deleted", role: "former" }), "none");
+    assert.equal(
+      nextStep(status({ state: "stopped" }), { kind: "nothing" }, { desiredState: "deleted", role: "former" }),
+      "remove",
+    );
+    assert.equal(nextStep(status({}), machine(), { desiredState: "deleted", role: "former" }), "stop");
   });
 
   test("resumes a paused guest that should run", () => {

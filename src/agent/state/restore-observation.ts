@@ -64,7 +64,7 @@ export function observeOrphan(found: FoundOnHost, nowMs: number): VmObservation 
 
 function fromStatus(status: VmStatus, assignment: VmAssignment, now: Moment): VmObservation {
   // The status `removed` belongs to an earlier placement if the assignment requests the VM.
-  const removed = status.removed && assignment.desiredState === "deleted";
+  const removed = status.removed && assignment.role === "former";
   const settled = isOutcome(status.state) || status.restarts > 0;
   return {
     ...newObservation(status.stateTimeMs),
@@ -81,7 +81,7 @@ function fromStatus(status: VmStatus, assignment: VmAssignment, now: Moment): Vm
     lastExit: status.lastExit,
     errorCode: status.errorCode,
     snapshots: status.snapshots,
-    setAsideDisks: status.setAsideDisks ?? [],
+    diskSets: status.diskSets ?? [],
     migrationPauseMs: status.migrationPauseMs,
     rest: restOf(status, now),
     completion: status.completion,

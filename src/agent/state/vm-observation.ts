@@ -9,14 +9,17 @@
  * `…TimeMs` are Unix times for display. `…AtMs` and `…UntilMs` are monotonic times, so changes of the wall clock do not
  * affect delays.
  */
+import type { DiskSet } from "#model/disks/disk-set.ts";
 import type { SavedMachine } from "#model/image/image.ts";
+import type { VolumeReport } from "#model/vm/vm-disk.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { VmLimits } from "#model/vm/vm-limits.ts";
+import type { VmMigration } from "#model/vm/vm-placement.ts";
 import { transition } from "#model/vm/vm-transitions.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import {
+  type DiskSetReport,
   type ReadinessSource,
-  type SetAsideDisks,
   SUSPENDED,
   type VmAssignment,
   type VmCompletion,
@@ -30,8 +33,8 @@ export interface MachineObservation {
    * `arriving`: another node sends its guest, which must not run here yet.
    */
   readonly phase: "booting" | "ready" | "paused" | "blocked" | "arriving";
-  /** Of the migration by which its guest comes to the copy on this node. */
-  readonly swapEpoch?: number | undefined;
+  /** Its guest comes, or has come, by this migration. */
+  readonly arrivesBy?: VmMigration | undefined;
   readonly startTimeMs: number;
   readonly readyAtMs: number | undefined;
   readonly bootTimeoutMs: number;
@@ -54,7 +57,7 @@ export type Rest =
   | {
       readonly kind: "waiting";
       readonly untilMs: number;
-      /** The same moment as a Unix time. */
+      /** This is the same moment as a Unix time. */
       readonly startTimeMs: number;
       readonly endedAtMs: number;
       readonly exit: VmExit;
@@ -64,14 +67,11 @@ export type Rest =
   | { readonly kind: "ended"; readonly generation: number };
 
 export interface FollowedVolumes {
-  /** `volumesKeyOf` the spec. */
-  readonly key: string;
-  /** Of the machine that the VM had then. */
+  readonly reports: readonly VolumeReport[];
+  /** The VM had this machine then. */
   readonly instanceId: string | undefined;
   /** What has failed, and is tried again at `retryAtMs`. */
   readonly problems: readonly string[];
-  /** The machine has the disks that it should have, although its guest may have failed to mount one. */
-  readonly isComplete: boolean;
   readonly failures: number;
   readonly retryAtMs: number | undefined;
 }
@@ -115,12 +115,12 @@ export interface VmObservation {
   readonly copyCheckAtMs: number | undefined;
   /** The last time that the node followed the volumes of its assignment. Undefined: this daemon has not done so. */
   readonly volumes?: FollowedVolumes | undefined;
-  /** Disks of the VM's earlier lives on this node. */
-  readonly setAsideDisks: readonly SetAsideDisks[];
+  readonly diskSets: readonly DiskSetReport[];
+  /** The node has done what these records of its assignment ask for. */
+  readonly followedDiskSets: readonly DiskSet[];
   readonly removed: boolean;
 }
 
-/** A newly assigned VM. */
 export function newObservation(nowMs: number): VmObservation {
   return {
     state: "scheduled",
@@ -146,7 +146,8 @@ export function newObservation(nowMs: number): VmObservation {
     isOffered: false,
     failedMigration: 0,
     copyCheckAtMs: undefined,
-    setAsideDisks: [],
+    diskSets: [],
+    followedDiskSets: [],
     removed: false,
   };
 }
@@ -227,7 +228,8 @@ export function vmKept(observed: VmObservation, nowMs: number): VmObservation {
     ...observed,
     state: stateOfMachine(observed.machine),
     reason: ORPHANED,
-    message: "the cluster has no record of this VM; its node keeps it until a user adopts or deletes it",
+    followedDiskSets: [],
+    message: "the cluster has no record of this VM; its node keeps it until a user restores or purges it",
     stateTimeMs: nowMs,
     observedGeneration: 0,
     observedRestartGeneration: 0,

@@ -1,7 +1,8 @@
 /** What a node knows about the volumes of a VM, and when it has to look at them again. Pure. */
 import { backoffMs } from "#base/waiting.ts";
+import type { VolumeReport } from "#model/vm/vm-disk.ts";
 import type { VmAssignment, VmSpec } from "#model/vm/vm.ts";
-import { volumesKeyOf } from "#model/vm/vm-volumes.ts";
+import { findVolumeReport, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { acknowledge, enterState, type FollowedVolumes, type VmObservation } from "./vm-observation.ts";
 
 export const WAITING_FOR_VOLUME = "waiting_for_volume";
@@ -17,30 +18,38 @@ export function volumesDueAtMs(spec: VmSpec, observed: VmObservation): number | 
   // Only a guest that runs can mount and unmount.
   if (observed.machine !== undefined && observed.machine.phase !== "ready") return undefined;
   const followed = followedVolumes(observed);
-  if (followed?.key === volumesKeyOf(spec)) return followed.retryAtMs;
+  if (followed !== undefined && isAbout(followed, spec)) return followed.retryAtMs;
   const hasWork = spec.disks.some(({ volume, path }) => volume !== undefined || path !== undefined);
   return hasWork || followed !== undefined ? 0 : undefined;
 }
 
-/** The VM's new machine has these volumes from its start. Its guest is still asked whether it has mounted them. */
-export function withMachineVolumes(observed: VmObservation, key: string | undefined): VmObservation {
-  if (key === undefined || key === "") return observed;
-  const { instanceId } = observed.machine ?? {};
-  return { ...observed, volumes: { key, instanceId, problems: [], isComplete: true, failures: 0, retryAtMs: 0 } };
+function isAbout({ reports }: FollowedVolumes, spec: VmSpec): boolean {
+  const disks = volumeDisksOf(spec);
+  return (
+    disks.length === reports.length && disks.every((disk) => findVolumeReport({ volumes: reports }, disk) !== undefined)
+  );
 }
 
-/** Undefined while there is something left to do to the machine. */
-export function reportedVolumesKey(observed: VmObservation): string | undefined {
-  const followed = followedVolumes(observed);
-  return followed?.isComplete === true && followed.key !== "" ? followed.key : undefined;
+/** The VM's new machine has these volumes from its start. Its guest is still asked whether it has mounted them. */
+export function withMachineVolumes(observed: VmObservation, reports: readonly VolumeReport[] = []): VmObservation {
+  if (reports.length === 0) return observed;
+  const { instanceId } = observed.machine ?? {};
+  return { ...observed, volumes: { reports, instanceId, problems: [], failures: 0, retryAtMs: 0 } };
+}
+
+/** The store hears of the other steps from the node's own transaction, so they need no status. */
+export function volumeReportsOf(observed: VmObservation): readonly VolumeReport[] {
+  const { reports = [] } = followedVolumes(observed) ?? {};
+  return reports.filter(({ state, problem }) => state === "attached" || state === "released" || problem !== "");
 }
 
 export function volumesFollowed(
   observed: VmObservation,
-  result: Pick<FollowedVolumes, "key" | "instanceId" | "problems" | "isComplete">,
+  spec: VmSpec,
+  result: Pick<FollowedVolumes, "reports" | "instanceId" | "problems">,
   nowMs: number,
 ): VmObservation {
-  const earlier = observed.volumes?.key === result.key ? observed.volumes.failures : 0;
+  const earlier = observed.volumes !== undefined && isAbout(observed.volumes, spec) ? observed.volumes.failures : 0;
   const hasFailed = result.problems.length > 0;
   const retryAtMs = hasFailed ? nowMs + backoffMs(earlier, RETRY) : undefined;
   const { machine } = observed;

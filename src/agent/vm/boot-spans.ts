@@ -47,7 +47,7 @@ export function planBootTimeline(boot: GuestBoot): BootTimeline {
   };
 }
 
-/** Untrusted input from the guest. */
+/** The value comes from the guest, and cannot be trusted. */
 function seconds(value: number): number {
   return Number.isFinite(value) && value > 0 ? value : 0;
 }

@@ -1,67 +1,93 @@
 /**
- * The node's part of the rule in `model/vm/older-disks.ts`. A mark beside the disks says to which life of the VM they
- * belong. Before a life uses the VM's directory, it sets the disks of any other life aside. So nothing is overwritten,
- * whatever the cluster knows or has forgotten. Every function can be repeated after a crash.
+ * The node's part of the rule in `model/disks/disk-set.ts`. A VM has one directory, and a label there says which disk set
+ * is in it. Before the node uses the directory for one set, it moves any other set out. So nothing is overwritten, whatever
+ * the cluster knows or has forgotten. Every function can be repeated after a crash.
  */
 import { BlixardError } from "#base/errors.ts";
-import { hasLastingData, ORPHAN_EPOCH } from "#model/vm/older-disks.ts";
-import type { SetAsideDisks, VmAssignment } from "#model/vm/vm.ts";
+import { type DiskSet, isLive } from "#model/disks/disk-set.ts";
+import type { DiskSetReport, VmAssignment } from "#model/vm/vm.ts";
 import type { DiskSets } from "#runtime/runtime.ts";
 
-/** After a restore of the store, an epoch can be used twice. The later disks then get a number that is no epoch. */
-const SPARE_EPOCHS = 1_000_000;
-
-/**
- * Makes the VM's directory that of this life, from which its guest starts.
- * @param hasDisks the node has reported disks of this life
- */
-export async function claimOwnDisks(disks: DiskSets, assignment: VmAssignment, hasDisks: boolean): Promise<void> {
-  const { vmId, epoch, restoredEpoch, spec } = assignment;
-  if (!hasLastingData(spec) || restoredEpoch === ORPHAN_EPOCH) return;
-  const mark = await disks.readMark(vmId);
-  // A higher epoch is that of an adopted orphan, or of a life that a restored store has forgotten.
-  if (mark !== undefined && mark.epoch < epoch && mark.epoch !== restoredEpoch) await setDisksAside(disks, assignment);
-  if (await disks.hasDisks(vmId)) return;
-  // This life's own disks were set aside if a drain was called off, or if the node had not reported them yet.
-  const wanted = [restoredEpoch, hasDisks ? undefined : epoch];
-  const found = (await disks.list(vmId)).findLast((set) => wanted.includes(set.epoch));
-  if (found !== undefined) await disks.takeBack(vmId, found.epoch);
+/** The node uses this set for its role. A VM without persistent disks has none. */
+export function assignedDiskSet({ diskSets }: VmAssignment): DiskSet | undefined {
+  return diskSets.find(isLive);
 }
 
-/** Call this before a guest writes to the VM's own disks. */
-export async function markDisksAsRun(disks: DiskSets, { vmId, epoch, spec }: VmAssignment): Promise<void> {
-  if (!hasLastingData(spec)) return;
-  const mark = await disks.readMark(vmId);
-  if (mark?.epoch !== epoch || !mark.hasRun) await disks.writeMark(vmId, { epoch, hasRun: true });
+/**
+ * Brings the assigned set into the VM's directory. The VM must have no machine.
+ * @param hasDisks the node has reported the set in that directory. If it is idle all the same, the store has forgotten
+ * that the VM has left, so the set is outdated
+ */
+export async function activateDisks(disks: DiskSets, assignment: VmAssignment, hasDisks: boolean): Promise<void> {
+  const { vmId, role } = assignment;
+  const set = assignedDiskSet(assignment);
+  if (set === undefined) return;
+  const label = await disks.readLabel(vmId);
+  if (label?.id === set.id) return;
+  if (label !== undefined && (await disks.hasDisks(vmId))) await disks.deactivate(vmId, label.id);
+  if (!(await isIdle(disks, vmId, set))) {
+    await disks.writeLabel(vmId, { id: set.id, hasRun: role === "primary" && !set.hasData });
+  } else if (!hasDisks && !(await disks.hasDisks(vmId))) {
+    await disks.activate(vmId, set.id);
+  }
+}
+
+/** Call this before a guest writes to the disks in the VM's directory. */
+export async function markDisksAsRun(disks: DiskSets, assignment: VmAssignment): Promise<void> {
+  const { vmId } = assignment;
+  const set = assignedDiskSet(assignment);
+  if (set === undefined) return;
+  const label = await disks.readLabel(vmId);
+  if (label === undefined ? await isIdle(disks, vmId, set) : label.hasRun) return;
+  await disks.writeLabel(vmId, { id: (label ?? set).id, hasRun: true });
 }
 
 /**
  * Makes the VM's directory one that another node may overwrite: with a copy, or with the disks of a guest that moves.
- * @throws BlixardError VM_STATE_CONFLICT if a restored store has forgotten that the VM has started from this copy
+ * @throws BlixardError VM_STATE_CONFLICT if a recovered store has forgotten that the VM has started from this copy
  */
-export async function claimEmptyDisks(disks: DiskSets, assignment: VmAssignment): Promise<void> {
-  const { vmId, vmName, epoch, restoredEpoch, spec } = assignment;
-  if (!hasLastingData(spec)) return;
-  const mark = await disks.readMark(vmId);
-  if (mark?.epoch === epoch) {
-    if (mark.hasRun)
-      throw new BlixardError("VM_STATE_CONFLICT", `VM ${vmName} has run on these disks, so they are kept`);
-    return;
-  }
-  await setDisksAside(disks, assignment);
-  // The node has set them aside after a crash, because it had not reported them yet. Or the guest has left them for its copy.
-  const isOwn = (set: SetAsideDisks): boolean => (set.epoch === epoch && !set.hasRun) || set.epoch === restoredEpoch;
-  const own = (await disks.list(vmId)).findLast(isOwn);
-  if (own !== undefined && !(await disks.hasDisks(vmId))) await disks.takeBack(vmId, own.epoch);
-  await disks.writeMark(vmId, { epoch, hasRun: false });
+export async function claimForTransfer(disks: DiskSets, assignment: VmAssignment): Promise<void> {
+  const { vmId, vmName } = assignment;
+  const set = assignedDiskSet(assignment);
+  await activateDisks(disks, assignment, false);
+  if (set === undefined || (await disks.readLabel(vmId))?.hasRun !== true) return;
+  if (!set.hasRun) throw new BlixardError("VM_STATE_CONFLICT", `VM ${vmName} has run on these disks, so they are kept`);
+  await disks.writeLabel(vmId, { id: set.id, hasRun: false });
 }
 
 /** What remains in the VM's directory afterwards is worth nothing. */
-export async function setDisksAside(disks: DiskSets, { vmId, epoch, spec }: VmAssignment): Promise<void> {
-  const mark = await disks.readMark(vmId);
-  if ((mark === undefined && !hasLastingData(spec)) || !(await disks.hasDisks(vmId))) return;
-  const taken = new Set((await disks.list(vmId)).map((set) => set.epoch));
-  let name = mark?.epoch ?? epoch;
-  while (taken.has(name)) name += SPARE_EPOCHS;
-  await disks.setAside(vmId, name);
+export async function deactivateDisks(disks: DiskSets, { vmId, diskSets }: VmAssignment): Promise<void> {
+  if (!(await disks.hasDisks(vmId))) return;
+  const idle = await disks.listIdle(vmId);
+  // Disks whose label is lost belong to the record that has no other files.
+  const set = (await disks.readLabel(vmId)) ?? diskSets.findLast(({ id }) => !idle.some((label) => label.id === id));
+  if (set !== undefined) await disks.deactivate(vmId, set.id);
+}
+
+/** A set stays if a guest has run on it that the store does not know of. The leader then lists it as found. */
+export async function deleteObsoleteDisks(disks: DiskSets, { vmId, diskSets }: VmAssignment): Promise<void> {
+  for (const { id, hasRun } of await disks.listIdle(vmId)) {
+    const set = diskSets.find((each) => each.id === id);
+    if (set?.state === "obsolete" && (set.hasRun || !hasRun)) await disks.remove(vmId, id);
+  }
+}
+
+/** @param assignment is undefined for an orphan */
+export async function describeDiskSets(
+  disks: DiskSets,
+  vmId: string,
+  assignment: VmAssignment | undefined,
+): Promise<readonly DiskSetReport[]> {
+  const inUse = assignment === undefined || assignment.role === "former" ? undefined : assignedDiskSet(assignment);
+  const reports = new Map<string, DiskSetReport>();
+  for (const { id } of assignment?.diskSets ?? []) reports.set(id, { id, state: "missing", hasRun: false });
+  const active = await disks.readLabel(vmId);
+  if (active !== undefined) reports.set(active.id, { ...active, state: "active" });
+  reports.delete(inUse?.id ?? "");
+  for (const label of await disks.listIdle(vmId)) reports.set(label.id, { ...label, state: "idle" });
+  return [...reports.values()];
+}
+
+async function isIdle(disks: DiskSets, vmId: string, { id }: DiskSet): Promise<boolean> {
+  return (await disks.listIdle(vmId)).some((label) => label.id === id);
 }

@@ -9,9 +9,9 @@
  */
 import { vmDiskCopyComplete, vmDiskCopyEnded } from "#gen/telemetry/events.ts";
 import { vmCopy } from "#gen/telemetry/spans.ts";
-import { type DiskCopyChange, diskCopyOfSender } from "#model/vm/disk-copy.ts";
-import { hasDifferences } from "#model/vm/older-disks.ts";
+import { type DiskCopyChange, outgoingCopyOf } from "#model/vm/disk-copy.ts";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { hasDifferences } from "#model/vm/vm-disk-sets.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { succeeds } from "#base/waiting.ts";
@@ -31,6 +31,8 @@ export interface DiskCopier {
   prepareLaunch(assignment: VmAssignment, signal: AbortSignal): Promise<CopyAtRest | undefined>;
   /** Does `work`, which QEMU refuses while it copies disks. Another copy begins afterwards. */
   without<T>(reason: string, work: () => Promise<T>): Promise<T>;
+  /** Ends the present copy. Another one begins afterwards. */
+  end(reason: string): Promise<void>;
   /** Undefined: no copy is known to be complete. */
   readonly completeCopy: CopyRoute | undefined;
 }
@@ -65,7 +67,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   const scrubber = createDiskScrubber(environment, ask);
 
   function plan(): CopiedMachine | undefined {
-    const copy = assignment === undefined ? undefined : diskCopyOfSender(assignment);
+    const copy = assignment === undefined ? undefined : outgoingCopyOf(assignment);
     if (assignment === undefined || machine === undefined || copy === undefined) return undefined;
     return copy.epoch > endedEpoch && pauses === 0 ? { assignment, copy, machine } : undefined;
   }
@@ -162,7 +164,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   }
 
   function completeCopy(): VmDiskCopy | undefined {
-    const copy = assignment && diskCopyOfSender(assignment);
+    const copy = assignment && outgoingCopyOf(assignment);
     return copy?.state === "complete" && copy.epoch > endedEpoch ? copy : undefined;
   }
 
@@ -196,6 +198,10 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       if (atRest !== undefined && atRest.epoch === copy?.epoch && !hasDifferences(copy)) return atRest;
       await forgetCopies(from, "the guest was started again", signal);
       return undefined;
+    },
+    async end(reason) {
+      if (assignment !== undefined) await forgetCopies(assignment, reason, stopped);
+      update();
     },
     async without(reason, work) {
       if (assignment === undefined || assignment.spec.diskCopies === 1) return last.then(work);

@@ -3,11 +3,20 @@ import { isDeepStrictEqual } from "node:util";
 import { momentOf } from "#base/clock.ts";
 import { toBlixardError } from "#base/errors.ts";
 import { succeeds, unlessAborted } from "#base/waiting.ts";
-import type { VmAssignment } from "#model/vm/vm.ts";
+import { isLive, newDiskSetId } from "#model/disks/disk-set.ts";
+import { hasLastingData } from "#model/vm/vm-disk-sets.ts";
+import type { KeptVm, VmAssignment } from "#model/vm/vm.ts";
 import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import { copyDamaged, copyKept } from "../state/copy-observation.ts";
 import { settle, vmRemoved } from "../state/vm-observation.ts";
-import { claimEmptyDisks, claimOwnDisks, setDisksAside } from "./claim-disks.ts";
+import {
+  activateDisks,
+  assignedDiskSet,
+  claimForTransfer,
+  deactivateDisks,
+  deleteObsoleteDisks,
+  describeDiskSets,
+} from "./claim-disks.ts";
 import { type StepContext, unlessStopped } from "./step-context.ts";
 import type { StepOrder } from "./step-effects.ts";
 
@@ -30,10 +39,10 @@ async function prepareCopy(context: StepContext, order: StepOrder, signal: Abort
   const { vm, environment, image } = context;
   const { runtime } = environment;
   const { assignment, trace } = order;
-  const { vmId, project, vmName, spec, epoch, rootResetTimeMs, restoredEpoch } = assignment;
+  const { vmId, project, vmName, spec, epoch, rootResetTimeMs, diskSets } = assignment;
   const { hasDisks } = vm.life.observed;
-  await claimEmptyDisks(runtime.diskSets, assignment);
-  await readSetAsideDisks(context);
+  await claimForTransfer(runtime.diskSets, assignment);
+  await readDiskSets(context);
   const files = await image.materialize(assignment, trace, signal);
   try {
     const request = {
@@ -42,7 +51,11 @@ async function prepareCopy(context: StepContext, order: StepOrder, signal: Abort
       vmName,
       spec,
       image: files,
-      hasDisks: hasDisks || restoredEpoch !== undefined,
+      hasDisks: hasDisks || assignedDiskSet(assignment)?.hasData === true,
+      seedSetIds: diskSets
+        .filter((set) => !isLive(set))
+        .map(({ id }) => id)
+        .toReversed(),
       epoch,
       rootResetTimeMs,
     };
@@ -55,19 +68,24 @@ async function prepareCopy(context: StepContext, order: StepOrder, signal: Abort
   }
 }
 
+/** Disks from a copy or from the trash bring their snapshots along. */
+export async function useOwnDisks(context: StepContext, assignment: VmAssignment): Promise<void> {
+  await activateDisks(context.environment.runtime.diskSets, assignment, context.vm.life.observed.hasDisks);
+  await readDiskSets(context);
+  await succeeds(readSnapshots(context));
+}
+
 /** Call this before a launch. @returns what is wrong with the disks, if they are a copy on which no guest has run */
 export async function chooseDisks(context: StepContext, assignment: VmAssignment): Promise<string | undefined> {
   const { vm, environment } = context;
   const { runtime } = environment;
   const { diskSets } = runtime;
-  const { vmId, spec, restoredEpoch } = assignment;
+  const { vmId, spec } = assignment;
   const { hasDisks, lastExit } = vm.life.observed;
-  await claimOwnDisks(diskSets, assignment, hasDisks);
-  await readSetAsideDisks(context);
-  // A copy has brought them along.
-  await succeeds(readSnapshots(context));
-  const mayBeCopy = spec.diskCopies > 1 && (hasDisks || restoredEpoch !== undefined) && lastExit === undefined;
-  const isCopy = mayBeCopy && (await diskSets.readMark(vmId))?.hasRun !== true;
+  await useOwnDisks(context, assignment);
+  const mayBeCopy =
+    spec.diskCopies > 1 && (hasDisks || assignedDiskSet(assignment)?.hasData === true) && lastExit === undefined;
+  const isCopy = mayBeCopy && (await diskSets.readLabel(vmId))?.hasRun !== true;
   return isCopy ? runtime.checkCopy(vmId, "start") : undefined;
 }
 
@@ -78,30 +96,48 @@ export async function removeVm(context: StepContext, { assignment, trace }: Step
   const { diskSets } = runtime;
   const { vmId } = assignment;
   const remove = async (): Promise<void> => {
-    // Otherwise, the VM only leaves this node, or goes to the trash.
-    const isDeleted = assignment.operationKind === "delete" && assignment.purgeTimeMs === undefined;
-    if (!isDeleted) await setDisksAside(diskSets, assignment);
+    await deactivateDisks(diskSets, assignment);
+    // With this still set, the report of an idle set would mean that the store has forgotten a move.
+    if (!vm.stopped.aborted) vm.observe({ ...vm.life.observed, hasDisks: false });
     await runtime.remove(vmId);
-    if (isDeleted) for (const { epoch } of await diskSets.list(vmId)) await diskSets.remove(vmId, epoch);
-    await readSetAsideDisks(context);
+    await followDiskSets(context, assignment);
   };
   await unlessStopped(vm, environment.logs.leave(assignment));
   await unlessStopped(vm, vmTelemetry.telemetry.tracing.run(trace.parent ?? undefined, remove));
   vm.observe(settle(vmRemoved(vm.life.observed), assignment));
 }
 
-export async function deleteOlderDisks(context: StepContext, { assignment }: StepOrder): Promise<void> {
+export async function followDiskSets(context: StepContext, assignment: VmAssignment): Promise<void> {
   const { vm, environment } = context;
-  const { vmId, obsoleteDisks = [] } = assignment;
-  for (const epoch of obsoleteDisks) await unlessStopped(vm, environment.runtime.diskSets.remove(vmId, epoch));
-  await readSetAsideDisks(context);
+  await unlessStopped(vm, deleteObsoleteDisks(environment.runtime.diskSets, assignment));
+  await readDiskSets(context);
+  vm.observe({ ...vm.life.observed, followedDiskSets: assignment.diskSets });
 }
 
 /** From then on, the status contains them. */
-export async function readSetAsideDisks({ vm, environment }: StepContext): Promise<void> {
-  const setAsideDisks = await environment.runtime.diskSets.list(vm.life.vmId);
-  const isNews = !isDeepStrictEqual(setAsideDisks, vm.life.observed.setAsideDisks);
-  if (isNews && !vm.stopped.aborted) vm.observe({ ...vm.life.observed, setAsideDisks });
+export async function readDiskSets({ vm, environment }: StepContext): Promise<void> {
+  const { vmId, goal } = vm.life;
+  const diskSets = await describeDiskSets(
+    environment.runtime.diskSets,
+    vmId,
+    goal.kind === "assigned" ? goal.assignment : undefined,
+  );
+  const isNews = !isDeepStrictEqual(diskSets, vm.life.observed.diskSets);
+  if (isNews && !vm.stopped.aborted) vm.observe({ ...vm.life.observed, diskSets });
+}
+
+/** Finds out what the node has of an orphan. Disks that may be persistent get a label, so that they get a record. */
+export async function describeOrphan(context: StepContext): Promise<KeptVm | undefined> {
+  const { runtime, clock } = context.environment;
+  const { vmId } = context.vm.life;
+  const { diskSets } = runtime;
+  const found = await runtime.describe(vmId);
+  const mayLast = found?.description === undefined || hasLastingData(found.description.spec);
+  if (mayLast && (await diskSets.hasDisks(vmId)) && (await diskSets.readLabel(vmId)) === undefined) {
+    await diskSets.writeLabel(vmId, { id: newDiskSetId(vmId, clock.now()), hasRun: true });
+  }
+  await readDiskSets(context);
+  return found;
 }
 
 /** From then on, the status contains their names. */

@@ -1,7 +1,6 @@
 /** Executes one step of a VM's plan and applies its result to the state of the VM. */
 import { momentOf } from "#base/clock.ts";
 import { causeChain, toBlixardError } from "#base/errors.ts";
-import { succeeds } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import type { CopyAtRest } from "#runtime/runtime.ts";
@@ -28,14 +27,9 @@ import {
   suspendMachine,
 } from "./step-effects.ts";
 import { copyUnusable } from "../state/copy-observation.ts";
-import { markDisksAsRun } from "./claim-disks.ts";
-import { chooseDisks, deleteOlderDisks, keepCopy, readSnapshots, removeVm } from "./disk-steps.ts";
-import {
-  awaitsVolume,
-  reportedVolumesKey,
-  withMachineVolumes,
-  WAITING_FOR_VOLUME,
-} from "../state/volume-observation.ts";
+import { assignedDiskSet, markDisksAsRun } from "./claim-disks.ts";
+import { chooseDisks, followDiskSets, keepCopy, removeVm, useOwnDisks } from "./disk-steps.ts";
+import { awaitsVolume, volumeReportsOf, WAITING_FOR_VOLUME, withMachineVolumes } from "../state/volume-observation.ts";
 import { followVolumes } from "./volume-steps.ts";
 
 /** @param superseded aborted when the VM should do something else */
@@ -71,8 +65,8 @@ export async function executeStep(
       return continueGuest(context, order);
     case "remove":
       return removeVm(context, order);
-    case "delete_older_disks":
-      return deleteOlderDisks(context, order);
+    case "follow_disk_sets":
+      return followDiskSets(context, order.assignment);
     case "follow_volumes":
       return followVolumes(context, order);
     case "await_volume":
@@ -99,7 +93,7 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   }
   const damage = await chooseDisks(context, assignment);
   if (damage !== undefined) return vm.observe(copyUnusable(vm.life.observed, assignment, damage, clock.now()));
-  const hasDisks = vm.life.observed.hasDisks || assignment.restoredEpoch !== undefined;
+  const hasDisks = vm.life.observed.hasDisks || assignedDiskSet(assignment)?.hasData === true;
   // A restart gives up the saved memory. Otherwise, only the host knows whether an earlier start has used it.
   const mayContinue = hasDisks && assignment.operationKind !== "restart";
   const hasSavedMemory = mayContinue && (await unlessStopped(vm, runtime.isSuspended(vm.life.vmId)));
@@ -117,7 +111,7 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
     const bootTimeoutMs = bootTimeoutOf(assignment, environment.capabilities.accelerator);
     const { observed } = vm.life;
     const booting = machineLaunched(observed, launched, bootTimeoutMs, momentOf(clock));
-    vm.observe(withMachineVolumes(booting, reportedVolumesKey(observed)));
+    vm.observe(withMachineVolumes(booting, volumeReportsOf(observed)));
     vm.attach(launched);
   } catch (error) {
     boot.failed(error, clock.now());
@@ -204,8 +198,7 @@ async function settleVm(context: StepContext, { assignment }: StepOrder, state: 
   const { vm, environment } = context;
   if (state === undefined) return vm.observe(settle(vm.life.observed, assignment));
   const { clock, runtime } = environment;
-  // The VM may have come from a lost node, and its copy has brought them along.
-  if (assignment.spec.diskCopies > 1) await succeeds(readSnapshots(context));
+  await useOwnDisks(context, assignment);
   if (assignment.completion !== undefined) {
     return vm.observe(settle(completedEarlier(vm.life.observed, assignment.completion, clock.now()), assignment));
   }

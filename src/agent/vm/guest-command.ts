@@ -20,11 +20,12 @@ type ActiveVm = Parameters<VmTelemetry["identify"]>[0] & {
 
 /** @param requireVm throws unless the VM's guest can answer */
 export function createGuests(vmTelemetry: VmTelemetry, requireVm: (vmId: string) => ActiveVm): Guests {
-  /** By the IDs of their VM and of themselves. */
+  /** The key consists of the IDs of the VM and of the command. */
   const running = new Map<string, GuestProcess>();
   return {
     async runCommand(vmId, command, signal) {
-      const [process, id] = [await runInSpan(vmTelemetry, requireVm(vmId), command, signal), randomUUID()];
+      const process = await runInSpan(vmTelemetry, requireVm(vmId), command, signal);
+      const id = randomUUID();
       running.set(`${vmId}/${id}`, process);
       const forget = (): boolean => running.delete(`${vmId}/${id}`);
       process.exit.then(forget, forget);

@@ -1,6 +1,5 @@
 /** The guest that another node wants to send. Each migration has one attempt: after a failure, the disks contain parts of it. */
 import { BlixardError } from "#base/errors.ts";
-import { isReceiver } from "#model/vm/vm-migration.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { GuestState } from "#runtime/runtime.ts";
 import { guestOffered } from "../state/migration-observation.ts";
@@ -8,7 +7,7 @@ import type { VmObservation } from "../state/vm-observation.ts";
 import type { VmLife } from "./vm-status.ts";
 
 export interface GuestOffer {
-  /** Of the migration. */
+  /** This is the epoch of the migration. */
   readonly epoch: number;
   readonly state: GuestState;
   /** Resolved when the machine for the guest exists. */
@@ -17,7 +16,7 @@ export interface GuestOffer {
 
 export interface GuestOffers {
   readonly current: GuestOffer | undefined;
-  /** As `Agent.receiveGuest`. */
+  /** Implements `Agent.receiveGuest`. */
   receive(epoch: number, state: GuestState): Promise<void>;
 }
 
@@ -34,9 +33,9 @@ export function createGuestOffers(
     async receive(epoch, state) {
       const { goal, observed } = life();
       const { assignment } = goal;
-      const isExpected = assignment?.migration?.epoch === epoch && isReceiver(assignment);
+      const isExpected = assignment?.migration?.epoch === epoch && assignment.role === "receiver";
       if (!isExpected) throw new BlixardError("VM_NOT_ON_NODE", "the cluster has not told it about this migration");
-      if ((observed.machine?.swapEpoch ?? epoch) !== epoch) {
+      if ((observed.machine?.arrivesBy?.epoch ?? epoch) !== epoch) {
         throw new BlixardError("VM_NOT_ON_NODE", "it has not ended the previous migration yet");
       }
       if (current?.epoch === epoch || observed.machine !== undefined) {

@@ -21,12 +21,12 @@ import {
 } from "../state/migration-observation.ts";
 import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
 import { continueMachine, publishPorts, receiveMachine, type StepOrder } from "./step-effects.ts";
-import { claimEmptyDisks, markDisksAsRun } from "./claim-disks.ts";
-import { readSetAsideDisks, readSnapshots } from "./disk-steps.ts";
+import { claimForTransfer, markDisksAsRun } from "./claim-disks.ts";
+import { readDiskSets, readSnapshots } from "./disk-steps.ts";
 import { routeTo } from "./disk-copier.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { errorType } from "./vm-telemetry.ts";
-import { volumesKeyOf } from "#model/vm/vm-volumes.ts";
+import { doneReportOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { withMachineVolumes } from "../state/volume-observation.ts";
 
 /** Sends the guest to another node. It continues here if that fails. */
@@ -82,12 +82,14 @@ export async function receive(context: StepContext, order: StepOrder, signal: Ab
   const { migration } = order.assignment;
   try {
     if (offer.epoch !== migration?.epoch) throw new BlixardError("VM_STATE_CONFLICT", "the migration was called off");
-    await claimEmptyDisks(environment.runtime.diskSets, order.assignment);
+    await claimForTransfer(environment.runtime.diskSets, order.assignment);
+    const damage = migration.swap && (await environment.runtime.checkCopy(vm.life.vmId, "idle"));
+    if (damage !== undefined) throw new BlixardError("DISK_MISSING", `its copy of the disks is damaged: ${damage}`);
     const arriving = await receiveMachine(environment, order, image, offer.state, signal);
     const bootTimeoutMs = bootTimeoutOf(order.assignment, environment.capabilities.accelerator);
     const timeMs = environment.clock.now();
     const observed = machineArriving(vm.life.observed, order.assignment, arriving, bootTimeoutMs, timeMs);
-    vm.observe(withMachineVolumes(observed, volumesKeyOf(order.assignment.spec)));
+    vm.observe(withMachineVolumes(observed, volumeDisksOf(order.assignment.spec).map(doneReportOf)));
     vm.attach(arriving);
     if (migration.swap !== undefined) await succeeds(arriving.diskCopy.prepare());
     offer.accepted.resolve();
@@ -108,10 +110,10 @@ export async function dropArrival({ vm }: StepContext): Promise<void> {
 export async function continueGuest(context: StepContext, order: StepOrder): Promise<void> {
   const { vm, environment, signals } = context;
   const arrived = machineOf(vm);
-  const { migration } = order.assignment;
+  const { arrival } = order.assignment;
   // Spans that were open when the other node halted the guest arrive here.
-  if (migration?.haltTimeMs !== undefined) {
-    signals.guest.halted(reasonOfMove(migration), migration.trace, migration.haltTimeMs);
+  if (arrival !== undefined) {
+    signals.guest.halted(reasonOfMove(arrival.migration), arrival.migration.trace, arrival.haltTimeMs);
   }
   let pauseMs: number;
   try {
@@ -127,7 +129,7 @@ export async function continueGuest(context: StepContext, order: StepOrder): Pro
   vm.observe(guestArrived(vm.life.observed, order.assignment, pauseMs, momentOf(environment.clock)));
   await unlessStopped(vm, publishPorts(environment, arrived));
   await markDisksAsRun(environment.runtime.diskSets, order.assignment);
-  await readSetAsideDisks(context);
+  await readDiskSets(context);
   await succeeds(readSnapshots(context));
 }
 

@@ -33,7 +33,7 @@ export interface StepContext {
   readonly image: VmImage;
 }
 
-/** For steps that are only planned while there is a machine. */
+/** Use this in steps that are only planned while there is a machine. */
 export function machineOf({ machine }: SupervisedVm): Machine {
   if (machine !== undefined) return machine;
   throw new BlixardError("INTERNAL", "the VM has no machine");

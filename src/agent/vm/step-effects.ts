@@ -16,7 +16,7 @@ import {
 import type { TraceContext } from "#base/trace-context.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { isSender, movesToCopy } from "#model/vm/vm-migration.ts";
-import { diskCopyOfSender } from "#model/vm/disk-copy.ts";
+import { outgoingCopyOf } from "#model/vm/disk-copy.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmState } from "#model/vm/vm.ts";
 import { fixedPortsOf, opensPortsAtLaunch } from "#model/vm/vm-network.ts";
@@ -86,12 +86,13 @@ export async function receiveMachine(
 export async function continueMachine(environment: VmEnvironment, order: StepOrder, machine: Machine): Promise<number> {
   const { clock, vmTelemetry } = environment;
   const { metrics, tracing } = vmTelemetry.telemetry;
-  const { haltTimeMs = clock.now(), timeMs = haltTimeMs } = order.assignment.migration ?? {};
+  const { haltTimeMs = clock.now(), migration } = order.assignment.arrival ?? {};
+  const timeMs = migration?.timeMs ?? haltTimeMs;
   const options = { ...migrationSpanOf(environment, order), startTimeMs: haltTimeMs };
   return tracing.span(vmMigratePause, options, async ({ context }) => {
     await environment.runtime.closeCopy(machine.vmId);
     // Only a swap gives the VM a copy before its guest runs.
-    const copy = diskCopyOfSender(order.assignment);
+    const copy = outgoingCopyOf(order.assignment);
     if (copy !== undefined) await machine.diskCopy.takeOver(copy.epoch);
     await machine.migration.arrive();
     // The clocks of the nodes may differ.
@@ -183,7 +184,8 @@ export async function adoptMachine(
     vmTelemetry.adopted(order.assignment, machine.instanceId, machine.pid);
     const { assignment: adopted } = order;
     // Another node may have the guest of a migration.
-    if (adopted.desiredState !== "running" || isSender(adopted) || state === "paused") return;
+    if (adopted.role !== "primary" || isSender(adopted)) return;
+    if (adopted.desiredState !== "running" || state === "paused") return;
     // The daemon may have crashed between the pause and its report. Resuming a running guest has no effect.
     await machine.resume().catch((error: unknown) => span.setError(error));
   });
@@ -192,7 +194,8 @@ export async function adoptMachine(
 /** On both nodes, the spans of a migration belong to its request. */
 function migrationSpanOf(environment: VmEnvironment, order: StepOrder) {
   const { parent, ...span } = spanOf(environment, order);
-  return { ...span, parent: order.assignment.migration?.trace ?? parent };
+  const { migration, arrival } = order.assignment;
+  return { ...span, parent: (migration ?? arrival?.migration)?.trace ?? parent };
 }
 
 function spanOf({ vmTelemetry }: VmEnvironment, { assignment, trace }: StepOrder) {

@@ -38,7 +38,7 @@ export interface BootAttemptOptions {
   readonly ended: GuestEnd | undefined;
   readonly restarts: number;
   readonly startTimeMs: number;
-  /** Since when it has waited for a volume. */
+  /** The VM has waited for a volume since this time. */
   readonly volumeWaitTimeMs?: number | undefined;
 }
 
@@ -107,7 +107,7 @@ export function beginBootAttempt(options: BootAttemptOptions): BootAttempt {
   };
 }
 
-/** From the end of the last guest, from the placement, or from the request to start. */
+/** The waits begin with the end of the last guest, with the placement, or with the request to start. */
 function planWaitsBefore(options: BootAttemptOptions, recovery: TraceContext | undefined) {
   const { assignment: vm, ended, trace, startTimeMs: endTimeMs, volumeWaitTimeMs = endTimeMs } = options;
   if (ended !== undefined)

@@ -11,7 +11,6 @@ import { errorType, type VmTelemetry } from "./vm-telemetry.ts";
 
 /** Where the span of a step belongs. */
 export interface StepTrace {
-  /** The operation that the step belongs to. */
   readonly operationId?: string;
   /** null: a separate trace. */
   readonly parent: TraceContext | null;
@@ -19,7 +18,6 @@ export interface StepTrace {
 }
 
 export interface OperationOutcome {
-  /** Why it failed. */
   readonly error?: unknown;
   /** How it is known that the VM is ready. */
   readonly readiness?: ReadinessSource | undefined;
@@ -28,7 +26,6 @@ export interface OperationOutcome {
 export interface OperationTracker {
   /** An assignment requests something new. It replaces an older operation. */
   begin(assignment: VmAssignment, nowMs: number): void;
-  /** Context of the current operation. */
   readonly context: TraceContext | undefined;
   /** Where the spans of the steps for this assignment belong. */
   traceOf(assignment: VmAssignment): StepTrace;

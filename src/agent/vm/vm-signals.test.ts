@@ -148,6 +148,7 @@ describe("the signals of a VM", () => {
         operationKind: "delete",
         cause: cause("3"),
         desiredState: "deleted",
+        role: "former",
       }),
     );
     const named = (name: string) => bench.spans(name).map((span) => [span.traceId[0], span.parent]);
@@ -170,7 +171,9 @@ describe("the signals of a VM", () => {
   test("end when a VM is withdrawn", async (t) => {
     const bench = createAgentBench(t);
     await bench.start(anAssignment());
-    await bench.assign(anAssignment({ generation: 2, operationKind: "delete", desiredState: "deleted" }));
+    await bench.assign(
+      anAssignment({ generation: 2, operationKind: "delete", desiredState: "deleted", role: "former" }),
+    );
     bench.controlPlane.send({ kind: "withdrawn", vmId: "vm-1" });
     await bench.clock.advance(100);
     assert.deepEqual(bench.agent.vms, []);
@@ -188,7 +191,9 @@ describe("the signals of a VM", () => {
     assert.deepEqual(seen(), [1, 0]);
     await bench.clock.advance(3000);
     assert.deepEqual(seen(), [0, 1]);
-    await bench.assign(anAssignment({ generation: 2, operationKind: "delete", desiredState: "deleted" }));
+    await bench.assign(
+      anAssignment({ generation: 2, operationKind: "delete", desiredState: "deleted", role: "former" }),
+    );
     assert.deepEqual(seen(), [undefined, undefined], "gone before the control plane has withdrawn it");
     bench.controlPlane.send({ kind: "withdrawn", vmId: "vm-1" });
     await bench.clock.advance(100);

@@ -4,10 +4,9 @@
  */
 import type { TraceContext } from "#base/trace-context.ts";
 import { BlixardError } from "#base/errors.ts";
-import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
+import { incomingCopyOf } from "#model/vm/disk-copy.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
-import { isReceiver } from "#model/vm/vm-migration.ts";
 import type { DiskFault, Machine, MachineEvent } from "#runtime/runtime.ts";
 import type { ManualSpan } from "#telemetry/port.ts";
 import { createGuestSignals, type GuestSignals } from "../guest/guest-signals.ts";
@@ -74,7 +73,8 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
   /** It belongs to a boot or an operation that it holds up. Otherwise, it is a trace of its own. */
   function beginFault(life: VmLife, fault: DiskFault, startTimeMs: number): void {
     endFault();
-    const [parent, { assignment }] = [traceNow(), life.goal];
+    const parent = traceNow();
+    const { assignment } = life.goal;
     const place = parent === undefined && assignment !== undefined ? ownTrace(assignment) : { parent: parent ?? null };
     faultSpan = vmTelemetry.diskFault(identityOf(life), fault, { ...place, startTimeMs });
   }
@@ -93,7 +93,7 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
 
   function beginOperation({ goal, observed }: VmLife): void {
     if (goal.kind === "orphaned") operation.abandon(clock.now());
-    else if (isReceiver(goal.assignment)) return;
+    else if (goal.assignment.role === "receiver") return;
     else if (goal.assignment.generation > observed.settledGeneration) operation.begin(goal.assignment, clock.now());
   }
 
@@ -146,7 +146,7 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
     },
     orderOf(assignment) {
       const trace = operation.traceOf(assignment);
-      const isLeaving = assignment.desiredState === "deleted";
+      const isLeaving = assignment.role === "former";
       if (!isLeaving) lastMove = assignment.migration?.trace;
       // The node that a guest has left ends its machine. In a trace of its own, that would look as if the VM had stopped.
       return { assignment, trace: isLeaving ? { ...trace, parent: trace.parent ?? lastMove ?? null } : trace };
@@ -180,7 +180,7 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
 
 /** A VM with a copy of its disks here is on another node. */
 function isCounted({ goal }: VmLife): boolean {
-  return goal.kind === "orphaned" || diskCopyOfKeeper(goal.assignment) === undefined;
+  return goal.kind === "orphaned" || incomingCopyOf(goal.assignment) === undefined;
 }
 
 function outcomeError(life: VmLife): BlixardError | undefined {

@@ -28,7 +28,9 @@ test("a snapshot is created while the VM runs, and restored only while it is sto
     [["one", "running"]],
   );
   assert.equal(spans("vm.snapshot").length, 3);
-  await assign(anAssignment({ ...stop, generation: 3, operationKind: "delete", desiredState: "deleted" }));
+  await assign(
+    anAssignment({ ...stop, generation: 3, operationKind: "delete", desiredState: "deleted", role: "former" }),
+  );
   assert.deepEqual(await agent.listSnapshots("vm-1"), [], "they are deleted with the VM");
 });
 
@@ -69,7 +71,7 @@ test("no snapshot is made that would lack a volume of the VM, or lose one", asyn
   ] as const) {
     const { agent, assign, start } = createAgentBench(t);
     await start(anAssignment({}, { disks: [data] }));
-    const volume = { id: "volume-1", slot: 0, copies: 1, state, version: 0, timeMs: 1 };
+    const volume = { id: "volume-1", slot: 0, copies: 1, state, sourceSetId: "", nextSetId: "next", timeMs: 1 };
     const assignment = anAssignment(stop, { disks: [data] });
     await assign({ ...assignment, spec: { ...assignment.spec, disks: [data, { ...data, name: "pgdata", volume }] } });
     await assert.rejects(agent.changeSnapshots("vm-1", change("create", "a")), { code: "VM_STATE_CONFLICT", message });

@@ -2,10 +2,10 @@
 import { vmSnapshot } from "#gen/telemetry/spans.ts";
 import { mayStartWithoutDisks } from "#model/vm/disk-copy.ts";
 import { BlixardError, type ErrorCode, toBlixardError } from "#base/errors.ts";
-import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
+import { isSender } from "#model/vm/vm-migration.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
-import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { requireSteadyVolumes, type SnapshotChange, type VmSnapshot } from "#model/vm/vm-snapshot.ts";
+import { guestSpecOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { DiskCopier } from "./disk-copier.ts";
 
@@ -30,6 +30,7 @@ export async function changeVmSnapshots(
   };
   return vmTelemetry.telemetry.tracing.span(vmSnapshot, { attributes }, async () => {
     checkSnapshotChange(assignment, change.kind);
+    for (const disk of volumeDisksOf(guestSpecOf(assignment.spec))) await runtime.volumes.adopt(assignment.vmId, disk);
     const { completeCopy } = copier;
     try {
       if (completeCopy !== undefined) return await runtime.changeSnapshots(assignment.vmId, change, completeCopy);
@@ -46,27 +47,15 @@ export async function changeVmSnapshots(
 /** @throws BlixardError SNAPSHOT_UNSUPPORTED, VM_STATE_CONFLICT */
 function checkSnapshotChange(assignment: VmAssignment, kind: SnapshotChange["kind"]): void {
   const { vmName, spec } = assignment;
-  if (isSender(assignment) || isReceiver(assignment)) {
+  if (isSender(assignment) || assignment.role === "receiver") {
     throw new BlixardError("VM_STATE_CONFLICT", `VM ${vmName} is moving to another node`, {
       field: "vm",
       hint: `Try again when it is there: \`blixard vm watch ${vmName}\`.`,
     });
   }
-  if (kind !== "create") return;
-  if (mayStartWithoutDisks(spec)) throw refuseSnapshot(assignment);
-  // The snapshot would lack a volume that arrives. With one that leaves, it could never be restored.
-  const changing = volumeDisksOf(spec).find(({ volume }) => volume.state !== "attached" && volume.state !== "released");
-  if (changing === undefined) return;
-  const { name, volume } = changing;
-  const isLeaving = volume.state === "leaving";
-  const problem = isLeaving ? "is being detached from" : "is not yet among the disks of";
-  throw new BlixardError("VM_STATE_CONFLICT", `volume ${name} ${problem} VM ${vmName}`, {
-    field: "vm",
-    hint:
-      assignment.desiredState === "stopped" && !isLeaving
-        ? `Start the VM once: \`blixard vm start ${vmName}\`.`
-        : `Try again later. \`blixard volume get ${name}\` says what it waits for.`,
-  });
+  if (kind === "delete") return;
+  if (kind === "create" && mayStartWithoutDisks(spec)) throw refuseSnapshot(assignment);
+  requireSteadyVolumes({ ...assignment, name: vmName, disks: volumeDisksOf(spec) });
 }
 
 /** If the VM started on another node, its snapshots would be lost, although its user never agreed to that. */

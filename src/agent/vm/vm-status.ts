@@ -1,12 +1,12 @@
 /** Everything that a node knows about one VM, as a value, and the status report made from it. Pure. */
-import { isDeepStrictEqual } from "node:util";
+import { hasSameContent } from "#base/same-content.ts";
 import type { Accelerator, KeptVm, RuntimeDriver, VmCheck, VmStatus } from "#model/vm/vm.ts";
 import type { VmGoal } from "../state/plan-vm-step.ts";
 import { isKept, type VmObservation } from "../state/vm-observation.ts";
 import { resourcesOf } from "#model/cluster/vm-resources.ts";
 import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import { followedVolumes, reportedVolumesKey } from "../state/volume-observation.ts";
+import { followedVolumes, volumeReportsOf } from "../state/volume-observation.ts";
 
 export interface VmLife {
   readonly vmId: string;
@@ -31,13 +31,16 @@ export function identityOf({ vmId, goal, orphan }: VmLife): VmIdentity {
 
 /** Each set counts with the size of the VM's disks, as for the scheduler. */
 export function olderDiskBytesOf({ goal: { assignment }, observed }: VmLife): number {
-  return assignment === undefined ? 0 : observed.setAsideDisks.length * resourcesOf(assignment).diskBytes;
+  return assignment === undefined
+    ? 0
+    : observed.diskSets.filter(({ state }) => state === "idle").length * resourcesOf(assignment).diskBytes;
 }
 
 export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, checks }: VmLife): VmStatus {
   const { machine, rest } = observed;
   const hardware = machine?.hardware;
   const { problems = [] } = followedVolumes(observed) ?? {};
+  const volumes = volumeReportsOf(observed);
   const isOrphan = goal.kind === "orphaned";
   return {
     vmId,
@@ -50,7 +53,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
       cpu: hardware.cpu,
     },
     warnings: problems.length === 0 ? machine?.warnings : [...(machine?.warnings ?? []), ...problems],
-    volumesKey: reportedVolumesKey(observed),
+    volumes: volumes.length === 0 ? undefined : volumes,
     migrationPauseMs: observed.migrationPauseMs,
     epoch: isOrphan ? 0 : goal.assignment.epoch,
     state: observed.state,
@@ -73,7 +76,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
     snapshots: observed.snapshots,
     checks: machine === undefined || checks?.length === 0 ? undefined : checks,
     removed: observed.removed,
-    setAsideDisks: observed.setAsideDisks.length === 0 ? undefined : observed.setAsideDisks,
+    diskSets: observed.diskSets.length === 0 ? undefined : observed.diskSets,
     ...(isOrphan && orphan !== undefined ? { orphan } : {}),
   };
 }
@@ -89,7 +92,6 @@ export function isWorthReporting({ goal, observed }: VmLife, reported: VmStatus 
 
 /** Whether a report would change nothing. The stored status has more fields, such as its order. */
 export function isKnown(status: VmStatus, stored: VmStatus): boolean {
-  const fieldsOf = (from: VmStatus): unknown =>
-    JSON.parse(JSON.stringify(Object.keys(status).map((field) => from[field as keyof VmStatus])));
-  return isDeepStrictEqual(fieldsOf(status), fieldsOf(stored));
+  const fields = Object.keys(status) as (keyof VmStatus)[];
+  return fields.every((field) => hasSameContent(status[field], stored[field]));
 }

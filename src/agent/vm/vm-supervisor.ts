@@ -8,14 +8,14 @@
  * during a step only change the state, which the next plan uses. There are two exceptions: a new assignment can cancel a
  * launch, and can force a graceful stop. The loop never waits for the control plane, because status reports are queued.
  */
-import { isDeepStrictEqual } from "node:util";
 import { type Moment, momentOf } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { hasSameContent } from "#base/same-content.ts";
 import { isBug, type Tasks } from "#base/tasks.ts";
+import { asFormer } from "#model/vm/vm-assignments.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmCheck, VmStatus } from "#model/vm/vm.ts";
 import { isSameExit } from "#model/vm/vm-history.ts";
-import { haveSameLimits } from "#model/vm/vm-limits.ts";
 import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
@@ -43,34 +43,32 @@ import { createVmImage } from "./vm-image.ts";
 import { createVmSignals } from "./vm-signals.ts";
 import { identityOf, olderDiskBytesOf, statusOf, type VmLife } from "./vm-status.ts";
 import { adoptMachine } from "./step-effects.ts";
-import { readSetAsideDisks, readSnapshots } from "./disk-steps.ts";
-import { volumesKeyOf } from "#model/vm/vm-volumes.ts";
+import { describeOrphan, readDiskSets, readSnapshots } from "./disk-steps.ts";
 
 export interface VmSupervisor {
   readonly vmId: string;
   readonly vmName: string;
   readonly project: string;
   readonly status: VmStatus;
-  /** The machine that runs now. */
   readonly machine: Machine | undefined;
   /** Assignment whose resources the VM uses on this node. Undefined if it uses none. */
   readonly assignment: VmAssignment | undefined;
-  /** Space of the disks that were set aside, as the cluster counts it. */
+  /** Its idle disk sets take this space, as the cluster counts it. */
   readonly olderDiskBytes: number;
   /**
-   * Ignores older and equal generations.
+   * Ignores older generations.
    * @returns false if the VM is being deleted here or has been on another node since. It then needs a new supervisor,
    * after this one has removed what is left
    */
   assign(assignment: VmAssignment): boolean;
-  /** As `Agent.receiveGuest`. */
+  /** Implements `Agent.receiveGuest`. */
   readonly receive: GuestOffers["receive"];
   /**
    * Follows what the control plane has stored: it may have refused a report, or its store was recovered without the last
    * requests and reports.
    */
   compare(stored: { readonly assignment: VmAssignment | undefined; readonly status: VmStatus | undefined }): void;
-  /** The assignment no longer exists. A requested deletion is completed; any other VM is kept as an orphan. */
+  /** The assignment no longer exists. A `former` node completes the removal. Any other keeps the VM as an orphan. */
   release(): void;
   /** The snapshots of its disks, oldest first. From then on, the status contains their names. */
   readonly readSnapshots: () => Promise<readonly VmSnapshot[]>;
@@ -97,22 +95,82 @@ export interface VmSupervisorOptions {
 const STEP_RETRY = { initialMs: 500, maximumMs: 30_000 };
 
 export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
-  const { environment, vmId, reported } = options;
-  const { clock, reporter, runtime } = environment;
-  const { tasks } = environment.vmTelemetry.telemetry;
+  const { environment, vmId } = options;
   const stopped = new AbortController();
+  const state = createVmState(options, stopped.signal);
+  const { vm, signals } = state;
+  const loop = startStepLoop(state, options);
+
+  return {
+    vmId,
+    get vmName() {
+      return identityOf(vm.life).vmName;
+    },
+    get project() {
+      return identityOf(vm.life).project;
+    },
+    get status() {
+      return statusOf(environment.identity, vm.life);
+    },
+    get machine() {
+      return vm.machine;
+    },
+    get assignment() {
+      return vm.life.observed.removed ? undefined : vm.life.goal.assignment;
+    },
+    get olderDiskBytes() {
+      return olderDiskBytesOf(vm.life);
+    },
+    assign(assignment) {
+      const { goal, observed } = vm.life;
+      const isReplaced = goal.kind === "assigned" && isAnotherPlacement(assignment, goal.assignment);
+      if (observed.removed || loop.isRemoving() || isReplaced) {
+        loop.removeAndEnd();
+        return false;
+      }
+      if (goal.kind === "orphaned" || isNews(assignment, goal.assignment))
+        loop.changeGoal({ kind: "assigned", assignment });
+      return true;
+    },
+    receive: state.receive,
+    readSnapshots: () => readSnapshots(state),
+    copier: vm.copier,
+    guestSignals: signals.guest,
+    setChecks: (results) => state.update({ checks: results }),
+    compare({ assignment, status }) {
+      const { goal } = vm.life;
+      if (assignment !== undefined && goal.kind === "assigned" && isOlder(assignment, goal.assignment)) {
+        vm.observe(requestsLost(vm.life.observed, assignment));
+        loop.changeGoal({ kind: "assigned", assignment });
+      }
+      signals.compareStatus(status, vm.life);
+    },
+    release() {
+      const { assignment } = vm.life.goal;
+      if (assignment?.role === "former") loop.removeAndEnd();
+      else loop.changeGoal({ kind: "orphaned", assignment });
+    },
+    async stop() {
+      stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
+      await loop.stop();
+    },
+  };
+}
+
+/** Holds the state of the VM, and follows the events of its machine. */
+function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
+  const { environment, vmId, reported } = options;
+  const { clock } = environment;
+  const { tasks } = environment.vmTelemetry.telemetry;
   const wake = createWakeSignal(clock);
   const checks = environment.services.checksOf(vmId) ?? reported?.checks;
   let life: VmLife = { vmId, goal: options.goal, observed: options.observation, orphan: reported?.orphan, checks };
   let machine: Machine | undefined;
-  let current: { readonly step: VmAction; readonly superseded: AbortController } | undefined;
-  /** The supervisor ends as soon as nothing is left of the VM, without waiting for that report. */
-  let isRemoving = false;
-  const offers = createGuestOffers(() => life, observe, stopped.signal);
+  const offers = createGuestOffers(() => life, observe, stopped);
   const signals = createVmSignals(environment, life, reported);
-  const copier = createDiskCopier(environment, stopped.signal);
+  const copier = createDiskCopier(environment, stopped);
   const vm: SupervisedVm = {
-    stopped: stopped.signal,
+    stopped,
     copier,
     get life() {
       return life;
@@ -128,10 +186,6 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     onMachineEvent,
     machineEnded,
   };
-  const context: StepContext = { vm, environment, signals, image: createVmImage(environment) };
-  let phase: "new" | "begun" | "gone" = "new";
-  const loop = tasks.repeat({ name: "vm_supervisor", vmId, clock, backoff: STEP_RETRY, signal: stopped.signal }, run);
-  loop.start();
 
   /** The only function that changes the state. */
   function update(change: Partial<Omit<VmLife, "vmId">>): void {
@@ -173,21 +227,37 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     try {
       signals.exited(life, gone, exit);
     } finally {
-      if (!stopped.signal.aborted) observe(observeEnd(life, exit, momentOf(clock)));
+      if (!stopped.aborted) observe(observeEnd(life, exit, momentOf(clock)));
     }
   }
+
+  return { vm, environment, signals, image: createVmImage(environment), wake, update, receive: offers.receive };
+}
+
+/** Plans and takes one step after the other, until nothing is left of the VM or the supervisor stops. */
+function startStepLoop(context: ReturnType<typeof createVmState>, options: VmSupervisorOptions) {
+  const { vm, environment, signals, wake, update } = context;
+  const { vmId, reported } = options;
+  const { clock, reporter } = environment;
+  const { tasks } = environment.vmTelemetry.telemetry;
+  let current: { readonly step: VmAction; readonly superseded: AbortController } | undefined;
+  /** The supervisor ends as soon as nothing is left of the VM, without waiting for that report. */
+  let isRemoving = false;
+  let phase: "new" | "begun" | "gone" = "new";
+  const loop = tasks.repeat({ name: "vm_supervisor", vmId, clock, backoff: STEP_RETRY, signal: vm.stopped }, run);
+  loop.start();
 
   /** After a bug, it is called again, and goes on from the current state. */
   async function run(signal: AbortSignal, onProgress: () => void): Promise<"done"> {
     if (phase === "new") {
       phase = "begun";
       // An earlier daemon may have crashed before it reported them.
-      tasks.run({ name: "vm_snapshots", vmId, signal: stopped.signal }, () => readSnapshots(context));
+      tasks.run({ name: "vm_snapshots", vmId, signal: vm.stopped }, () => readSnapshots(context));
       if (options.recovered !== undefined) await takeOver(context, options.recovered, reported);
-      await succeeds(readSetAsideDisks(context));
+      await succeeds(readDiskSets(context));
     }
     while (!signal.aborted) {
-      const { goal, observed } = life;
+      const { goal, observed } = vm.life;
       if (observed.removed && (isRemoving || goal.kind === "orphaned")) break;
       const step = planVmStep(goal, observed, clock.monotonicMs());
       if (step.kind === "none" || (step.kind === "wait" && observed.failedSteps === 0)) onProgress();
@@ -196,9 +266,9 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
       else await take(step, onProgress);
     }
     if (signal.aborted) return "done";
-    signals.end(life);
+    signals.end(vm.life);
     // The last report of an orphan, which says that it is gone, must still be stored.
-    if (life.goal.kind === "assigned") reporter.forget(vmId);
+    if (vm.life.goal.kind === "assigned") reporter.forget(vmId);
     phase = "gone";
     options.onGone();
     return "done";
@@ -209,10 +279,10 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     current = { step, superseded };
     try {
       if (step.kind === "keep") await keep();
-      else await executeStep(context, step, signals.orderOf(assignmentOf(life.goal)), superseded.signal);
+      else await executeStep(context, step, signals.orderOf(assignmentOf(vm.life.goal)), superseded.signal);
       onProgress();
     } catch (error) {
-      if (!stopped.signal.aborted) retryLater(context, step, toBlixardError(error));
+      if (!vm.stopped.aborted) retryLater(context, step, toBlixardError(error));
       if (isBug(error)) throw error;
     } finally {
       current = undefined;
@@ -221,9 +291,9 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
 
   /** Finds out what data the node has of an orphan. If there is none, it is no orphan. */
   async function keep(): Promise<void> {
-    const kept = await unlessAborted(runtime.describe(vmId), stopped.signal);
-    const { observed, orphan = { description: undefined, diskBytes: 0 } } = life;
-    const hasNothing = kept === undefined && machine === undefined;
+    const kept = await unlessAborted(describeOrphan(context), vm.stopped);
+    const { observed, orphan = { description: undefined, diskBytes: 0 } } = vm.life;
+    const hasNothing = kept === undefined && vm.machine === undefined;
     update({ orphan: kept ?? orphan, observed: hasNothing ? vmRemoved(observed) : vmKept(observed, clock.now()) });
   }
 
@@ -235,66 +305,20 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
   }
 
   /** Removes everything that the node has of the VM, then ends. */
-  function removeAndEnd({ goal }: VmLife): void {
+  function removeAndEnd(): void {
+    const { goal } = vm.life;
     isRemoving = true;
     wake.wake();
-    if (goal.kind === "orphaned" || goal.assignment.desiredState === "deleted") return;
-    changeGoal({ kind: "assigned", assignment: { ...goal.assignment, desiredState: "deleted", force: true } });
+    if (goal.kind === "orphaned" || goal.assignment.role === "former") return;
+    changeGoal({ kind: "assigned", assignment: asFormer(goal.assignment) });
   }
 
-  return {
-    vmId,
-    get vmName() {
-      return identityOf(life).vmName;
-    },
-    get project() {
-      return identityOf(life).project;
-    },
-    get status() {
-      return statusOf(environment.identity, life);
-    },
-    get machine() {
-      return machine;
-    },
-    get assignment() {
-      return life.observed.removed ? undefined : life.goal.assignment;
-    },
-    get olderDiskBytes() {
-      return olderDiskBytesOf(life);
-    },
-    assign(assignment) {
-      const { goal, observed } = life;
-      if (observed.removed || isRemoving || (goal.kind === "assigned" && isAnotherLife(assignment, goal.assignment))) {
-        removeAndEnd(life);
-        return false;
-      }
-      if (goal.kind === "orphaned" || isNews(assignment, goal.assignment)) changeGoal({ kind: "assigned", assignment });
-      return true;
-    },
-    receive: offers.receive,
-    readSnapshots: () => readSnapshots(context),
-    copier,
-    guestSignals: signals.guest,
-    setChecks: (results) => update({ checks: results }),
-    compare({ assignment, status }) {
-      const { goal } = life;
-      if (assignment !== undefined && goal.kind === "assigned" && isOlder(assignment, goal.assignment)) {
-        observe(requestsLost(life.observed, assignment));
-        changeGoal({ kind: "assigned", assignment });
-      }
-      signals.compareStatus(status, life);
-    },
-    release() {
-      const { assignment } = life.goal;
-      if (assignment?.desiredState === "deleted") removeAndEnd(life);
-      else changeGoal({ kind: "orphaned", assignment });
-    },
-    async stop() {
-      stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
-      await loop.stop();
-      if (phase !== "gone") signals.end(life);
-    },
-  };
+  async function stop(): Promise<void> {
+    await loop.stop();
+    if (phase !== "gone") signals.end(vm.life);
+  }
+
+  return { changeGoal, removeAndEnd, isRemoving: () => isRemoving, stop };
 }
 
 function retryLater({ vm, environment, signals }: StepContext, step: VmAction, failure: BlixardError): void {
@@ -361,24 +385,17 @@ function assignmentOf(goal: VmGoal): VmAssignment {
   throw new BlixardError("INTERNAL", "an orphan is only kept");
 }
 
-function isAnotherLife(assignment: VmAssignment, before: VmAssignment): boolean {
-  if (assignment.desiredState === "deleted") return false;
-  return before.desiredState === "deleted" || assignment.epoch > before.epoch;
+function isAnotherPlacement(assignment: VmAssignment, before: VmAssignment): boolean {
+  if (assignment.role === "former") return false;
+  return before.role === "former" || assignment.epoch > before.epoch;
 }
 
 function isOlder(assignment: VmAssignment, known: VmAssignment): boolean {
-  return assignment.generation < known.generation && !isAnotherLife(assignment, known);
+  const isBehind = assignment.generation < known.generation || assignment.epoch < known.epoch;
+  return isBehind && !isAnotherPlacement(assignment, known);
 }
 
-/** Limits and volumes change without a new generation, and another node can get a part in the VM, or lose it. */
+/** Limits, volumes and the node's part change without a new generation. */
 function isNews(assignment: VmAssignment, before: VmAssignment): boolean {
-  if (assignment.generation === before.generation) {
-    if (!haveSameLimits(assignment.spec, before.spec)) return true;
-    if (volumesKeyOf(assignment.spec) !== volumesKeyOf(before.spec)) return true;
-    if (!isDeepStrictEqual(assignment.migration, before.migration)) return true;
-    if (!isDeepStrictEqual(assignment.diskCopy, before.diskCopy)) return true;
-    if (!isDeepStrictEqual(assignment.obsoleteDisks, before.obsoleteDisks)) return true;
-    return assignment.desiredState === "deleted" && before.desiredState !== "deleted";
-  }
-  return assignment.generation > before.generation;
+  return assignment.generation >= before.generation && !hasSameContent(assignment, before);
 }

@@ -53,8 +53,7 @@ export interface VmTelemetry {
 
 export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelemetry {
   const { metrics, logger } = telemetry;
-  // `pending` VMs have no node, so the leader counts them.
-  for (const state of vmStates) if (state !== "pending") count(state, 0);
+  const identify: VmTelemetry["identify"] = (vm) => ({ ...vmAttributes(vm), "blixard.node.id": nodeId });
   // Without the initial zero, a rate would miss the first restart.
   for (const cause of vmRestarts.attributes["blixard.vm.exit_cause"].values) {
     metrics.bind(vmExits, { "blixard.vm.exit_cause": cause }).add(0);
@@ -63,99 +62,10 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
   }
   metrics.bind(vmPanics, {}).add(0);
 
-  function count(state: VmState, difference: number): void {
-    metrics.bind(vmCount, { "blixard.vm.state": state }).add(difference);
-  }
-
-  const identify: VmTelemetry["identify"] = (vm) => ({ ...vmAttributes(vm), "blixard.node.id": nodeId });
-
-  /** Series of single VMs, which end with the VM. */
-  const series = new Map<string, VmSeries>();
-
-  function beginSeries(vm: VmIdentity, observed: VmObservation): void {
-    const attributes = vmAttributes(vm);
-    const cells: VmSeries = {
-      failed: metrics.bind(vmFailed, attributes),
-      recoveries: metrics.bind(vmRecoveries, attributes),
-      reboots: metrics.bind(vmReboots, attributes),
-      diskFault: undefined,
-    };
-    cells.failed.set(isFailed(observed));
-    cells.recoveries.inherit(observed.restarts);
-    cells.reboots.inherit(observed.reboots);
-    series.set(vm.vmId, cells);
-    followDiskFault(cells, vm, observed);
-  }
-
-  function followSeries(vm: VmIdentity, before: VmObservation, after: VmObservation): void {
-    if (after.removed) return endSeries(vm.vmId);
-    const cells = series.get(vm.vmId);
-    if (cells === undefined) return;
-    cells.failed.set(isFailed(after));
-    cells.recoveries.add(Math.max(0, after.restarts - before.restarts));
-    cells.reboots.add(Math.max(0, after.reboots - before.reboots));
-    followDiskFault(cells, vm, after);
-  }
-
-  function followDiskFault(cells: VmSeries, vm: VmIdentity, observed: VmObservation): void {
-    const fault = diskFaultOf(observed);
-    if (cells.diskFault?.fault === fault) return;
-    cells.diskFault?.cell.remove();
-    if (fault === undefined) {
-      cells.diskFault = undefined;
-      return;
-    }
-    const attributes = { ...vmAttributes(vm), "blixard.vm.disk_fault": fault };
-    const cell = metrics.bind(vmDiskFaults, attributes);
-    cell.set(1);
-    cells.diskFault = { fault, cell };
-  }
-
-  function endSeries(vmId: string): void {
-    const cells = series.get(vmId);
-    cells?.failed.remove();
-    cells?.recoveries.remove();
-    cells?.reboots.remove();
-    cells?.diskFault?.cell.remove();
-    series.delete(vmId);
-  }
-
   return {
     telemetry,
     identify,
-    appeared(vm, observed) {
-      // A VM that has left may stay known for long, because of its older disks.
-      if (observed.removed) return;
-      count(observed.state, 1);
-      if (vm !== undefined) beginSeries(vm, observed);
-    },
-    disappeared(vmId, observed) {
-      if (!observed.removed) count(observed.state, -1);
-      endSeries(vmId);
-    },
-    changed(vm, before, after) {
-      followSeries(vm, before, after);
-      const warning = after.machine?.warnings?.at(-1);
-      if (warning !== undefined && warning !== before.machine?.warnings?.at(-1)) {
-        logger.warn(`VM ${vm.vmName}: ${warning}`, identify(vm));
-      }
-      if (after.removed && !before.removed) count(before.state, -1);
-      if (after.removed || before.state === after.state) return;
-      count(before.state, -1);
-      count(after.state, 1);
-      const change = {
-        "blixard.vm.previous_state": before.state,
-        "blixard.vm.state": after.state,
-        "blixard.vm.state_reason": after.reason,
-      } as const;
-      metrics.bind(vmStateTransitions, change).add(1);
-      logger.event(vmStateChanged, `VM ${vm.vmName} is ${after.state}: ${after.message}`, {
-        ...identify(vm),
-        ...change,
-        "blixard.vm.generation": after.observedGeneration,
-        "error.type": after.errorCode,
-      });
-    },
+    ...createStateTelemetry(telemetry, identify),
     exited(vm, instanceId, exit) {
       if (exit.cause === "panic" || exit.cause === "boot_panic") metrics.bind(vmPanics, {}).add(1);
       const how = {
@@ -205,6 +115,101 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
       metrics
         .bind(vmPhaseDuration, { "blixard.vm.phase": phase, ...errorType(error) })
         .record(Math.max(0, durationMs) / 1000, span);
+    },
+  };
+}
+
+/** Counts the VMs in each state, and keeps the series of single VMs, which end with the VM. */
+function createStateTelemetry(
+  { metrics, logger }: Telemetry,
+  identify: VmTelemetry["identify"],
+): Pick<VmTelemetry, "appeared" | "disappeared" | "changed"> {
+  const series = new Map<string, VmSeries>();
+  // `pending` VMs have no node, so the leader counts them.
+  for (const state of vmStates) if (state !== "pending") count(state, 0);
+
+  function count(state: VmState, difference: number): void {
+    metrics.bind(vmCount, { "blixard.vm.state": state }).add(difference);
+  }
+
+  function beginSeries(vm: VmIdentity, observed: VmObservation): void {
+    const attributes = vmAttributes(vm);
+    const cells: VmSeries = {
+      failed: metrics.bind(vmFailed, attributes),
+      recoveries: metrics.bind(vmRecoveries, attributes),
+      reboots: metrics.bind(vmReboots, attributes),
+      diskFault: undefined,
+    };
+    cells.failed.set(isFailed(observed));
+    cells.recoveries.inherit(observed.restarts);
+    cells.reboots.inherit(observed.reboots);
+    series.set(vm.vmId, cells);
+    followDiskFault(cells, vm, observed);
+  }
+
+  function followSeries(vm: VmIdentity, before: VmObservation, after: VmObservation): void {
+    if (after.removed) return endSeries(vm.vmId);
+    const cells = series.get(vm.vmId);
+    if (cells === undefined) return;
+    cells.failed.set(isFailed(after));
+    cells.recoveries.add(Math.max(0, after.restarts - before.restarts));
+    cells.reboots.add(Math.max(0, after.reboots - before.reboots));
+    followDiskFault(cells, vm, after);
+  }
+
+  function followDiskFault(cells: VmSeries, vm: VmIdentity, observed: VmObservation): void {
+    const fault = diskFaultOf(observed);
+    if (cells.diskFault?.fault === fault) return;
+    cells.diskFault?.cell.remove();
+    cells.diskFault = undefined;
+    if (fault === undefined) return;
+    const cell = metrics.bind(vmDiskFaults, { ...vmAttributes(vm), "blixard.vm.disk_fault": fault });
+    cell.set(1);
+    cells.diskFault = { fault, cell };
+  }
+
+  function endSeries(vmId: string): void {
+    const cells = series.get(vmId);
+    cells?.failed.remove();
+    cells?.recoveries.remove();
+    cells?.reboots.remove();
+    cells?.diskFault?.cell.remove();
+    series.delete(vmId);
+  }
+
+  return {
+    appeared(vm, observed) {
+      // A VM that has left may stay known for long, because of its older disks.
+      if (observed.removed) return;
+      count(observed.state, 1);
+      if (vm !== undefined) beginSeries(vm, observed);
+    },
+    disappeared(vmId, observed) {
+      if (!observed.removed) count(observed.state, -1);
+      endSeries(vmId);
+    },
+    changed(vm, before, after) {
+      followSeries(vm, before, after);
+      const warning = after.machine?.warnings?.at(-1);
+      if (warning !== undefined && warning !== before.machine?.warnings?.at(-1)) {
+        logger.warn(`VM ${vm.vmName}: ${warning}`, identify(vm));
+      }
+      if (after.removed && !before.removed) count(before.state, -1);
+      if (after.removed || before.state === after.state) return;
+      count(before.state, -1);
+      count(after.state, 1);
+      const change = {
+        "blixard.vm.previous_state": before.state,
+        "blixard.vm.state": after.state,
+        "blixard.vm.state_reason": after.reason,
+      } as const;
+      metrics.bind(vmStateTransitions, change).add(1);
+      logger.event(vmStateChanged, `VM ${vm.vmName} is ${after.state}: ${after.message}`, {
+        ...identify(vm),
+        ...change,
+        "blixard.vm.generation": after.observedGeneration,
+        "error.type": after.errorCode,
+      });
     },
   };
 }

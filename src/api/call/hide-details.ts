@@ -9,7 +9,7 @@ import { type DescField, type DescMessage, getOption, ScalarType } from "@bufbui
 import { ConnectError } from "@connectrpc/connect";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
 import { for_operators as forOperators } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import { VolumeFileSchema } from "#gen/api/blixard/v1/volume_pb.ts";
+import { VolumeAssignedSchema } from "#gen/api/blixard/v1/volume_pb.ts";
 import { hasRight, hasRole, type Principal } from "#model/access/principal.ts";
 
 export interface Reader {
@@ -28,7 +28,7 @@ interface Place extends Reader {
 /** Users or guests have written these, or they are addresses of VMs. Clients send them back, so they must not change. */
 const VERBATIM_FIELDS = new Set(["spec", "metadata", "assigned", "address", "hostAddress"]);
 /** Addresses of nodes inside those fields. Clients cannot change them. */
-const NODE_ADDRESS_FIELDS = new Set<DescField>([VolumeFileSchema.field.address]);
+const NODE_ADDRESS_FIELDS = new Set<DescField>([VolumeAssignedSchema.field.nodeAddresses]);
 const isVerbatim = ({ typeName, file }: DescMessage): boolean =>
   typeName === "blixard.v1.Declaration" || file.name === "blixard/v1/guest";
 
@@ -80,7 +80,7 @@ function hideInMessage(schema: DescMessage, message: Fields, outer: Place): Fiel
 function hideInField(field: DescField, value: unknown, outer: Place): unknown {
   const isForOperators = optionOfField.getOrInsertComputed(field, () => getOption(field, forOperators));
   if (isForOperators && !hasRole(outer.principal, "operator", outer.project)) return Array.isArray(value) ? [] : "";
-  if (NODE_ADDRESS_FIELDS.has(field) && hidesAddresses(outer.principal)) return "";
+  if (NODE_ADDRESS_FIELDS.has(field) && hidesAddresses(outer.principal)) return {};
   const place = VERBATIM_FIELDS.has(field.localName) ? { ...outer, hidesAddresses: false } : outer;
   const { message: schema, scalar } = field;
   if (schema === undefined && !(scalar === ScalarType.STRING && place.hidesAddresses)) return value;

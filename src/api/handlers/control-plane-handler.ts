@@ -114,7 +114,7 @@ export function createControlPlaneHandler(
     },
     async changeVolume({ volumeId, vmId, ...request }, context) {
       const kind = parseChoice(request.kind, volumeChangeKinds, "kind") ?? "absent";
-      const file = { volumeId, version: Number(request.version) };
+      const file = { volumeId, diskSetId: request.diskSetId };
       const isAboutVm = kind === "taken" || kind === "unplugged";
       const change = isAboutVm
         ? { ...file, kind, vmId: parseVmReference(vmId), epoch: Number(request.epoch) }

@@ -117,7 +117,7 @@ export function createImageDeletion(options: Omit<ImageHandlerOptions, "listCata
     });
     if (user === undefined) return;
     throw new BlixardError("IMAGE_IN_USE", `image ${image.name} is used by an orphan, VM ${user.vmId}`, {
-      hint: "Its disks need the image. `blixard orphan list` shows the orphan, and `blixard orphan adopt` makes it a VM again.",
+      hint: "Its disks need the image. `blixard trash list` shows the orphan, and `blixard trash restore` makes it a VM again.",
     });
   }
 

@@ -94,9 +94,9 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
         return { data: await images.readChunk(sha256) };
       throw new BlixardError("PERMISSION_DENIED", `no VM of node ${caller} needs this part of an image`);
     },
-    async *readVolume({ volumeId, version }, { values }) {
+    async *readVolume({ volumeId, diskSetId }, { values }) {
       const caller = callingNode(values);
-      const file = { volumeId, version: Number(version) };
+      const file = { volumeId, diskSetId };
       if (!peerRights.needsVolume(caller, file)) {
         throw new BlixardError("PERMISSION_DENIED", `node ${caller} is not to keep this volume`);
       }

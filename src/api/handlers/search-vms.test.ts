@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { SearchVmsRequestSchema, VmOrder, VmState, VmTroubleKind } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { CANCELLED } from "#model/vm/vm-migration.ts";
+import { aDiskSet } from "#test/support/placement-fixtures.ts";
 import { aSpec } from "#test/support/store-fixtures.ts";
 import { aStoredVm, type VmParts } from "#test/support/stored-vm.ts";
 import { searchVms, summarizeVms } from "./search-vms.ts";
@@ -100,7 +101,6 @@ test("a VM has a trouble only if somebody should look at it", async () => {
     reason: "requested",
   } as const;
   const scrub = { timeMs: 0, differences: [{ disk: "root", bytes: 4_096 }] };
-  const older = { nodeId: "node-2", epoch: 1, timeMs: 0, reason: "" };
   const refusals = [{ nodeId: "node-1", reason: "insufficient_memory", message: "node-1 is full" }] as const;
   const cases: readonly (readonly [VmTroubleKind | undefined, VmParts])[] = [
     [undefined, { status: { state: "pending" } }],
@@ -113,8 +113,8 @@ test("a VM has a trouble only if somebody should look at it", async () => {
       VmTroubleKind.COPIES_DIFFER,
       { placement: { diskCopy: { ...move, state: "complete", reason: "", failures: 0, scrub } } },
     ],
-    [undefined, { placement: { olderDisks: [{ ...older, isUnknown: false }] } }],
-    [VmTroubleKind.UNKNOWN_DISKS, { placement: { olderDisks: [{ ...older, isUnknown: true }] } }],
+    [undefined, { placement: { diskSets: [aDiskSet({ state: "older" })] } }],
+    [VmTroubleKind.UNKNOWN_DISKS, { placement: { diskSets: [aDiskSet({ state: "found" })] } }],
   ];
   for (const [kind, parts] of cases)
     assert.equal((await summarizeVms(among([aStoredVm("web", parts)]))).troubles[0]?.kind, kind, JSON.stringify(parts));

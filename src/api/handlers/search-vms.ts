@@ -11,7 +11,7 @@ import {
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { invalid } from "#model/names.ts";
-import { olderDisksOf } from "#model/vm/older-disks.ts";
+import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import type { Vm, VmState } from "#model/vm/vm.ts";
 import { CANCELLED } from "#model/vm/vm-migration.ts";
 import { compareStrings, createSortedSet } from "#store/cache/sorted-set.ts";
@@ -183,5 +183,5 @@ function troubleOf({ status, placement }: Vm): VmTroubleKind | undefined {
   if (diskCopy?.state === "complete" && diskCopy.scrub?.differences.length) return VmTroubleKind.COPIES_DIFFER;
   if (migration?.failure && migration.failure !== CANCELLED) return VmTroubleKind.NOT_MOVED;
   if (status.warnings?.length) return VmTroubleKind.WARNING;
-  return olderDisksOf(placement).some(({ isUnknown }) => isUnknown) ? VmTroubleKind.UNKNOWN_DISKS : undefined;
+  return olderDisksOf(placement).some(({ state }) => state === "found") ? VmTroubleKind.UNKNOWN_DISKS : undefined;
 }

@@ -1,27 +1,26 @@
 /** VmService: passes requests to admission and reads from the cache. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { VmService, WatchVmsRequest, WatchVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";
+import { volumesOf } from "#model/vm/vm-volumes.ts";
+import type { Trash } from "#control/disks/trash.ts";
+import type { PlacementRequests } from "#control/moves/placement-requests.ts";
 import type { VmAdmission } from "#control/vm/vm-admission.ts";
 import { summarizeBackups } from "#control/backup/explain-backups.ts";
-import type { Migrations } from "#control/moves/migrations.ts";
 import type { ChangeKind } from "#control/vm/operation-legality.ts";
-import type { Orphans } from "#control/vm/orphans.ts";
 import type { Principal } from "#model/access/principal.ts";
 import type { Clock } from "#base/clock.ts";
 import { callerWithFile, parseOrigin } from "#model/applied.ts";
 import { parseOperationId, parseSnapshotName } from "#model/names.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
+import { requireSteadyVolumes, type SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { estimateVmBytes, listedVmToMessage, vmToMessage } from "#wire/vm-message.ts";
 import type { Machines } from "#agent/machines.ts";
 import { findVm } from "#store/cache/find.ts";
-import type { OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 import { createSnapshotQuota } from "#control/disks/snapshot-quota.ts";
-import type { RequestScrub } from "#control/disks/scrub-requests.ts";
 import { vmSnapshotMapping } from "#wire/vm-snapshot-codec.ts";
 import { principalOf, requestOf } from "../call/call.ts";
 import { attachConsole } from "./attach-console.ts";
@@ -33,10 +32,8 @@ import { type VmWatchEvent, watchVms } from "./watch-vms.ts";
 
 export interface VmHandlerOptions {
   readonly admission: VmAdmission;
-  readonly migrations: Migrations;
-  readonly olderDisks: OlderDisksRequests;
-  readonly requestScrub: RequestScrub;
-  readonly orphans: Orphans;
+  readonly placements: PlacementRequests;
+  readonly trash: Trash;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
   readonly machines: Machines;
   readonly clock: Clock;
@@ -52,7 +49,7 @@ interface VmRequest {
 type VmMethods = Partial<ServiceImpl<typeof VmService>>;
 
 export function createVmHandler(options: VmHandlerOptions): ServiceImpl<typeof VmService> {
-  const { admission, migrations, olderDisks, requestScrub } = options;
+  const { admission, placements } = options;
 
   const change =
     (kind: ChangeKind) =>
@@ -82,22 +79,18 @@ export function createVmHandler(options: VmHandlerOptions): ServiceImpl<typeof V
     suspendVm: change("suspend"),
     async migrateVm({ vm, node, ...request }, context) {
       return {
-        vm: vmToMessage(await migrations.migrate({ vm, node, ...requestOf(request, context) }, context.signal)),
+        vm: vmToMessage(await placements.migrate({ vm, node, ...requestOf(request, context) }, context.signal)),
       };
     },
     async cancelVmMigration({ vm, ...request }, context) {
-      return { vm: vmToMessage(await migrations.cancel({ vm, ...requestOf(request, context) }, context.signal)) };
+      return {
+        vm: vmToMessage(await placements.cancelMigration({ vm, ...requestOf(request, context) }, context.signal)),
+      };
     },
     async scrubVm({ vm, repair, ...request }, context) {
-      return { vm: vmToMessage(await requestScrub({ vm, repair, ...requestOf(request, context) }, context.signal)) };
-    },
-    async restoreVmOlderDisks({ vm, node, epoch, ...rest }, context) {
-      const request = { vm, node, epoch: Number(epoch), ...requestOf(rest, context) };
-      return { vm: vmToMessage(await olderDisks.restore(request, context.signal)) };
-    },
-    async deleteVmOlderDisks({ vm, node, epoch, ...rest }, context) {
-      const request = { vm, node, epoch: Number(epoch), ...requestOf(rest, context) };
-      return { vm: vmToMessage(await olderDisks.delete(request, context.signal)) };
+      return {
+        vm: vmToMessage(await placements.scrub({ vm, repair, ...requestOf(request, context) }, context.signal)),
+      };
     },
     async updateVm({ vm, spec, expectedNetwork: expected, ...request }, context) {
       const { removedLabels, removedVolumes, replaceRootDisk } = request;
@@ -119,7 +112,7 @@ export function createVmHandler(options: VmHandlerOptions): ServiceImpl<typeof V
 }
 
 /** The cache answers these methods. */
-function createVmReads({ orphans, cache, clock }: VmHandlerOptions) {
+function createVmReads({ trash, cache, clock }: VmHandlerOptions) {
   const find = ({ vm, project }: VmRequest): Vm => findVm(cache.snapshot(), vm, project);
 
   function readVms(filter: VmFilter, request: PageRequest): Page<Vm> {
@@ -154,7 +147,7 @@ function createVmReads({ orphans, cache, clock }: VmHandlerOptions) {
     async listVms(request, { signal, values }) {
       const principal = principalOf(values);
       const page = readVms(parseVmFilter(request, principal, cache.snapshot()), parsePageRequest(request));
-      const orphanCount = orphans.list(principal).length;
+      const orphanCount = trash.countOrphans(principal);
       const vms = await flatMapInTurns(page.items, createTurns(clock, signal), listedVmToMessage);
       return { vms, nextPageToken: page.nextToken, orphanCount };
     },
@@ -184,7 +177,10 @@ function createMachineCalls({ machines, cache, clock, newOperationId }: VmHandle
     ) => {
       const name = parseSnapshotName(request.name);
       const operationId = parseOperationId(request.operationId) ?? newOperationId();
-      const { intent } = find(request);
+      const vm = find(request);
+      const { intent } = vm;
+      // The node checks this too, but it may not have heard of a new volume yet.
+      if (kind !== "delete") requireSteadyVolumes({ ...intent, disks: volumesOf(vm) });
       const wanted = { kind, name, operationId };
       const send = () => machines.changeSnapshots(intent.id, wanted);
       return { snapshot: vmSnapshotMapping.toWire(await withinQuota(intent, wanted, send, signal)) };

@@ -1,9 +1,10 @@
 /** `blixard trash list`, `restore` and `purge` */
-import { create } from "@bufbuild/protobuf";
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { timestampMs } from "@bufbuild/protobuf/wkt";
 import {
   ListTrashResponseSchema,
   PurgeFromTrashResponseSchema,
+  type RestoreFromTrashRequestSchema,
   RestoreFromTrashResponseSchema,
   type TrashItem,
   TrashService,
@@ -11,83 +12,154 @@ import {
 import { approximateSize } from "#base/quantity.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { ageText } from "#view/time.ts";
+import { canRestore, keptDataText, kindText, ownerText, purgeLossText, restoreLossText } from "#view/trash-texts.ts";
 import { pagesOf } from "../client/node-connection.ts";
-import { anyText, defineCommand, option } from "../command.ts";
-import { confirmDeletion, deletionOptions } from "../confirm.ts";
-import { nodeOptions, operationIdOption } from "../node-options.ts";
-import { type Column, renderTable } from "../output/table.ts";
-import { printable } from "../output/text.ts";
+import { anyText, defineCommand, flag, option } from "../command.ts";
+import { confirm, deletionOptions } from "../confirm.ts";
+import type { CommandContext } from "../context.ts";
+import { allProjectsOption, nodeOptions, operationIdOption } from "../node-options.ts";
+import { type Column, withProjectColumn } from "../output/table.ts";
+import { usageError } from "../usage-error.ts";
 
-const itemArgument = { description: "Name or ID of a deleted VM or volume." };
+const itemArgument = { description: "ID of the item, or a name that only one item has." };
+const changeOptions = { yes: deletionOptions.yes, operationId: operationIdOption, ...nodeOptions };
 const HOUR_MS = 3_600_000;
 
 export const trashList = defineCommand({
-  description: "Deleted volumes, and the persistent disks of deleted VMs, stay on their nodes for a day.",
-  arguments: {},
-  options: nodeOptions,
+  description:
+    "A deleted VM or volume stays for a day. Older data stays until the newer data has proved good. The other items stay until you restore or purge them: a differing copy that a repair has replaced, and found disks and orphaned VMs, of which the cluster has no record.",
+  options: { allProjects: allProjectsOption, ...nodeOptions },
   examples: [{ command: "blixard trash list", explanation: "Show what can be restored" }],
   readOnly: true,
-  async run({ node, io, printer, signal }) {
-    const trash = await node.client(TrashService);
-    const pages = await Array.fromAsync(pagesOf((pageToken) => trash.listTrash({ pageToken }, { signal })));
-    const items = pages.flatMap((page) => page.items);
-    const hoursLeft = ({ purgeTime }: TrashItem): number =>
-      ((purgeTime ? timestampMs(purgeTime) : 0) - io.now()) / HOUR_MS;
+  async run(context, _arguments, { allProjects }) {
+    const items = await listItems(context, { allProjects });
+    const nowMs = context.io.now();
     const columns: readonly Column<TrashItem>[] = [
-      { title: "NAME", value: ({ name }) => name },
+      { title: "NAME", value: ({ name }) => name || "(unknown)" },
       { title: "KIND", value: ({ kind }) => kind },
       { title: "ID", value: ({ id }) => id },
+      { title: "STATE", value: ({ state }) => state },
       { title: "SIZE", align: "right", value: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
       { title: "NODES", value: ({ nodeIds }) => nodeIds.join(", ") },
-      { title: "DELETED", align: "right", value: ({ deleteTime }) => `${ageText(deleteTime, io.now())} ago` },
-      {
-        title: "LEFT",
-        align: "right",
-        value: (item) => (hoursLeft(item) < 1 ? "<1h" : `${Math.floor(hoursLeft(item))}h`),
-      },
+      { title: "AGE", align: "right", value: ({ time }) => ageText(time, nowMs) },
+      { title: "LEFT", align: "right", value: (item) => timeLeftText(item, nowMs) },
+      { title: "WHY", value: ({ reason }) => reason },
     ];
-    await printer.message(ListTrashResponseSchema, create(ListTrashResponseSchema, { items }), (layout) =>
-      items.length > 0 ? renderTable(columns, items, layout) : ["The trash is empty."],
-    );
+    await context.printer.list(ListTrashResponseSchema, create(ListTrashResponseSchema, { items }), {
+      rows: items,
+      columns: withProjectColumn(columns, allProjects),
+      whenEmpty: "The trash is empty.",
+    });
   },
 });
 
 export const trashRestore = defineCommand({
   description:
-    "A VM comes back with its settings and its disks. It is stopped, and gets its volumes again if they exist and no other VM has them.",
-  arguments: { item: itemArgument },
+    "A deleted VM comes back stopped, with those of its volumes that are free. An orphaned VM keeps its running guest. Any other item replaces the present data of its VM, which must be stopped or lost, or of its lost volume. If later writes are lost, the command says which, and needs a confirmation.",
+  arguments: { item: { ...itemArgument, optional: true } },
   options: {
-    as: option("NAME", "Another name for it (default: the one that it had).", anyText),
-    operationId: operationIdOption,
-    ...nodeOptions,
+    as: option("NAME", "Another name for a deleted or orphaned item (default: the one that it had).", anyText),
+    allOrphans: flag("Restore every orphaned VM whose settings are known, in all projects unless you give --project."),
+    ...changeOptions,
   },
-  examples: [{ command: "blixard trash restore pgdata", explanation: "Undo the deletion of a volume" }],
-  async run({ node, printer, signal }, { item }, { as: newName = "", operationId = "" }) {
-    const response = await (
-      await node.client(TrashService)
-    ).restoreFromTrash({ item, newName, operationId }, { signal });
-    const { kind, name = item, missingVolumes = [] } = response.item ?? {};
-    const line =
-      kind === "vm" ? `VM ${name} is restored. To start it: blixard vm start ${name}` : `volume ${name} is restored`;
-    const warnings = missingVolumes.map(
-      (volume) =>
-        `It lacks volume ${splitVolume(volume).name}, which is deleted, lost or in use. To attach it later: blixard volume attach ${volume} ${name}`,
-    );
-    await printer.message(RestoreFromTrashResponseSchema, response, () => [line, ...warnings].map(printable));
+  examples: [
+    { command: "blixard trash restore pgdata", explanation: "Undo the deletion of a volume" },
+    { command: "blixard trash restore 5f0c2a9be417", explanation: "Continue a VM from its older disks" },
+    { command: "blixard trash restore --all-orphans", explanation: "Get all VMs back after the store was replaced" },
+  ],
+  async run(context, { item: given }, { as: newName = "", allOrphans, yes, project, operationId = "" }) {
+    if ((given === undefined) !== allOrphans) usageError("name one item, or use --all-orphans");
+    if (given === undefined) {
+      if (newName || operationId) usageError("--all-orphans cannot be combined with --as or --operation-id");
+      return restoreOrphans(context, { allProjects: project === undefined });
+    }
+    const { item, reference } = await findItem(context, given);
+    const loss = item && restoreLossText(item);
+    if (loss !== undefined) await confirm(context, loss, yes);
+    return restore(context, { item: reference, newName, operationId });
   },
 });
 
 export const trashPurge = defineCommand({
-  description: "This cannot be undone. On a terminal, the command asks first.",
+  description:
+    "This cannot be undone. On a terminal, the command asks first. A script needs --yes, unless a user has deleted the item before. Older data can only be purged while its VM runs, or while its volume is available.",
   arguments: { item: itemArgument },
-  options: { yes: deletionOptions.yes, operationId: operationIdOption, ...nodeOptions },
+  options: changeOptions,
   examples: [{ command: "blixard trash purge pgdata", explanation: "Free the space of a deleted volume now" }],
-  async run(context, { item }, { yes, operationId = "" }) {
+  async run(context, { item: given }, { yes, operationId = "" }) {
     const { node, io, printer, signal } = context;
-    if (!yes && io.stdin.isTerminal) await confirmDeletion(context, `the data of ${item}`, true);
-    const response = await (await node.client(TrashService)).purgeFromTrash({ item, operationId }, { signal });
-    await printer.message(PurgeFromTrashResponseSchema, response, () => [
-      printable(`the data of ${response.item?.name ?? item} is being deleted for good`),
-    ]);
+    const { item, reference } = await findItem(context, given);
+    const isAsked = io.stdin.isTerminal && !yes;
+    if (item !== undefined && (item.state !== "deleted" || isAsked)) await confirm(context, purgeLossText(item), yes);
+    const trash = await node.client(TrashService);
+    const response = await trash.purgeFromTrash({ item: reference, operationId }, { signal });
+    const { state = "deleted", name = "" } = response.item ?? {};
+    const data = state === "deleted" ? "data" : `${state} data`;
+    const outcome = `the ${data} of ${name || given} is being deleted for good`;
+    await printer.outcome(PurgeFromTrashResponseSchema, response, outcome);
   },
 });
+
+interface Selection {
+  readonly allProjects: boolean;
+}
+
+async function listItems({ node, signal }: CommandContext, selection: Selection): Promise<TrashItem[]> {
+  const trash = await node.client(TrashService);
+  const pages = pagesOf((pageToken) => trash.listTrash({ ...selection, pageToken }, { signal }));
+  return (await Array.fromAsync(pages)).flatMap(({ items }) => items);
+}
+
+/**
+ * A repeated operation finds no item, and must send the same reference as before. So only the name of a single disk set,
+ * which the API does not accept, is replaced by its ID.
+ */
+async function findItem(context: CommandContext, given: string) {
+  const items = await listItems(context, { allProjects: false });
+  const matches = items.filter(({ id, name }) => id === given || name === given);
+  if (matches.length > 1) {
+    const choices = matches.map((match) => `${match.id}: ${kindText(match)}, ${keptDataText(match)}`);
+    usageError(
+      `${matches.length} items in the trash are named ${given}`,
+      `Choose one by its ID. ${choices.join("; ")}.`,
+    );
+  }
+  const [item] = matches;
+  return { item, reference: item === undefined || item.id === item.ownerId ? given : item.id };
+}
+
+async function restoreOrphans(context: CommandContext, selection: Selection): Promise<void> {
+  const { printer } = context;
+  const orphans = (await listItems(context, selection)).filter(({ state }) => state === "orphaned");
+  if (orphans.length === 0 && printer.format === "table") await printer.lines(["There is no orphan to restore."]);
+  for (const orphan of orphans) {
+    if (canRestore(orphan)) await restore(context, { item: orphan.id, project: orphan.project });
+    else await printer.warn(`${ownerText(orphan)} stays in the trash, because its settings are unknown`);
+  }
+}
+
+async function restore(
+  { node, printer, signal }: CommandContext,
+  request: MessageInitShape<typeof RestoreFromTrashRequestSchema>,
+): Promise<void> {
+  const response = await (await node.client(TrashService)).restoreFromTrash(request, { signal });
+  const sentences = response.item === undefined ? [] : restoredSentences(response.item);
+  await printer.outcome(RestoreFromTrashResponseSchema, response, ...sentences);
+}
+
+function restoredSentences(item: TrashItem): readonly string[] {
+  const { kind, name, state, nodeIds, missingVolumes } = item;
+  if (item.id !== item.ownerId) return [`${ownerText(item)} goes back to its ${state} data on ${nodeIds[0]}`];
+  const start = kind === "vm" && state === "deleted" ? `. To start it: blixard vm start ${name}` : "";
+  const warnings = missingVolumes.map(
+    (volume) =>
+      `It lacks volume ${splitVolume(volume).name}, which is deleted, lost or in use. To attach it later: blixard volume attach ${volume} ${name}`,
+  );
+  return [`${ownerText(item)} is restored${start}`, ...warnings];
+}
+
+function timeLeftText({ purgeTime }: TrashItem, nowMs: number): string {
+  if (purgeTime === undefined) return "";
+  const hours = Math.floor((timestampMs(purgeTime) - nowMs) / HOUR_MS);
+  return hours < 1 ? "<1h" : `${hours}h`;
+}

@@ -112,8 +112,8 @@ function failureOfMigration({ status, migration, lastMove }: Vm, asked: Vm): str
 }
 
 function describeUnfinished(goal: WaitGoal, vm: Vm, detail: string): Unfinished {
-  const { status, spec } = vm;
-  const kept = spec?.disks.find(({ volume }) => volume?.state === "released");
+  const { status, volumes } = vm;
+  const kept = volumes.find(({ state }) => state === "released");
   if (goal === "deleted" && kept !== undefined) {
     const reason = `it keeps volume ${kept.name} until the volume has all its copies`;
     const hint = `\`blixard volume get ${kept.name}\` shows what is missing.`;

@@ -26,7 +26,7 @@ export function imagesOfNode(view: Pick<StoreView, "assignmentsOf">, nodeId: str
 
 /** A node that gives a VM up needs no image for that. */
 export function imagesOfAssignment(assignment: VmAssignment): readonly string[] {
-  return assignment.desiredState === "deleted" ? [] : [imageOfVm(assignment)];
+  return assignment.role === "former" ? [] : [imageOfVm(assignment)];
 }
 
 const chunksOfImages = new WeakMap<ImageManifest, ReadonlySet<string>>();

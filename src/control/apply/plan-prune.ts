@@ -15,9 +15,8 @@ import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { requireRightToWeaken } from "../objects/object-admission.ts";
 import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
-import { dataOf, isEmpty, volumeKind } from "#kinds/volume.ts";
+import { dataOf, volumeKind } from "#kinds/volume.ts";
 import { isBeingDeleted, requireUnprotected } from "#model/vm/vm-intent.ts";
-import { withoutVolumeDisks } from "#model/vm/vm-volumes.ts";
 
 /** Values of `appliedFrom`: `set shop`, or a name and a location such as `shop.toml#0123456789ab`. */
 export interface ApplySet {
@@ -159,10 +158,10 @@ export function planDeletion(
   planning.authorize(kind, "delete", object.project);
   const found = view.object(kind, object.project, object.name);
   // Refuses what is protected.
-  if (found !== undefined) kind.remains?.(found, create(ChangeSchema));
+  if (found !== undefined) kind.remains?.(found, create(ChangeSchema), view);
   if (found !== undefined) requireRightToWeaken(kind, planning.principal, found, undefined);
   const volume = kind.name === volumeKind.name ? view.object(volumeKind, object.project, object.name) : undefined;
-  const lostDisks = volume === undefined || isEmpty(dataOf(volume)) ? [] : [object.name];
+  const lostDisks = volume === undefined || !dataOf(volume).hasData ? [] : [object.name];
   if (lostDisks.length > 0 && !deleteDisks) throw wouldLoseData(`${describeObject(object)} with its data`);
   const named = { name: object.name, generation: found?.metadata.generation };
   return [
@@ -178,7 +177,7 @@ export function planDeletion(
 }
 
 function planVmDeletion(object: ObjectName, { intent }: Vm, deleteDisks: boolean): readonly Step[] {
-  const { id, spec, imageDiskBytes } = withoutVolumeDisks(intent);
+  const { id, spec, imageDiskBytes } = intent;
   if (isBeingDeleted(intent)) return [];
   requireUnprotected(intent);
   const lostDisks = [

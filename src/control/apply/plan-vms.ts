@@ -39,7 +39,6 @@ import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import { requireFreeVolume } from "#kinds/volume-changes.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
-import { withoutVolumeDisks } from "#model/vm/vm-volumes.ts";
 import { usageOfVm } from "#model/quota.ts";
 
 /** What all VMs of one declaration have in common. */
@@ -163,7 +162,7 @@ function planChange(
     if (!planning.swapVolumes) refuseSwap(intent, settings.spec);
     claimAddress(planning, target, intent, settings);
     claimVolumes(planning, target, intent, settings);
-    if (image === undefined) planSettings(withoutVolumeDisks(intent), settings, { replaceRootDisk, timeMs });
+    if (image === undefined) planSettings(intent, settings, { replaceRootDisk, timeMs });
     const next = image
       ? planVmUpdate(view, vm, { values, image, replaceRootDisk, timeMs })
       : { ...intent, pending: settings };

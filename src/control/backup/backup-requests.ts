@@ -19,7 +19,7 @@ import { statusOfVolume, userOf } from "#kinds/volume.ts";
 import { allRights, hasRight, requireRight } from "#model/access/principal.ts";
 import { describe, invalid, isObjectId, parseVmName } from "#model/names.ts";
 import { projectOption } from "#model/project.ts";
-import { resourcesOf } from "#model/cluster/vm-resources.ts";
+import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { admit } from "../admission.ts";
@@ -304,9 +304,7 @@ function requireRoom(view: StoreView, project: string): void {
 function requireBackupRoom(view: StoreView, project: string, subjectId: string, subject: string): void {
   const bytesOf = (id: string): number => {
     const vm = view.vm(id);
-    return vm === undefined
-      ? Number(findVolume(view, project, id)?.spec.sizeBytes ?? 0)
-      : resourcesOf(vm.intent).diskBytes;
+    return vm === undefined ? Number(findVolume(view, project, id)?.spec.sizeBytes ?? 0) : resourcesOfVm(vm).diskBytes;
   };
   const begun = view.backups.activeJobs.values().filter((job) => job.project === project && job.kind === "backup");
   const bytes = begun.reduce((sum, { vmId }) => sum + bytesOf(vmId), bytesOf(subjectId));

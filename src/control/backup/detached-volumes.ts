@@ -1,27 +1,22 @@
 /** Where the data of a detached volume is. No other file in this folder knows how the store records that. Pure. */
-import { create } from "@bufbuild/protobuf";
-import { VolumeFileSchema } from "#gen/api/blixard/v1/volume_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { completeFilesOf, dataOf, isEmpty, volumeKind, type VolumeObject, withData } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, volumeKind, type VolumeObject, withData } from "#kinds/volume.ts";
+import { type DiskSet, newDiskSet } from "#model/disks/disk-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
-interface FileOnNode {
-  readonly nodeId: string;
-  readonly version: bigint;
-}
-
 export function hasData(volume: VolumeObject): boolean {
-  return !isEmpty(dataOf(volume));
+  return dataOf(volume).hasData;
 }
 
 /** Each of these has the volume's present data. There are none while a VM has it. */
-export function filesOf(volume: VolumeObject): readonly FileOnNode[] {
+export function filesOf(volume: VolumeObject): readonly DiskSet[] {
   return completeFilesOf(dataOf(volume));
 }
 
 /** An empty volume gets the file that a restore has written. */
-export function withFile(volume: VolumeObject, file: FileOnNode): VolumeObject {
-  return withData(volume, { version: file.version, files: [create(VolumeFileSchema, { ...file, state: "complete" })] });
+export function withFile(volume: VolumeObject, file: Pick<DiskSet, "id" | "nodeId" | "timeMs">): VolumeObject {
+  const set = newDiskSet({ ...file, ownerId: volume.metadata.id, state: "current", reason: "a backup was restored" });
+  return withData(volume, { hasData: true, diskSets: [set] });
 }
 
 /** A volume in the trash is not found. */

@@ -5,25 +5,17 @@ import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { statusOfVolume, userOf, type VolumeObject } from "#kinds/volume.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
-import { splitVolume } from "#model/vm/vm-disk.ts";
-import {
-  areVolumesSettled,
-  findAwaitedVolume,
-  ownDisksOf,
-  volumeDisksOf,
-  withoutVolumeDisks,
-} from "#model/vm/vm-volumes.ts";
+import { areVolumesSettled, effectiveSpecOf, findAwaitedVolume, volumesOf } from "#model/vm/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { filesOf, requireVolume } from "./detached-volumes.ts";
 import { planVmTransfer, type TransferPlan } from "./job-run.ts";
 
 /** Returns the fields of a job that backs up this VM. A volume that is being detached no longer counts. */
-export function subjectOfVm({ id, name, spec }: VmIntent) {
-  const wanted = new Set(spec.volumes.map((text) => splitVolume(text).name));
-  const own = ownDisksOf(spec).filter(({ kind }) => kind === "persistent");
-  const volumes = volumeDisksOf(spec).filter((disk) => wanted.has(disk.name));
-  const disks = [...own, ...volumes].map((disk) => ({ name: disk.name, volumeId: disk.volume?.id ?? "" }));
+export function subjectOfVm(intent: VmIntent) {
+  const { id, name } = intent;
+  const persistent = effectiveSpecOf({ intent }).disks.filter(({ kind }) => kind === "persistent");
+  const disks = persistent.map((disk) => ({ name: disk.name, volumeId: disk.volume?.id ?? "" }));
   return { vm: name, vmId: id, disks };
 }
 
@@ -56,7 +48,7 @@ function planVolumeBackup({ project, vm: name, vmId: id }: BackupJob): TransferP
       return {
         nodeId: file.nodeId,
         fields: {
-          volume: { id, version: file.version, part: name },
+          volume: { id, diskSetId: file.id, part: name },
           settings: { volumes: [{ ...describeVolume(volume), name }] },
         },
         hasLeft: (later) => !filesOf(requireVolume(later, project, id)).some(({ nodeId }) => nodeId === file.nodeId),
@@ -82,22 +74,23 @@ function requireRequestedDisks(job: BackupJob, intent: VmIntent): void {
  * Whether the VM's node has exactly the disks of its settings.
  * @throws BlixardError VM_STATE_CONFLICT if waiting would not help
  */
-function isReadyForBackup({ intent, status }: Vm): boolean {
-  const awaited = findAwaitedVolume(intent.spec);
+function isReadyForBackup(vm: Vm): boolean {
+  const { intent, status } = vm;
+  const awaited = findAwaitedVolume(effectiveSpecOf(vm));
   if (awaited?.volume.state === "waiting" && intent.desiredState === "stopped" && status.state === "stopped") {
     throw new BlixardError("VM_STATE_CONFLICT", `VM ${intent.name} gets volume ${awaited.name} only when it starts`, {
       hint: `Start it once: \`blixard vm start ${intent.name}\`.`,
     });
   }
   const isBusy = ["pending", "scheduled", "preparing", "stopping"].includes(status.state);
-  return !isBusy && areVolumesSettled(intent.spec, status);
+  return !isBusy && areVolumesSettled(vm);
 }
 
 /** A backup has the settings with which its guest runs, not the pending ones. The node adds the image. */
 function settingsOf(view: StoreView, intent: VmIntent): BackupSettings {
-  const { spec, isNodeLossDefault } = withoutVolumeDisks(intent);
+  const { spec, isNodeLossDefault } = intent;
   const onNodeLoss = isNodeLossDefault || spec.diskCopies > 1 ? undefined : spec.onNodeLoss;
-  const volumes = volumeDisksOf(intent.spec).map(({ volume }) =>
+  const volumes = volumesOf({ intent }).map(({ volume }) =>
     describeVolume(requireVolume(view, intent.project, volume.id)),
   );
   return create(BackupSettingsSchema, { spec: vmSpecToMessage({ ...spec, onNodeLoss }), volumes });

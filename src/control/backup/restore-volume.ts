@@ -2,6 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { msOf } from "#kinds/backup-view.ts";
 import { userOf } from "#kinds/volume.ts";
+import { newDiskSetId } from "#model/disks/disk-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { hasData, requireVolume, withFile } from "./detached-volumes.ts";
@@ -19,7 +20,7 @@ export async function fillVolume(run: JobRun, { project, restore }: RestoreJob):
   const [part = ""] = Object.keys(restore.volumes);
   const place = {
     nodeId,
-    fields: { volume: { id, version: versionOf(run), part, sizeBytes } },
+    fields: { volume: { id, diskSetId: diskSetIdOf(run), part, sizeBytes } },
     hasLeft(view: StoreView): boolean {
       requireVolume(view, project, id);
       return view.node(nodeId)?.alive !== true;
@@ -40,12 +41,12 @@ export async function recordFile(run: JobRun, volumeId: string, nodeId: string):
   await changeVolume(run, volumeId, "fill", (view, volume) => {
     if (hasData(volume) || userOf(view, volume) !== undefined)
       throw new BlixardError("OBJECT_IN_USE", `a VM has taken volume ${volume.metadata.name} before it had its data`);
-    return withFile(volume, { nodeId, version: versionOf(run) });
+    return withFile(volume, { nodeId, id: diskSetIdOf(run), timeMs: run.clock.now() });
   });
 }
 
-function versionOf({ job }: JobRun): bigint {
-  return BigInt(msOf(job.created?.time));
+function diskSetIdOf({ job }: JobRun): string {
+  return newDiskSetId(job.id, msOf(job.created?.time));
 }
 
 /** @throws BlixardError RESOURCES_EXHAUSTED */

@@ -10,8 +10,8 @@ import type { ReplacedVolume } from "#gen/api/blixard/v1/backup_pb.ts";
 import { VolumeSpecSchema } from "#gen/api/blixard/v1/volume_pb.ts";
 import { toBlixardError } from "#base/errors.ts";
 import { nameOf, TRASH } from "#kinds/kind.ts";
-import { objectInUse, objectNameTaken } from "#kinds/object-errors.ts";
-import { dataOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { objectNameTaken } from "#kinds/object-errors.ts";
+import { dataOf, userOf, volumeInUse, volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { stepIdOf } from "./backup-environment.ts";
 import { findVolume } from "./detached-volumes.ts";
@@ -71,7 +71,8 @@ function makeWay(run: JobRun, replaced: ReplacedVolume): Promise<VolumeObject> {
 
 function renamed(view: StoreView, volume: VolumeObject, name: string): VolumeObject {
   const before = nameOf(volumeKind, volume);
-  if (view.usersOf(before).size > 0) throw objectInUse(before, view.usersOf(before));
+  const user = userOf(view, volume);
+  if (user !== undefined) throw volumeInUse(user, "name");
   if (view.object(volumeKind, before.project, name) !== undefined) throw objectNameTaken({ ...before, name });
   return { ...volume, metadata: { ...volume.metadata, name } };
 }

@@ -191,7 +191,7 @@ function isReadyForDisks({ intent, placement, status }: Vm): boolean {
   const refusals = placement?.nodeId === undefined ? (placement?.refusals ?? []) : [];
   // The nodes of a cluster that has just started may be back soon.
   if (refusals.every(({ reason }) => reason === "not_alive" || reason === "no_nodes"))
-    return status.reason === restoring.reason && areVolumesSettled(intent.spec, status);
+    return status.reason === restoring.reason && areVolumesSettled({ intent, placement, status });
   throw new BlixardError("RESOURCES_EXHAUSTED", `no node can take VM ${intent.name}: ${status.message}`, {
     hint: "Make room or add a node, and try again. A restore with --anywhere leaves out the VM's constraints.",
   });

@@ -1,9 +1,11 @@
 /** Operators' changes to nodes: cordon, drain and removal. Each is one transaction; reconciliation does the rest. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import { hasStopped, type Node } from "#model/cluster/node.ts";
+import { hasStopped, isGone, type Node } from "#model/cluster/node.ts";
 import type { NodePolicyChange } from "#model/cluster/node-history.ts";
+import { isRestorable } from "#model/disks/disk-set.ts";
 import { parseNodeId, parseOperationId } from "#model/names.ts";
+import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { NodeRepository } from "#store/repositories/node-repository.ts";
@@ -12,17 +14,9 @@ import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import { isServer } from "../access/node-rights.ts";
 import type { OperationSource, Request } from "../request.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
-import { olderDisksOf } from "#model/vm/older-disks.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import {
-  dataOf,
-  earlierFileOf,
-  remainingFilesOf,
-  statusOfVolume,
-  volumeKind,
-  type VolumeObject,
-} from "#kinds/volume.ts";
+import { dataOf, remainingFilesOf, statusOfVolume, volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import { qualifiedName } from "#model/project.ts";
 
 export interface ChangeNodeInput extends Request {
@@ -142,12 +136,13 @@ export function createNodeAdmission(options: NodeAdmissionOptions): NodeAdmissio
 function checkDisksOn(view: StoreView, nodeId: string): void {
   function isOnlyHere(volume: VolumeObject): boolean {
     const data = dataOf(volume);
-    if (data.deletion !== undefined || !data.files.some((file) => file.nodeId === nodeId)) return false;
+    if (data.deletion !== undefined || !data.diskSets.some((file) => file.nodeId === nodeId)) return false;
     const files = remainingFilesOf(view, data);
     if (files.length > 0) return files.every((file) => file.nodeId === nodeId);
     // An earlier file may be all that is left.
     const { state } = statusOfVolume(view, volume);
-    return (state === "lost" || state === "unavailable") && earlierFileOf(view, data)?.nodeId === nodeId;
+    const newest = data.diskSets.findLast((file) => isRestorable(file) && !isGone(view.node(file.nodeId)));
+    return (state === "lost" || state === "unavailable") && newest?.nodeId === nodeId;
   }
   const volume = view.objects(volumeKind).find(isOnlyHere);
   if (volume !== undefined) {

@@ -3,30 +3,33 @@ import { test, type TestContext } from "node:test";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
-import { assignmentKey, serverPartKey } from "#store/kv/keys.ts";
+import { assignmentKey, placementKey, serverPartKey, vmKey } from "#store/kv/keys.ts";
 import type { KeyValueStore, StoreOperation } from "#store/kv/key-value-store.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createTurns } from "#base/turns.ts";
+import { completeDiskCopy, type DiskCopyChange } from "#model/vm/disk-copy.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
-import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
-import { createMigrationRepository } from "#store/repositories/migration-repository.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { serverPartCodec } from "#store/records/consensus-codec.ts";
-import { assignmentCodec } from "#store/records/placement-codec.ts";
+import { assignmentCodec, placementCodec } from "#store/records/placement-codec.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { createWatchCache } from "#store/cache/watch-cache.ts";
+import { vmIntentCodec } from "#store/records/vm-codec.ts";
+import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { intentOf } from "#test/support/cache-scene.ts";
-import { aRegistration } from "#test/support/store-fixtures.ts";
+import { aRegistration, aReportOrder, aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createNodeGateway } from "./node-gateway.ts";
-import { planAssignment } from "../scheduler/plan-assignment.ts";
 import { createPortRoutes } from "./port-routes.ts";
 import { createObjectDelivery } from "../objects/object-delivery.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
+import { newRecords, toPlacementWrite } from "#store/writes/placement-write.ts";
+import { putRecord, readRecord } from "#store/writes/transaction-parts.ts";
+import { aPlacement, primaryAssignment } from "#test/support/placement-fixtures.ts";
 
 /** @param arrival changes reach the cache only afterwards */
 async function aStore(context: TestContext, arrival?: Promise<void>) {
@@ -57,8 +60,7 @@ async function aStore(context: TestContext, arrival?: Promise<void>) {
       assignments: createAssignmentRepository(store),
       statuses: createStatusRepository(store),
       images: createImageRepository(store),
-      migrations: createMigrationRepository(store),
-      diskCopies: createDiskCopyRepository(store),
+      placements: createPlacementRepository(store),
       volumes: createVolumeRepository(store),
       clock,
       objects: createObjectDelivery({ store, cache, clock }),
@@ -159,7 +161,7 @@ function follow(context: TestContext, { watchAssignments }: ControlPlane): reado
 }
 
 function putAssignment(nodeId: string, vmId: string, desiredState: "running" | "deleted" = "running"): StoreOperation {
-  const assignment = { ...planAssignment(intentOf(vmId, 1), undefined, 1), desiredState };
+  const assignment = { ...primaryAssignment(intentOf(vmId, 1)), desiredState };
   return { kind: "put", key: assignmentKey(nodeId, vmId), value: assignmentCodec.encode(assignment) };
 }
 
@@ -200,4 +202,66 @@ test("a server whose cache is behind never tells a node to start a VM that has m
     seen.filter((event) => event !== "moved: withdrawn"),
     [[], "new: running"],
   );
+});
+
+const COMPLETE: DiskCopyChange = { kind: "complete", epoch: 2 };
+const ENDED: DiskCopyChange = { kind: "ended", epoch: 1, reason: "the guest was started again" };
+
+/** A VM runs on node-1, which copies its disks to node-2. */
+async function aCopy(context: TestContext) {
+  const { store, cache, gateway } = await aStore(context);
+  const vmId = "vm-1";
+  const spec = aSpec({ diskCopies: 2, disks: [{ name: "data", sizeBytes: 2 ** 20, kind: "persistent" }] });
+  const intent = { ...intentOf(vmId, 1), spec };
+  const route = { fromNodeId: "node-1", toNodeId: "node-2", toAddress: "node-2:7001" };
+  const { operations } = toPlacementWrite({
+    records: newRecords(intent),
+    placement: aPlacement({ diskCopy: { ...route, epoch: 2, timeMs: 0, reason: "", state: "copying" } }),
+    request: primaryAssignment(intent),
+    timeMs: 0,
+  });
+  await store.transact({ compare: [], success: [putRecord(vmKey(vmId), vmIntentCodec, intent), ...operations] });
+  await createStatusRepository(store).report(
+    aStatus({ vmId, nodeId: "node-2", epoch: 2, hasDisks: true }),
+    aReportOrder(),
+  );
+  await cache.waitForRevision(store.revision);
+  return {
+    store,
+    change: (change: DiskCopyChange, nodeId = "node-1") => gateway(nodeId).changeDiskCopy(vmId, change),
+    async stored() {
+      const placement = await readRecord(store, placementKey(vmId), placementCodec);
+      const assignment = await readRecord(store, assignmentKey("node-1", vmId), assignmentCodec);
+      assert.ok(placement !== undefined && assignment !== undefined);
+      return { placement: placement.value, assignment: assignment.value };
+    },
+  };
+}
+
+test("only the VM's node changes its copy, and both of its records agree", async (context) => {
+  const { change, stored } = await aCopy(context);
+  assert.equal(await change(COMPLETE, "node-2"), false);
+  assert.equal(await change(ENDED, "node-2"), false);
+  assert.equal(await change(COMPLETE), true);
+  assert.equal(await change(COMPLETE), true, "it may be repeated");
+  const complete = await stored();
+  assert.ok((completeDiskCopy(complete.placement)?.timeMs ?? 0) > 0, "it is complete from now on");
+  assert.deepEqual(complete.assignment.diskCopy, complete.placement.diskCopy);
+});
+
+test("a late request does not bring back a copy that has ended", async (context) => {
+  const { change, stored } = await aCopy(context);
+  assert.equal(await change(ENDED), true);
+  assert.equal(await change(COMPLETE), false);
+  const { placement, assignment } = await stored();
+  assert.deepEqual([placement.diskCopy?.state, assignment.diskCopy?.state], ["ended", "ended"]);
+  assert.equal(await change({ ...ENDED, epoch: 2 }), false, "the node does not have this placement");
+});
+
+test("after a recovery of the cluster, no copy counts as complete", async (context) => {
+  const { change, store, stored } = await aCopy(context);
+  await change(COMPLETE);
+  await createPlacementRepository(store).distrustAll({ reason: "the cluster was recovered", timeMs: 9 });
+  const { diskCopy: copy } = (await stored()).placement;
+  assert.deepEqual([copy?.state, copy?.timeMs, copy?.reason], ["ended", 9, "the cluster was recovered"]);
 });

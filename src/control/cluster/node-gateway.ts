@@ -5,10 +5,11 @@
  * It stores the agent's reports and returns the leader's assignments unchanged. Reports about VMs that the store no
  * longer knows are dropped without an error.
  */
+import { endMigration } from "#model/vm/vm-migration.ts";
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import type { Clock } from "#base/clock.ts";
 import { toleratedLosses } from "#model/cluster/consensus.ts";
-import { currentDiskCopy } from "#model/vm/disk-copy.ts";
+import { acceptsDiskCopyChange, changeDiskCopy, currentDiskCopy } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
@@ -19,10 +20,9 @@ import { imageNotFound } from "#model/not-found.ts";
 import { checkRelease } from "#model/cluster/release.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import type { AssignmentRepository } from "#store/repositories/assignment-repository.ts";
-import type { DiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
-import type { MigrationRepository } from "#store/repositories/migration-repository.ts";
 import type { NodeLease, NodeRepository } from "#store/repositories/node-repository.ts";
+import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
 import type { StatusRepository } from "#store/repositories/status-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
@@ -44,8 +44,7 @@ export interface NodeGatewayOptions {
   readonly assignments: Pick<AssignmentRepository, "list">;
   readonly statuses: StatusRepository;
   readonly images: Pick<ImageRepository, "get" | "list" | "deletions">;
-  readonly migrations: Pick<MigrationRepository, "end">;
-  readonly diskCopies: Pick<DiskCopyRepository, "change">;
+  readonly placements: Pick<PlacementRepository, "change">;
   readonly volumes: Pick<VolumeRepository, "change">;
   readonly objects: Pick<ObjectDelivery, "watch">;
   readonly portRoutes: Pick<PortRoutes, "watch">;
@@ -101,7 +100,7 @@ function withoutContent({ project, name, digest, createTimeMs, operationId }: Im
 }
 
 export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
-  const { nodeId, instanceId, nodes, assignments, statuses, images, migrations, diskCopies, clock, cache } = options;
+  const { nodeId, instanceId, nodes, assignments, statuses, images, clock, cache } = options;
 
   function grant({ leaseId, ttlMs }: Pick<NodeLease, "leaseId" | "ttlMs">): LeaseGrant {
     const view = cache.snapshot();
@@ -155,16 +154,35 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     },
     async endMigration(vmId, epoch, end) {
       const status = cache.snapshot().status(nodeId, vmId)?.value;
-      const owner = await migrations.end({ vmId, epoch, end, timeMs: clock.now(), status, senderId: nodeId });
+      const owner = await options.placements.change(vmId, (before, { assignments: stored }) => {
+        const timeMs = clock.now();
+        const placement = before.nodeId === nodeId ? endMigration(before, epoch, end, { timeMs, status }) : before;
+        const { migration } = before;
+        const sent = stored.get(nodeId)?.value;
+        if (placement.nodeId === before.nodeId || end.kind !== "arrived") return { placement, timeMs };
+        // The new node gets the request that the guest follows, even if the user has made another one since.
+        return {
+          placement,
+          timeMs,
+          request: sent && migration && { ...sent, arrival: { migration, haltTimeMs: end.haltTimeMs } },
+        };
+      });
       return owner?.nodeId === nodeId && owner.epoch < epoch;
     },
     async changeDiskCopy(vmId, change) {
       if (change.kind === "complete") requireReportedDisks(cache.snapshot(), vmId, change.epoch);
-      return diskCopies.change({ vmId, nodeId, change, timeMs: clock.now() });
+      const timeMs = clock.now();
+      const placement = await options.placements.change(vmId, (before) =>
+        before.nodeId === nodeId ? { placement: changeDiskCopy(before, change, timeMs), timeMs } : undefined,
+      );
+      return acceptsDiskCopyChange(placement, nodeId, change);
     },
     async changeVolume(change) {
       const volume = cache.snapshot().objectById(volumeKind, change.volumeId);
-      return volume !== undefined && options.volumes.change(nameOf(volumeKind, volume), nodeId, change);
+      return (
+        volume !== undefined &&
+        options.volumes.change(nameOf(volumeKind, volume), change, { nodeId, timeMs: clock.now() })
+      );
     },
     findLogDestination: async (vmId) => planLogDestination(cache.snapshot(), vmId, nodeId),
     async resolveImage(name) {

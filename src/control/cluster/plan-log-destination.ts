@@ -8,7 +8,7 @@ export function planLogDestination(view: StoreView, vmId: string, senderId: stri
   const addressOf = (node: Node | undefined): string | undefined =>
     node?.alive === true && node.id !== senderId ? node.apiAddress : undefined;
   const ownerId = view.placements.get(vmId)?.value.nodeId ?? "";
-  const isLeaving = view.assignment(ownerId, vmId)?.value.desiredState === "deleted";
+  const isLeaving = view.assignment(ownerId, vmId)?.value.role === "former";
   const owner = isLeaving ? undefined : addressOf(view.node(ownerId));
   if (owner !== undefined) return { kind: "owner", address: owner };
   const others = view.node(senderId)?.draining === true ? view.nodes().filter(({ draining }) => !draining) : [];

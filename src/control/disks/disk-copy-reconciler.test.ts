@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { vmDiskCopyMissing } from "#gen/telemetry/metrics.ts";
 import { createTurns } from "#base/turns.ts";
-import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
 import { vmKey } from "#store/kv/keys.ts";
 import { vmIntentCodec } from "#store/records/vm-codec.ts";
+import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createCacheScene, intentOf } from "#test/support/cache-scene.ts";
 import { takeOffice } from "#test/support/take-office.ts";
@@ -19,7 +19,7 @@ test("a VM without its second copy is no longer reported when it is deleted", as
   await scene.put(vmKey("vm-1"), vmIntentCodec.encode({ ...intent, spec: { ...intent.spec, diskCopies: 2 } }));
   const cache = await scene.openCache();
   const reconciler = createDiskCopyReconciler({
-    diskCopies: createDiskCopyRepository(store),
+    placements: createPlacementRepository(store),
     clock,
     telemetry,
     maximumVmsPerNode: 10,

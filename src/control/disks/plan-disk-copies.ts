@@ -1,31 +1,26 @@
 /** Decides which VMs get a copy of their disks, on which node, and which copies end. Pure. */
-import { currentDiskCopy } from "#model/vm/disk-copy.ts";
+import { currentDiskCopy, endDiskCopy, refusedDiskCopy } from "#model/vm/disk-copy.ts";
 import type { Node } from "#model/cluster/node.ts";
-import type { PlacementRefusal, VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
+import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import { isEnding } from "#model/vm/vm-intent.ts";
+import { nextEpoch, type PlacementRefusal, type VmDiskCopy, type VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
-import { nextEpoch } from "#model/vm/vm-epoch.ts";
-import type { PlannedDiskCopy } from "#store/repositories/disk-copy-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { planAssignment } from "../scheduler/plan-assignment.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
+import { damageOf } from "../scheduler/plan-moves.ts";
 import { createPlacementPlanner, type PlacementPlanner } from "../scheduler/plan-placements.ts";
-import { olderDisksOf } from "#model/vm/older-disks.ts";
-import { damageOf } from "./plan-older-disks.ts";
-import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
+import { areVolumesSettled, effectiveSpecOf } from "#model/vm/vm-volumes.ts";
 
-export type DiskCopyPlan =
-  | { readonly kind: "none" }
-  | { readonly kind: "begin"; readonly planned: PlannedDiskCopy }
-  /** No node is suitable. */
-  | { readonly kind: "refuse"; readonly reason: string }
-  /** It is damaged, or its node leaves the cluster, or was lost before the copy was complete. */
-  | { readonly kind: "end"; readonly copy: VmDiskCopy; readonly reason: string; readonly hasFailed: boolean };
+export interface DiskCopyPlan {
+  /** A copy is refused if no node is suitable. It ends if it is damaged, or if its node cannot keep it. */
+  readonly kind: "begun" | "refused" | "ended";
+  readonly placement: VmPlacement;
+}
 
 /** For one pass: each decision takes the earlier ones into account. */
-export type DiskCopyPlanner = (view: StoreView, vmId: string, timeMs: number) => DiskCopyPlan;
+export type DiskCopyPlanner = (view: StoreView, vmId: string, timeMs: number) => DiskCopyPlan | undefined;
 
-const NONE: DiskCopyPlan = { kind: "none" };
 const MAXIMUM_NAMED_NODES = 3;
 const PATIENCE_MS = 5_000;
 
@@ -46,48 +41,34 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
 
   return (view, vmId, timeMs) => {
     const vm = view.vm(vmId);
-    if (vm === undefined || !wantsDiskCopy(vm)) return NONE;
+    if (vm?.placement === undefined || !wantsDiskCopy(vm)) return undefined;
     const { intent, placement, status } = vm;
     const current = currentDiskCopy(placement);
-    if (current !== undefined) return planEnd(view, vmId, current);
-    const from = view.node(placement?.nodeId ?? "");
-    const stored = view.intents.get(vmId);
-    const placed = view.placements.get(vmId);
-    const sender = view.assignment(from?.id ?? "", vmId);
-    if (from === undefined || stored === undefined || placed === undefined || sender === undefined) return NONE;
+    if (current !== undefined) return planEnd(view, placement, current, timeMs);
+    const from = view.node(placement.nodeId ?? "");
+    if (from === undefined || placement.isLeaving) return undefined;
     // Its copy would end again when the guest starts or moves.
-    if (status.state !== "running" || currentMigration(placement) !== undefined) return NONE;
+    if (status.state !== "running" || currentMigration(placement) !== undefined) return undefined;
     // Until it has restarted, its guest may have other disks than its settings say.
-    if (status.observedRestartGeneration < intent.restartGeneration) return NONE;
-    if (!areVolumesSettled(intent.spec, status)) return NONE;
-    const preferred = nodeWithMostData(view, placed.value) ?? "";
+    if (status.observedRestartGeneration < intent.restartGeneration) return undefined;
+    if (!areVolumesSettled(vm)) return undefined;
+    const preferred = nodeWithMostData(view, placement) ?? "";
     const pending = { ...pendingOf(view, intent), preferredNodeIds: [preferred] };
-    // It is about to set its disks aside. Another node would need all data.
+    // It is about to give the VM up. Another node would need all data.
     const isLeaving = pending.leavingNodeIds.includes(preferred);
-    if (isLeaving && timeMs - (placed.value.diskCopy?.timeMs ?? 0) < PATIENCE_MS) return NONE;
+    if (isLeaving && timeMs - (placement.diskCopy?.timeMs ?? 0) < PATIENCE_MS) return undefined;
     const decision = plannerFor(view, from).place(pending);
     // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
-    if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(one, from))) return NONE;
+    if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(one, from))) return undefined;
     const to = view.node(decision.nodeId ?? "");
-    if (to === undefined) return refuse(placed.value, decision.refusals, from.id);
-    const { failures, retryTimeMs = 0 } = placed.value.diskCopy ?? {};
-    if (timeMs < retryTimeMs) return NONE;
-    const isRepair = olderDisksOf(placed.value).some(({ nodeId, differs }) => nodeId === to.id && differs === true);
-    const epoch = nextEpoch(placed.value);
+    if (to === undefined) return refuse(placement, decision.refusals, timeMs);
+    const { failures, retryTimeMs = 0 } = placement.diskCopy ?? {};
+    if (timeMs < retryTimeMs) return undefined;
+    const isRepair = olderDisksOf(placement).some(({ nodeId, state }) => nodeId === to.id && state === "differing");
+    const epoch = nextEpoch(placement);
     const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
-    return {
-      kind: "begin",
-      planned: {
-        vm: stored,
-        placement: placed,
-        toNodeId: to.id,
-        sender,
-        receiver: { ...planAssignment(intent, undefined, epoch), desiredState: "stopped" },
-        // It may keep older disks, beside which the copy is made.
-        receiverRevision: view.assignment(to.id, vmId)?.modRevision ?? 0n,
-        diskCopy: { ...route, epoch, state: "copying", timeMs, reason: "", failures, ...(isRepair && { isRepair }) },
-      },
-    };
+    const diskCopy = { ...route, epoch, state: "copying", timeMs, reason: "", failures, isRepair } as const;
+    return { kind: "begun", placement: { ...placement, diskCopy } };
   };
 }
 
@@ -105,16 +86,16 @@ function isAboutToFit({ nodeId, reason }: PlacementRefusal, from: Node): boolean
   return reason === "leaving" && nodeId !== from.id && nodeId !== "";
 }
 
-export function wantsDiskCopy({ intent }: Pick<Vm, "intent">): boolean {
-  return intent.spec.diskCopies > 1 && intent.desiredState !== "deleted";
+export function wantsDiskCopy(vm: Vm): boolean {
+  return effectiveSpecOf(vm).diskCopies > 1 && !isEnding(vm);
 }
 
-function planEnd(view: StoreView, vmId: string, copy: VmDiskCopy): DiskCopyPlan {
-  const damage = damageOf(view, vmId, copy);
+function planEnd(view: StoreView, placement: VmPlacement, copy: VmDiskCopy, timeMs: number): DiskCopyPlan | undefined {
+  const damage = damageOf(view, placement.vmId, copy);
   const why = damage === undefined ? whyUseless(view, copy) : `reports that ${damage}`;
-  return why === undefined
-    ? NONE
-    : { kind: "end", copy, reason: `${copy.toNodeId} ${why}`, hasFailed: damage !== undefined };
+  if (why === undefined) return undefined;
+  const end = { reason: `${copy.toNodeId} ${why}`, hasFailed: damage !== undefined, timeMs };
+  return { kind: "ended", placement: endDiskCopy(placement, end) };
 }
 
 function whyUseless(view: StoreView, { state, fromNodeId, toNodeId }: VmDiskCopy): string | undefined {
@@ -128,8 +109,12 @@ function whyUseless(view: StoreView, { state, fromNodeId, toNodeId }: VmDiskCopy
 }
 
 /** Without figures, which change all the time. */
-function refuse(placement: VmPlacement, refusals: readonly PlacementRefusal[], fromNodeId: string): DiskCopyPlan {
-  const others = refusals.filter(({ nodeId }) => nodeId !== fromNodeId);
+function refuse(
+  placement: VmPlacement,
+  refusals: readonly PlacementRefusal[],
+  timeMs: number,
+): DiskCopyPlan | undefined {
+  const others = refusals.filter(({ nodeId }) => nodeId !== placement.nodeId);
   const named = others.slice(0, MAXIMUM_NAMED_NODES).map(({ nodeId, reason }) => {
     const words = reason === "leaving" ? "still has the VM's earlier files" : reason.replaceAll("_", " ");
     const isTaken = reason === "insufficient_disk" && olderDisksOf(placement).some((older) => older.nodeId === nodeId);
@@ -140,5 +125,6 @@ function refuse(placement: VmPlacement, refusals: readonly PlacementRefusal[], f
     others.length === 0
       ? "there is no other node with the same release and a fixed address"
       : `no other node is suitable: ${named.join(", ")}${more}`;
-  return placement.diskCopy?.reason === reason ? NONE : { kind: "refuse", reason };
+  if (placement.diskCopy?.reason === reason) return undefined;
+  return { kind: "refused", placement: { ...placement, diskCopy: refusedDiskCopy(placement, reason, timeMs) } };
 }

@@ -40,7 +40,12 @@ export function createSnapshotQuota(cache: Pick<WatchCache, "snapshot" | "subscr
     async function change() {
       // With a known name, the node repeats its answer or refuses.
       if (kind === "create" && !isKnown())
-        checkHolding(cache.snapshot(), { project, title: `snapshot ${name}` }, "keptBytes", bytesOfSnapshot(vm));
+        checkHolding(
+          cache.snapshot(),
+          { project, title: `snapshot ${name}` },
+          "keptBytes",
+          bytesOfSnapshot({ intent: vm, placement: cache.snapshot().vm(id)?.placement }),
+        );
       const answer = await send();
       // Not with the caller's signal: by leaving early, it could get the next snapshot past the quota.
       await succeeds(withDeadline(clock, REPORT_TIMEOUT_MS, undefined, awaitReport));

@@ -6,7 +6,7 @@ import type { GaugeCell } from "#telemetry/port.ts";
 
 export interface VmGauge {
   follow(view: StoreView, vmId: string): void;
-  /** Those with a series. */
+  /** Returns the VMs that have a series. */
   vmIds(): Iterable<string>;
   /** A pass over everything does not look at VMs that were deleted. */
   forgetDeleted(view: StoreView): void;

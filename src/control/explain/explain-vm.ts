@@ -2,6 +2,7 @@
  * Explains where a VM is and why, from users' requests, the scheduler's decisions, exits of its guest, and events of
  * its nodes. Pure.
  */
+import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import type { PlacementEvent, VmMove, VmMoveReason } from "#model/vm/vm-placement.ts";
 import { type VmExit, exitMeanings } from "#model/vm/vm-exit.ts";
 import type { Vm, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
@@ -12,8 +13,7 @@ import { expireTimeOf } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
-import { olderDisksOf } from "#model/vm/older-disks.ts";
-import { isLeaving, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { effectiveSpecOf, isLeaving, volumesOf } from "#model/vm/vm-volumes.ts";
 
 export type VmHistoryView = Pick<StoreView, "nodeHistories" | "policy" | "status">;
 
@@ -94,13 +94,12 @@ function failedMigration({ intent, placement }: Vm): readonly TimelineEntry[] {
   return [{ timeMs, kind: "not_moved", actor: `node ${fromNodeId}`, message, reasons, trace }];
 }
 
-/** Only the last one is kept. */
 /** A volume that waits has no time yet. The VM's state names it. */
 function volumeEntries({ intent, placement }: Vm): readonly TimelineEntry[] {
-  return volumeDisksOf(intent.spec)
+  return volumesOf({ intent, placement })
     .filter(({ volume }) => volume.state !== "waiting")
     .map((disk) => {
-      const content = disk.volume.version === 0 ? "which was empty" : "with its data";
+      const content = disk.volume.sourceSetId === "" ? "which was empty" : "with its data";
       const message = isLeaving(disk)
         ? `began to detach volume ${disk.name}`
         : `gave ${intent.name} volume ${disk.name}, ${content}`;
@@ -126,14 +125,14 @@ function diskCopyEntry({ intent: { name }, placement }: Vm): readonly TimelineEn
   }
 }
 
-function olderDisksEntries({ intent: { name, spec }, placement }: Vm): readonly TimelineEntry[] {
-  const proof = spec.diskCopies > 1 ? "has booted and its copy is complete" : "has booted";
-  return olderDisksOf(placement).map(({ nodeId, timeMs, reason, isUnknown, differs = false }) => ({
+function olderDisksEntries(vm: Vm): readonly TimelineEntry[] {
+  const proof = effectiveSpecOf(vm).diskCopies > 1 ? "has booted and its copy is complete" : "has booted";
+  return olderDisksOf(vm.placement).map(({ nodeId, timeMs, reason, state }) => ({
     timeMs,
     kind: "older_disks",
     actor: `node ${nodeId}`,
-    message: `keeps older disks of ${name}`,
-    reasons: [reason, isUnknown || differs ? "only a user deletes them" : `they are deleted when the VM ${proof}`],
+    message: `keeps older disks of ${vm.intent.name}`,
+    reasons: [reason, state !== "older" ? "only a user deletes them" : `they are deleted when the VM ${proof}`],
     trace: undefined,
   }));
 }

@@ -12,6 +12,7 @@ import {
 import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { removeVm } from "#test/support/remove-vm.ts";
 import { aCreateVm, anImage } from "#test/support/store-fixtures.ts";
 import { takeOffice } from "#test/support/take-office.ts";
 import { createOperationReconciler } from "./operation-reconciler.ts";
@@ -58,7 +59,7 @@ test("an operation is kept for a week, and then deleted", async () => {
   await createImageRepository(store).create(anImage({ createTimeMs: clock.now() }));
   const request = aCreateVm({ timeMs: clock.now() });
   const { vm, answer } = await vms.create(request);
-  await vms.remove(term, vm, []);
+  await removeVm(store, term, vm);
   await live(OPERATION_RETENTION_MS - HOUR_MS, HOUR_MS);
   assert.deepEqual((await vms.create(request)).answer, answer);
   await live(3 * HOUR_MS, HOUR_MS);
@@ -110,7 +111,7 @@ test("a project with too many operations does not shorten the time in which othe
   async function request(project: string, operationId: string, what = ""): Promise<boolean> {
     let isDone = false;
     const operation = { project, operationId, requestDigest: "", timeMs: clock.now() };
-    await changeOnce(store, {
+    await changeOnce(store, undefined, {
       what,
       operation,
       async attempt({ compare, record }) {

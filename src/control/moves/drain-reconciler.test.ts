@@ -1,13 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createTurns } from "#base/turns.ts";
-import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
-import { createMigrationRepository } from "#store/repositories/migration-repository.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { type CacheScene, createCacheScene } from "#test/support/cache-scene.ts";
 import { aRegistration, aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
 import { takeOffice } from "#test/support/take-office.ts";
@@ -20,8 +19,7 @@ async function createBench({ store, telemetry }: CacheScene) {
   const nodes = createNodeRepository(store);
   const term = await takeOffice(store);
   const reconciler = createDrainReconciler({
-    assignments: createAssignmentRepository(store),
-    migrations: createMigrationRepository(store),
+    placements: createPlacementRepository(store),
     nodes,
     clock,
     telemetry,

@@ -2,17 +2,20 @@
 import { vmPlace } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
-import type { AssignmentRepository } from "#store/repositories/assignment-repository.ts";
-import type { MigrationRepository, PlannedMigration } from "#store/repositories/migration-repository.ts";
+import { beginMigration } from "#model/vm/vm-migration.ts";
+import type { VmPlacement } from "#model/vm/vm-placement.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
 import type { NodeRepository } from "#store/repositories/node-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
+import { recordsOf, toPlacementWrite } from "#store/writes/placement-write.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { planDrain, waitsForRetry } from "./plan-drain.ts";
 import { joinOutcomes, outcomeOf, outcomeOfBatch, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
+import type { PlannedMigration } from "./plan-migration.ts";
 
 export interface DrainReconcilerOptions {
-  readonly assignments: Pick<AssignmentRepository, "apply">;
-  readonly migrations: Pick<MigrationRepository, "apply">;
+  readonly placements: Pick<PlacementRepository, "apply">;
   readonly nodes: Pick<NodeRepository, "forget">;
   readonly clock: Pick<Clock, "now">;
   readonly telemetry: Telemetry;
@@ -22,7 +25,7 @@ export interface DrainReconcilerOptions {
 const RETRY_PERIOD_MS = 1_000;
 
 export function createDrainReconciler(options: DrainReconcilerOptions): Reconciler {
-  const { assignments, migrations, nodes, clock, telemetry, maximumVmsPerNode } = options;
+  const { placements, nodes, clock, telemetry, maximumVmsPerNode } = options;
   let isWaiting = false;
   return {
     name: "drain",
@@ -39,36 +42,36 @@ export function createDrainReconciler(options: DrainReconcilerOptions): Reconcil
       const timeMs = clock.now();
       isWaiting = waitsForRetry(current, timeMs);
       const departures = planDrain(current, { timeMs, maximumVmsPerNode });
-      const planned = departures.flatMap((departure) =>
-        departure.kind === "migration" ? [traceMigration(telemetry, departure.planned)] : [],
-      );
-      steps.push(outcomeOfBatch("migrating", await migrations.apply(term, planned)));
-      const writes = departures.flatMap((departure) => {
-        if (departure.kind !== "eviction") return [];
-        const { nodeId, vmId } = departure;
-        const vm = current.intents.get(vmId);
-        const previous = current.assignment(nodeId, vmId);
-        if (vm === undefined || previous === undefined) return [];
-        return [{ nodeId, vm, previous, assignment: { ...previous.value, desiredState: "deleted" as const } }];
+      const writes = departures.map((departure) => {
+        const isEviction = departure.kind === "eviction";
+        const records = recordsOf(current, (isEviction ? departure : departure.planned).placement.vmId);
+        const placement = isEviction
+          ? { ...departure.placement, isLeaving: true }
+          : traceMigration(telemetry, records.vm.value, departure.planned);
+        return { what: isEviction ? "drained" : "migrating", ...toPlacementWrite({ records, placement, timeMs }) };
       });
-      steps.push(outcomeOfBatch("drained", await assignments.apply(term, writes)));
+      for (const [what, batch] of Map.groupBy(writes, (write) => write.what)) {
+        steps.push(outcomeOfBatch(what, await placements.apply(term, batch)));
+      }
       return joinOutcomes(steps);
     },
   };
 }
 
 /** Nobody requested the move of this VM, so it has its own trace. */
-function traceMigration({ tracing }: Telemetry, planned: PlannedMigration): PlannedMigration {
-  const { vm, receiver, migration } = planned;
-  const { id, project, name, origin } = vm.value;
+function traceMigration(
+  { tracing }: Telemetry,
+  intent: VmIntent,
+  { placement, migration }: PlannedMigration,
+): VmPlacement {
+  const { origin } = intent;
   const span = tracing.startSpan(vmPlace, {
-    attributes: { ...intentAttributes({ id, name, project }), "blixard.node.id": migration.toNodeId },
+    attributes: { ...intentAttributes(intent), "blixard.node.id": migration.toNodeId },
     parent: null,
     links: origin === undefined ? [] : [{ context: origin, relation: "origin" }],
   });
   span.end();
-  const trace = span.context;
-  return { ...planned, receiver: { ...receiver, cause: trace }, migration: { ...migration, trace } };
+  return beginMigration(placement, { ...migration, trace: span.context });
 }
 
 /** Removed, lost, and no longer referenced. */

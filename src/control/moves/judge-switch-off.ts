@@ -8,8 +8,10 @@
 import { quorumOf } from "#model/cluster/consensus.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
 import { currentDiskCopy } from "#model/vm/disk-copy.ts";
-import { olderDisksOf } from "#model/vm/older-disks.ts";
+import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
+import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
@@ -17,7 +19,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { forecastMembers, type VoterMember } from "../cluster/plan-voters.ts";
 import { voterNodesOf } from "../cluster/voters-reconciler.ts";
 import { MIGRATION_ATTEMPTS, type RemainingVm } from "./plan-drain.ts";
-import { completeFilesOf, dataOf, isCurrent, volumesOn } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, incomingFilesOf, volumesOn } from "#kinds/volume.ts";
 
 export interface Obstacle {
   readonly reason:
@@ -156,7 +158,7 @@ function judgeVm(vm: Vm, left: RemainingVm, node: Node, isOnlyNode: boolean): Ob
     return temporary("migration_failed", `${name} could not move while it ran (${attempt}): ${failure}. ${next}`);
   }
   if (isAtRest(vm)) {
-    if (!status.hasSavedMemory || intent.spec.onNodeLoss === "hold" || !node.fenced) return undefined;
+    if (!status.hasSavedMemory || effectiveSpecOf(vm).onNodeLoss === "hold" || !node.fenced) return undefined;
     const message = `${name} is suspended, and would lose its saved memory when the cluster moves it off the lost node`;
     const hint = `Let it move with \`blixard vm resume ${name}\`, or give up its memory with \`blixard vm restart ${name}\`.`;
     return lasting("saved_memory", message, hint);
@@ -194,14 +196,14 @@ function findOtherGuests(view: StoreView, nodeId: string): readonly Finding[] {
   const moving = view
     .assignmentsOf(nodeId)
     .values()
-    .flatMap(({ value: { vmId, vmName, desiredState } }) => {
+    .flatMap(({ value: { vmId, vmName, role } }) => {
       if (placed.has(vmId)) return [];
       if (currentMigration(view.placements.get(vmId)?.value)?.toNodeId === nodeId) {
         return [temporary("vm_leaving", `${vmName} is still moving to ${nodeId}`)];
       }
       const status = view.status(nodeId, vmId)?.value;
       // The node hands the VM's log over before it reports that the VM is removed.
-      const isLeaving = status?.removed === false && (mayHaveMachine(status.state) || desiredState === "deleted");
+      const isLeaving = status?.removed === false && (mayHaveMachine(status.state) || role === "former");
       return isLeaving ? [temporary("vm_leaving", `${vmName} is leaving ${nodeId}`)] : [];
     });
   const orphans = view
@@ -209,7 +211,11 @@ function findOtherGuests(view: StoreView, nodeId: string): readonly Finding[] {
     .filter((status) => status.nodeId === nodeId && mayHaveMachine(status.state))
     .map(({ vmId, orphan }) => {
       const message = `the guest of the orphan ${orphan?.description?.vmName ?? vmId} runs on ${nodeId}`;
-      return lasting("guest_running", message, "Adopt it with `blixard orphan adopt`, so that the drain can move it.");
+      return lasting(
+        "guest_running",
+        message,
+        "Restore it with `blixard trash restore`, so that the drain can move it.",
+      );
     });
   return [...moving, ...orphans];
 }
@@ -235,7 +241,7 @@ function findInDiskCopies(view: StoreView, nodeId: string): readonly Finding[] {
 
 function judgeDiskCopy({ intent, placement, status }: Vm, last: VmDiskCopy, nodeId: string): Finding | undefined {
   const { name } = intent;
-  if (intent.desiredState === "deleted") return undefined;
+  if (isEnding({ intent, placement })) return undefined;
   const current = currentDiskCopy(placement);
   if (current?.toNodeId === nodeId) {
     if (status.state !== "lost") return temporary("disk_copy", `${name} still writes to its disk copy on ${nodeId}`);
@@ -262,7 +268,7 @@ function findInVolumes(view: StoreView, nodeId: string): readonly Finding[] {
   return [...volumesOn(view, nodeId)].map((volume) => {
     const data = dataOf(volume);
     const name = `${data.deletion === undefined ? "" : "deleted "}volume ${data.deletion?.name ?? volume.metadata.name}`;
-    const wanted = data.files.find((file) => file.state === "wanted" && isCurrent(data, file));
+    const [wanted] = incomingFilesOf(data);
     if (wanted !== undefined) return temporary("disk_copy", `${name} is being copied to ${wanted.nodeId}`);
     return completeFilesOf(data).length > 1
       ? `${name} has only one other copy`

@@ -10,14 +10,14 @@
 import { BlixardError } from "#base/errors.ts";
 import { backoffMs } from "#base/waiting.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
-import type { VmMigration } from "#model/vm/vm-placement.ts";
-import { SUSPENDED, type Vm, type VmIntent } from "#model/vm/vm.ts";
+import type { VmMigration, VmPlacement } from "#model/vm/vm-placement.ts";
+import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
+import { PAUSED, SUSPENDED, type Vm, type VmIntent } from "#model/vm/vm.ts";
 import { CANCELLED, currentMigration, GUEST_SENT } from "#model/vm/vm-migration.ts";
-import type { PlannedMigration } from "#store/repositories/migration-repository.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { isSuspended } from "#model/vm/vm-intent.ts";
-import { type MigrationRequest, planMigration } from "./plan-migration.ts";
+import { type MigrationRequest, planMigration, type PlannedMigration } from "./plan-migration.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type PlacementDecision, planPlacements } from "../scheduler/plan-placements.ts";
 
@@ -34,7 +34,7 @@ const MAXIMUM_EXPLAINED_VMS = 64;
 
 export type Departure =
   /** The VM is stopped, and starts on another node. */
-  | { readonly kind: "eviction"; readonly nodeId: string; readonly vmId: string }
+  | { readonly kind: "eviction"; readonly placement: VmPlacement }
   | { readonly kind: "migration"; readonly planned: PlannedMigration };
 
 export interface DrainLimits {
@@ -77,7 +77,7 @@ function planDeparture(
   limits: DrainLimits,
 ): readonly Departure[] {
   const vm = view.vm(vmId);
-  if (vm === undefined) return [];
+  if (vm?.placement === undefined) return [];
   if (mayMigrate(view, nodeId, vm)) {
     const failed = lastFailure(view, nodeId, vmId);
     if (vm.status.state !== "running" || isTooEarly(failed, limits.timeMs)) return [];
@@ -92,7 +92,7 @@ function planDeparture(
       return [{ kind: "migration", planned: { ...planned, migration } }];
     }
   }
-  return vm.intent.spec.onNodeLoss === "restart" ? [{ kind: "eviction", nodeId, vmId }] : [];
+  return effectiveSpecOf(vm).onNodeLoss === "restart" ? [{ kind: "eviction", placement: vm.placement }] : [];
 }
 
 /** The migration, or why there is none. */
@@ -139,7 +139,9 @@ function isTooEarly(last: VmMigration | undefined, nowMs: number): boolean {
 /** The node has, or is about to save, the memory of a guest that does not run and cannot move without it. */
 function keepsMemory(vm: Vm): boolean {
   const { intent, status } = vm;
-  if (intent.desiredState === "paused" || status.hasSavedMemory) return true;
+  // A guest that was just resumed is still paused.
+  const isPaused = intent.desiredState === "paused" || (status.state === "paused" && status.reason === PAUSED);
+  if (isPaused || status.hasSavedMemory) return true;
   return status.state === "stopped" ? status.reason === SUSPENDED : isSuspended(vm);
 }
 
@@ -182,10 +184,10 @@ export function explainDrain(view: StoreView, nodeId: string, maximumVmsPerNode:
   return vmsOn(view, nodeId)
     .flatMap(({ id }) => view.vm(id) ?? [])
     .map((vm) => {
-      const { id, name, spec } = vm.intent;
+      const { id, name } = vm.intent;
       const refusals = refusalsByVm.get(id);
       const failed = lastFailure(view, nodeId, id);
-      const isHeld = spec.onNodeLoss === "hold";
+      const isHeld = effectiveSpecOf(vm).onNodeLoss === "hold";
       // Another node has room, but the guest may be unable to continue there.
       const refusal = isHeld && refusals?.length === 0 ? refusalOfMigration(view, vm, maximumVmsPerNode) : undefined;
       const mustStay =
@@ -214,7 +216,7 @@ function refusalsOfOthers({ nodeId: chosen, refusals }: PlacementDecision, nodeI
   return messages.length === 0 ? ["the cluster has no other node"] : messages;
 }
 
-function mayLeave(view: StoreView, nodeId: string, { id, spec, desiredState }: VmIntent): boolean {
+function mayLeave(view: StoreView, nodeId: string, { id, desiredState }: VmIntent): boolean {
   const assignment = view.assignment(nodeId, id)?.value;
   const vm = view.vm(id);
   return (
@@ -222,10 +224,9 @@ function mayLeave(view: StoreView, nodeId: string, { id, spec, desiredState }: V
     currentMigration(vm.placement) === undefined &&
     !keepsMemory(vm) &&
     !wasCancelled(view, nodeId, id) &&
-    (spec.onNodeLoss === "restart" || mayMigrate(view, nodeId, vm)) &&
+    (effectiveSpecOf(vm).onNodeLoss === "restart" || mayMigrate(view, nodeId, vm)) &&
     desiredState !== "deleted" &&
-    assignment !== undefined &&
-    assignment.desiredState !== "deleted"
+    assignment?.role === "primary"
   );
 }
 
@@ -233,7 +234,7 @@ function mayLeave(view: StoreView, nodeId: string, { id, spec, desiredState }: V
 function countLeaving(view: StoreView, nodeId: string): number {
   const isDeleted = (vmId: string): boolean => view.intents.get(vmId)?.value.desiredState === "deleted";
   const isLeaving = (vmId: string): boolean =>
-    view.assignment(nodeId, vmId)?.value.desiredState === "deleted" ||
+    view.assignment(nodeId, vmId)?.value.role === "former" ||
     currentMigration(view.placements.get(vmId)?.value) !== undefined;
   const isArriving = (vmId: string): boolean => {
     const placement = view.placements.get(vmId)?.value;

@@ -1,6 +1,5 @@
 /** Decides whether a running VM can move to another node without a stop, and to which one. Pure. */
-import { changeDiskCopy, completeDiskCopy } from "#model/vm/disk-copy.ts";
-import { hasDifferences } from "#model/vm/older-disks.ts";
+import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
@@ -8,13 +7,11 @@ import type { Node } from "#model/cluster/node.ts";
 import { findLack, isOtherClock, type Processor, processorOfGuest, TCG_CPU } from "#model/cluster/processor.ts";
 import { nodeNotFound } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import { CANCELLED, currentMigration, endMigration } from "#model/vm/vm-migration.ts";
-import { nextEpoch } from "#model/vm/vm-epoch.ts";
-import type { VmMigration, VmMoveReason, VmPlacement } from "#model/vm/vm-placement.ts";
+import { hasDifferences } from "#model/vm/vm-disk-sets.ts";
+import { callOffMigration, CANCELLED, currentMigration } from "#model/vm/vm-migration.ts";
+import { nextEpoch, type VmMigration, type VmMoveReason, type VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmStatus } from "#model/vm/vm.ts";
-import type { PlannedCancellation, PlannedMigration } from "#store/repositories/migration-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { planAssignment } from "../scheduler/plan-assignment.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { requireSettledVolumes } from "../vm/operation-legality.ts";
@@ -32,9 +29,15 @@ export interface MigrationRequest {
   readonly maximumVmsPerNode: number;
 }
 
+export interface PlannedMigration {
+  /** The VM has this placement before the migration begins. */
+  readonly placement: VmPlacement;
+  readonly migration: VmMigration;
+}
+
 /** @throws BlixardError VM_STATE_CONFLICT, INVALID_ARGUMENT, NODE_NOT_FOUND */
 export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest): PlannedMigration {
-  const { id, name } = vm.intent;
+  const { name } = vm.intent;
   const from = requireMovable(view, vm);
   if (request.toNodeId === from.id) {
     throw new BlixardError("INVALID_ARGUMENT", `VM ${name} is on ${from.id} already`, {
@@ -43,32 +46,15 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
     });
   }
   const to = chooseNode(view, vm, from, request);
-  const intent = view.intents.get(id);
-  const placement = view.placements.get(id);
-  const sender = view.assignment(from.id, id);
-  if (intent === undefined || placement === undefined || sender === undefined) throw notReady(vm);
+  const { placement } = vm;
+  if (placement === undefined || placement.isLeaving) throw notReady(vm);
   const { reason, timeMs, trace, caller } = request;
-  const epoch = nextEpoch(placement.value);
-  const left = { kind: "ended", epoch: placement.value.epoch, reason: `a migration to ${to.id} began` } as const;
-  const swap = planSwap(placement.value, from, to);
-  const next = swap === undefined ? changeDiskCopy(placement.value, left, timeMs) : placement.value;
+  const epoch = nextEpoch(placement);
+  const swap = planSwap(placement, from, to);
   const disks = swap === undefined ? vm.status.snapshots.length > 0 && { sendsSnapshots: true } : { swap };
-  // The guest may have left that node a moment ago.
-  const restoredEpoch = swap && next.diskCopy?.formerEpoch;
   const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
   return {
-    vm: intent,
-    placement: { ...placement, value: next },
-    toNodeId: to.id,
-    sender,
-    // It may have a copy of the disks, which it uses or sets aside.
-    receiverRevision: view.assignment(to.id, id)?.modRevision ?? 0n,
-    diskCopy: next.diskCopy,
-    receiver: {
-      ...planAssignment(intent.value, trace, swap?.copyEpoch ?? epoch),
-      desiredState: "stopped",
-      ...(restoredEpoch !== undefined && { restoredEpoch }),
-    },
+    placement,
     migration: { ...route, ...disks, epoch, reason, timeMs, trace, failure: "", ...(caller && { caller }) },
   };
 }
@@ -77,25 +63,19 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
 function planSwap(placement: VmPlacement, from: Node, to: Node): VmMigration["swap"] {
   const copy = completeDiskCopy(placement);
   if (copy?.toNodeId !== to.id || from.version !== to.version || hasDifferences(copy)) return undefined;
-  return from.apiAddress === undefined ? undefined : { copyEpoch: copy.epoch, fromAddress: from.apiAddress };
+  return from.apiAddress === undefined ? undefined : { fromAddress: from.apiAddress };
 }
 
 /** @throws BlixardError VM_STATE_CONFLICT if the VM does not move */
-export function planCancellation(view: StoreView, { intent, status }: Vm, timeMs: number): PlannedCancellation {
-  const { id, name } = intent;
-  const placement = view.placements.get(id);
-  const migration = currentMigration(placement?.value);
-  const end = { kind: "called_off", failure: CANCELLED } as const;
-  const next = placement && migration && endMigration(placement.value, migration.epoch, end, { timeMs });
-  if (placement === undefined || migration === undefined || next === undefined) {
+export function planCancellation({ intent: { name }, placement, status }: Vm, timeMs: number): VmPlacement {
+  if (placement === undefined || currentMigration(placement) === undefined) {
     const where = status.nodeId === undefined ? "" : `; it is on ${status.nodeId}`;
     throw new BlixardError("VM_STATE_CONFLICT", `VM ${name} is not moving${where}`, {
       field: "vm",
       hint: `A move that is complete cannot be cancelled. \`blixard vm get ${name}\` shows the last one.`,
     });
   }
-  const [sender, receiver] = [view.assignment(migration.fromNodeId, id), view.assignment(migration.toNodeId, id)];
-  return { migration, placement, sender, receiver, end, next };
+  return callOffMigration(placement, CANCELLED, timeMs);
 }
 
 /** The node that has the VM. */

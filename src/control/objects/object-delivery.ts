@@ -177,8 +177,8 @@ function createNodeNeeds(cache: Pick<WatchCache, "snapshot">, stored: readonly K
   return { groupsOf, refresh, vmIds: () => needs.keys() };
 }
 
-/** A guest that leaves keeps its network until it has ended. The removal of an orphan names none (`planOrphanRemoval`). */
+/** A guest that leaves keeps its network until it has ended. The removal of an orphan names none (`planRecall`). */
 function needsObjects(assignment: Versioned<VmAssignment> | undefined): boolean {
   if (assignment === undefined) return false;
-  return assignment.value.desiredState !== "deleted" || assignment.value.spec.network.kind === "private";
+  return assignment.value.role !== "former" || assignment.value.spec.network.kind === "private";
 }

@@ -7,6 +7,7 @@ import { placementCodec } from "#store/records/placement-codec.ts";
 import { vmIntentCodec } from "#store/records/vm-codec.ts";
 import { createStoreTables } from "#store/cache/store-tables.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
+import { aPlacement } from "#test/support/placement-fixtures.ts";
 import { createSeededRandom, testSeed } from "#test/support/seeded-random.ts";
 import { aCreateVm, anImage, aRegistration, aSpec } from "#test/support/store-fixtures.ts";
 import { createKeptPlanner } from "./kept-planner.ts";
@@ -32,8 +33,7 @@ function aCluster() {
       put(vmKey(intent.id), vmIntentCodec.encode(intent));
     },
     place(vmId: string, nodeId: string): void {
-      const details = { refusals: [], timeMs: 0, attempts: 1, epoch: 1, move: undefined, history: [], exits: [] };
-      put(placementKey(vmId), placementCodec.encode({ vmId, nodeId, ...details }));
+      put(placementKey(vmId), placementCodec.encode(aPlacement({ vmId, nodeId })));
     },
     remove(vmId: string): void {
       tables.delete(vmKey(vmId));

@@ -34,7 +34,6 @@ export interface StoppedVms extends NodeResources {
 export interface PendingVm extends PortPublisher {
   readonly vcpus: number;
   readonly memoryBytes: number;
-  /** Total size of all disks. */
   readonly diskBytes: number;
   readonly createTimeMs: number;
   readonly rules: PlacementRules;

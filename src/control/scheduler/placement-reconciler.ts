@@ -18,23 +18,23 @@ import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LoopChanges } from "#model/cluster/loop-pass.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { flatMapInTurns } from "#base/turns.ts";
-import type { VmDiskCopy, VmMove, VmPlacement } from "#model/vm/vm-placement.ts";
-import type { VmAssignment, VmStatus, VmIntent } from "#model/vm/vm.ts";
-import { nextEpoch } from "#model/vm/vm-epoch.ts";
-import { addCounts, addExits, addPlacement, exitsOf } from "#model/vm/vm-history.ts";
+import { liveDisksOn, moveVm, newPlacement } from "#model/vm/move-vm.ts";
+import { newestOperation } from "#model/vm/vm-assignments.ts";
+import { isEnding } from "#model/vm/vm-intent.ts";
+import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
+import type { VmIntent, VmRequest, VmStatus } from "#model/vm/vm.ts";
+import { addPlacement } from "#model/vm/vm-history.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
-import type { PlacementRepository, PlacementWrite } from "#store/repositories/placement-repository.ts";
-import type { Versioned } from "#store/records/record-codec.ts";
+import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { compareAges } from "#store/cache/vm-index.ts";
+import { type PlacementWrite, recordsOf, toPlacementWrite, type VmRecords } from "#store/writes/placement-write.ts";
 import type { ManualSpan, SpanLink, Telemetry } from "#telemetry/port.ts";
-import { commonCpuOf } from "./common-cpu.ts";
+import { freshRequest } from "./fresh-request.ts";
 import { createKeptPlanner } from "./kept-planner.ts";
-import { completionOn, newestOperation, planAssignment } from "./plan-assignment.ts";
 import { type PlannedMove, planMoves } from "./plan-moves.ts";
 import { joinOutcomes, outcomeOf, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
 import type { PlacementDecision } from "./plan-placements.ts";
-import { leaveDisks } from "#model/vm/older-disks.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 
@@ -58,13 +58,11 @@ const REFUSAL_UPDATE_MS = 30_000;
 const START_GRACE_MS = PLANNED_ABSENCE_MS;
 
 interface Candidate {
-  readonly vm: Versioned<VmIntent>;
-  readonly previous: Versioned<VmPlacement> | undefined;
-  /** Why the VM leaves its node. */
+  readonly records: VmRecords;
+  /** Says why the VM leaves its node. */
   readonly move: PlannedMove | undefined;
-  /** On the node that the VM leaves. */
+  /** The node that the VM leaves has reported this. */
   readonly status: VmStatus | undefined;
-  readonly completion: VmAssignment["completion"];
 }
 
 /** State of the cluster when all waiting VMs were last considered. While it is the same, the refused ones still do not fit. */
@@ -86,7 +84,7 @@ export function createPlacementReconciler(options: PlacementReconcilerOptions): 
     const losses = reportLosses(telemetry, news);
     const attempts = news.map((decided) => beginAttempt(telemetry, decided, losses, startTimeMs));
     try {
-      const writes = attempts.map((attempt) => attempt.write);
+      const writes = attempts.map((attempt) => toPlacementWrite(attempt.write));
       const outcome = await runUnder(telemetry, attempts, () => placements.apply(term, writes));
       const stale = new Set(outcome.stale);
       for (const attempt of attempts) {
@@ -131,11 +129,13 @@ export function createPlacementReconciler(options: PlacementReconcilerOptions): 
         await turns.end();
         const candidate = candidateOf(view(), vmId, moves.get(vmId));
         if (candidate === undefined) continue;
-        const { vm, move } = candidate;
+        const { move } = candidate;
+        const { vm, placement } = candidate.records;
         const decision =
           move?.diskCopy === undefined ? planner.place(view(), vm.value) : startAtCopy(move.diskCopy, vmId);
         if (isKnown(decision, candidate, clock.now())) continue;
-        news.push({ ...candidate, decision, cpu: commonCpuOf(view(), vm.value.spec, decision.nodeId ?? "") });
+        const next = { ...(placement?.value ?? newPlacement(vmId, 0)), nodeId: decision.nodeId };
+        news.push({ ...candidate, decision, request: freshRequest(view(), vm.value, next, undefined) });
         if (news.length < DECISIONS_PER_WRITE) continue;
         steps.push(await write(term, news));
         decisions += news.length;
@@ -176,12 +176,14 @@ function* vmIdsToPlace(
   } while (last !== undefined);
 }
 
-function candidateOf(view: StoreView, vmId: string, move: PlannedMove | undefined): Candidate | undefined {
-  const vm = view.intents.get(vmId);
-  if (vm === undefined || vm.value.desiredState === "deleted") return undefined;
-  const status = move && view.status(move.fromNodeId, vmId)?.value;
-  const completion = move && completionOn(view, move.fromNodeId, vm.value);
-  return { vm, previous: view.placements.get(vmId), move, status, completion };
+/** It decides on a move again, because the view has changed since the pass began. */
+function candidateOf(view: StoreView, vmId: string, planned: PlannedMove | undefined): Candidate | undefined {
+  const vm = view.vm(vmId);
+  if (vm === undefined || isEnding(vm)) return undefined;
+  const node = planned && view.node(planned.fromNodeId);
+  const move = node && planMoves(view, node, false, new Set([vmId]))[0]?.[1];
+  if (vm.placement?.nodeId !== move?.fromNodeId) return undefined;
+  return { records: recordsOf(view, vmId), move, status: move && view.status(move.fromNodeId, vmId)?.value };
 }
 
 function intentsOf(view: StoreView, moves: ReadonlyMap<string, PlannedMove>): readonly VmIntent[] {
@@ -190,7 +192,7 @@ function intentsOf(view: StoreView, moves: ReadonlyMap<string, PlannedMove>): re
 
 interface Decided extends Candidate {
   readonly decision: PlacementDecision;
-  readonly cpu: Pick<VmAssignment, "commonCpu">;
+  readonly request: VmRequest;
 }
 
 /** The node has reserved what the VM needs. */
@@ -206,10 +208,10 @@ function countDecisions(news: readonly Decided[]): LoopChanges {
 
 /** Nothing to write if the reasons have not changed. */
 function isKnown(decision: PlacementDecision, candidate: Candidate, nowMs: number): boolean {
-  const previous = candidate.previous?.value;
+  const previous = candidate.records.placement?.value;
   if (decision.nodeId !== undefined || previous === undefined) return false;
   const { refusals } = decision;
-  const [newest] = candidate.vm.value.operations;
+  const [newest] = candidate.records.vm.value.operations;
   const isUpdated = newest?.kind === "update" && newest.timeMs >= previous.timeMs;
   const isOld = isUpdated || nowMs - previous.timeMs >= REFUSAL_UPDATE_MS;
   return (
@@ -255,7 +257,8 @@ function beginAttempt(
   losses: ReadonlyMap<string, TraceContext>,
   startTimeMs: number,
 ): Attempt {
-  const { decision, vm, previous, move } = decided;
+  const { decision, move } = decided;
+  const { vm, placement: previous } = decided.records;
   const intent = vm.value;
   const operation = newestOperation(intent);
   const attempt = (previous?.value.attempts ?? 0) + 1;
@@ -284,72 +287,37 @@ function beginAttempt(
       : { parent: null, links: linksOfMove(intent, losses.get(move.fromNodeId)) }),
     startTimeMs,
   });
-  const { nodeId, refusals, choiceCount, passedOver } = decision;
-  const left = nodeId === undefined ? undefined : decided.status;
-  const nextEpochOf = (): number => move?.diskCopy?.epoch ?? nextEpoch(previous?.value);
-  const epoch = nodeId === undefined ? (previous?.value.epoch ?? 0) : nextEpochOf();
-  const moved =
-    move === undefined || nodeId === undefined
-      ? previous?.value.move
-      : { fromNodeId: move.fromNodeId, reason: move.reason, timeMs: startTimeMs, trace: span.context };
-  // The node may not yet have taken the disks back that the guest left there a moment ago.
-  const { formerEpoch } = move?.diskCopy ?? {};
-  const restored = formerEpoch !== undefined && { restoredEpoch: formerEpoch };
-  return {
-    decided,
-    span,
-    write: {
-      vm,
-      previous,
-      placement: {
-        vmId: intent.id,
-        // Until another node is found, the VM stays assigned to its old node.
-        nodeId: nodeId ?? move?.fromNodeId,
-        refusals,
-        timeMs: startTimeMs,
-        attempts: attempt,
-        epoch,
-        move: moved,
-        history: addPlacement(previous?.value.history ?? [], {
-          timeMs: startTimeMs,
-          nodeId,
-          ...(nodeId !== undefined && { epoch }),
-          choiceCount,
-          refusals: nodeId === undefined ? refusals : passedOver,
-          move: nodeId === undefined || move === undefined ? undefined : moved,
-        }),
-        exits: addExits(previous?.value.exits ?? [], exitsOf(left)),
-        counts: addCounts(previous?.value.counts, left),
-        ...carriedOver(previous?.value, intent, nodeId, moved),
-        ...restored,
-      },
-      lostNodeId: move?.reason === "node_lost" ? move.fromNodeId : undefined,
-      assignment:
-        nodeId === undefined
-          ? undefined
-          : {
-              ...planAssignment(intent, span.context, epoch),
-              ...decided.cpu,
-              completion: decided.completion,
-              placedTimeMs: startTimeMs,
-              ...restored,
-            },
-    },
-  };
+  return { decided, span, write: planWrite(decided, span.context, startTimeMs) };
 }
 
-/** @param move the VM's last one. If it gets a node now and had one before, this is that move */
-function carriedOver(
-  previous: VmPlacement | undefined,
-  { spec }: VmIntent,
-  nodeId: string | undefined,
-  move: VmMove | undefined,
-): Partial<VmPlacement> {
-  if (previous?.nodeId === undefined) return {};
-  if (nodeId !== undefined && move !== undefined) return leaveDisks(previous, spec, move, nodeId);
-  // The assignments still contain the migration and the copy, so they must be ended, not forgotten.
-  const { migration, diskCopy, olderDisks, earlierEpochs, restoredEpoch, guestReports } = previous;
-  return { migration, diskCopy, olderDisks, earlierEpochs, restoredEpoch, guestReports };
+function planWrite(
+  { records, decision, move, status, request }: Decided,
+  trace: TraceContext,
+  timeMs: number,
+): PlacementWrite {
+  const { vmId, nodeId, refusals, choiceCount, passedOver } = decision;
+  const stored = records.placement?.value ?? newPlacement(vmId, timeMs);
+  const before = { ...stored, attempts: stored.attempts + 1 };
+  // Until another node is found, the VM stays assigned to its old one.
+  if (nodeId === undefined) {
+    const history = addPlacement(before.history, { timeMs, nodeId, choiceCount, refusals, move: undefined });
+    return { records, timeMs, placement: { ...before, refusals, timeMs, history } };
+  }
+  const destination = {
+    nodeId,
+    timeMs,
+    epoch: move?.diskCopy?.epoch,
+    disks: move?.diskCopy && liveDisksOn(before, nodeId),
+    move: move && { fromNodeId: move.fromNodeId, reason: move.reason, timeMs, trace },
+    choice: { choiceCount, refusals: passedOver },
+  };
+  return {
+    records,
+    timeMs,
+    placement: moveVm(before, destination, status),
+    request: { ...request, cause: trace, placedTimeMs: timeMs },
+    lostNodeId: move?.reason === "node_lost" ? move.fromNodeId : undefined,
+  };
 }
 
 function linksOfMove({ origin }: VmIntent, loss: TraceContext | undefined): readonly SpanLink[] {
@@ -366,7 +334,7 @@ function runUnder<T>(telemetry: Telemetry, attempts: readonly Attempt[], work: (
 }
 
 function endAttempt(telemetry: Telemetry, { decided, span }: Attempt, stale: boolean, nowMs: number): void {
-  const { decision, vm, move } = decided;
+  const { decision, records, move } = decided;
   const { metrics } = telemetry;
   const placed = decision.nodeId !== undefined;
   span.setAttributes({ "blixard.scheduler.outcome": stale ? "conflict" : placed ? "placed" : "pending" });
@@ -378,7 +346,7 @@ function endAttempt(telemetry: Telemetry, { decided, span }: Attempt, stale: boo
     .add(1, span.context);
   // For a move, the time since the VM's creation is irrelevant.
   if (!placed || move !== undefined) return;
-  const seconds = Math.max(0, nowMs - vm.value.createTimeMs) / 1000;
+  const seconds = Math.max(0, nowMs - records.vm.value.createTimeMs) / 1000;
   metrics.bind(vmPlacementDuration, {}).record(seconds, span.context);
   metrics.bind(vmPhaseDuration, { "blixard.vm.phase": "placement" }).record(seconds, span.context);
 }

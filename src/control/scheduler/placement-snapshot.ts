@@ -5,15 +5,14 @@ import { serviceKind } from "#kinds/service.ts";
 import { hasStopped } from "#model/cluster/node.ts";
 import { fixedPortsOf, requiredAddressesOf } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
-import { resourcesOf } from "#model/cluster/vm-resources.ts";
+import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
 import type { Neighbour } from "#store/cache/neighbour-index.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { MAXIMUM_NAMED_VMS, type PendingVm, type SchedulableNode } from "./nodes-and-vms.ts";
 import type { PlacementSnapshot } from "./plan-placements.ts";
 import { type PortPublisher, publisherOfService } from "./port-claims.ts";
-import { nameOf } from "#kinds/kind.ts";
-import { completeFilesOf, dataOf, volumeKind } from "#kinds/volume.ts";
-import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { completeFilesOf, dataOf, userOf, volumeKind } from "#kinds/volume.ts";
+import { volumesOf } from "#model/vm/vm-volumes.ts";
 
 /** @param leaving VMs that will leave their nodes */
 export function placementSnapshot(
@@ -58,12 +57,12 @@ function nodesOf(view: StoreView): readonly SchedulableNode[] {
   });
 }
 
-/** By node. A volume that a VM uses counts as one of the VM's disks. */
+/** Returns the sum for each node. A volume that a VM uses counts as one of the VM's disks. */
 function detachedVolumeBytes(view: StoreView): ReadonlyMap<string, number> {
   const bytes = new Map<string, number>();
   for (const volume of view.objects(volumeKind)) {
-    if (view.usersOf(nameOf(volumeKind, volume)).size > 0) continue;
-    for (const { nodeId, state } of dataOf(volume).files) {
+    if (userOf(view, volume) !== undefined) continue;
+    for (const { nodeId, state } of dataOf(volume).diskSets) {
       if (state !== "obsolete") bytes.set(nodeId, (bytes.get(nodeId) ?? 0) + Number(volume.spec.sizeBytes));
     }
   }
@@ -71,8 +70,8 @@ function detachedVolumeBytes(view: StoreView): ReadonlyMap<string, number> {
 }
 
 /** Those of its largest volume that has data. */
-function nodesWithVolumes(view: StoreView, { spec }: VmIntent): readonly string[] | undefined {
-  return volumeDisksOf(spec)
+function nodesWithVolumes(view: StoreView, intent: VmIntent): readonly string[] | undefined {
+  return volumesOf({ intent })
     .toSorted((left, right) => right.sizeBytes - left.sizeBytes)
     .flatMap(({ volume }) => view.objectById(volumeKind, volume.id) ?? [])
     .map((volume) => completeFilesOf(dataOf(volume)).map(({ nodeId }) => nodeId))
@@ -96,12 +95,12 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
   const isFirst = (placement?.epoch ?? 0) === 0;
   const copy = completeDiskCopy(placement);
   const reservedNodeId = currentDiskCopy(placement)?.toNodeId;
-  // Older disks are set aside, so their node can get the VM or a copy. Otherwise, two nodes would wait for each other.
+  // Older disks have a directory of their own, so their node can get the VM or a copy. Otherwise, two nodes would wait for each other.
   const isLeaving = (nodeId: string): boolean =>
     nodeId !== reservedNodeId && (nodeId === placement?.nodeId || !view.hasRemoved(nodeId, intent.id));
   return {
     ...publisherOf(intent),
-    ...resourcesOf(intent),
+    ...resourcesOfVm({ intent, placement }),
     createTimeMs: intent.createTimeMs,
     rules: intent.spec,
     addresses: requiredAddressesOf(intent.spec.network),

@@ -2,7 +2,10 @@
 import type { Node } from "#model/cluster/node.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
+import { COPY_DAMAGED } from "#model/vm/vm-disk-sets.ts";
+import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmDiskCopy, VmMoveReason } from "#model/vm/vm-placement.ts";
+import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 export interface PlannedMove {
@@ -33,19 +36,20 @@ export function planMoves(
     const diskCopy = completeDiskCopy(view.placements.get(vmId)?.value);
     // Nothing is lost while the second node is away, too.
     if (diskCopy !== undefined && view.node(diskCopy.toNodeId)?.alive !== true) return [];
+    if (diskCopy !== undefined && damageOf(view, vmId, diskCopy) !== undefined) return [];
     return [[vmId, { fromNodeId: node.id, reason, diskCopy }] as const];
   });
 }
 
 function reasonToMove(view: StoreView, node: Node, vmId: string): VmMoveReason | undefined {
-  const vm = view.intents.get(vmId)?.value;
-  if (vm === undefined || vm.desiredState === "deleted") return undefined;
-  if (node.alive) return hasLeft(view, node.id, vmId) ? "drained" : undefined;
-  return judgeLostVm(node, vm.spec, view.placements.get(vmId)?.value).mayMove ? "node_lost" : undefined;
+  const vm = view.vm(vmId);
+  if (vm === undefined || isEnding(vm)) return undefined;
+  if (node.alive) return view.hasRemoved(node.id, vmId) ? "drained" : undefined;
+  return judgeLostVm(node, effectiveSpecOf(vm), vm.placement).mayMove ? "node_lost" : undefined;
 }
 
-/** The node has deleted the VM, as requested. */
-function hasLeft(view: StoreView, nodeId: string, vmId: string): boolean {
-  const isRecalled = view.assignment(nodeId, vmId)?.value.desiredState === "deleted";
-  return isRecalled && view.hasRemoved(nodeId, vmId);
+/** Says what the second node has found wrong with this copy. */
+export function damageOf(view: StoreView, vmId: string, { toNodeId, epoch }: VmDiskCopy): string | undefined {
+  const status = view.status(toNodeId, vmId)?.value;
+  return status?.epoch === epoch && status.reason === COPY_DAMAGED ? status.message : undefined;
 }

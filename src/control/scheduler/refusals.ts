@@ -27,7 +27,8 @@ export function nameRefusals(
 ): readonly PlacementRefusal[] {
   const named: PlacementRefusal[] = [];
   for (let index = 0; index < rooms.length && named.length < maximumCount; index++) {
-    const [room, refusal] = [rooms[index], refusals[index]];
+    const room = rooms[index];
+    const refusal = refusals[index];
     if (room === undefined || refusal === undefined) continue;
     named.push({ nodeId: room.id, reason: refusal.reason, message: describeRefusal(refusal, room, vm) });
   }

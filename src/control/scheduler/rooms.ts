@@ -58,7 +58,7 @@ export interface Fit {
 }
 
 export interface Rooms {
-  /** Sorted by ID. */
+  /** They are sorted by ID. */
   readonly rooms: readonly Room[];
   fitOf(vm: PendingVm): Fit;
   /** @param index of the node in `rooms` */
@@ -164,7 +164,7 @@ function requirementsOf({
   ]);
 }
 
-/** From 0 to 1: usage of the node's fullest resource with the VM. */
+/** Returns the usage of the node's fullest resource with the VM, from 0 to 1. */
 function scarcestShareAfter(room: Room, vm: PendingVm): number {
   return Math.max(
     shareOf(room.vcpus + vm.vcpus, room.capacity.vcpus),

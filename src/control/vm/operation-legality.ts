@@ -36,9 +36,9 @@ export function refuseWhileRestored(verb: string, { name, restoreJobId }: VmInte
 }
 
 /** A saved or moved guest must find the disks that it had. @throws BlixardError VM_STATE_CONFLICT */
-export function requireSettledVolumes(verb: string, { intent, status }: Vm): void {
-  if (areVolumesSettled(intent.spec, status)) return;
-  throw new BlixardError("VM_STATE_CONFLICT", `cannot ${verb} VM ${intent.name}: its volumes are changing`, {
+export function requireSettledVolumes(verb: string, vm: Vm): void {
+  if (areVolumesSettled(vm)) return;
+  throw new BlixardError("VM_STATE_CONFLICT", `cannot ${verb} VM ${vm.intent.name}: its volumes are changing`, {
     field: "vm",
     hint: "Try again when that is done. `blixard volume list` shows their states.",
   });

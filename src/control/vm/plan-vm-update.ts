@@ -11,7 +11,7 @@ import { currentDiskCopy, mayStartWithoutDisks } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { NodeResources } from "#model/cluster/node.ts";
 import { parseVmNetwork } from "#model/vm/vm-network.ts";
-import { resourcesOf } from "#model/cluster/vm-resources.ts";
+import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
 import {
   applyVmChanges,
   differingFields,
@@ -45,7 +45,6 @@ import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { withVolumes } from "#kinds/volume-changes.ts";
 import { completeFilesOf, dataOf, userOf, volumeKind } from "#kinds/volume.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
-import { volumeDisksOf, withoutVolumeDisks } from "#model/vm/vm-volumes.ts";
 
 /** The whole spec after the changes. @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT */
 export function mergeVmChanges(intent: VmIntent, changes: VmChanges, image: ImageManifest): VmSpecValues {
@@ -69,8 +68,7 @@ const immediateFields = vmFieldEntries.flatMap(([name, { change }]) => (change =
 
 /** @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT, DISK_WOULD_BE_LOST */
 export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): UpdatedSettings {
-  const { placement } = vm;
-  const intent = withoutVolumeDisks(vm.intent);
+  const { intent, placement } = vm;
   if (isBeingDeleted(intent)) throw stateConflict("update", vm);
   const { values, image } = wanted;
   if (image.guest !== undefined && values.image !== intent.spec.image) {
@@ -131,7 +129,7 @@ export function startsWithPendingSettings(view: StoreView, kind: ChangeKind, vm:
   const isDown = intent.desiredState === "stopped" || status.state === "stopped" || status.state === "failed";
   const boots = kind === "restart" || (kind === "start" && isDown && !isSuspended(vm) && !status.hasSavedMemory);
   if (pending === undefined || !boots) return false;
-  if (needsStop(intent) && !isStopped(vm)) {
+  if (needsStop(vm) && !isStopped(vm)) {
     throw new BlixardError("VM_STATE_CONFLICT", `with its pending settings, VM ${name} may start on another node`, {
       field: "vm",
       hint: `Its node must first confirm that the guest has ended: \`blixard vm stop ${name} --wait\`. Then start it.`,
@@ -144,20 +142,20 @@ export function startsWithPendingSettings(view: StoreView, kind: ChangeKind, vm:
 function requirePossibleOnNode(view: StoreView, vm: Vm, next: VmSettings): void {
   const { intent, placement, status } = vm;
   // If only its volumes have kept it on its node, its own disks were never meant to last.
-  const givesUpDisks = mayStartWithoutDisks(next.spec) && !mayStartWithoutDisks(withoutVolumeDisks(intent).spec);
+  const givesUpDisks = mayStartWithoutDisks(next.spec) && !mayStartWithoutDisks(intent.spec);
   if (status.snapshots.length > 0 && givesUpDisks) throw wouldLoseSnapshots(vm);
   const nodeIds = [placement?.nodeId, currentDiskCopy(placement)?.toNodeId].filter((id) => id !== undefined);
   // An apply asks before it has created the volumes that it declares.
   const volumes = next.spec.volumes.filter((text) => view.object(volumeKind, intent.project, splitVolume(text).name));
-  const wanted = { ...intent, ...next, spec: { ...next.spec, volumes }, beforeVolumes: next.beforeVolumes };
-  const { spec } = withVolumes(view, intent, { ...wanted, pending: undefined });
-  for (const nodeId of nodeIds) requireRoom(view, { ...intent, ...next, spec }, nodeId);
+  const wanted = withVolumes(view, intent, { ...intent, ...next, spec: { ...next.spec, volumes }, pending: undefined });
+  for (const nodeId of nodeIds) requireRoom(view, view.vm(intent.id) ?? vm, wanted, nodeId);
 }
 
 /** The update would otherwise undo a change that its caller has not seen. */
 function requireExpectedNetwork(intent: VmIntent, { expectedNetwork }: VmChanges): void {
   if (expectedNetwork === undefined) return;
-  const [{ name }, { spec }] = [intent, wantedSettings(intent)];
+  const { name } = intent;
+  const { spec } = wantedSettings(intent);
   const expected = parseVmNetwork(expectedNetwork, "expectedNetwork");
   if (isDeepStrictEqual(expected, parseVmNetwork(spec.network, "spec.network"))) return;
   throw new BlixardError("VM_STATE_CONFLICT", `another request has changed the network of VM ${name} in the meantime`, {
@@ -175,11 +173,9 @@ function wouldLoseSnapshots({ intent: { name }, status: { snapshots } }: Vm): Bl
 }
 
 /** A VM keeps its node, so it must fit there together with the other VMs. */
-function requireRoom(view: StoreView, next: VmIntent, nodeId: string): void {
-  const current = view.intents.get(next.id)?.value ?? next;
-  const isCounted = view.vm(next.id)?.status.state === "stopped";
-  const snapshot = placementSnapshot(view, [current], Number.POSITIVE_INFINITY);
-  const nodes = snapshot.nodes.filter(({ id }) => id === nodeId).map((node) => withoutVm(node, current, isCounted));
+function requireRoom(view: StoreView, vm: Vm, next: VmIntent, nodeId: string): void {
+  const snapshot = placementSnapshot(view, [vm.intent], Number.POSITIVE_INFINITY);
+  const nodes = snapshot.nodes.filter(({ id }) => id === nodeId).map((node) => withoutVm(node, vm));
   const pending = pendingOf(view, next);
   const diskBytes = pending.diskBytes - detachedBytesOn(view, next, nodeId);
   const wanted = { ...pending, diskBytes, leavingNodeIds: [], reservedNodeId: undefined };
@@ -193,30 +189,30 @@ function requireRoom(view: StoreView, next: VmIntent, nodeId: string): void {
 }
 
 /** The volumes that the VM is about to get, as far as the node has them already. */
-function detachedBytesOn(view: StoreView, { spec }: VmIntent, nodeId: string): number {
-  return volumeDisksOf(spec).reduce((sum, { volume: { id }, sizeBytes }) => {
+function detachedBytesOn(view: StoreView, { volumes = [] }: VmIntent, nodeId: string): number {
+  return volumes.reduce((sum, { id, sizeBytes }) => {
     const volume = view.objectById(volumeKind, id);
     const isDetached = volume !== undefined && userOf(view, volume) === undefined;
     return isDetached && completeFilesOf(dataOf(volume)).some((file) => file.nodeId === nodeId) ? sum + sizeBytes : sum;
   }, 0);
 }
 
-/** @param isCounted among the stopped VMs */
-function withoutVm(node: SchedulableNode, vm: VmIntent, isCounted: boolean): SchedulableNode {
-  const own = resourcesOf(vm);
+function withoutVm(node: SchedulableNode, vm: Vm): SchedulableNode {
+  const own = resourcesOfVm(vm);
   const { stopped } = node;
   return {
     ...node,
     alive: true,
     cordoned: false,
     allocated: subtract(node.allocated, own),
-    stopped: !isCounted
-      ? stopped
-      : {
-          ...subtract(stopped, own),
-          vmCount: stopped.vmCount - 1,
-          vmNames: (project) => stopped.vmNames(project).filter((name) => name !== vm.name),
-        },
+    stopped:
+      vm.status.state !== "stopped"
+        ? stopped
+        : {
+            ...subtract(stopped, own),
+            vmCount: stopped.vmCount - 1,
+            vmNames: (project) => stopped.vmNames(project).filter((name) => name !== vm.intent.name),
+          },
   };
 }
 

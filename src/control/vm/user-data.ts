@@ -18,7 +18,7 @@ export function checkUserData(userData: string, field = "spec.userData"): void {
   if (marker !== "#cloud-config" && marker !== "#cloud-config-archive") return;
   if (new Lexer().lex(userData).drop(MAXIMUM_TOKENS).next().done !== true) return;
   const lineCounter = new LineCounter();
-  // Like PyYAML, uses the last of several equal keys.
+  // Like PyYAML, this uses the last of several equal keys.
   const document = parseDocument(userData, { lineCounter, uniqueKeys: false, prettyErrors: false, version: "1.1" });
   const [error] = document.errors;
   if (error !== undefined && mayBeAccepted(error, userData)) return;

@@ -10,6 +10,7 @@ import { aRegistration, anImage, aSavedMachine, aSpec } from "#test/support/stor
 import { takeOffice } from "#test/support/take-office.ts";
 import { cliCommand } from "#gen/telemetry/spans.ts";
 import { createBench } from "#test/support/admission-bench.ts";
+import { removeVm } from "#test/support/remove-vm.ts";
 
 const demo = { image: "demo" };
 
@@ -144,7 +145,7 @@ describe("admission", () => {
     const vms = createVmRepository(store);
     const stored = await vms.get(first.intent.id);
     assert.ok(stored !== undefined);
-    await vms.remove(await takeOffice(store), stored, []);
+    await removeVm(store, await takeOffice(store), stored);
     const deleted = await images.delete({ project: "default", name: "warm", operationId: "op-d", timeMs: 1 });
     await cache.waitForRevision(deleted.revision);
 

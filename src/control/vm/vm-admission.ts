@@ -14,11 +14,10 @@ import { isSuspended, wantedSettings, withPendingSettings } from "#model/vm/vm-i
 import type { Vm, VmIntent, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
-import { imageCandidates, type ImageManifest, imageOfVm } from "#model/image/image.ts";
+import { imageCandidates, imageOfVm } from "#model/image/image.ts";
 import { type ProjectObject, projectOrDefault, qualifiedName } from "#model/project.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import { lookUpImage } from "#store/cache/find.ts";
-import type { Versioned } from "#store/records/record-codec.ts";
 import {
   type ChangeIntentOptions,
   type VmRepository,
@@ -39,25 +38,24 @@ import { checkUserData } from "./user-data.ts";
 export interface CreateVmInput
   extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "secretReferences" | "restoreJobId"> {
   readonly name: string;
-  /** Default false: start the VM. */
   readonly stopped?: boolean | undefined;
 }
 
 export interface ChangeVmInput extends Request {
-  /** Name or ID. */
+  /** This is the VM's name or ID. */
   readonly vm: string;
-  /** For stop, restart and delete: without a graceful shutdown. Default false. */
+  /** A stop, restart or deletion skips the graceful shutdown. */
   readonly force?: boolean | undefined;
-  /** For delete: its disks do not go to the trash. Default false. */
+  /** A deletion skips the trash. */
   readonly purge?: boolean | undefined;
-  /** For resume: only if the VM is suspended. Default false. */
+  /** A resume is refused unless the VM is suspended. */
   readonly fromDisk?: boolean | undefined;
   /** Checks the stored VM. If it returns false, the request fails with VM_STATE_CONFLICT. */
   readonly onlyIf?: (current: VmIntent) => boolean;
 }
 
 export interface UpdateVmInput extends Request, VmChanges, Pick<VmIntent, "secretReferences"> {
-  /** Name or ID. */
+  /** This is the VM's name or ID. */
   readonly vm: string;
   /** Accepts that the content of a persistent root disk is lost. Default false. */
   readonly replaceRootDisk?: boolean | undefined;
@@ -80,161 +78,163 @@ export interface VmAdmissionOptions extends AdmissionOptions {
 }
 
 export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
-  const { vms, images, cache, clock } = options;
+  return {
+    createVm: (input, signal) => createVm(options, input, signal),
+    changeVm: (kind, input, signal) => changeVm(options, kind, input, signal),
+    updateVm: (input, signal) => updateVm(options, input, signal),
+  };
+}
 
-  /** The cache may not contain an image that was registered just now. */
-  async function findImage(image: ProjectObject, signal?: AbortSignal): Promise<Versioned<ImageManifest> | undefined> {
-    const [own, shared] = imageCandidates(image);
-    return (
-      lookUpImage(cache.snapshot(), image) ?? (await images.get(own, { signal })) ?? images.get(shared, { signal })
-    );
-  }
+/** The cache may not contain an image that was registered just now. */
+async function findImage({ cache, images }: VmAdmissionOptions, image: ProjectObject, signal?: AbortSignal) {
+  const [own, shared] = imageCandidates(image);
+  return lookUpImage(cache.snapshot(), image) ?? (await images.get(own, { signal })) ?? images.get(shared, { signal });
+}
 
-  async function createVm(input: CreateVmInput, signal?: AbortSignal): Promise<Vm> {
-    const name = parseVmName(input.name);
-    const project = projectOrDefault(input.project);
-    const image = await findImage({ project, name: imageNameOf(input) }, signal);
-    const spec = parseNewVmSpec(input, image?.value);
-    checkUserData(spec.userData);
-    requireHostAccess({ principal: input.principal, view: cache.snapshot() }, spec);
-    const desiredState = input.stopped === true ? "stopped" : "running";
-    const { appliedFrom, secretReferences, restoreJobId } = input;
-    const { answer } = await admit(options, input, signal, {
-      action: "create VM",
-      content: contentOfCreate(input),
-      span: vmAdmit,
-      attributes: ({ operationId }) => ({
-        "blixard.vm.id": vmIdOf(operationId, project),
-        "blixard.vm.name": name,
-        "blixard.vm.operation": "create" as const,
-        "blixard.vm.vcpu_count": spec.vcpus,
-        "blixard.vm.memory_size": spec.memoryBytes,
-        "blixard.image.name": spec.image,
-      }),
-      async write(operation, span) {
-        try {
-          return describe(
-            span,
-            await vms.create(
-              { ...operation, name, spec, desiredState, appliedFrom, secretReferences, restoreJobId },
-              { signal, knownImage: image, admit: () => refuseIdWithBackups(cache.snapshot(), operation) },
-            ),
-          );
-        } catch (error) {
-          const isMissing = error instanceof BlixardError && error.code === "IMAGE_NOT_FOUND";
-          throw isMissing && spec.image === input.template ? templateNotFound(spec.image, "template") : error;
-        }
-      },
-    });
-    return answer;
-  }
-
-  async function changeVm(kind: ChangeKind, input: ChangeVmInput, signal?: AbortSignal): Promise<Vm> {
-    const accept = (current: VmIntent, next: VmIntent): VmIntent => {
-      const vm = viewOf(current);
-      if (input.onlyIf?.(current) === false)
-        throw new BlixardError("VM_STATE_CONFLICT", `VM ${current.name} has changed`);
-      checkOperation(kind, vm, input.fromDisk);
-      if (kind === "suspend" && !isSuspended(vm)) {
-        const request = { project: current.project, title: `the memory of VM ${current.name}` };
-        checkHolding(cache.snapshot(), request, "keptBytes", current.spec.memoryBytes);
-      }
-      return startsWithPendingSettings(cache.snapshot(), kind, vm) ? withPendingSettings(next, current) : next;
-    };
-    return operate(kind, input, {}, signal, async (reference, operation, found) => {
+async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signal?: AbortSignal): Promise<Vm> {
+  const { vms, cache } = options;
+  const name = parseVmName(input.name);
+  const project = projectOrDefault(input.project);
+  const image = await findImage(options, { project, name: imageNameOf(input) }, signal);
+  const spec = parseNewVmSpec(input, image?.value);
+  checkUserData(spec.userData);
+  requireHostAccess({ principal: input.principal, view: cache.snapshot() }, spec);
+  const desiredState = input.stopped === true ? "stopped" : "running";
+  const { appliedFrom, secretReferences, restoreJobId } = input;
+  const { answer } = await admit(options, input, signal, {
+    action: "create VM",
+    content: contentOfCreate(input),
+    span: vmAdmit,
+    attributes: ({ operationId }) => ({
+      "blixard.vm.id": vmIdOf(operationId, project),
+      "blixard.vm.name": name,
+      "blixard.vm.operation": "create" as const,
+      "blixard.vm.vcpu_count": spec.vcpus,
+      "blixard.vm.memory_size": spec.memoryBytes,
+      "blixard.image.name": spec.image,
+    }),
+    async write(operation, span) {
       try {
-        return await vms.changeIntent(
-          reference,
-          { ...operation, force: input.force === true, purge: input.purge },
-          { ...found, admit: accept },
-        );
-      } catch (error) {
-        throw explainConflict(kind, cache.snapshot().findVm(reference, found.project), error);
-      }
-    });
-  }
-
-  async function updateVm(input: UpdateVmInput, signal?: AbortSignal): Promise<Vm> {
-    const { spec, removedLabels, removedVolumes, replaceRootDisk = false, isWhole = false } = input;
-    const named = spec.image ? parseImageName(spec.image, "spec.image") : undefined;
-    const found =
-      named === undefined
-        ? undefined
-        : await findImage({ project: projectOrDefault(input.project), name: named }, signal);
-    const imageOf = (name: string) =>
-      cache.snapshot().images.get(name) ?? (found && name === qualifiedName(found.value) ? found : undefined);
-    const plan = (current: VmIntent) => {
-      refuseWhileRestored("update", current);
-      const name = named ?? wantedSettings(current).spec.image;
-      // A VM stays with a shared image, also if its project has since got one with the same name.
-      const used = [wantedSettings(current), current].find((settings) => settings.spec.image === name);
-      const image = (used === undefined ? found : (imageOf(imageOfVm({ ...current, ...used })) ?? found))?.value;
-      if (image === undefined) throw imageNotFound(name, "spec.image");
-      const values = isWhole ? parseNewVmSpec({ spec }, image) : mergeVmChanges(current, input, image);
-      requireHostAccess({ principal: input.principal, view: cache.snapshot() }, values, wantedSettings(current).spec);
-      requireSamePolicies(cache.snapshot(), input.principal, current, values.labels);
-      const wanted = { values, image, replaceRootDisk, timeMs: clock.now() };
-      const { secretReferences = current.secretReferences } = input;
-      return { ...planVmUpdate(cache.snapshot(), viewOf(current), wanted), secretReferences };
-    };
-    const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);
-    // The expected network is left out, because a repeated command reads the result of its first attempt.
-    return operate(
-      "update",
-      input,
-      { spec, removedLabels, removedVolumes },
-      signal,
-      (reference, operation, known, requestDigest) =>
-        vms.updateSettings(reference, { operation, requestDigest, plan, placementOf, imageOf }, known),
-    );
-  }
-
-  /** An operation on a VM that exists. */
-  async function operate<Kind extends VmOperationKind>(
-    kind: Kind,
-    input: Request & { readonly vm: string },
-    content: object,
-    signal: AbortSignal | undefined,
-    write: (
-      reference: string,
-      operation: VmOperation & { readonly kind: Kind },
-      found: ChangeIntentOptions,
-      requestDigest: string,
-    ) => Promise<VmWritten>,
-  ): Promise<Vm> {
-    const reference = parseVmReference(input.vm);
-    // The cache may not contain a VM that was just created. The repository then reads the store.
-    const project = projectOrDefault(input.project);
-    const knownId = (): string | undefined => cache.snapshot().findVm(reference, project)?.intent.id;
-    const { answer } = await admit(options, input, signal, {
-      action: `${kind} VM`,
-      content,
-      span: vmAdmit,
-      attributes: () => ({ "blixard.vm.id": knownId() ?? "", "blixard.vm.operation": kind }),
-      async write({ requestDigest, operationId, trace, timeMs, caller }, span) {
-        const found = { signal, project, knownId, view: viewOf };
         return describe(
           span,
-          await write(reference, { operationId, kind, trace, timeMs, caller }, found, requestDigest),
+          await vms.create(
+            { ...operation, name, spec, desiredState, appliedFrom, secretReferences, restoreJobId },
+            { signal, knownImage: image, admit: () => refuseIdWithBackups(cache.snapshot(), operation) },
+          ),
         );
-      },
-    });
-    return answer;
-  }
+      } catch (error) {
+        const isMissing = error instanceof BlixardError && error.code === "IMAGE_NOT_FOUND";
+        throw isMissing && spec.image === input.template ? templateNotFound(spec.image, "template") : error;
+      }
+    },
+  });
+  return answer;
+}
 
-  function viewOf(intent: VmIntent): Vm {
-    const seen = cache.snapshot().vm(intent.id);
-    return seen === undefined ? joinVm(intent, undefined, undefined) : { ...seen, intent };
-  }
+async function changeVm(
+  options: VmAdmissionOptions,
+  kind: ChangeKind,
+  input: ChangeVmInput,
+  signal?: AbortSignal,
+): Promise<Vm> {
+  const { vms, cache } = options;
+  const accept = (current: VmIntent, next: VmIntent): VmIntent => {
+    const vm = viewOf(cache.snapshot(), current);
+    if (input.onlyIf?.(current) === false)
+      throw new BlixardError("VM_STATE_CONFLICT", `VM ${current.name} has changed`);
+    checkOperation(kind, vm, input.fromDisk);
+    if (kind === "suspend" && !isSuspended(vm)) {
+      const request = { project: current.project, title: `the memory of VM ${current.name}` };
+      checkHolding(cache.snapshot(), request, "keptBytes", current.spec.memoryBytes);
+    }
+    return startsWithPendingSettings(cache.snapshot(), kind, vm) ? withPendingSettings(next, current) : next;
+  };
+  return operate(options, kind, input, {}, signal, async (reference, operation, found) => {
+    try {
+      return await vms.changeIntent(
+        reference,
+        { ...operation, force: input.force === true, purge: input.purge },
+        { ...found, admit: accept },
+      );
+    } catch (error) {
+      throw explainConflict(kind, cache.snapshot().findVm(reference, found.project), error);
+    }
+  });
+}
 
-  /** The store detects the conflict. The cache knows the state, which the hint needs. */
-  function explainConflict(kind: ChangeKind, vm: Vm | undefined, error: unknown): unknown {
-    if (!(error instanceof BlixardError) || error.code !== "VM_STATE_CONFLICT" || error.hint !== undefined)
-      return error;
-    return vm === undefined ? error : stateConflict(kind, vm, error);
-  }
+async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signal?: AbortSignal): Promise<Vm> {
+  const { vms, cache, clock } = options;
+  const { spec, removedLabels, removedVolumes, replaceRootDisk = false, isWhole = false } = input;
+  const named = spec.image ? parseImageName(spec.image, "spec.image") : undefined;
+  const found =
+    named === undefined
+      ? undefined
+      : await findImage(options, { project: projectOrDefault(input.project), name: named }, signal);
+  const imageOf = (name: string) =>
+    cache.snapshot().images.get(name) ?? (found && name === qualifiedName(found.value) ? found : undefined);
+  const plan = (current: VmIntent) => {
+    refuseWhileRestored("update", current);
+    const name = named ?? wantedSettings(current).spec.image;
+    // A VM stays with a shared image, also if its project has since got one with the same name.
+    const used = [wantedSettings(current), current].find((settings) => settings.spec.image === name);
+    const image = (used === undefined ? found : (imageOf(imageOfVm({ ...current, ...used })) ?? found))?.value;
+    if (image === undefined) throw imageNotFound(name, "spec.image");
+    const values = isWhole ? parseNewVmSpec({ spec }, image) : mergeVmChanges(current, input, image);
+    requireHostAccess({ principal: input.principal, view: cache.snapshot() }, values, wantedSettings(current).spec);
+    requireSamePolicies(cache.snapshot(), input.principal, current, values.labels);
+    const wanted = { values, image, replaceRootDisk, timeMs: clock.now() };
+    const { secretReferences = current.secretReferences } = input;
+    return { ...planVmUpdate(cache.snapshot(), viewOf(cache.snapshot(), current), wanted), secretReferences };
+  };
+  const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);
+  // The expected network is left out, because a repeated command reads the result of its first attempt.
+  const content = { spec, removedLabels, removedVolumes };
+  return operate(options, "update", input, content, signal, (reference, operation, known, requestDigest) =>
+    vms.updateSettings(reference, { operation, requestDigest, plan, placementOf, imageOf }, known),
+  );
+}
 
-  return { createVm, changeVm, updateVm };
+/** Admits an operation on a VM that exists. */
+async function operate<Kind extends VmOperationKind>(
+  options: AdmissionOptions,
+  kind: Kind,
+  input: Request & { readonly vm: string },
+  content: object,
+  signal: AbortSignal | undefined,
+  write: (
+    reference: string,
+    operation: VmOperation & { readonly kind: Kind },
+    found: ChangeIntentOptions,
+    requestDigest: string,
+  ) => Promise<VmWritten>,
+): Promise<Vm> {
+  const { cache } = options;
+  const reference = parseVmReference(input.vm);
+  // The cache may not contain a VM that was just created. The repository then reads the store.
+  const project = projectOrDefault(input.project);
+  const knownId = (): string | undefined => cache.snapshot().findVm(reference, project)?.intent.id;
+  const { answer } = await admit(options, input, signal, {
+    action: `${kind} VM`,
+    content,
+    span: vmAdmit,
+    attributes: () => ({ "blixard.vm.id": knownId() ?? "", "blixard.vm.operation": kind }),
+    async write({ requestDigest, operationId, trace, timeMs, caller }, span) {
+      const found = { signal, project, knownId, view: (intent: VmIntent) => viewOf(cache.snapshot(), intent) };
+      return describe(span, await write(reference, { operationId, kind, trace, timeMs, caller }, found, requestDigest));
+    },
+  });
+  return answer;
+}
+
+function viewOf(view: StoreView, intent: VmIntent): Vm {
+  const seen = view.vm(intent.id);
+  return seen === undefined ? joinVm(intent, undefined, undefined) : { ...seen, intent };
+}
+
+/** The store detects the conflict. The cache knows the state, which the hint needs. */
+function explainConflict(kind: ChangeKind, vm: Vm | undefined, error: unknown): unknown {
+  if (!(error instanceof BlixardError) || error.code !== "VM_STATE_CONFLICT" || error.hint !== undefined) return error;
+  return vm === undefined ? error : stateConflict(kind, vm, error);
 }
 
 /** Adds the VM to the span. */

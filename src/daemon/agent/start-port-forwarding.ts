@@ -4,7 +4,6 @@
  */
 import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
 import type { Agent } from "#agent/agent.ts";
-import { isReceiver } from "#model/vm/vm-migration.ts";
 import { fixedPortsOf, opensPortsAtLaunch, type PublishedPort } from "#model/vm/vm-network.ts";
 import { createPortForwarder, type PortForwarder } from "#peer/port-forwarder.ts";
 import { createPortTarget } from "#peer/port-target.ts";
@@ -39,10 +38,10 @@ export async function preparePortForwarding(
 }
 
 function portsOf({ assignment, machine }: Agent["vms"][number]): readonly PublishedPort[] {
-  if (assignment === undefined || assignment.desiredState === "deleted") return machine?.publishedPorts ?? [];
+  if (assignment === undefined || assignment.role === "former") return machine?.publishedPorts ?? [];
   const { network } = assignment.spec;
   // Until the guest has arrived, its ports lead to its old node.
-  return isReceiver(assignment) && !opensPortsAtLaunch(network) ? [] : fixedPortsOf(network);
+  return assignment.role === "receiver" && !opensPortsAtLaunch(network) ? [] : fixedPortsOf(network);
 }
 
 /** Pass the result to the API's port, which carries the tunnels. */

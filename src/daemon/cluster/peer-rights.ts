@@ -5,7 +5,7 @@ import type { Agent } from "#agent/agent.ts";
 import type { NodeObjects } from "#agent/node/node-objects.ts";
 import type { PeerRights } from "#api/ports.ts";
 import { needsChunk } from "#control/access/node-rights.ts";
-import { findFile, volumeKind } from "#kinds/volume.ts";
+import { dataOf, incomingFilesOf, volumeKind } from "#kinds/volume.ts";
 import type { ServerLink } from "./server-link.ts";
 
 export function createPeerRights(
@@ -15,9 +15,12 @@ export function createPeerRights(
 ): PeerRights {
   return {
     needsChunk: (nodeId, sha256) => link.server !== undefined && needsChunk(link.server.view(), nodeId, sha256),
-    needsVolume(nodeId, { volumeId, version }) {
+    needsVolume(nodeId, { volumeId, diskSetId }) {
       const volume = objects.list(volumeKind).get(volumeId);
-      return volume !== undefined && findFile(volume, nodeId, version)?.state === "wanted";
+      return (
+        volume !== undefined &&
+        incomingFilesOf(dataOf(volume)).some((file) => file.nodeId === nodeId && file.id === diskSetId)
+      );
     },
     sendsGuest: (nodeId, vmId) =>
       agent.vms.find((vm) => vm.vmId === vmId)?.assignment?.migration?.fromNodeId === nodeId,

@@ -13,6 +13,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import type { VmTraceRule } from "#telemetry/recorder/vm-rules.ts";
+import { removeVm } from "#test/support/remove-vm.ts";
 import { followTraceRules } from "./follow-trace-rules.ts";
 
 test("the recorder gets the rules in the store, and a name refers to a VM only while the VM has it", async () => {
@@ -59,7 +60,7 @@ test("the recorder gets the rules in the store, and a name refers to a VM only w
   });
   const deleted = await vms.get(vmId);
   assert.ok(deleted !== undefined);
-  await vms.remove(await takeOffice(store), deleted, []);
+  await removeVm(store, await takeOffice(store), deleted);
   await waitFor("the name to be free", () => current?.[0]?.vmName === undefined);
   assert.equal(current?.[0]?.vmId, vmId);
 

@@ -5,6 +5,7 @@
 import { type ApiServicesOptions, createApiServices, type LocalServicesOptions } from "#api/api-services.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import type { NodeClients } from "#api/ports.ts";
+import { createPlacementRequests } from "#control/moves/placement-requests.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
@@ -15,11 +16,9 @@ import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { createReconcilers } from "#control/create-reconcilers.ts";
 import { createNodeGateway, type NodeGatewayOptions } from "#control/cluster/node-gateway.ts";
-import { createMigrations } from "#control/moves/migrations.ts";
 import { createObjectAdmission } from "#control/objects/object-admission.ts";
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
 import { createObjectRepository } from "#store/repositories/object-repository.ts";
-import { createOrphans } from "#control/vm/orphans.ts";
 import { createPortRoutes } from "#control/cluster/port-routes.ts";
 import { restoreImages } from "#control/restore-images.ts";
 import { watchSilentServers } from "#control/cluster/silent-servers.ts";
@@ -35,14 +34,11 @@ import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { joinReads } from "#store/kv/joined-reads.ts";
 import { joinTransactions } from "#store/kv/joined-transactions.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
-import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
-import { createMigrationRepository } from "#store/repositories/migration-repository.ts";
 import { CONTROL_ROLE, createLeadership } from "#store/writes/leadership.ts";
 import { createVmWriter } from "#store/writes/vm-writer.ts";
 import { createQuotaGate, type QuotaGate } from "#store/writes/quota-gate.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createApplyLocks } from "#store/repositories/apply-locks.ts";
-import { createOrphanRepository } from "#store/repositories/orphan-repository.ts";
 import { createServerRepository } from "#store/repositories/server-repository.ts";
 import { writeSnapshot } from "#store/snapshot-file.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
@@ -56,8 +52,6 @@ import { createTurns } from "#base/turns.ts";
 import { diagnosePeer } from "#peer/node-doctor.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
-import { createScrubRequests } from "#control/disks/scrub-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createTrash } from "#control/disks/trash.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
@@ -174,8 +168,7 @@ function createControlPlanes(
     assignments: createAssignmentRepository(store),
     statuses: createStatusRepository(requestStore, (nodeId, vmId) => cache.snapshot().status(nodeId, vmId)),
     images: createImageRepository(store),
-    migrations: createMigrationRepository(store),
-    diskCopies: createDiskCopyRepository(store),
+    placements: createPlacementRepository(store),
     volumes: createVolumeRepository(store),
   };
   const shared = { ...repositories, ...streams, clock, cache, turns: createTurns(clock) };
@@ -214,13 +207,11 @@ function createServices(
       images: createImageRepository(store),
     }),
     nodeAdmission: createNodeAdmission({ ...writing, nodes: createNodeRepository(store) }),
-    migrations: createMigrations({
+    placements: createPlacementRequests({
       ...writing,
-      repository: createMigrationRepository(store, withinQuota),
+      repository: createPlacementRepository(store, withinQuota),
       maximumVmsPerNode: config.node.maxVms,
     }),
-    requestScrub: createScrubRequests({ ...writing, repository: createDiskCopyRepository(store, withinQuota) }),
-    olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store, withinQuota) }),
     objects: createObjectAdmission({
       ...writing,
       repository: createObjectRepository(store, cache, clock, withinQuota),
@@ -234,7 +225,6 @@ function createServices(
       repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),
     }),
     applyLocks: createApplyLocks(store, clock),
-    orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, writeVm) }),
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),

@@ -1931,14 +1931,14 @@ export const vmDiskCopyDiffering = {
   seriesLimit: 50000,
 } as const;
 
-/** Sets of older disks that nodes keep for a VM until their successor has proved good. Without any, there is no series. Only the leader reports it. */
+/** Sets of older, differing or found disks that a VM has in the trash. Without any, there is no series. Only the leader reports it. */
 export const vmOlderDisks = {
   name: "blixard.vm.older_disks",
   prometheusName: "blixard_vm_older_disks",
   instrument: "gauge",
   unit: "{set}",
   valueType: "int",
-  brief: "Sets of older disks that nodes keep for a VM until their successor has proved good. Without any, there is no series. Only the leader reports it.",
+  brief: "Sets of older, differing or found disks that a VM has in the trash. Without any, there is no series. Only the leader reports it.",
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },

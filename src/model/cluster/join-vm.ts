@@ -1,4 +1,5 @@
 /** Combines intent, placement and status to one VM. Pure. */
+import { effectiveSpecOf } from "../vm/vm-volumes.ts";
 import type { Node } from "./node.ts";
 import { judgeLostVm } from "./node-loss.ts";
 import { summarizeRefusals } from "../vm/refusal-groups.ts";
@@ -58,8 +59,8 @@ function withFailure(status: VmStatus, placement: VmPlacement | undefined): VmSt
 }
 
 /** The node's last report is no longer valid. */
-function lostStatus(reported: VmStatus, { spec }: VmIntent, placement: VmPlacement | undefined, node: Node): VmStatus {
-  const { mayMove, reason, message } = judgeLostVm(node, spec, placement);
+function lostStatus(reported: VmStatus, intent: VmIntent, placement: VmPlacement | undefined, node: Node): VmStatus {
+  const { mayMove, reason, message } = judgeLostVm(node, effectiveSpecOf({ intent, placement }), placement);
   const refusals = placement?.refusals ?? [];
   return {
     ...reported,

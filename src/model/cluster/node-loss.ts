@@ -5,7 +5,7 @@
  * run: either the node had set its fencing deadline, or an operator has declared that the machine will not return.
  */
 import { completeDiskCopy, currentDiskCopy } from "../vm/disk-copy.ts";
-import { olderDisksOf } from "../vm/older-disks.ts";
+import { olderDisksOf } from "../vm/vm-disk-sets.ts";
 import type { Node } from "./node.ts";
 import type { VmPlacement } from "../vm/vm-placement.ts";
 import type { VmSpec } from "../vm/vm.ts";
@@ -29,7 +29,7 @@ export function judgeLostVm(
     const older =
       elsewhere === undefined
         ? ""
-        : `. ${elsewhere.nodeId} has older disks; \`blixard vm older-disks restore\` says what they lack`;
+        : `. ${elsewhere.nodeId} has older disks; \`blixard trash list\` says what they lack`;
     if (removed) {
       return {
         mayMove: false,

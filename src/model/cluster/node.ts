@@ -126,3 +126,8 @@ export function joiningNode(id: string): Node {
 export function hasStopped({ location }: Pick<NodeRegistration, "location">): boolean {
   return location === undefined;
 }
+
+/** An operator has declared that the machine will not return. */
+export function isGone(node: Node | undefined): boolean {
+  return node === undefined || (node.removed && !node.alive);
+}

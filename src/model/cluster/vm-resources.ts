@@ -2,8 +2,9 @@
  * Resources that a VM uses on its node, from its placement to its deletion, even while it is stopped, so that it can
  * always start again. Pure.
  */
+import { effectiveSpecOf } from "../vm/vm-volumes.ts";
 import type { NodeResources } from "./node.ts";
-import type { VmIntent } from "../vm/vm.ts";
+import type { Vm, VmIntent } from "../vm/vm.ts";
 
 /** Disks are sparse files. Each counts with the size that the guest sees, because it can grow to it. */
 export function resourcesOf({ spec, imageDiskBytes }: Pick<VmIntent, "spec" | "imageDiskBytes">): NodeResources {
@@ -12,4 +13,9 @@ export function resourcesOf({ spec, imageDiskBytes }: Pick<VmIntent, "spec" | "i
     memoryBytes: spec.memoryBytes,
     diskBytes: spec.disks.reduce((sum, disk) => sum + disk.sizeBytes, imageDiskBytes),
   };
+}
+
+/** Its volumes count as its disks. */
+export function resourcesOfVm(vm: Pick<Vm, "intent" | "placement">): NodeResources {
+  return resourcesOf({ spec: effectiveSpecOf(vm), imageDiskBytes: vm.intent.imageDiskBytes });
 }

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { aPlacement } from "#test/support/placement-fixtures.ts";
 import {
   acceptsDiskCopyChange,
   changeDiskCopy,
@@ -11,8 +12,7 @@ import {
   currentDiskCopy,
   type DiskCopyChange,
 } from "./disk-copy.ts";
-import type { VmDiskCopy, VmPlacement } from "./vm-placement.ts";
-import { nextEpoch } from "./vm-epoch.ts";
+import { nextEpoch, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
 
 interface World {
   readonly placement: VmPlacement;
@@ -38,10 +38,7 @@ type Mistake = "starts_without_asking" | "lets_go_without_asking" | "uses_epochs
 const NODE = "a";
 const ENDED: DiskCopyChange = { kind: "ended", epoch: 1, reason: "it ended" };
 const start: World = {
-  placement: {
-    ...{ vmId: "vm", nodeId: NODE, refusals: [], timeMs: 0, attempts: 1, epoch: 1, history: [], exits: [] },
-    move: undefined,
-  },
+  placement: aPlacement({ nodeId: NODE }),
   ...{ told: undefined, guest: "none", mirror: undefined, wholeEpoch: undefined, asks: undefined, requests: [] },
   ...{ startsLeft: 3, copiesLeft: 3, crashesLeft: 1 },
 };

@@ -8,11 +8,12 @@
  * A copy that the store calls complete is always complete. So before a guest may write without it (after a crash, and
  * when the second node does not answer), its node must know that the store no longer calls it complete. Each copy has
  * its own epoch, and an ended one never continues, so late requests have no effect on others. A complete copy that ends is
- * kept until the next one is complete (`older-disks.ts`), which begins as a clone of it. When the guest moves to its copy,
+ * kept until the next one is complete (`disk-set.ts`), which begins as a clone of it. When the guest moves to its copy,
  * the disks that it leaves are the complete copy at once (`vm-migration.ts`).
  */
 import { backoffMs } from "#base/waiting.ts";
-import { addOlderDisks, hasDifferences } from "./older-disks.ts";
+import { type Cause, type DiskSet, enterDiskState, isRestorable, PURGED } from "../disks/disk-set.ts";
+import { changeDisksOn, retireDisksOn } from "./vm-disk-sets.ts";
 import type { DiskDifference, VmDiskCopy, VmPlacement } from "./vm-placement.ts";
 import type { VmAssignment, VmSpec } from "./vm.ts";
 
@@ -41,14 +42,9 @@ const RETRY = { initialMs: 10_000, maximumMs: 300_000 };
 const STABLE_MS = 600_000;
 export const DEFAULT_SCRUB_INTERVAL_MS = 7 * 24 * 3_600_000;
 
-/** The copy that gets the writes of the guest. */
-export function currentDiskCopy(
-  placement: Pick<VmPlacement, "nodeId" | "epoch" | "diskCopy"> | undefined,
-): VmDiskCopy | undefined {
-  const { nodeId, epoch = 0, diskCopy } = placement ?? {};
-  // It belongs to one placement, and must not count if the VM was placed again.
-  const isCurrent = diskCopy?.state !== "ended" && diskCopy?.fromNodeId === nodeId && (diskCopy?.epoch ?? 0) > epoch;
-  return isCurrent ? diskCopy : undefined;
+/** Returns the copy that gets the writes of the guest. */
+export function currentDiskCopy(placement: Pick<VmPlacement, "diskCopy"> | undefined): VmDiskCopy | undefined {
+  return placement?.diskCopy?.state === "ended" ? undefined : placement?.diskCopy;
 }
 
 /** From this copy, the VM can start with all its data. */
@@ -57,36 +53,37 @@ export function completeDiskCopy(placement: VmPlacement | undefined): VmDiskCopy
   return copy?.state === "complete" ? copy : undefined;
 }
 
-/** The placement after the change. The same value: nothing changes. */
+/** Applies a report of the VM's node. A late one has no effect. */
 export function changeDiskCopy(placement: VmPlacement, change: DiskCopyChange, timeMs: number): VmPlacement {
-  const copy = currentDiskCopy(placement);
-  if (copy === undefined) return placement;
   if (change.kind === "ended") {
-    const reason = change.reason.slice(0, MAXIMUM_REASON_LENGTH);
-    const failures = countFailures(copy, change.hasFailed === true, timeMs);
-    const diskCopy = { ...copy, ...failures, state: "ended", timeMs, reason, scrubRequestTimeMs: undefined } as const;
-    if (copy.state !== "complete") return { ...placement, diskCopy };
-    const older = { nodeId: copy.toNodeId, timeMs, reason: `the copy ended: ${reason}`, isUnknown: false };
-    const differs = hasDifferences(copy) && { differs: true };
-    // Only one of them exists. Their node's next report shows which.
-    const epochs = [copy.formerEpoch, copy.epoch].filter((epoch) => epoch !== undefined);
-    const olderDisks = epochs.reduce(
-      (known, epoch) => addOlderDisks(known, { ...older, ...differs, epoch }),
-      placement.olderDisks ?? [],
-    );
-    return { ...placement, diskCopy, olderDisks };
+    return placement.epoch === change.epoch ? endDiskCopy(placement, { ...change, timeMs }) : placement;
   }
-  if (copy.epoch !== change.epoch) return placement;
+  const copy = currentDiskCopy(placement);
+  if (copy?.epoch !== change.epoch) return placement;
   if (change.kind === "scrubbed") {
     if (copy.state !== "complete") return placement;
     const scrubRequestTimeMs = copy.scrubRequestTimeMs === change.requestTimeMs ? undefined : copy.scrubRequestTimeMs;
-    return {
-      ...placement,
-      diskCopy: { ...copy, scrub: { timeMs, differences: change.differences }, scrubRequestTimeMs },
-    };
+    const scrub = { timeMs, differences: change.differences };
+    return { ...placement, diskCopy: { ...copy, scrub, scrubRequestTimeMs } };
   }
-  if (copy.state !== "complete") return { ...placement, diskCopy: { ...copy, state: "complete", timeMs } };
-  return copy.formerEpoch === undefined ? placement : { ...placement, diskCopy: { ...copy, formerEpoch: undefined } };
+  // The guest has left these disks for their copy, and their node has now made them a copy itself.
+  if (copy.state === "complete") return changeDisksOn(placement, copy.toNodeId, (set) => ({ ...set, hasRun: false }));
+  const cause = { reason: "they are a complete copy", timeMs };
+  const next = changeDisksOn(placement, copy.toNodeId, (set) => enterDiskState(set, "current", cause));
+  return { ...next, diskCopy: { ...copy, state: "complete", timeMs } };
+}
+
+/** It has no effect if the VM has no copy. */
+export function endDiskCopy(placement: VmPlacement, end: Cause & { readonly hasFailed?: boolean }): VmPlacement {
+  const copy = currentDiskCopy(placement);
+  if (copy === undefined) return placement;
+  const { timeMs, hasFailed = false } = end;
+  const reason = end.reason.slice(0, MAXIMUM_REASON_LENGTH);
+  const failures = countFailures(copy, hasFailed, timeMs);
+  return {
+    ...retireDisksOn(placement, copy.toNodeId, { reason: `the copy ended: ${reason}`, timeMs }),
+    diskCopy: { ...copy, ...failures, state: "ended", timeMs, reason, scrubRequestTimeMs: undefined },
+  };
 }
 
 /** When a complete copy is compared next. Making it was a comparison, too. */
@@ -105,13 +102,17 @@ function countFailures(
   return { failures: earlier + 1, ...(earlier > 0 && { retryTimeMs: timeMs + backoffMs(earlier - 1, RETRY) }) };
 }
 
-/** For a store that was recovered. It may lack that the copy has ended, and also that it has become complete. */
-export function endRecoveredDiskCopy(placement: VmPlacement, reason: string, timeMs: number): VmPlacement {
+/**
+ * A store that was recovered may lack that the copy has ended, and also that it has become complete. A guest may have run
+ * on any set since, so their nodes have to report that again.
+ */
+export function distrustRecovered(placement: VmPlacement, { reason, timeMs }: Cause): VmPlacement {
   const copy = currentDiskCopy(placement);
-  if (copy === undefined) return placement;
-  const why = copy.state === "complete" ? reason : `${reason}, and the copy may be incomplete`;
-  const kept = changeDiskCopy(placement, { kind: "complete", epoch: copy.epoch }, timeMs);
-  return changeDiskCopy(kept, { kind: "ended", epoch: placement.epoch, reason: why }, timeMs);
+  const why = copy?.state === "complete" ? reason : `${reason}, and the copy may be incomplete`;
+  const complete = changeDiskCopy(placement, { kind: "complete", epoch: copy?.epoch ?? 0 }, timeMs);
+  const ended = endDiskCopy(complete, { reason: why, timeMs });
+  const isUncertain = (set: DiskSet): boolean => isRestorable(set) || (set.expiryTimeMs ?? PURGED) !== PURGED;
+  return { ...ended, diskSets: ended.diskSets.map((set) => (isUncertain(set) ? { ...set, hasRun: false } : set)) };
 }
 
 /** There is no copy, because no node is suitable. */
@@ -132,14 +133,14 @@ export function acceptsDiskCopyChange(
     : completeDiskCopy(placement)?.epoch === change.epoch;
 }
 
-/** The copy to which the node sends the writes of its guest. */
-export function diskCopyOfSender({ diskCopy, epoch }: Pick<VmAssignment, "diskCopy" | "epoch">) {
-  return diskCopy !== undefined && diskCopy.epoch > epoch && diskCopy.state !== "ended" ? diskCopy : undefined;
+/** Returns the copy to which the node sends the writes of its guest. */
+export function outgoingCopyOf(assignment: Pick<VmAssignment, "role" | "diskCopy">): VmDiskCopy | undefined {
+  return assignment.role === "primary" ? currentDiskCopy(assignment) : undefined;
 }
 
-/** The copy that the node keeps. It must not run the guest. */
-export function diskCopyOfKeeper({ diskCopy, epoch }: Pick<VmAssignment, "diskCopy" | "epoch">) {
-  return diskCopy?.epoch === epoch && diskCopy.state !== "ended" ? diskCopy : undefined;
+/** Returns the copy that the node stores for another one. */
+export function incomingCopyOf(assignment: Pick<VmAssignment, "role" | "diskCopy">): VmDiskCopy | undefined {
+  return assignment.role === "primary" ? undefined : currentDiskCopy(assignment);
 }
 
 /** If the node is lost, its guest must have ended before the lease does. */

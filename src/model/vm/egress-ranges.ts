@@ -12,7 +12,8 @@ export const MAXIMUM_EGRESS_RANGES = 32;
 
 /** @param inner and `outer` are valid ranges */
 export function isWithin(inner: string, outer: string): boolean {
-  const [part, whole] = [readRange(inner), readRange(outer)];
+  const part = readRange(inner);
+  const whole = readRange(outer);
   if (part === undefined || whole === undefined) return false;
   return part.base >= whole.base && part.base + part.size <= whole.base + whole.size;
 }

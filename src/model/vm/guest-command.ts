@@ -1,7 +1,7 @@
 /** Limits of commands and paths in guests. Parsers throw BlixardError INVALID_ARGUMENT, which names the field. */
 import { invalid } from "../names.ts";
 
-/** Of one message with input or with a file's content. */
+/** This limits one message with input or with a file's content. */
 export const MAXIMUM_GUEST_DATA_BYTES = 2 ** 20;
 export const MAXIMUM_GUEST_PATH_BYTES = 4095;
 const MAXIMUM_WORDS = 4096;
@@ -60,7 +60,7 @@ export function parseTerminalSize(
   );
 }
 
-/** As a shell reports it. */
+/** Returns the code that a shell would report. */
 export function exitCodeOf(exit: { readonly code: number } | { readonly signal: number }): number {
   return "code" in exit ? exit.code : 128 + exit.signal;
 }

@@ -4,35 +4,31 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { intentOf } from "#test/support/cache-scene.ts";
+import { aDiskSet, aPlacement, diskSetId } from "#test/support/placement-fixtures.ts";
+import { aStatus } from "#test/support/store-fixtures.ts";
 import { changeDiskCopy, completeDiskCopy, currentDiskCopy } from "./disk-copy.ts";
-import {
-  addOlderDisks,
-  COPY_UNUSABLE,
-  type DiskFacts,
-  discardDisks,
-  disksToReturnTo,
-  leaveDisks,
-  MAXIMUM_OLDER_DISKS,
-  obsoleteDisks,
-  planOlderDisks,
-  restoreDisks,
-} from "./older-disks.ts";
-import { nextEpoch } from "./vm-epoch.ts";
+import { COPY_UNUSABLE, disksToReturnTo, followDiskReports, olderDisksOf, successorOf } from "./vm-disk-sets.ts";
 import { parseVmSpec } from "./vm-spec.ts";
-import type { OlderDisks, VmPlacement } from "./vm-placement.ts";
+import { nextEpoch, type VmMove, type VmPlacement } from "./vm-placement.ts";
+import { type DiskSet, planDeletions, purgeDiskSet, type Successor } from "../disks/disk-set.ts";
+import { liveDisksOn, moveVm } from "./move-vm.ts";
+import { completePlacement } from "./vm-assignments.ts";
+import type { DiskSetReport } from "./vm.ts";
 
 const spec = parseVmSpec({
   image: "demo",
   diskCopies: 2,
   disks: [{ name: "data", sizeBytes: 1 << 20, kind: "persistent" }],
 });
-const placed: VmPlacement = {
-  ...{ vmId: "vm", nodeId: "a", refusals: [], timeMs: 0, attempts: 1, epoch: 1, history: [], exits: [] },
-  move: undefined,
-};
+const NOW = 1000;
+const proven: Successor = { goodCopies: 2, wantedCopies: 2, isUsable: true };
+const unproven: Successor = { ...proven, isUsable: false };
+const intent = { ...intentOf("vm-1", 1), spec };
+const placed = aPlacement({ nodeId: "a", diskSets: [aDiskSet({ nodeId: "a" })] });
 
 interface Disks {
-  readonly epoch: number;
+  readonly id: string;
   readonly hasRun: boolean;
   /** The guest's last write that they contain. Undefined: a copy that is incomplete. */
   readonly write: number | undefined;
@@ -42,9 +38,9 @@ interface Disks {
 interface Host {
   readonly isUp: boolean;
   readonly own: Disks | undefined;
-  readonly setAside: readonly Disks[];
+  readonly idle: readonly Disks[];
   /** What the leader has allowed it to delete, at any earlier time. */
-  readonly obsolete: readonly number[];
+  readonly obsolete: readonly string[];
 }
 
 interface World {
@@ -69,24 +65,48 @@ function endCopy(world: World): World {
   return { ...world, placement: changeDiskCopy(world.placement, change, 0) };
 }
 
-function epochOn({ placement }: World, id: string): number | undefined {
-  const copy = currentDiskCopy(placement);
-  return placement.nodeId === id ? placement.epoch : copy?.toNodeId === id ? copy.epoch : undefined;
+/** A node says this about all its sets but the one that it uses. */
+function reportOf(placement: VmPlacement, nodeId: string, { own, idle }: Pick<Host, "own" | "idle">) {
+  const reports = new Map<string, DiskSetReport>();
+  for (const { id } of setsOn(placement, nodeId)) reports.set(id, { id, state: "missing", hasRun: false });
+  if (own !== undefined) reports.set(own.id, { id: own.id, state: "active", hasRun: own.hasRun });
+  reports.delete(liveDisksOn(placement, nodeId)?.id ?? "");
+  for (const { id, hasRun } of idle) reports.set(id, { id, state: "idle", hasRun });
+  const hasDisks = own !== undefined && !reports.has(own.id);
+  return { ...aStatus({ epoch: placement.epoch, hasDisks, diskSets: [...reports.values()] }), nodeId };
+}
+
+function setsOn({ diskSets }: VmPlacement, nodeId: string): readonly DiskSet[] {
+  return diskSets.filter((set) => set.nodeId === nodeId);
+}
+
+function obsoleteOn(placement: VmPlacement, nodeId: string): readonly string[] {
+  return setsOn(placement, nodeId).flatMap(({ id, state }) => (state === "obsolete" ? [id] : []));
+}
+
+function withDeletions(placement: VmPlacement, successor: Successor): VmPlacement {
+  return { ...placement, diskSets: planDeletions(placement.diskSets, successor, NOW) };
+}
+
+/** The epoch serves as the time, so that each move has its own. */
+function moveTo(placement: VmPlacement, disks: DiskSet, reason: VmMove["reason"], epoch = nextEpoch(placement)) {
+  const move = { fromNodeId: placement.nodeId ?? "", reason, timeMs: epoch, trace: undefined };
+  return { ...moveVm(placement, { nodeId: disks.nodeId, disks, epoch, timeMs: epoch, move }, undefined), history: [] };
 }
 
 /** The node acts on its assignment. */
 function* stepsOfHost(world: World, id: string, host: Host, mistake: Mistake): Generator<World> {
   const { placement, guest, lastWrite, left } = world;
-  const { own, setAside, obsolete } = host;
-  const epoch = epochOn(world, id);
+  const { own, idle, obsolete } = host;
+  const setId = liveDisksOn(placement, id)?.id;
   const isOwner = placement.nodeId === id;
-  if (own !== undefined && own.epoch !== epoch) {
-    const isLost = mistake === "overwrites_with_the_new_copy" && epoch !== undefined && !isOwner;
-    yield withHost(world, id, { own: undefined, setAside: isLost ? setAside : [...setAside, own] });
-  } else if (own === undefined && epoch !== undefined) {
-    const back = isOwner ? setAside.find((set) => set.epoch === placement.restoredEpoch) : undefined;
-    const disks = { hasRun: false, write: undefined, isDamaged: false, ...back, epoch };
-    yield withHost(world, id, { own: disks, setAside: setAside.filter((set) => set !== back) });
+  if (own !== undefined && own.id !== setId) {
+    const isLost = mistake === "overwrites_with_the_new_copy" && setId !== undefined && !isOwner;
+    yield withHost(world, id, { own: undefined, idle: isLost ? idle : [...idle, own] });
+  } else if (own === undefined && setId !== undefined) {
+    const back = idle.find((set) => set.id === setId);
+    const disks = { hasRun: false, write: undefined, isDamaged: false, ...back, id: setId };
+    yield withHost(world, id, { own: disks, idle: idle.filter((set) => set !== back) });
   } else if (own !== undefined && isOwner && guest === "none") {
     if (own.isDamaged) yield { ...world, guest: "unusable" };
     else {
@@ -97,7 +117,7 @@ function* stepsOfHost(world: World, id: string, host: Host, mistake: Mistake): G
   } else if (own !== undefined && !isOwner) {
     if (own.isDamaged) yield endCopy(world);
     else if (own.write === undefined && guest === "running") {
-      const complete = changeDiskCopy(placement, { kind: "complete", epoch: own.epoch }, 0);
+      const complete = changeDiskCopy(placement, { kind: "complete", epoch: placement.diskCopy?.epoch ?? 0 }, 0);
       yield { ...withHost(world, id, { own: { ...own, write: lastWrite } }), placement: complete, hadTwoNodes: true };
     } else if (own.write !== undefined && left.damages > 0) {
       yield {
@@ -107,7 +127,7 @@ function* stepsOfHost(world: World, id: string, host: Host, mistake: Mistake): G
     }
   }
   if (obsolete.length > 0) {
-    yield withHost(world, id, { setAside: setAside.filter((set) => !obsolete.includes(set.epoch)), obsolete: [] });
+    yield withHost(world, id, { idle: idle.filter((set) => !obsolete.includes(set.id)), obsolete: [] });
   }
 }
 
@@ -116,27 +136,23 @@ function* stepsOfLeader(world: World, mistake: Mistake): Generator<World> {
   const { nodeId: from = "" } = placement;
   const isLost = hosts[from]?.isUp !== true;
   const copy = completeDiskCopy(placement);
-  const reports = Object.entries(hosts).map(([nodeId, { own, setAside }]) => {
-    return { nodeId, setAside, isOrphan: false, hasLeft: own === undefined && epochOn(world, nodeId) === undefined };
-  });
   const state = isLost ? "lost" : ({ none: "scheduled", running: "running", unusable: "failed" } as const)[guest];
-  const wanted = mistake === "takes_a_boot_as_proof" ? { diskCopies: 1 } : spec;
-  const facts = { placement, spec: wanted, status: { state, hasDisks: true, readiness: undefined }, reports } as const;
-  yield {
-    ...world,
-    placement: { ...placement, olderDisks: planOlderDisks({ ...facts, hasGoodCopy: copy !== undefined }, 0) },
-  };
-  for (const report of reports) yield withHost(world, report.nodeId, { obsolete: obsoleteDisks(placement, report) });
+  const successor = successorOf({ intent, placement, status: aStatus({ state }) }, copy !== undefined);
+  const judged = mistake === "takes_a_boot_as_proof" ? { ...successor, wantedCopies: 1 } : successor;
+  const reported = Object.entries(hosts).reduce(
+    (next, [id, host]) => followDiskReports(next, reportOf(placement, id, host), { isDeleted: false, timeMs: 0 }),
+    placement,
+  );
+  yield { ...world, placement: withDeletions(reported, judged) };
+  for (const id of Object.keys(hosts)) yield withHost(world, id, { obsolete: obsoleteOn(placement, id) });
   if (isLost && copy !== undefined && hosts[copy.toNodeId]?.isUp === true) {
-    const move = { fromNodeId: from, reason: "node_lost", timeMs: 0, trace: undefined } as const;
-    const kept = leaveDisks(placement, spec, move, copy.toNodeId);
-    const olderDisks = mistake === "deletes_after_a_failover" ? [] : kept.olderDisks;
-    yield { ...world, placement: { ...placed, ...kept, olderDisks, nodeId: copy.toNodeId, epoch: copy.epoch, move } };
+    const disks = liveDisksOn(placement, copy.toNodeId) ?? assert.fail("the copy has no record");
+    const moved = moveTo(placement, disks, "node_lost", copy.epoch);
+    yield { ...world, placement: mistake === "deletes_after_a_failover" ? withDeletions(moved, proven) : moved };
   }
   const back = disksToReturnTo(placement, { state, reason: COPY_UNUSABLE });
   if (back !== undefined && hosts[back.nodeId]?.isUp === true) {
-    const restored = restoreDisks(placement, spec, back, { epoch: nextEpoch(placement), timeMs: 0, trace: undefined });
-    yield { ...world, placement: { ...restored, history: [] }, guest: "none" };
+    yield { ...world, placement: moveTo(placement, back, "older_disks"), guest: "none" };
   }
   if (state !== "running") return;
   if (currentDiskCopy(placement) !== undefined) return yield endCopy(world);
@@ -144,7 +160,11 @@ function* stepsOfLeader(world: World, mistake: Mistake): Generator<World> {
     if (!isUp || toNodeId === from || left.copies === 0) continue;
     const route = { fromNodeId: from, toNodeId, toAddress: "" };
     const diskCopy = { ...route, epoch: nextEpoch(placement), state: "copying", timeMs: 0, reason: "" } as const;
-    yield { ...world, placement: { ...placement, diskCopy }, left: { ...left, copies: left.copies - 1 } };
+    yield {
+      ...world,
+      placement: completePlacement(intent, { ...placement, diskCopy }, 0),
+      left: { ...left, copies: left.copies - 1 },
+    };
   }
 }
 
@@ -154,24 +174,30 @@ function* followers(world: World, mistake: Mistake): Generator<World> {
   for (const [id, host] of Object.entries(world.hosts)) {
     if (!host.isUp) yield withHost(world, id, { isUp: true });
     else yield* stepsOfHost(world, id, host, mistake);
-    if (!host.isUp || left.crashes === 0 || epochOn(world, id) === undefined) continue;
+    if (!host.isUp || left.crashes === 0 || liveDisksOn(placement, id) === undefined) continue;
     const ended = placement.nodeId === id ? "none" : guest;
     yield { ...withHost(world, id, { isUp: false }), guest: ended, left: { ...left, crashes: left.crashes - 1 } };
   }
 }
 
 function findLoss({ hosts, lastWrite, hadTwoNodes, placement }: World): string | undefined {
-  const disks = Object.values(hosts).map(({ own, setAside }) => [...(own === undefined ? [] : [own]), ...setAside]);
+  const disks = Object.values(hosts).map(({ own, idle }) => [...(own === undefined ? [] : [own]), ...idle]);
   if (!disks.flat().some(({ write, isDamaged }) => write === lastWrite && !isDamaged)) return "the last write is lost";
   const holders = disks.filter((sets) => sets.some(({ write }) => write !== undefined));
   if (hadTwoNodes && holders.length < 2) return "only one node has whole disks";
-  return placement.olderDisks?.some(({ isUnknown }) => isUnknown) === true ? "disks count as unknown" : undefined;
+  return placement.diskSets.some(({ state }) => state === "found") ? "disks count as unknown" : undefined;
+}
+
+/** Reasons are only shown, and the order of the sets matters only if there are more than here. */
+function keyOf(world: World): string {
+  const diskSets = world.placement.diskSets.map((set) => [set.id, set.state, set.timeMs, set.hasRun].join()).toSorted();
+  return JSON.stringify({ ...world, placement: { ...world.placement, diskSets } });
 }
 
 function search(nodeIds: readonly string[], left: World["left"], mistake: Mistake) {
   const host = (id: string): Host => {
-    const own = id === "a" ? { epoch: 1, hasRun: true, write: 0, isDamaged: false } : undefined;
-    return { isUp: true, own, setAside: [], obsolete: [] };
+    const own = id === "a" ? { id: diskSetId(1), hasRun: true, write: 0, isDamaged: false } : undefined;
+    return { isUp: true, own, idle: [], obsolete: [] };
   };
   const hosts = Object.fromEntries(nodeIds.map((id) => [id, host(id)]));
   const queue: World[] = [{ placement: placed, hosts, guest: "running", lastWrite: 0, hadTwoNodes: false, left }];
@@ -180,9 +206,9 @@ function search(nodeIds: readonly string[], left: World["left"], mistake: Mistak
   for (let world = queue.pop(); world !== undefined; world = queue.pop()) {
     const loss = findLoss(world);
     if (loss !== undefined) return { loss: `${loss}: ${JSON.stringify(world)}`, returns };
-    if (world.placement.restoredEpoch !== undefined && world.guest === "running") returns++;
+    if (world.placement.move?.reason === "older_disks" && world.guest === "running") returns++;
     for (const next of followers(world, mistake)) {
-      const key = JSON.stringify(next);
+      const key = keyOf(next);
       if (!seen.has(key)) queue.push(next);
       seen.add(key);
     }
@@ -207,39 +233,47 @@ for (const mistake of ["deletes_after_a_failover", "takes_a_boot_as_proof", "ove
   });
 }
 
-test("a VM has few older disks, however often it moves: the first ones and the last ones", () => {
-  let known: readonly OlderDisks[] = [];
-  for (let epoch = 1; epoch < 10; epoch++) {
-    known = addOlderDisks(known, { nodeId: "a", epoch, timeMs: 0, reason: "", isUnknown: false });
-    assert.ok(known.length <= MAXIMUM_OLDER_DISKS);
+function afterFailovers(count: number): VmPlacement {
+  let placement = placed;
+  for (let number = 2; number < count + 2; number++) {
+    const copy = aDiskSet({ id: diskSetId(number), nodeId: placement.nodeId === "a" ? "b" : "a" });
+    const copied = { ...placement, diskSets: [...placement.diskSets, copy] };
+    placement = withDeletions(moveTo(copied, copy, "node_lost"), unproven);
   }
+  return placement;
+}
+
+test("a VM has few older disks, however often it moves: the first ones and the last ones", () => {
   assert.deepEqual(
-    known.map(({ epoch }) => epoch),
-    [1, 2, 8, 9],
+    olderDisksOf(afterFailovers(20)).map(({ id }) => id),
+    [1, 2, 3, 4, 17, 18, 19, 20].map(diskSetId),
   );
 });
 
 test("a user can try one set of older disks after the other, and none is deleted for that", () => {
-  const sets = [1, 2, 3, 4].map((epoch) => ({ nodeId: "b", epoch, timeMs: 0, reason: "", isUnknown: false }));
-  let placement: VmPlacement = { ...placed, epoch: 5, olderDisks: sets, earlierEpochs: [4, 3, 2, 1] };
-  for (const set of sets) {
-    placement = restoreDisks(placement, spec, set, { epoch: nextEpoch(placement), timeMs: 0, trace: undefined });
-    const setAside = sets.map(({ epoch }) => ({ epoch, hasRun: true }));
-    assert.deepEqual(obsoleteDisks(placement, { nodeId: "b", setAside }), []);
+  let placement = afterFailovers(8);
+  for (const set of olderDisksOf(placement)) {
+    placement = withDeletions(moveTo(placement, set, "older_disks"), unproven);
+    assert.equal(liveDisksOn(placement, placement.nodeId)?.id, set.id);
+    assert.equal(olderDisksOf(placement).length, 8);
   }
 });
 
 test("disks on which a guest ran without a record in the store stay until a user deletes them", () => {
-  const report = { nodeId: "b", setAside: [{ epoch: 2, hasRun: true }], hasLeft: true, isOrphan: false };
-  const status = { state: "running", hasDisks: true, readiness: undefined } as const;
-  const plan = (placement: VmPlacement): VmPlacement => {
-    const facts: DiskFacts = { placement, spec, status, hasGoodCopy: true, reports: [report] };
-    return { ...placement, olderDisks: planOlderDisks(facts, 0) };
-  };
-  assert.deepEqual(obsoleteDisks(placed, report), []);
-  // The restored store gives the same epoch to a placement on another node.
-  const later = plan({ ...plan(placed), epoch: 3, earlierEpochs: [2, 1] });
-  const [unknown = assert.fail("they are shown")] = later.olderDisks ?? [];
-  assert.deepEqual([unknown.isUnknown, obsoleteDisks(later, report)], [true, []]);
-  assert.deepEqual(obsoleteDisks(plan(discardDisks(later, unknown)), report), [2]);
+  const disks = { id: diskSetId(2), hasRun: true, write: 1, isDamaged: false };
+  function plan(placement: VmPlacement): VmPlacement {
+    const report = reportOf(placement, "b", { own: undefined, idle: [disks] });
+    return withDeletions(followDiskReports(placement, report, { isDeleted: false, timeMs: 0 }), proven);
+  }
+  // A recovered store knows nothing of them, or knows them as a copy.
+  const copies = (["older", "abandoned", "obsolete"] as const).map((state) => [
+    aDiskSet({ id: disks.id, nodeId: "b", state, hasRun: false }),
+  ]);
+  for (const known of [[], ...copies]) {
+    const later = plan(plan({ ...placed, diskSets: [...placed.diskSets, ...known] }));
+    const [found = assert.fail("they are shown")] = olderDisksOf(later);
+    assert.deepEqual([found.state, obsoleteOn(later, "b")], ["found", []]);
+    const purged = { ...later, diskSets: [...placed.diskSets, purgeDiskSet(found)] };
+    assert.deepEqual(obsoleteOn(plan(plan(purged)), "b"), [disks.id]);
+  }
 });

@@ -8,7 +8,7 @@ export interface RefusalGroup {
   /** Empty if the reason is not about single nodes. */
   readonly nodeIds: readonly string[];
   readonly reason: string;
-  /** Without the nodes: `is cordoned`. */
+  /** The text leaves out the nodes: `is cordoned`. */
   readonly text: string;
 }
 

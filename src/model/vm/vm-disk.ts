@@ -8,7 +8,7 @@ export interface VmDisk {
   readonly kind: "ephemeral" | "persistent";
   /** Where a container image mounts it. */
   readonly path?: string | undefined;
-  /** The server has added this disk for a volume. See `vm-volumes.ts`. */
+  /** Only an effective spec has disks of volumes. See `vm-volumes.ts`. */
   readonly volume?: DiskVolume | undefined;
 }
 
@@ -20,12 +20,25 @@ export interface DiskVolume {
   readonly slot: number;
   readonly copies: number;
   readonly state: (typeof diskVolumeStates)[number];
-  /** Of the volume when it began to arrive. 0: it was empty. */
-  readonly version: number;
-  /** When it began to arrive or to leave. It identifies that attempt, and is the version with which the volume leaves. */
+  /** The VM has taken it from this disk set. The ID is empty if the volume had no data. */
+  readonly sourceSetId: string;
+  /** It leaves as this disk set. Each attempt to arrive or to leave has a new ID. */
+  readonly nextSetId: string;
+  /** It began to arrive or to leave at this time. */
   readonly timeMs: number;
-  /** Of the older disks that the VM had when it took the volume. They lack it, and all later ones have it. */
-  readonly lackingEpochs?: readonly number[] | undefined;
+}
+
+/** A name in `spec.volumes` meant this volume when the user gave it. */
+export interface WantedVolume extends Pick<VmDisk, "name" | "path" | "sizeBytes">, Pick<DiskVolume, "id" | "copies"> {}
+
+/** A node says what it has done about one state of a volume. */
+export interface VolumeReport extends Pick<DiskVolume, "id" | "nextSetId" | "state">, Pick<VmDisk, "sizeBytes"> {
+  /** The machine has the disk as it should, although its guest may have failed to mount it. */
+  readonly isDone: boolean;
+  /** It is empty if nothing has failed. The node tries again. */
+  readonly problem: string;
+  /** The problem ends by itself, as when a server restarts. */
+  readonly isPassing: boolean;
 }
 
 export interface VmDiskInput {
@@ -34,11 +47,9 @@ export interface VmDiskInput {
   /** "ephemeral" (default) or "persistent". */
   readonly kind?: string | undefined;
   readonly path?: string | undefined;
-  /** If present, the disk is ignored, so a caller can send back a spec that it has read. */
-  readonly volume?: unknown;
 }
 
-/** Together with volumes. */
+/** Volumes count as disks here. */
 export const MAXIMUM_DISKS = 8;
 export const diskSizeLimits = { minimum: 1024 ** 2, maximum: 16 * 1024 ** 4, multipleOf: 1024 ** 2 } as const;
 
@@ -55,9 +66,7 @@ const DISK_KINDS = ["ephemeral", "persistent"] as const satisfies readonly VmDis
 export function parseVmDisks(value: unknown, field: string): readonly VmDisk[] {
   if (value === undefined) return [];
   if (!Array.isArray(value)) throw invalid(field, `${describe(value)} is not a list`, "Give a list of disks.");
-  const disks = value.flatMap((disk: VmDiskInput | null, index) =>
-    disk?.volume === undefined ? parseDisk(disk, `${field}[${index}]`) : [],
-  );
+  const disks = value.map((disk: unknown, index) => parseDisk(disk, `${field}[${index}]`));
   if (disks.length > MAXIMUM_DISKS) {
     throw invalid(field, `${disks.length} disks are too many`, `Use at most ${MAXIMUM_DISKS}.`);
   }
@@ -101,7 +110,7 @@ export function parseDiskName(name: unknown, field: string): string {
   return name;
 }
 
-/** Without a slash at its end. @throws BlixardError INVALID_ARGUMENT */
+/** Returns the path without a slash at its end. @throws BlixardError INVALID_ARGUMENT */
 function parseMountPath(value: unknown, field: string): string {
   const path = typeof value === "string" ? value.replace(/(?<=.)\/$/, "") : "";
   if (!MOUNT_PATH.test(path)) {
@@ -119,7 +128,7 @@ export function splitVolume(text: string): Pick<VmDisk, "name" | "path"> {
   return path === undefined ? { name } : { name, path };
 }
 
-/** In the order of their names. @throws BlixardError INVALID_ARGUMENT */
+/** Sorts the names. @throws BlixardError INVALID_ARGUMENT */
 export function parseVmVolumes(value: unknown, field: string): readonly string[] {
   if (value === undefined) return [];
   if (!Array.isArray(value)) throw invalid(field, `${describe(value)} is not a list`, "Give a list of volumes.");

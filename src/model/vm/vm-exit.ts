@@ -24,7 +24,7 @@ export const vmExitCauses = [
   "guardian_lost",
   /** An operator stopped the guardian, which shut its guests down. */
   "guardian_stopped",
-  /** The same, because the host was shut down. */
+  /** The guest was ended because the host was shut down. */
   "host_shutdown",
   "host_rebooted",
   /** The node had lost contact with the cluster, and the VM may run on another one. */
@@ -49,7 +49,6 @@ export const MAXIMUM_EXIT_DETAIL_LENGTH = 4096;
 export interface ExitMeaning {
   /** Machine-readable reason of the following state. */
   readonly reason: string;
-  /** For humans. */
   readonly message: string;
   /** Undefined: this is not an error. */
   readonly errorCode: ErrorCode | undefined;

@@ -9,7 +9,6 @@ import { formatDuration, formatSize, parseSize } from "#base/quantity.ts";
 /** What it takes until another value of a field has an effect. With "never", it takes another VM. */
 export type ChangeCost = "at-once" | "next-start" | "new-root-disk" | "never";
 
-/** Description of a field for users. */
 export interface FieldWords {
   /** Label in `vm get`. */
   readonly title: string;
@@ -30,7 +29,7 @@ export interface FieldWords {
   readonly placeholder?: string;
   /** Short option, one letter. */
   readonly short?: string;
-  /** For a secret text of a kind: the option is `--NAME-file FILE`, because others can read a command line. */
+  /** A secret text of a kind has the option `--NAME-file FILE`, because others can read a command line. */
   readonly isFromFile?: boolean;
 }
 
@@ -89,7 +88,6 @@ export function termsField(options: FieldWords): TermsField {
   };
 }
 
-/** A list of texts. */
 export type WordsField = FieldKind<"words", readonly string[]>;
 
 export const MAXIMUM_WORDS = 256;

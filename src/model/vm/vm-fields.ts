@@ -383,7 +383,6 @@ export type VmField = VmFields[VmFieldName];
 /** A validated spec, before settings that depend on others are filled in. */
 export type VmSpecValues = { readonly [Name in VmFieldName]: ReturnType<VmFields[Name]["parse"]> };
 
-/** The table as a list of pairs. */
 export const vmFieldEntries = Object.entries(vmFields) as readonly (readonly [VmFieldName, VmField])[];
 
 /** Name of the field in a request, without the unit. */

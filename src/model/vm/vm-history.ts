@@ -17,7 +17,7 @@ export const vmHistoryLimits = {
   textLength: 160,
 } as const;
 
-/** Newest first. */
+/** The newest comes first. */
 export function addPlacement(history: readonly PlacementEvent[], event: PlacementEvent): readonly PlacementEvent[] {
   const [newest, ...older] = history;
   const added: PlacementEvent = {

@@ -1,6 +1,8 @@
 /** Applies an accepted operation to what users want of a VM. Pure. */
 import { BlixardError } from "#base/errors.ts";
+import { PURGED, TRASH_MS } from "../disks/disk-set.ts";
 import { mayStartElsewhere } from "./disk-copy.ts";
+import { hasLastingData } from "./vm-disk-sets.ts";
 import {
   type DesiredVmState,
   MAXIMUM_OPERATIONS,
@@ -10,37 +12,39 @@ import {
   type VmOperation,
   type VmSettings,
 } from "./vm.ts";
-import { keptDisk } from "./vm-spec.ts";
-import { volumeDisksOf, withoutVolumeDisks } from "./vm-volumes.ts";
+import { effectiveSpecOf } from "./vm-volumes.ts";
 
 export interface IntentOperation extends VmOperation {
   readonly kind: Exclude<VmOperation["kind"], "create" | "adopt" | "update">;
-  /** For stop, restart and delete: without a graceful shutdown. */
+  /** A stop, restart or deletion skips the graceful shutdown. */
   readonly force: boolean;
-  /** For delete: its persistent disks do not go to the trash. */
+  /** A deletion skips the trash. */
   readonly purge?: boolean | undefined;
 }
 
-/** For so long, the deletion of data can be undone. */
-export const TRASH_MS = 24 * 3_600_000;
-
-export function isBeingDeleted({ desiredState, isReleasingVolumes }: VmIntent): boolean {
-  return desiredState === "deleted" || isReleasingVolumes === true;
+export function isBeingDeleted({ desiredState }: VmIntent): boolean {
+  return desiredState === "deleted";
 }
 
-/** The result of an update. */
+/** It is deleted, and has no volume any more. Until then, it keeps its copy, and can still fail over. */
+export function isEnding({ intent, placement }: Pick<Vm, "intent" | "placement">): boolean {
+  return isBeingDeleted(intent) && (placement?.volumes.length ?? 0) === 0;
+}
+
 export interface UpdatedSettings extends VmSettings, Pick<VmIntent, "secretReferences"> {
   readonly pending: VmSettings | undefined;
 }
 
 /** The settings with which the VM starts next, as its user has given them. */
 export function wantedSettings(intent: VmIntent): VmSettings {
-  return withoutVolumeDisks(intent.pending ?? intent);
+  return intent.pending ?? intent;
 }
 
 /** Its guest is not fenced. If its node never got the restart, it would run twice. */
-export function needsStop({ spec, pending }: Pick<VmIntent, "spec" | "pending">): boolean {
-  return pending !== undefined && mayStartElsewhere(pending.spec) && !mayStartElsewhere(spec);
+export function needsStop({ intent, placement }: Pick<Vm, "intent" | "placement">): boolean {
+  if (intent.pending === undefined) return false;
+  const next = effectiveSpecOf({ intent: { ...intent, ...intent.pending }, placement });
+  return mayStartElsewhere(next) && !mayStartElsewhere(effectiveSpecOf({ intent, placement }));
 }
 
 /** It counts as a restart, because the node may still have a guest with the earlier settings. */
@@ -49,7 +53,6 @@ export function withPendingSettings(intent: VmIntent, before: VmIntent): VmInten
   return {
     ...intent,
     ...pending,
-    beforeVolumes: pending.beforeVolumes,
     pending: undefined,
     restartGeneration: before.restartGeneration + 1,
   };
@@ -67,7 +70,7 @@ export function withPendingSettings(intent: VmIntent, before: VmIntent): VmInten
  */
 export function planIntentChange(current: VmIntent, operation: IntentOperation): VmIntent {
   const { force, purge = false, ...kept } = operation;
-  const asksForMore = (force && !current.force) || (purge && current.purgeTimeMs !== undefined);
+  const asksForMore = (force && !current.force) || (purge && current.purgeTimeMs !== PURGED);
   if (operation.kind === "delete" && isBeingDeleted(current) && !asksForMore) return current;
   const suspension = suspensionAfter(current, operation);
   return {
@@ -85,13 +88,8 @@ export function planIntentChange(current: VmIntent, operation: IntentOperation):
 function planDeletion(current: VmIntent, purge: boolean, timeMs: number): Partial<VmIntent> {
   // Until its restore has succeeded, it has nothing to protect.
   if (current.restoreJobId === undefined) requireUnprotected(current);
-  const goesToTrash = !isBeingDeleted(current) && keptDisk(withoutVolumeDisks(current).spec) !== undefined;
-  const purgeTimeMs = purge ? undefined : goesToTrash ? timeMs + TRASH_MS : current.purgeTimeMs;
-  return {
-    ...(purgeTimeMs !== current.purgeTimeMs && { purgeTimeMs }),
-    ...(current.spec.volumes.length > 0 && { formerVolumes: current.spec.volumes }),
-    ...(volumeDisksOf(current.spec).length > 0 && { desiredState: "stopped", isReleasingVolumes: true }),
-  };
+  const goesToTrash = !purge && hasLastingData(current.spec);
+  return { purgeTimeMs: goesToTrash ? (current.purgeTimeMs ?? timeMs + TRASH_MS) : PURGED };
 }
 
 /** @throws BlixardError DELETION_PROTECTED */
@@ -112,8 +110,7 @@ export function changeSettings(current: VmIntent, settings: UpdatedSettings, ope
   const [newest, ...earlier] = current.operations;
   const operations = newest?.kind === "update" ? earlier : current.operations;
   const updateCount = (current.updateCount ?? 0) + 1;
-  const own = current.beforeVolumes && { beforeVolumes: undefined };
-  return { ...current, ...own, ...settings, updateCount, operations: addOperation(operations, operation) };
+  return { ...current, ...settings, updateCount, operations: addOperation(operations, operation) };
 }
 
 /** The oldest operation is the creation, which is always kept. */
@@ -156,7 +153,7 @@ function conflict(current: VmIntent, operation: IntentOperation, reason: string)
   return new BlixardError("VM_STATE_CONFLICT", `cannot ${operation.kind} VM ${current.name}: ${reason}`);
 }
 
-/** Also while the node still saves its memory. */
+/** A VM also counts as suspended while the node still saves its memory. */
 export function isSuspended({ intent, status }: Vm): boolean {
   if (intent.desiredState !== "stopped") return false;
   return intent.suspension === "requested" || (intent.suspension === "earlier" && status.reason === SUSPENDED);

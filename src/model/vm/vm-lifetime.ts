@@ -1,4 +1,4 @@
-/** When the cluster deletes a VM by itself. */
+/** Decides when the cluster deletes a VM by itself. */
 import { formatDuration } from "#base/quantity.ts";
 import { invalid } from "../names.ts";
 import { isBeingDeleted } from "./vm-intent.ts";

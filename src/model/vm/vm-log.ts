@@ -6,12 +6,13 @@
  *   <epoch>-<offset>.log    a piece of a part. A gap between pieces is output that was dropped
  *   <epoch>-<offset>.end    empty: the VM left the node of this part when the part had this length
  */
+import { outgoingCopyOf } from "./disk-copy.ts";
 import type { VmPlacement } from "./vm-placement.ts";
 import type { VmAssignment } from "./vm.ts";
 import { isSender } from "./vm-migration.ts";
 
 export const vmLogLimits = {
-  /** Of all parts together. */
+  /** This limits all parts together. */
   bytes: 16 * 1024 * 1024,
   files: 512,
   /** A larger file is not continued, because the oldest output is dropped by the file. */
@@ -43,7 +44,6 @@ export interface LogFile extends StoredLogFile, LogPosition {
   readonly kind: "own" | "piece" | "end";
 }
 
-/** An earlier placement of the VM. */
 export interface EarlierStay {
   readonly epoch: number;
   readonly nodeId: string;
@@ -65,7 +65,7 @@ export function logFileName({ epoch, offset }: LogPosition, kind: "piece" | "end
   return `${epoch}-${offset}.${kind === "end" ? "end" : "log"}`;
 }
 
-/** In the order of the log. @param ownEpoch of the VM's life on this node. Undefined: leaves its own files out */
+/** Sorts files as in the log. Without `ownEpoch`, the VM's epoch on this node, its own files are left out. */
 export function orderLogFiles(stored: readonly StoredLogFile[], ownEpoch?: number): readonly LogFile[] {
   const files = stored.flatMap((file): LogFile | [] => {
     const [, part, offset, ending] = FILE_NAME.exec(file.name) ?? [];
@@ -84,7 +84,7 @@ export function orderLogFiles(stored: readonly StoredLogFile[], ownEpoch?: numbe
     .toSorted((left, right) => left.epoch - right.epoch || left.offset - right.offset || rankOf(left) - rankOf(right));
 }
 
-/** Of files that begin at the same offset. */
+/** Orders files that begin at the same offset. */
 function rankOf({ kind, sizeBytes }: LogFile): number {
   return kind === "end" ? 1 : kind === "piece" && sizeBytes === 0 ? 0 : 2;
 }
@@ -128,19 +128,17 @@ export function planTrim(files: readonly LogFile[]): readonly LogFile[] {
   let count = files.length;
   return files.filter(({ kind, sizeBytes }) => {
     const isDropped = kind !== "own" && (count > vmLogLimits.files || (bytes > vmLogLimits.bytes && sizeBytes > 0));
-    if (isDropped) [bytes, count] = [bytes - sizeBytes, count - 1];
+    if (isDropped) {
+      bytes = bytes - sizeBytes;
+      count = count - 1;
+    }
     return isDropped;
   });
 }
 
 /** Address of the node on which the VM may continue at any moment: by a migration, or from the copy of its disks. */
 export function successorAddressOf(assignment: VmAssignment): string | undefined {
-  const { migration, diskCopy, epoch, desiredState } = assignment;
-  if (desiredState === "deleted") return undefined;
-  if (isSender(assignment)) return migration?.toAddress;
-  return diskCopy !== undefined && diskCopy.epoch > epoch && diskCopy.state !== "ended"
-    ? diskCopy.toAddress
-    : undefined;
+  return (isSender(assignment) ? assignment.migration : outgoingCopyOf(assignment))?.toAddress;
 }
 
 /** Oldest first, as far as the history goes back. */

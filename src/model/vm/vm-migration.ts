@@ -12,11 +12,11 @@
  * If B has the complete copy of the disks, only the memory is sent, and the two nodes swap their roles in that transaction.
  * A's disks are equal to B's then, and the guest's writes on B wait until A has them. So there is always a complete copy.
  */
-import { completeDiskCopy } from "./disk-copy.ts";
-import { leaveDisks } from "./older-disks.ts";
-import { addCounts, addExits, addPlacement, exitsOf } from "./vm-history.ts";
-import type { VmDiskCopy, VmMigration, VmPlacement } from "./vm-placement.ts";
-import type { VmAssignment, VmSpec, VmStatus } from "./vm.ts";
+import { completeDiskCopy, endDiskCopy } from "./disk-copy.ts";
+import { liveDisksOn, moveVm } from "./move-vm.ts";
+import { retireDisksOn } from "./vm-disk-sets.ts";
+import type { VmMigration, VmPlacement } from "./vm-placement.ts";
+import type { VmAssignment, VmStatus } from "./vm.ts";
 
 /** What node A says about its guest. */
 export type MigrationEnd =
@@ -36,20 +36,9 @@ export const CANCELLED = "it was cancelled on request";
 /** Longer messages of hypervisors are cut. */
 const MAXIMUM_FAILURE_LENGTH = 500;
 
-/** The migration that has neither arrived nor been called off. */
-export function currentMigration(
-  placement: Pick<VmPlacement, "epoch" | "migration"> | undefined,
-): VmMigration | undefined {
-  const { epoch = 0, migration } = placement ?? {};
-  // It belongs to one placement, and must not count if the VM was placed again.
-  return migration !== undefined && migration.failure === "" && arrivalEpochOf(migration) > epoch
-    ? migration
-    : undefined;
-}
-
-/** The epoch that the VM gets with its new node. */
-function arrivalEpochOf({ swap, epoch }: VmMigration): number {
-  return swap?.copyEpoch ?? epoch;
+/** Returns the migration that has neither arrived nor been called off. */
+export function currentMigration(placement: Pick<VmPlacement, "migration"> | undefined): VmMigration | undefined {
+  return placement?.migration?.failure === "" ? placement.migration : undefined;
 }
 
 /** The new node has the disks before it gets the guest. */
@@ -57,103 +46,58 @@ export function movesToCopy(migration: VmMigration | undefined): boolean {
   return migration?.swap !== undefined || migration?.sendsSnapshots === true;
 }
 
-/** Why the guest must not continue on the new node: it may have written without the copy there. */
-export function whyCopyIsUseless(placement: VmPlacement, { swap, toNodeId }: VmMigration): string | undefined {
-  const isGood = swap === undefined || completeDiskCopy(placement)?.epoch === swap.copyEpoch;
-  return isGood ? undefined : `the copy of its disks on ${toNodeId} has ended`;
+/** Says why the guest must not continue on the new node: it may have written without the copy there. */
+export function whyCopyIsUseless(placement: VmPlacement): string | undefined {
+  const migration = currentMigration(placement);
+  if (migration?.swap === undefined || completeDiskCopy(placement) !== undefined) return undefined;
+  return `the copy of its disks on ${migration.toNodeId} has ended`;
+}
+
+/** The copy of the disks ends, unless the guest moves to it. */
+export function beginMigration(placement: VmPlacement, migration: VmMigration): VmPlacement {
+  const cause = { reason: `a migration to ${migration.toNodeId} began`, timeMs: migration.timeMs };
+  return { ...(migration.swap ? placement : endDiskCopy(placement, cause)), migration };
+}
+
+/** It has no effect if the VM does not move. */
+export function callOffMigration(placement: VmPlacement, why: string, timeMs: number): VmPlacement {
+  const migration = currentMigration(placement);
+  if (migration === undefined) return placement;
+  const failure = why.slice(0, MAXIMUM_FAILURE_LENGTH) || "it was called off";
+  const next = migration.swap ? placement : retireDisksOn(placement, migration.toNodeId, { reason: failure, timeMs });
+  return { ...next, migration: { ...migration, failure, failureTimeMs: timeMs } };
 }
 
 /**
- * The placement after the end. Undefined: this migration is over already.
- * @param status on the node that the VM leaves
- * @param spec says whether its disks there are kept
+ * Returns the same value if this migration is over already.
+ * @param status is the last report of the node that has sent the guest
  */
 export function endMigration(
   placement: VmPlacement,
   epoch: number,
   end: MigrationEnd,
-  {
-    timeMs,
-    status,
-    spec,
-  }: { readonly timeMs: number; readonly status?: VmStatus | undefined; readonly spec?: VmSpec | undefined },
-): VmPlacement | undefined {
+  { timeMs, status }: { readonly timeMs: number; readonly status?: VmStatus | undefined },
+): VmPlacement {
   const migration = currentMigration(placement);
-  if (migration?.epoch !== epoch) return undefined;
-  const why = end.kind === "called_off" ? end.failure : whyCopyIsUseless(placement, migration);
-  if (why !== undefined) {
-    const failure = why.slice(0, MAXIMUM_FAILURE_LENGTH) || "it was called off";
-    return { ...placement, migration: { ...migration, failure, failureTimeMs: timeMs } };
-  }
-  const { fromNodeId, toNodeId: nodeId, reason, trace, caller } = migration;
-  const move = { fromNodeId, reason, timeMs, trace, ...(caller && { caller }) };
-  const event = { timeMs, nodeId, epoch: arrivalEpochOf(migration), choiceCount: 1, refusals: [], move };
-  return {
-    ...placement,
-    ...(spec && leaveDisks(placement, spec, move, nodeId)),
-    ...(migration.swap && { olderDisks: placement.olderDisks, diskCopy: swappedCopy(placement, migration, timeMs) }),
-    restoredEpoch: undefined,
+  if (migration?.epoch !== epoch) return placement;
+  const why = end.kind === "called_off" ? end.failure : whyCopyIsUseless(placement);
+  if (why !== undefined) return callOffMigration(placement, why, timeMs);
+  const { fromNodeId, toNodeId: nodeId, reason, trace, caller, swap } = migration;
+  const copy = completeDiskCopy(placement);
+  const back = swap && { fromNodeId: nodeId, toNodeId: fromNodeId, toAddress: swap.fromAddress };
+  const destination = {
     nodeId,
-    epoch: event.epoch,
     timeMs,
-    refusals: [],
-    move,
-    migration: undefined,
-    history: addPlacement(placement.history, event),
-    exits: addExits(placement.exits, exitsOf(status)),
-    counts: addCounts(placement.counts, status),
+    epoch: copy?.epoch ?? epoch,
+    move: { fromNodeId, reason, timeMs, trace, ...(caller && { caller }) },
+    disks: liveDisksOn(placement, nodeId),
+    diskCopy: copy && back ? { ...copy, ...back, epoch, timeMs } : placement.diskCopy,
+    choice: { choiceCount: 1, refusals: [] },
   };
+  return moveVm(placement, destination, status);
 }
 
-function swappedCopy(
-  { epoch: formerEpoch, diskCopy }: VmPlacement,
-  migration: VmMigration,
-  timeMs: number,
-): VmDiskCopy {
-  const { fromNodeId: toNodeId, toNodeId: fromNodeId, epoch, swap } = migration;
-  const route = { fromNodeId, toNodeId, toAddress: swap?.fromAddress ?? "" };
-  return { ...diskCopy, ...route, epoch, formerEpoch, state: "complete", timeMs, reason: "" };
-}
-
-export interface MigratingAssignments {
-  readonly sender: VmAssignment;
-  readonly receiver: VmAssignment;
-}
-
-/**
- * The node that has the VM gets the current request. The other one gives it up, or keeps the copy.
- * @param next the result of `endMigration`
- */
-export function endAssignments(
-  { sender, receiver }: MigratingAssignments,
-  migration: VmMigration,
-  end: MigrationEnd,
-  next: VmPlacement,
-): MigratingAssignments {
-  const leave = (assignment: VmAssignment): VmAssignment => ({
-    ...assignment,
-    migration: undefined,
-    desiredState: "deleted",
-    force: true,
-  });
-  if (end.kind === "called_off" || next.migration !== undefined) {
-    const stays = { ...sender, migration: undefined };
-    return { sender: stays, receiver: migration.swap ? { ...receiver, migration: undefined } : leave(receiver) };
-  }
-  const { restoredEpoch: _restored, obsoleteDisks: _obsolete, ...request } = sender;
-  const arrived = { ...request, epoch: next.epoch, migration: { ...migration, haltTimeMs: end.haltTimeMs } };
-  if (migration.swap === undefined) return { sender: leave(sender), receiver: arrived };
-  const { diskCopy } = next;
-  const keeper = { ...request, epoch: migration.epoch, migration: undefined, restoredEpoch: sender.epoch };
-  return { sender: { ...keeper, diskCopy, desiredState: "stopped" }, receiver: { ...arrived, diskCopy } };
-}
-
-/** Whether the node has to send the guest of this assignment. */
-export function isSender({ migration, epoch }: Pick<VmAssignment, "migration" | "epoch">): boolean {
-  return migration !== undefined && arrivalEpochOf(migration) > epoch;
-}
-
-/** Whether the node receives the guest of this assignment. It must not run it. */
-export function isReceiver({ migration, epoch }: Pick<VmAssignment, "migration" | "epoch">): boolean {
-  return migration !== undefined && arrivalEpochOf(migration) === epoch && migration.haltTimeMs === undefined;
+/** The node has to send the guest of this assignment. */
+export function isSender({ role, migration }: Pick<VmAssignment, "role" | "migration">): boolean {
+  return role === "primary" && migration !== undefined;
 }

@@ -1,5 +1,7 @@
 /** Where the scheduler has put a VM and the copy of its disks, how the VM moves, and why nodes were refused. */
 import type { TraceContext } from "#base/trace-context.ts";
+import type { DiskSet } from "../disks/disk-set.ts";
+import type { DiskVolume, VmDisk } from "./vm-disk.ts";
 import type { VmExit } from "./vm-exit.ts";
 
 /** placements/<id>. */
@@ -24,29 +26,16 @@ export interface VmPlacement {
   readonly migration?: VmMigration | undefined;
   /** On a second node, or ended. See `disk-copy.ts`. */
   readonly diskCopy?: VmDiskCopy | undefined;
-  /** Kept until their successor has proved good. See `older-disks.ts`. */
-  readonly olderDisks?: readonly OlderDisks[] | undefined;
-  /** Of its earlier placements, newest first. A guest has run on disks with other epochs only if the store forgot it. */
-  readonly earlierEpochs?: readonly number[] | undefined;
-  /** The VM continues from the older disks with this epoch on its node. */
-  readonly restoredEpoch?: number | undefined;
+  /** Every node that has disks of the VM has a record here. See `disk-set.ts`. */
+  readonly diskSets: readonly DiskSet[];
+  /** These volumes are arriving, attached or leaving. See `vm-volumes.ts`. */
+  readonly volumes: readonly (VmDisk & { readonly volume: DiskVolume })[];
+  /** Its node ends the guest and gives the VM up, because of a drain or a deletion. */
+  readonly isLeaving: boolean;
+  /** A guest may have started without fencing because of its volumes. The VM stays on its node until it has stopped. */
+  readonly isUnfenced?: boolean | undefined;
   /** A guest has reported that it is ready, so a silent one has not booted. Only for VMs with two disk copies. */
   readonly guestReports?: boolean | undefined;
-}
-
-/** All disks of a VM on one node, which get no more writes. */
-export interface OlderDisks {
-  readonly nodeId: string;
-  /** Of the placement or the copy that they belonged to. */
-  readonly epoch: number;
-  /** They lack what was written after this time. If they are unknown: when they were found. */
-  readonly timeMs: number;
-  /** Why they get no more writes. */
-  readonly reason: string;
-  /** The store has no record of them, so only a user deletes them. */
-  readonly isUnknown: boolean;
-  /** A scrub found that they differ from their successor. Either may be the right one, so only a user deletes them. */
-  readonly differs?: boolean | undefined;
 }
 
 /** A copy of the VM's disks on a second node, which gets every write of the guest. */
@@ -66,8 +55,6 @@ export interface VmDiskCopy {
   readonly failures?: number | undefined;
   /** Because of these failures, the next copy does not begin earlier. */
   readonly retryTimeMs?: number | undefined;
-  /** The guest has moved away from these disks, which had this epoch then. Absent once their node keeps them as the copy. */
-  readonly formerEpoch?: number | undefined;
   /** It begins from older disks that differed, so their snapshots are not trusted. */
   readonly isRepair?: boolean | undefined;
   /** The last comparison of both copies. */
@@ -96,8 +83,8 @@ export interface VmMigration {
   readonly toAddress: string;
   /** Identifies this attempt. The VM gets it with its new node. In a swap, the copy on its old node gets it. */
   readonly epoch: number;
-  /** The new node has the complete copy with this epoch, which the VM gets. The old node then has the copy, at this address. */
-  readonly swap?: { readonly copyEpoch: number; readonly fromAddress: string } | undefined;
+  /** The new node has the complete copy, whose epoch the VM gets. The old node then has the copy, at this address. */
+  readonly swap?: { readonly fromAddress: string } | undefined;
   /** The new node needs a copy of the disks with their snapshots before the guest is sent. */
   readonly sendsSnapshots?: boolean | undefined;
   readonly reason: VmMoveReason;
@@ -112,8 +99,6 @@ export interface VmMigration {
   readonly failureTimeMs?: number | undefined;
   /** Number of migrations of the same drain that have failed before this one. Default 0. */
   readonly earlierFailures?: number;
-  /** Time at which the guest was halted to move. Only set for its new node. */
-  readonly haltTimeMs?: number | undefined;
 }
 
 /** One decision of the scheduler. */
@@ -168,3 +153,14 @@ export const placementRefusalReasons = [
   "no_network",
 ] as const;
 export type PlacementRefusalReason = (typeof placementRefusalReasons)[number];
+
+/** Each placement has a new epoch. A report with an older one is late. That of an orphan has none. */
+export function isOutdated(report: { readonly epoch: number }, epoch: number): boolean {
+  return report.epoch !== 0 && report.epoch < epoch;
+}
+
+/** No placement, migration or copy of the VM has had it. */
+export function nextEpoch(placement: Pick<VmPlacement, "epoch" | "migration" | "diskCopy"> | undefined): number {
+  const { epoch = 0, migration, diskCopy } = placement ?? {};
+  return Math.max(epoch, migration?.epoch ?? 0, diskCopy?.epoch ?? 0) + 1;
+}

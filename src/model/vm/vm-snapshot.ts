@@ -10,6 +10,8 @@
  * A snapshot is inside the files of its disks. If one of them leaves the VM, the snapshot keeps the others.
  */
 import { BlixardError } from "#base/errors.ts";
+import { isLeaving, type VolumeDisk } from "./vm-volumes.ts";
+import type { VmIntent } from "./vm.ts";
 
 /** All disks of a VM at one moment. */
 export interface VmSnapshot {
@@ -38,15 +40,14 @@ export interface SnapshotChange {
 }
 
 export interface SnapshotRecord {
-  /** Oldest first. */
+  /** The oldest comes first. */
   readonly snapshots: readonly KeptSnapshot[];
   /** Tags that the disks may still have, but need not. */
   readonly discarded: readonly string[];
   /** Not all disks may be back. The VM must not start before that. */
   readonly restoring: KeptSnapshot | undefined;
-  /** Number of tags so far. */
   readonly tagCount: number;
-  /** Oldest first. */
+  /** The oldest comes first. */
   readonly changes: readonly DoneChange[];
 }
 
@@ -70,7 +71,7 @@ export const noSnapshots: SnapshotRecord = {
 
 export const MAXIMUM_SNAPSHOTS = 32;
 const MAXIMUM_CHANGES = 1000;
-/** As for all operation IDs. */
+/** All other operation IDs are kept just as long. */
 const CHANGE_RETENTION_MS = 7 * 24 * 3_600_000;
 
 /** The first answer to a repeated request. @throws BlixardError OPERATION_ID_REUSED */
@@ -183,4 +184,25 @@ function withDoneChange(
   const { kind, operationId } = change;
   const done = { kind, name: answer.name, operationId, timeMs, answer };
   return { ...record, changes: [...recent, done].slice(-MAXIMUM_CHANGES) };
+}
+
+/**
+ * A snapshot or a restore would leave out a volume that arrives, so the disks would not show one moment. A volume that
+ * leaves would be missing from the snapshot afterwards.
+ * @throws BlixardError VM_STATE_CONFLICT
+ */
+export function requireSteadyVolumes(
+  vm: Pick<VmIntent, "name" | "desiredState"> & { readonly disks: readonly VolumeDisk[] },
+): void {
+  const changing = vm.disks.find(({ volume }) => volume.state !== "attached" && volume.state !== "released");
+  if (changing === undefined) return;
+  const { name } = changing;
+  const problem = isLeaving(changing) ? "is being detached from" : "is not yet among the disks of";
+  throw new BlixardError("VM_STATE_CONFLICT", `volume ${name} ${problem} VM ${vm.name}`, {
+    field: "vm",
+    hint:
+      vm.desiredState === "stopped" && !isLeaving(changing)
+        ? `Start the VM once: \`blixard vm start ${vm.name}\`.`
+        : `Try again later. \`blixard volume get ${name}\` says what it waits for.`,
+  });
 }

@@ -13,7 +13,7 @@ import { MAXIMUM_DISKS, type VmDiskInput, splitVolume } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
 import { publishedPortOf, type VmNetworkInput } from "./vm-network.ts";
 
-/** Of equal VMs with numbered names. */
+/** One command creates at most this many equal VMs with numbered names. */
 export const MAXIMUM_COUNT = 1000;
 
 interface PartInputs {
@@ -33,7 +33,8 @@ type Loose<Value> = Value extends string ? string : Value extends number ? numbe
  * is 0 for a limit.
  */
 export function isAbsent(input: VmSpecInput, name: VmFieldName): boolean {
-  const [value, field] = [input[name], vmFields[name]];
+  const value = input[name];
+  const field = vmFields[name];
   if (field.kind === "limit" || (field.kind === "duration" && field.isRemovable === true)) return value === undefined;
   if (typeof value === "object" && value !== null) return Object.keys(value).length === 0;
   if (value === false) return field.kind !== "flag" || field.default !== undefined;
@@ -41,7 +42,7 @@ export function isAbsent(input: VmSpecInput, name: VmFieldName): boolean {
 }
 
 /**
- * For a VM whose image has no disk.
+ * Parses the spec of a VM whose image has no disk.
  * @param field path of the spec in the request, for errors
  * @throws BlixardError INVALID_ARGUMENT
  */
@@ -67,7 +68,7 @@ interface SpecContext {
   readonly imageHasKernel?: boolean;
   /** Default: true. */
   readonly isContainerImage?: boolean;
-  /** Of the image. Default: 0. */
+  /** The image needs this much memory. Default: 0. */
   readonly minimumMemoryBytes?: number;
 }
 
@@ -217,7 +218,7 @@ function requireReachablePort({ readyPort, network }: VmSpecValues, field: strin
   );
 }
 
-/** Without validation, for stored specs. */
+/** Does not validate, so that it also accepts stored specs. */
 export function decideVmSpec(values: VmSpecValues, context: SpecContext): VmSpec {
   const rootDisk = values.rootDisk ?? (context.imageHasDisk ? "persistent" : "ephemeral");
   const kept = keptDisk({ ...values, rootDisk }, context);
@@ -228,10 +229,10 @@ export function decideVmSpec(values: VmSpecValues, context: SpecContext): VmSpec
   };
 }
 
-/** Those that `withoutSecrets` removes. */
+/** `withoutSecrets` removes these fields. */
 export const secretFields: readonly VmFieldName[] = ["userData", "environment"];
 
-/** For replies, which viewers can read, and for records that outlive the VM: without what may contain passwords. */
+/** Removes what may contain passwords. Viewers can read replies, and some records outlive the VM. */
 export function withoutSecrets(spec: VmSpec): VmSpec {
   return { ...spec, userData: "", environment: [] };
 }

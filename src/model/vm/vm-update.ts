@@ -17,9 +17,9 @@ import {
 export interface VmChanges {
   /** Absent fields stay as they are. Labels, variables, disks and volumes are added to those of the VM. */
   readonly spec: VmSpecInput;
-  /** Keys. */
+  /** These are the keys of the labels. */
   readonly removedLabels: readonly string[];
-  /** Names. */
+  /** These are the names of the volumes. */
   readonly removedVolumes?: readonly string[] | undefined;
   /** The network that the caller has read, and from which it made the new one. */
   readonly expectedNetwork?: VmNetworkInput | undefined;
@@ -29,7 +29,6 @@ export function isChangeable(name: VmFieldName): boolean {
   return costOf(name) !== "never";
 }
 
-/** The fields in which two specs differ. */
 export function differingFields(before: VmSpecValues, after: VmSpecValues): readonly VmFieldName[] {
   return vmFieldEntries.flatMap(([name]) => (isSameValue(before[name], after[name]) ? [] : name));
 }
@@ -38,7 +37,8 @@ export function differingFields(before: VmSpecValues, after: VmSpecValues): read
 function isSameValue(left: unknown, right: unknown): boolean {
   if (left === right) return true;
   if (typeof left !== "object" || typeof right !== "object" || left === null || right === null) return false;
-  const [one, other] = [new Map(Object.entries(left)), new Map(Object.entries(right))];
+  const one = new Map(Object.entries(left));
+  const other = new Map(Object.entries(right));
   return [...one.keys(), ...other.keys()].every((key) => isSameValue(one.get(key), other.get(key)));
 }
 

@@ -1,15 +1,20 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type DiskVolume, diskVolumeStates, type VmDisk } from "./vm-disk.ts";
-import { areVolumesSettled, volumesKeyOf } from "./vm-volumes.ts";
+import { aStoredVm } from "#test/support/stored-vm.ts";
+import { type DiskVolume, diskVolumeStates } from "./vm-disk.ts";
+import { areVolumesSettled, doneReportOf, isLeaving, type VolumeDisk } from "./vm-volumes.ts";
 
-function disk(name: string, state: DiskVolume["state"]): VmDisk {
-  const volume = { id: name, slot: 1, copies: 1, state, version: 0, timeMs: 1 };
+function disk(name: string, state: DiskVolume["state"]): VolumeDisk {
+  const volume = { id: name, slot: 1, copies: 1, state, sourceSetId: "", nextSetId: "next", timeMs: 1 };
   return { name, sizeBytes: 1024 ** 2, kind: "persistent", volume };
 }
 
-const isSettled = (wanted: readonly VmDisk[], reported: readonly VmDisk[]): boolean =>
-  areVolumesSettled({ disks: wanted }, { volumesKey: volumesKeyOf({ disks: reported }) });
+function isSettled(placed: readonly VolumeDisk[], reported: readonly VolumeDisk[]): boolean {
+  const wanted = placed.filter((each) => !isLeaving(each));
+  const intent = { volumes: wanted.map(({ name, sizeBytes }) => ({ id: name, name, sizeBytes, copies: 1 })) };
+  const status = { volumes: reported.map(doneReportOf) };
+  return areVolumesSettled(aStoredVm("db", { intent, placement: { volumes: placed }, status }));
+}
 
 test("a VM can be suspended or moved as soon as a volume is detached, even if its node's report is late", () => {
   const kept = disk("data", "attached");

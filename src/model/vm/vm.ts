@@ -5,6 +5,8 @@
  */
 import type { SecretReferences } from "../applied.ts";
 import type { TraceContext } from "#base/trace-context.ts";
+import type { DiskSet } from "../disks/disk-set.ts";
+import type { VolumeReport, WantedVolume } from "./vm-disk.ts";
 import type { VmExit, VmExitCause } from "./vm-exit.ts";
 import type { VmSpecValues } from "./vm-fields.ts";
 import type { PublishedPort } from "./vm-network.ts";
@@ -37,7 +39,7 @@ export type VmSpec = VmSpecValues & {
 
 export const vmOperationKinds = [
   "create",
-  /** In place of `create`, for an orphan. */
+  /** An orphan has this in place of `create`. */
   "adopt",
   "start",
   "stop",
@@ -72,12 +74,10 @@ export interface VmSettings {
   /** The user has not chosen `spec.onNodeLoss`, so it follows changes of the disks. */
   readonly isNodeLossDefault: boolean;
   /**
-   * When a user last asked for a new root disk. A node replaces only older ones. It is a time and not a counter, so that
+   * A user last asked for a new root disk at this time. A node replaces only older ones. It is not a counter, so that
    * it also grows after the store was restored. Absent: never.
    */
   readonly rootResetTimeMs?: number | undefined;
-  /** What the user has chosen, where volumes have changed `spec` (`vm-volumes.ts`). */
-  readonly beforeVolumes?: Pick<VmSpec, "diskCopies" | "onNodeLoss"> | undefined;
 }
 
 /** vms/<id>. */
@@ -94,7 +94,7 @@ export interface VmIntent extends VmSettings {
   /** Newest first, at most `MAXIMUM_OPERATIONS`. The creation is always kept. */
   readonly operations: readonly VmOperation[];
   readonly createOperationId: string;
-  /** In the private network of `spec`. */
+  /** The VM has this address in the private network of `spec`. */
   readonly networkAddress?: { readonly networkId: string; readonly address: string } | undefined;
   /** The guest has started with the other settings. These replace them when a user starts or restarts the VM. */
   readonly pending?: VmSettings | undefined;
@@ -105,12 +105,12 @@ export interface VmIntent extends VmSettings {
   readonly suspension?: "requested" | "earlier" | undefined;
   /** Number of changes of its settings, which do not count for `generation`. Absent: none. */
   readonly updateCount?: number | undefined;
-  /** A user has deleted it. Until its volumes are detached, it is only stopped, so it can still start from its copy. */
-  readonly isReleasingVolumes?: boolean | undefined;
-  /** A user has deleted it, and its disks stay in the trash until then. Absent: they are deleted at once. */
+  /** These are the volumes that `spec.volumes` names. */
+  readonly volumes?: readonly WantedVolume[] | undefined;
+  /** It is deleted, and has given up its name, address and image. The record remains for its disk sets. */
+  readonly isDeletionComplete?: boolean | undefined;
+  /** A user has deleted it, and its disks stay in the trash until then. */
   readonly purgeTimeMs?: number | undefined;
-  /** What `spec.volumes` was when a user deleted it. A restore from the trash attaches them again. */
-  readonly formerVolumes?: readonly string[] | undefined;
   /** The set of the `blixard apply` that created it. */
   readonly appliedFrom?: string | undefined;
   /** Where the last apply had its secrets from. */
@@ -129,8 +129,29 @@ export interface VmCompletion {
   readonly cause: VmExitCause;
 }
 
-/** assign/<node>/<vm>. */
-export interface VmAssignment {
+/** assign/<node>/<vm>. See `vm-assignments.ts`. */
+export interface VmAssignment extends VmRequest, NodePart {}
+
+/**
+ * - `primary`: the node runs the guest.
+ * - `copy`: it stores the copy of the disks.
+ * - `receiver`: the guest is moving to it, and must not run there yet.
+ * - `former`: it ends the guest, and has nothing to do but to keep or delete its disk sets.
+ */
+export type NodeRole = "primary" | "copy" | "receiver" | "former";
+
+/** One node needs this part of a VM's placement. */
+export interface NodePart {
+  readonly role: NodeRole;
+  /** The VM has this epoch, or gets it if it continues on this node. Older ones are outdated. */
+  readonly epoch: number;
+  readonly migration?: VmMigration | undefined;
+  readonly diskCopy?: VmDiskCopy | undefined;
+  readonly diskSets: readonly DiskSet[];
+}
+
+/** Nodes get this form of a user's last request. Its spec is the effective one (`vm-volumes.ts`). */
+export interface VmRequest {
   readonly vmId: string;
   readonly project: string;
   readonly vmName: string;
@@ -147,31 +168,19 @@ export interface VmAssignment {
   readonly origin: TraceContext | undefined;
   readonly operationId: string;
   readonly operationKind: VmOperationKind;
-  /** When the operation was accepted. */
   readonly operationTimeMs: number;
   readonly imageDigest: string;
   readonly isImageShared?: boolean | undefined;
   readonly imageDiskBytes: number;
   readonly rootResetTimeMs?: number | undefined;
-  /** Epoch of the placement. Older ones are outdated. */
-  readonly epoch: number;
-  /** The node sends the guest, or receives it. The desired state of the receiver is `stopped`. */
-  readonly migration?: VmMigration | undefined;
-  /** The node sends the writes of the guest to a second node, or keeps the copy there. */
-  readonly diskCopy?: VmDiskCopy | undefined;
-  /** As in the placement. */
-  readonly restoredEpoch?: number | undefined;
-  /** Epochs of the disks that the node has set aside, and may delete now. */
-  readonly obsoleteDisks?: readonly number[] | undefined;
+  /** The guest has come to this node by this migration, and was halted for it at this time. */
+  readonly arrival?: { readonly migration: VmMigration; readonly haltTimeMs: number } | undefined;
   /** The best processor that all suitable nodes can run, for a VM that names none. Absent: the node chooses. */
   readonly commonCpu?: string | undefined;
   /** The VM has completed this generation before it came to the node. */
   readonly completion?: VmCompletion | undefined;
-  /** When the scheduler chose the node. Absent in the assignments of later operations. */
+  /** The scheduler chose the node at this time. The assignments of later operations lack it. */
   readonly placedTimeMs?: number | undefined;
-  /** As in `VmIntent`. The node sets the disks aside, and this assignment outlives the VM. */
-  readonly purgeTimeMs?: number | undefined;
-  readonly formerVolumes?: readonly string[] | undefined;
 }
 
 /**
@@ -183,6 +192,8 @@ export type ReadinessSource = (typeof readinessSources)[number];
 
 /** Reason of a stopped VM whose node has its memory. */
 export const SUSPENDED = "suspended";
+/** A VM has this reason if a user has paused it. */
+export const PAUSED = "pause_requested";
 
 /** status/<node>/<vm>. For VMs without a node, readers create it. */
 export interface VmStatus {
@@ -199,7 +210,6 @@ export interface VmStatus {
   readonly observedRestartGeneration: number;
   /** Number of automatic restarts after unexpected exits. */
   readonly restarts: number;
-  /** Number of reboots of the guest. */
   readonly reboots: number;
   /** A guest has started on the node, so the VM's disks must exist there. */
   readonly hasDisks: boolean;
@@ -224,22 +234,23 @@ export interface VmStatus {
   readonly errorCode: string | undefined;
   /** Names of the snapshots of its disks, oldest first. */
   readonly snapshots: readonly string[];
-  /** `volumesKeyOf` the last spec that the node has followed. Absent: it has no volumes. */
-  readonly volumesKey?: string | undefined;
-  /** Of the services that select it. Absent: there are none. */
+  readonly volumes?: readonly VolumeReport[] | undefined;
+  /** These are the checks of the services that select the VM. */
   readonly checks?: readonly VmCheck[] | undefined;
-  /** The VM has left the node, which has nothing of it but `setAsideDisks`. */
+  /** The VM has left the node, which has nothing of it but its disk sets. */
   readonly removed: boolean;
-  /** Absent: there are none. */
-  readonly setAsideDisks?: readonly SetAsideDisks[] | undefined;
+  /** The set that the node uses for its role is left out. */
+  readonly diskSets?: readonly DiskSetReport[] | undefined;
   /** Set if the cluster has no record of the VM: the node's own description of it. */
   readonly orphan?: KeptVm;
 }
 
-/** Disks of an earlier life of the VM, as their node finds them. */
-export interface SetAsideDisks {
-  readonly epoch: number;
-  /** A guest was started on them. Otherwise they are a copy, which may be incomplete. */
+/** A node describes a disk set as it finds it. */
+export interface DiskSetReport {
+  readonly id: string;
+  /** An active set is in the VM's directory, and an idle one is beside it. Only the assignment names a missing one. */
+  readonly state: "active" | "idle" | "missing";
+  /** A guest was started on it. Otherwise it is a copy, which may be incomplete. */
   readonly hasRun: boolean;
 }
 
@@ -261,7 +272,7 @@ export interface VmCheck {
   readonly isPassing: boolean;
   /** Why not, for example "connection refused" or "status 503". */
   readonly message: string;
-  /** Since when it passes or fails. */
+  /** It has passed or failed since this time. */
   readonly timeMs: number;
 }
 
@@ -279,7 +290,6 @@ export interface VmDescription {
   readonly vmName: string;
   readonly spec: VmSpec;
   readonly imageDigest: string;
-  /** As in `VmSettings`, when the root disk was last used. */
   readonly rootResetTimeMs?: number | undefined;
 }
 

@@ -19,13 +19,13 @@ import type { LaunchRequest, Machine, Runtime } from "../runtime.ts";
 import { planPreparedGuest } from "./saved/plan-prepared-guest.ts";
 import { planBootMachine } from "./plan/machine-compatibility.ts";
 import { vmDirectoryOf } from "./host/vm-directory.ts";
-import { createPreparedGuestStore } from "./saved/prepared-guest-store.ts";
+import { createPreparedGuestStore, type PreparedGuestStore } from "./saved/prepared-guest-store.ts";
 import type { QemuMachine } from "./machine/qemu-machine.ts";
 import type { QemuRuntime } from "./qemu-runtime.ts";
 
 export interface PreparedGuestsOptions {
   readonly directory: string;
-  /** Also for images. Default: only for templates that do not fit this node. */
+  /** Prepares guests for images too, and not only for templates that do not fit this node. */
   readonly warmStart: boolean;
   readonly availableMemoryBytes: () => number;
   readonly clock: Clock;
@@ -52,27 +52,6 @@ export function withPreparedGuests(runtime: QemuRuntime, options: PreparedGuests
   /** Keys of guests that are being prepared, or could not be. */
   const attempted = new Set<string>();
   let last: Promise<void> = Promise.resolve();
-
-  async function choose({ image, spec, vmId, arriving, commonCpu }: LaunchRequest): Promise<ChosenImage> {
-    if (arriving !== undefined) return { image };
-    const { disk, guest } = image;
-    const { root, base, guest: disks } = vmDirectoryOf(runtime.vmsDir, vmId);
-    const onBase = disk === undefined ? image : { ...image, disk: { ...disk, path: base, format: "raw" as const } };
-    // Only the first launch: later, its disks have changed.
-    if ((await exists(disks)) || (await exists(base))) return { image };
-    const host = await runtime.host();
-    const machineType = guest?.machine.machineType ?? host.capabilities.machineType;
-    const offered = planBootMachine(host, { machineType, cpu: spec.cpu, commonCpu, hasBaggage: false });
-    const key = planPreparedGuest({ image, spec, host, offered, warmStart: options.warmStart });
-    if (key === undefined) return { image };
-    const found = await store.find(key, host);
-    if (found === undefined) return { image, missing: key };
-    if (disk !== undefined) {
-      await mkdir(root, { recursive: true, mode: 0o700 });
-      await link(found.diskPath, base);
-    }
-    return { image: { ...onBase, guest: { ...found, spec, fromImage: true } } };
-  }
 
   async function prepare(key: string, request: LaunchRequest, model: QemuMachine): Promise<void> {
     // Two boots at once would delay the VM.
@@ -144,7 +123,7 @@ export function withPreparedGuests(runtime: QemuRuntime, options: PreparedGuests
       return recovered.filter(({ vmId }) => !isPreparation(vmId));
     },
     async launch(request, signal) {
-      const { image, missing } = await choose(request);
+      const { image, missing } = await chooseImage(runtime, store, request, options.warmStart);
       const machine = await runtime.launch({ ...request, image }, signal);
       if (missing !== undefined) startPreparing(missing, request, machine);
       return machine;
@@ -158,7 +137,32 @@ export function withPreparedGuests(runtime: QemuRuntime, options: PreparedGuests
   };
 }
 
-/** Whether the guest is none of a VM. */
+async function chooseImage(
+  runtime: QemuRuntime,
+  store: PreparedGuestStore,
+  { image, spec, vmId, arriving, commonCpu }: LaunchRequest,
+  warmStart: boolean,
+): Promise<ChosenImage> {
+  if (arriving !== undefined) return { image };
+  const { disk, guest } = image;
+  const { root, base, guest: disks } = vmDirectoryOf(runtime.vmsDir, vmId);
+  const onBase = disk === undefined ? image : { ...image, disk: { ...disk, path: base, format: "raw" as const } };
+  // Only the first launch can use one. Later, its disks have changed.
+  if ((await exists(disks)) || (await exists(base))) return { image };
+  const host = await runtime.host();
+  const machineType = guest?.machine.machineType ?? host.capabilities.machineType;
+  const offered = planBootMachine(host, { machineType, cpu: spec.cpu, commonCpu, hasBaggage: false });
+  const key = planPreparedGuest({ image, spec, host, offered, warmStart });
+  if (key === undefined) return { image };
+  const found = await store.find(key, host);
+  if (found === undefined) return { image, missing: key };
+  if (disk !== undefined) {
+    await mkdir(root, { recursive: true, mode: 0o700 });
+    await link(found.diskPath, base);
+  }
+  return { image: { ...onBase, guest: { ...found, spec, fromImage: true } } };
+}
+
 function isPreparation(vmId: string): boolean {
   return vmId.startsWith(VM_ID_PREFIX);
 }

@@ -38,7 +38,7 @@ export interface QemuBackupsOptions {
 
 /** A reading or a restore. */
 interface Use {
-  /** Idempotent. */
+  /** Calling it again has no effect. */
   end(reason?: BlixardError): Promise<void>;
   readonly reason: BlixardError | undefined;
 }

@@ -36,7 +36,7 @@ export interface QemuMachinesOptions {
 export interface QemuMachines {
   /** Creates the machine of a guest that the guardian has. */
   add(report: GuestReport, note: InstanceNote): QemuMachine;
-  /** What earlier daemons left. */
+  /** Finds what earlier daemons left. */
   recover(client: GuardianClient, reports: readonly GuestReport[]): Promise<readonly RecoveredMachine[]>;
   onExited(report: GuestReport): void;
   onStderr(report: GuestReport): void;
@@ -56,7 +56,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
   const { vmsDir, ended, egressGuard, host, client: currentClient, clock, telemetry } = options;
   const machines = new Map<string, QemuMachine>();
   const launching = new Set<string>();
-  /** By VM: the last exit of a guest that has no machine here (yet). */
+  /** Keeps each VM's last exit while its guest has no machine here (yet). */
   const earlyEnds = new Map<string, GuestReport>();
   const session = sessionName();
 
@@ -234,7 +234,7 @@ function lostExit(timeMs: number): GuestExit {
   return { ...unseen, timeMs, reason: "guardian_lost" };
 }
 
-/** Different for every daemon on this host. */
+/** The name is different for every daemon on this host. */
 function sessionName(): string {
   const identity = readIdentity(process.pid);
   return `${identity?.pid ?? 0}-${identity?.startTicks ?? 0}`;

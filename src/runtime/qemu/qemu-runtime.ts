@@ -63,7 +63,7 @@ export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir
   /** Contains `vms/`, `vm-logs/` and `guardian/`. The caller must have locked it. */
   readonly dataDir: string;
   /**
-   * For sockets, so its path must be short: see `MAXIMUM_SOCKET_PATH_BYTES`. Users that run guests must have access.
+   * It holds sockets, so its path must be short: see `MAXIMUM_SOCKET_PATH_BYTES`. Users that run guests must have access.
    */
   readonly runDir: string;
   /** Undefined: a service manager runs the guardian, so it is never started here. */
@@ -85,7 +85,7 @@ export interface QemuRuntime extends Runtime {
   launch(request: LaunchRequest, signal: AbortSignal): Promise<QemuMachine>;
   save(vmId: string, signal: AbortSignal): Promise<TemplateFiles>;
   readonly vmsDir: string;
-  /** After the start. */
+  /** Call this after the start. */
   host(): Promise<OfferingHost>;
 }
 
@@ -152,7 +152,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     keepCopy: async (request, signal) => parts().copies.keep(request, signal),
     openCopy: async (vmId) => parts().copies.open(vmId),
     closeCopy: async (vmId) => parts().copies.close(vmId),
-    checkCopy: async (vmId, when) => parts().copies.check(vmId, when),
+    checkCopy: async (vmId, when, onlyDisk) => parts().copies.check(vmId, when, onlyDisk),
     diskSets: createDiskSets(vmsDir, async (vmId) => {
       await parts().backups.interrupt(vmId, "a move");
       await parts().copies.end(vmId);

@@ -4,7 +4,8 @@ import type { Volumes } from "../volumes.ts";
 import type { VmFiles } from "./disks/confined-qemu-img.ts";
 import { prepareFileSystem } from "./disks/file-system.ts";
 import { describeDisk } from "./disks/vm-description.ts";
-import { createVolumeFiles, releaseVolume, requireVolume, stageVolume } from "./disks/volume-files.ts";
+import { withStorageErrors } from "./disks/vm-disks.ts";
+import { adoptStaged, createVolumeFiles, releaseVolume, requireVolume, stageVolume } from "./disks/volume-files.ts";
 import { vmDirectoryOf } from "./host/vm-directory.ts";
 import type { LaunchHost } from "./machine/launch-host.ts";
 import { tellGuest } from "./machine/machine-volumes.ts";
@@ -29,10 +30,13 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
   return {
     ...createVolumeFiles(vmsDir),
     stage: async (vmId, disk) => withDisks(vmId, REASON, () => stageVolume(filesOf(vmId), disk, NEVER)),
+    adopt: async (vmId, disk) =>
+      withDisks(vmId, "a snapshot", () => withStorageErrors(() => adoptStaged(filesOf(vmId), disk))),
     pluggedBytes: async (vmId, disk) => machineOf(vmId).volumes.pluggedBytes(disk),
     plug: async (vmId, disk) =>
       withDisks(vmId, REASON, async () => {
-        const [files, machine] = [filesOf(vmId), machineOf(vmId)];
+        const files = filesOf(vmId);
+        const machine = machineOf(vmId);
         if ((await machine.volumes.pluggedBytes(disk)) === undefined) {
           await requireVolume(files, disk);
           await prepareFileSystem(files, disk, NEVER);

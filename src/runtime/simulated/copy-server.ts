@@ -74,18 +74,19 @@ export function createCopyServer(daemon: Daemon): CopyServer {
       await end(vmId);
       host.files.unlinkRecord(host.files.vms.get(vmId), "copyFiles");
     },
-    async checkCopy(vmId, when) {
-      const damage = await inOrder(vmId, () => daemon.wait("call").then(() => findDamage(host, vmId)));
+    async checkCopy(vmId, when, onlyDisk) {
+      const damage = await inOrder(vmId, () => daemon.wait("call").then(() => findDamage(host, vmId, onlyDisk)));
       if (damage !== undefined || when === "start") await end(vmId);
       return damage;
     },
   };
 }
 
-function findDamage({ files, endsWithDaemon = false }: Host, vmId: string): string | undefined {
+function findDamage({ files, endsWithDaemon = false }: Host, vmId: string, onlyDisk?: string): string | undefined {
   const directory = files.vms.get(vmId);
   if (directory === undefined) return endsWithDaemon ? undefined : `vms/${vmId} is missing`;
   for (const [name, known] of directory.copyFiles ?? []) {
+    if (name !== (onlyDisk ?? name)) continue;
     const file = directory.files.get(name);
     if (file !== known) return `vms/${vmId}/${name} ${file === undefined ? "is missing" : "was replaced"}`;
     if (file.isCorrupt === true) return `vms/${vmId}/${name} was overwritten`;
@@ -106,7 +107,8 @@ async function prepareFiles(daemon: Daemon, request: CopyRequest, signal: AbortS
   await daemon.wait("file");
   files.unlinkRecord(directory, "description");
   // A new copy begins as a clone of the newest older disks.
-  for (const { directory: older } of request.hasDisks ? [] : files.olderOf(vmId).toReversed()) {
+  const seeds = (request.seedSetIds ?? []).flatMap((id) => files.older.get(`${vmId}.older/${id}`) ?? []);
+  for (const older of request.hasDisks ? [] : seeds) {
     const was = lastDescriptionOf(older);
     const hasSameRoot = was?.imageDigest === image.digest && (was.rootResetTimeMs ?? 0) === rootResetTimeMs;
     for (const name of names) {

@@ -1,4 +1,4 @@
-/** Marks, and directories that are set aside, as in `qemu/disks/disk-sets.ts`. */
+/** Keeps labels and idle disk sets, as in `qemu/disks/disk-sets.ts`. */
 import { BlixardError } from "#base/errors.ts";
 import type { DiskSets } from "../runtime.ts";
 import { diskNamesOf, type VmDirectory } from "./host-files.ts";
@@ -7,7 +7,7 @@ import type { Daemon } from "./daemon.ts";
 /** @param endWrites resolves when nothing reads the VM's disks or writes to a copy of them */
 export function createDiskSets(daemon: Daemon, endWrites: (vmId: string) => Promise<void>): DiskSets {
   const { files, guests, onEvent } = daemon.host;
-  const pathOf = (vmId: string, epoch: number): string => `${vmId}.older/${epoch}`;
+  const pathOf = (vmId: string, setId: string): string => `${vmId}.older/${setId}`;
 
   async function move(from: Map<string, VmDirectory>, path: string, to: typeof from, newPath: string): Promise<void> {
     await daemon.beforeChange();
@@ -20,31 +20,29 @@ export function createDiskSets(daemon: Daemon, endWrites: (vmId: string) => Prom
   }
 
   return {
-    readMark: (vmId) => daemon.wait("call").then(() => files.vms.get(vmId)?.mark),
-    async writeMark(vmId, mark) {
+    readLabel: (vmId) => daemon.wait("call").then(() => files.vms.get(vmId)?.label),
+    async writeLabel(vmId, label) {
       await daemon.beforeChange();
-      files.directoryOf(vmId).mark = mark;
+      files.directoryOf(vmId).label = label;
     },
-    removeMark: (vmId) => daemon.wait("file").then(() => files.unlinkRecord(files.vms.get(vmId), "mark")),
     hasDisks: (vmId) => daemon.wait("call").then(() => diskNamesOf(files.vms.get(vmId)).length > 0),
-    async setAside(vmId, epoch) {
+    async deactivate(vmId, setId) {
       await endWrites(vmId);
-      if (guests.has(vmId))
-        onEvent({ kind: "misused", message: `the disks of VM ${vmId} are set aside while it runs` });
-      await move(files.vms, vmId, files.older, pathOf(vmId, epoch));
+      if (guests.has(vmId)) onEvent({ kind: "misused", message: `the disks of VM ${vmId} become idle while it runs` });
+      await move(files.vms, vmId, files.older, pathOf(vmId, setId));
     },
-    async takeBack(vmId, epoch) {
+    async activate(vmId, setId) {
       if (diskNamesOf(files.vms.get(vmId)).length > 0) {
         onEvent({ kind: "misused", message: `older disks of VM ${vmId} replace its current ones` });
       }
       await removeDirectory(daemon, files.vms, vmId);
-      await move(files.older, pathOf(vmId, epoch), files.vms, vmId);
+      await move(files.older, pathOf(vmId, setId), files.vms, vmId);
     },
-    async list(vmId) {
+    async listIdle(vmId) {
       await daemon.wait("call");
-      return files.olderOf(vmId).map(({ epoch, directory }) => ({ epoch, hasRun: directory.mark?.hasRun ?? true }));
+      return files.olderOf(vmId).map(({ id, directory }) => ({ id, hasRun: directory.label?.hasRun ?? true }));
     },
-    remove: (vmId, epoch) => removeDirectory(daemon, files.older, pathOf(vmId, epoch)),
+    remove: (vmId, setId) => removeDirectory(daemon, files.older, pathOf(vmId, setId)).then(() => files.syncJournal()),
   };
 }
 

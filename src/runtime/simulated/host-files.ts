@@ -1,7 +1,8 @@
 /** The file system of a simulated host. It has the directories of `qemu/host/vm-directory.ts`, and the files of volumes. */
 import type { Clock } from "#base/clock.ts";
-import type { SetAsideDisks, VmDescription } from "#model/vm/vm.ts";
+import type { VmDescription } from "#model/vm/vm.ts";
 import { noSnapshots, type SnapshotRecord } from "#model/vm/vm-snapshot.ts";
+import type { DiskLabel } from "../runtime.ts";
 import { type DiskWrite, EMPTY, GARBAGE, type StoredDisk } from "./simulated-host.ts";
 
 export interface DiskState {
@@ -24,7 +25,7 @@ export interface VmDirectory {
   /** A disk has its own name. The names of other files, such as `data.arriving`, contain a dot or a slash. */
   readonly files: Map<string, DiskFile>;
   record: SnapshotRecord;
-  mark?: SetAsideDisks | undefined;
+  label?: DiskLabel | undefined;
   description?: VmDescription | undefined;
   copyDescription?: VmDescription | undefined;
   /** A copy consists of these files. */
@@ -39,7 +40,7 @@ export const JOURNAL_MS = 30_000;
 
 export class HostFiles {
   readonly vms = new Map<string, VmDirectory>();
-  /** The keys are `<VM ID>.older/<epoch>`. */
+  /** The keys are `<VM ID>.older/<ID of the set>`. */
   readonly older = new Map<string, VmDirectory>();
   readonly volumes = new Map<string, DiskFile>();
   readonly #clock: Clock;
@@ -55,17 +56,15 @@ export class HostFiles {
     return this.vms.getOrInsertComputed(vmId, () => ({ files: new Map(), record: noSnapshots }));
   }
 
-  /** The newest ones come last. */
-  olderOf(vmId: string): { readonly epoch: number; readonly directory: VmDirectory }[] {
+  olderOf(vmId: string): { readonly id: string; readonly directory: VmDirectory }[] {
     const prefix = `${vmId}.older/`;
     return [...this.older]
       .filter(([path]) => path.startsWith(prefix))
-      .map(([path, directory]) => ({ epoch: Number(path.slice(prefix.length)), directory }))
-      .toSorted((left, right) => left.epoch - right.epoch);
+      .map(([path, directory]) => ({ id: path.slice(prefix.length), directory }));
   }
 
   keptVmIds(): string[] {
-    return [...new Set([...this.vms.keys(), ...this.older.keys().map((path) => path.replace(/\.older\/\d+$/, ""))])];
+    return [...new Set([...this.vms.keys(), ...this.older.keys().map((path) => path.replace(/\.older\/\w+$/, ""))])];
   }
 
   createFile(sizeBytes: number, content = EMPTY, snapshots: Iterable<[string, DiskState]> = []): DiskFile {
@@ -80,7 +79,7 @@ export class HostFiles {
     return folder.delete(name);
   }
 
-  unlinkRecord(directory: VmDirectory | undefined, name: "mark" | "description" | "copyFiles"): void {
+  unlinkRecord(directory: VmDirectory | undefined, name: "description" | "copyFiles"): void {
     const removed = directory?.[name];
     if (directory === undefined || removed === undefined) return;
     this.#remember(() => Object.assign(directory, { [name]: removed }));

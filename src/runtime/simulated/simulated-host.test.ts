@@ -6,6 +6,7 @@ import { aLaunchRequest } from "#test/support/simulated-hosts.ts";
 import type { CopyRoute, LaunchRequest, Machine } from "../runtime.ts";
 import { createSimulatedHost } from "./create-simulated-host.ts";
 import { EMPTY, GARBAGE, type HostEvent, type SimulatedHost } from "./simulated-host.ts";
+import { HostFiles } from "./host-files.ts";
 
 const never = new AbortController().signal;
 const request = aLaunchRequest("vm");
@@ -80,15 +81,23 @@ test("after a power loss, the guardian knows only the guests whose records were 
   assert.equal(recovered.length, 1);
 });
 
-test("a power loss undoes a removal, unless a durable change has followed it", async () => {
+test("a power loss undoes a removal, unless a durable change has followed it", () => {
+  const files = new HostFiles(createManualClock());
+  const folder = new Map([["data", EMPTY]]);
+  files.unlink(folder, "data");
+  files.losePower();
+  assert.ok(folder.has("data"));
+  files.unlink(folder, "data");
+  files.syncJournal();
+  files.losePower();
+  assert.ok(!folder.has("data"));
+});
+
+test("a power loss does not bring back a disk set that was deleted", async () => {
   const { here } = createPair();
   await (await here.launch()).shutdown(gracefully);
-  await here.runtime.diskSets.setAside("vm", 1);
-  await here.runtime.diskSets.remove("vm", 1);
-  here.host.losePower();
-  assert.deepEqual(here.contents(), { "vms/vm.older/1/data": EMPTY });
-  await here.runtime.diskSets.remove("vm", 1);
-  await here.runtime.diskSets.writeMark("other", { epoch: 1, hasRun: false });
+  await here.runtime.diskSets.deactivate("vm", "set");
+  await here.runtime.diskSets.remove("vm", "set");
   here.host.losePower();
   assert.deepEqual(here.contents(), {});
 });
@@ -219,25 +228,25 @@ test("a new daemon kills a machine that waits for a guest, and the sender's gues
 
 test("a volume takes its data to another host", async () => {
   const { here, there } = createPair();
-  const diskOf = (version: number): VolumeDisk => ({
+  const diskOf = (sourceSetId: string): VolumeDisk => ({
     name: "shared",
     sizeBytes: 1 << 20,
     kind: "persistent",
-    volume: { id: "volume", version, timeMs: 7, slot: 0, copies: 1, state: "attached" },
+    volume: { id: "volume", sourceSetId, nextSetId: "set", timeMs: 7, slot: 0, copies: 1, state: "attached" },
   });
   await here.launch();
-  await here.runtime.volumes.stage("vm", diskOf(0));
-  await here.runtime.volumes.plug("vm", diskOf(0));
+  await here.runtime.volumes.stage("vm", diskOf(""));
+  await here.runtime.volumes.plug("vm", diskOf(""));
   here.write(1, false);
-  await here.runtime.volumes.unplug("vm", diskOf(0));
-  assert.equal(await here.runtime.volumes.release("vm", diskOf(0)), true);
+  await here.runtime.volumes.unplug("vm", diskOf(""));
+  assert.equal(await here.runtime.volumes.release("vm", diskOf("")), true);
   here.host.losePower();
   await there.launch();
-  await assert.rejects(there.runtime.volumes.stage("vm", diskOf(7)), { code: "DISK_MISSING" });
-  const file = { volumeId: "volume", version: 7 };
+  await assert.rejects(there.runtime.volumes.stage("vm", diskOf("set")), { code: "DISK_MISSING" });
+  const file = { volumeId: "volume", diskSetId: "set" };
   await there.runtime.volumes.write(file, here.runtime.volumes.read(file));
-  await there.runtime.volumes.stage("vm", diskOf(7));
-  await there.runtime.volumes.plug("vm", diskOf(7));
+  await there.runtime.volumes.stage("vm", diskOf("set"));
+  await there.runtime.volumes.plug("vm", diskOf("set"));
   assert.equal(there.contents()["vms/vm/shared"], 1);
 });
 

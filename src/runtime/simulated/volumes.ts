@@ -1,7 +1,7 @@
 /** The files of volumes, and their way to and from guests, as in `qemu/qemu-volumes.ts` and `qemu/disks/volume-files.ts`. */
 import { BlixardError } from "#base/errors.ts";
 import { withDiskTags } from "#model/vm/vm-snapshot.ts";
-import type { VolumeDisk, VolumeVersion } from "#model/vm/vm-volumes.ts";
+import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
 import { finishSnapshots } from "../change-snapshots.ts";
 import { withoutVolumes } from "../qemu/disks/vm-description.ts";
 import type { VolumeFiles, Volumes } from "../volumes.ts";
@@ -11,7 +11,7 @@ import type { Daemon } from "./daemon.ts";
 import { diskMissing, type Host } from "./host-state.ts";
 import { adoptSnapshots, openSnapshotDisks } from "./snapshots.ts";
 
-const nameOf = ({ volumeId, version }: VolumeVersion): string => `${volumeId}-${version}`;
+const nameOf = ({ volumeId, diskSetId }: VolumeFile): string => `${volumeId}-${diskSetId}`;
 
 /** @param withDisks does `work` when nothing else uses the files of the VM's disks */
 export function createVolumes(
@@ -61,7 +61,7 @@ export function createVolumes(
 
   async function release(vmId: string, disk: VolumeDisk): Promise<boolean> {
     const { name, volume } = disk;
-    const target = nameOf({ volumeId: volume.id, version: volume.timeMs });
+    const target = nameOf({ volumeId: volume.id, diskSetId: volume.nextSetId });
     if (!guests.has(vmId)) await finishSnapshots(openSnapshotDisks(daemon, vmId));
     await adoptStaged(daemon, vmId, disk);
     await daemon.beforeChange();
@@ -81,15 +81,15 @@ export function createVolumes(
   async function stage(vmId: string, { name, sizeBytes, volume }: VolumeDisk): Promise<void> {
     await daemon.beforeGrowth();
     const folder = files.directoryOf(vmId).files;
-    // This is a hard link, so the guest's writes also change the file of the earlier version on this host.
-    const { id: volumeId, version } = volume;
-    const file = version === 0 ? files.createFile(sizeBytes) : requireFile(host, { volumeId, version });
+    const { id: volumeId, sourceSetId: diskSetId } = volume;
+    const file = diskSetId === "" ? files.createFile(sizeBytes) : requireFile(host, { volumeId, diskSetId });
     replaceFile(host, folder, `${name}.arriving`, file);
   }
 
   return {
     ...createVolumeFiles(daemon),
     stage: (vmId, disk) => withDisks(vmId, () => stage(vmId, disk)),
+    adopt: (vmId, disk) => withDisks(vmId, () => adoptStaged(daemon, vmId, disk)),
     async pluggedBytes(vmId, { name }) {
       const guest = daemon.requireGuest(vmId);
       await daemon.callHypervisor(guest);
@@ -108,17 +108,17 @@ function createVolumeFiles(daemon: Daemon): VolumeFiles {
   const { files } = host;
   return {
     has: (file) => daemon.wait("call").then(() => files.volumes.has(nameOf(file))),
-    async *read(version) {
-      const file = requireFile(host, version);
+    async *read(named) {
+      const file = requireFile(host, named);
       await daemon.wait("transfer");
       yield Buffer.from(JSON.stringify([file.sizeBytes, file.content, [...file.snapshots]]));
     },
-    async write(version, content) {
+    async write(named, content) {
       const text = Buffer.concat(await Array.fromAsync(content)).toString();
       await daemon.beforeGrowth();
       // Only `read` makes this text.
       const parts = JSON.parse(text) as [number, number, [string, DiskState][]];
-      storeFile(host, version, files.createFile(...parts));
+      storeFile(host, named, files.createFile(...parts));
     },
     async remove(file) {
       await daemon.wait("file");
@@ -129,13 +129,13 @@ function createVolumeFiles(daemon: Daemon): VolumeFiles {
   };
 }
 
-export function storeFile(host: Host, version: VolumeVersion, file: DiskFile): void {
-  replaceFile(host, host.files.volumes, nameOf(version), file);
+export function storeFile(host: Host, named: VolumeFile, file: DiskFile): void {
+  replaceFile(host, host.files.volumes, nameOf(named), file);
 }
 
-export function requireFile({ files }: Host, version: VolumeVersion): DiskFile {
-  const file = files.volumes.get(nameOf(version));
-  if (file === undefined) throw new BlixardError("DISK_MISSING", `the file of a volume is missing: ${nameOf(version)}`);
+export function requireFile({ files }: Host, named: VolumeFile): DiskFile {
+  const file = files.volumes.get(nameOf(named));
+  if (file === undefined) throw new BlixardError("DISK_MISSING", `the file of a volume is missing: ${nameOf(named)}`);
   return file;
 }
 
@@ -150,7 +150,10 @@ async function adoptStaged(daemon: Daemon, vmId: string, { name, volume }: Volum
   const directory = daemon.host.files.vms.get(vmId);
   const staged = directory?.files.get(`${name}.arriving`);
   if (directory === undefined || staged === undefined) return;
-  if (volume.version !== 0) await adoptSnapshots(daemon, directory, name, staged);
+  if (volume.sourceSetId !== "") {
+    await adoptSnapshots(daemon, directory, name, staged);
+    await createVolumeFiles(daemon).remove({ volumeId: volume.id, diskSetId: volume.sourceSetId });
+  }
   await daemon.beforeChange();
   const outdated = directory.files.get(name);
   if (!directory.files.delete(`${name}.arriving`)) return;

@@ -16,7 +16,8 @@ export interface BackupIndex {
 type Groups<T> = Map<string, Map<string, T>>;
 
 export function createBackupIndex(): BackupIndex {
-  const [jobs, activeJobs] = [new Map<string, BackupJob>(), new Map<string, BackupJob>()];
+  const jobs = new Map<string, BackupJob>();
+  const activeJobs = new Map<string, BackupJob>();
   const jobsOfVms: Groups<BackupJob> = new Map();
   const inTargets: Groups<Backup> = new Map();
   const ofVms: Groups<Backup> = new Map();
@@ -31,13 +32,15 @@ export function createBackupIndex(): BackupIndex {
       listings,
     },
     setBackup(targetId, backupId, entry) {
-      const [before, after] = [inTargets.get(targetId)?.get(backupId), entry && backupCodec.decode(entry).value];
+      const before = inTargets.get(targetId)?.get(backupId);
+      const after = entry && backupCodec.decode(entry).value;
       setIn(inTargets, targetId, backupId, after);
       setIn(ofVms, vmOf(before), `${targetId}/${backupId}`, undefined);
       setIn(ofVms, vmOf(after), `${targetId}/${backupId}`, after);
     },
     setJob(jobId, entry) {
-      const [before, after] = [jobs.get(jobId), entry && backupJobCodec.decode(entry).value];
+      const before = jobs.get(jobId);
+      const after = entry && backupJobCodec.decode(entry).value;
       set(jobs, jobId, after);
       set(activeJobs, jobId, after === undefined || hasEnded(after) ? undefined : after);
       setIn(jobsOfVms, vmOf(after ?? before), jobId, after);

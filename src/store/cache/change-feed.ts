@@ -42,7 +42,7 @@ interface Subscriber {
 const everyNode = "";
 
 export function createChangeFeed({ maximumPendingIds }: ChangeFeedOptions): ChangeFeed {
-  /** By node ID. `everyNode`: those that want all changes. There may be a thousand others, so changes pass them by. */
+  /** The key is a node's ID, or `everyNode` for all changes, so that a change does not visit a thousand nodes. */
   const subscribers = new Map<string, Set<Subscriber>>();
   const all = (): IteratorObject<Subscriber> => subscribers.values().flatMap((some) => some);
   let contentRevision: bigint | undefined;

@@ -19,7 +19,7 @@ import {
 } from "#model/quota.ts";
 import type { Transaction } from "../kv/key-value-store.ts";
 import type { StoreView } from "./store-view.ts";
-import { trashOf } from "./trash-content.ts";
+import { trashBytesOf, trashOf } from "./trash-content.ts";
 
 /** @throws BlixardError OBJECT_NOT_FOUND */
 export function findQuotas(view: StoreView, project: string): Quotas {
@@ -97,10 +97,7 @@ export function checkImport(view: StoreView, image: ProjectObject, sentBytes: nu
 /** The holdings that are not records. */
 export const dataHoldings = {
   keptBytes: (view: StoreView, project: string): number =>
-    trashOf(view, project).reduce(
-      (sum, { item }) => sum + Number(item.sizeBytes) * item.nodeIds.length,
-      view.vmKeptBytes.get(project) ?? 0,
-    ),
+    trashBytesOf(view, project) + (view.vmKeptBytes.get(project) ?? 0),
   /** With their whole size: which backup stores a chunk that several share changes with every prune. */
   backupBytes: (view: StoreView, project: string): number =>
     [...view.objects(backupTargetKind, { project })]
@@ -113,9 +110,9 @@ function specOf(view: StoreView, project: string): ProjectSpec | undefined {
 }
 
 function* holdersOf(view: StoreView, project: string): Generator<Holder> {
-  for (const { intent } of view.vmsByName(project)) {
+  for (const { intent, placement } of view.vmsByName(project)) {
     const title = `VM ${intent.name}${intent.desiredState === "deleted" ? " until its deletion ends" : ""}`;
-    yield { title, usage: usageOfVm(intent) };
+    yield { title, usage: usageOfVm(intent, placement) };
   }
   yield* otherHoldersOf(view, project);
 }

@@ -25,7 +25,6 @@ export interface NeighbourIndex {
 
 export interface AvoidedTerm {
   readonly term: LabelTerm;
-  /** Number of VMs with it. */
   readonly count: number;
 }
 

@@ -24,9 +24,11 @@ export type NodeRecord = "nodes" | "node-policies" | "node-history" | "live";
 
 export interface NodeIndex {
   readonly view: NodeView;
-  /** Whether the node has changed for others. @throws BlixardError STORE_CORRUPT; then nothing has changed */
-  put(record: NodeRecord, nodeId: string, entry: KeyValue): boolean;
-  delete(record: NodeRecord, nodeId: string): boolean;
+  /**
+   * Without an entry, it deletes the record. Returns whether the node has changed for others.
+   * @throws BlixardError STORE_CORRUPT; then nothing has changed
+   */
+  set(record: NodeRecord, nodeId: string, entry: KeyValue | undefined): boolean;
 }
 
 /** @param monotonicMs time at which heartbeats are received */
@@ -89,35 +91,21 @@ export function createNodeIndex(monotonicMs: () => number): NodeIndex {
       serverAddresses: () => [...serverAddresses.values()],
       policy: (nodeId) => policies.get(nodeId),
     },
-    put(record, nodeId, entry) {
+    set(record, nodeId, entry) {
       switch (record) {
         case "nodes":
-          registrations.set(nodeId, nodeCodec.decode(entry));
+          replace(registrations, nodeId, entry && nodeCodec.decode(entry));
+          if (entry === undefined) seenAlive.delete(nodeId);
           return refresh(nodeId);
         case "node-policies":
-          policies.set(nodeId, nodePolicyCodec.decode(entry).value);
+          replace(policies, nodeId, entry && nodePolicyCodec.decode(entry).value);
           return refresh(nodeId);
         case "node-history":
           // History records never require an action.
-          nodeHistories.set(nodeId, nodeHistoryCodec.decode(entry));
+          replace(nodeHistories, nodeId, entry && nodeHistoryCodec.decode(entry));
           return false;
         case "live":
-          return setHeartbeat(nodeId, entry);
-      }
-    },
-    delete(record, nodeId) {
-      switch (record) {
-        case "nodes":
-          registrations.delete(nodeId);
-          seenAlive.delete(nodeId);
-          return refresh(nodeId);
-        case "node-policies":
-          policies.delete(nodeId);
-          return refresh(nodeId);
-        case "node-history":
-          nodeHistories.delete(nodeId);
-          return false;
-        case "live":
+          if (entry !== undefined) return setHeartbeat(nodeId, entry);
           heartbeats.delete(nodeId);
           return refresh(nodeId);
       }

@@ -28,7 +28,7 @@ const noPaths: ReadonlySet<string> = new Set();
 
 export function createObjectIndex(): ObjectIndex {
   const byPath = new Map<string, Versioned<ObjectOf>>();
-  /** By `kind/id`. */
+  /** The key is `kind/id`. */
   const byId = new Map<string, ObjectOf>();
   const paths = createSortedSet(compareStrings);
   const users = new Map<string, Map<string, ObjectReference>>();

@@ -1,13 +1,12 @@
 /** Which projects exist, and to which one an object belongs. */
 import { allKinds } from "#kinds/all-kinds.ts";
 import { projectKind } from "#kinds/project.ts";
-import type { VmStatus } from "#model/vm/vm.ts";
 import type { Node } from "#model/cluster/node.ts";
 import type { StoreView } from "./store-view.ts";
 
 const ID_LENGTH = 36;
 
-/** For as long as no node changes. */
+/** An entry is valid until a node changes. */
 const nodesByAddress = new WeakMap<readonly Node[], ReadonlyMap<string, string>>();
 
 export function projectDirectoryOf(view: StoreView) {
@@ -26,11 +25,6 @@ export function projectDirectoryOf(view: StoreView) {
       );
     },
   };
-}
-
-/** Undefined if the node has no description of the orphan, and the store no record. */
-export function projectOfOrphan(view: StoreView, { vmId, orphan }: VmStatus): string | undefined {
-  return view.intents.get(vmId)?.value.project ?? orphan?.description?.project;
 }
 
 function indexAddresses(nodes: readonly Node[]): ReadonlyMap<string, string> {

@@ -22,7 +22,7 @@ export async function readBack(
   );
 }
 
-/** Like `readBack`, for everything that any server has written so far. @throws BlixardError STORE_* */
+/** Waits until the cache has everything that any server has written so far. @throws BlixardError STORE_* */
 export async function catchUp(
   store: Pick<KeyValueStore, "transact">,
   cache: Pick<WatchCache, "waitForRevision">,

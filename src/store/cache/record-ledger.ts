@@ -28,7 +28,7 @@ const none: Totals = { objectCount: 0, recordBytes: 0 };
 
 /** Other records of a VM are small, and there are as many of them as there are VMs. */
 const finders: Partial<Record<RecordKind, (view: StoreView, ...parts: readonly string[]) => Found>> = {
-  vms: (view, vmId = "") => ownedBy(view.intents.get(vmId)?.value),
+  vms: (view, vmId = "") => ownedBy((view.intents.get(vmId) ?? view.trashedVms.get(vmId))?.value),
   assign: (view, nodeId = "", vmId = "") => ownedBy(view.assignment(nodeId, vmId)?.value),
   images: (view, name = "") => ownedBy(view.images.get(name)?.value),
   backups: (view, targetId = "", backupId = "") => ownedBy(view.backups.inTargets.get(targetId)?.get(backupId)),
@@ -56,7 +56,7 @@ function isObject({ kind, parts: [, project] }: ParsedKey): boolean {
 
 export function createRecordLedger(view: () => StoreView): RecordLedger {
   const totals = new Map<string, Totals>();
-  /** By record, because a copy of every key would take more memory. */
+  /** The record itself is the key, because a copy of every key would take more memory. */
   const sizes = new WeakMap<object, number>();
   const find = ({ kind, parts }: ParsedKey): Found => finders[kind]?.(view(), ...parts) ?? ownedBy(undefined);
 

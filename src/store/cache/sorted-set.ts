@@ -77,7 +77,7 @@ export function createSortedSet<T>(compare: (left: T, right: T) => number): Sort
   };
 }
 
-/** By code units, because the order must not depend on a locale. */
+/** Compares by code units, because the order must not depend on a locale. */
 export function compareStrings(left: string, right: string): number {
   if (left === right) return 0;
   return left < right ? -1 : 1;

@@ -6,11 +6,10 @@ import { BACKUP_JOBS } from "#kinds/backup-view.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
 import { type AuthorityState, noAuthorities, withoutPrivateKeys } from "#model/access/authority.ts";
 import type { ServerPart } from "#model/cluster/consensus.ts";
+import { isLive } from "#model/disks/disk-set.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
-import type { VmPlacement } from "#model/vm/vm-placement.ts";
-import type { VmStatus } from "#model/vm/vm.ts";
-import { isOutdated } from "#model/vm/vm-epoch.ts";
+import { isOutdated, type VmPlacement } from "#model/vm/vm-placement.ts";
 import { addUsage, noUsage } from "#model/quota.ts";
 import { parseKey, type RecordKind } from "../kv/keys.ts";
 import type { KeyValue } from "../kv/key-value-store.ts";
@@ -59,15 +58,16 @@ export interface StoreTables {
 const nothing: Touched = { kind: "nothing" };
 const noUsers: ReadonlySet<string> = new Set();
 
-/** Records of one kind. `first` is the first part of the key, and `second` is the rest, if there is any. */
-interface RecordTable {
-  /** @throws BlixardError STORE_CORRUPT; then nothing has changed */
-  put(first: string, second: string, entry: KeyValue): Touched;
-  delete(first: string, second: string): Touched;
-}
+/**
+ * Stores a record of one kind, or deletes it if there is no entry. `first` is the first part of its key, and `second`
+ * is the rest.
+ * @throws BlixardError STORE_CORRUPT; then nothing has changed
+ */
+type RecordTable = (first: string, second: string, entry: KeyValue | undefined) => Touched;
+type SomeTables = Partial<Record<RecordKind, RecordTable>>;
 
 /** Names of VMs are part of their intents. The others are rarely needed, and then read from the store. */
-const ignored: RecordTable = { put: () => nothing, delete: () => nothing };
+const ignored: RecordTable = () => nothing;
 
 /** Records that only have to be found by their ID. */
 function recordsIn<T>(
@@ -75,77 +75,33 @@ function recordsIn<T>(
   decode: (entry: KeyValue) => T,
   touched: (id: string) => Touched,
 ): RecordTable {
-  return {
-    put(id, _, entry) {
-      table.set(id, decode(entry));
-      return touched(id);
-    },
-    delete(id) {
-      table.delete(id);
-      return touched(id);
-    },
+  return (id, _, entry) => {
+    if (entry === undefined) table.delete(id);
+    else table.set(id, decode(entry));
+    return touched(id);
   };
 }
 
 /** Records for which nobody waits, such as uses and claims, which change together with their holder. */
 function links(set: (first: string, second: string, entry?: KeyValue) => void): RecordTable {
-  const change = (first: string, second: string, entry?: KeyValue): Touched => {
+  return (first, second, entry) => {
     set(first, second, entry);
     return nothing;
-  };
-  return { put: change, delete: change };
-}
-
-const imageTouched = (id: string): Touched => ({ kind: "image", id });
-
-function imageUserTable(imageUsers: Map<string, Set<string>>): RecordTable {
-  return {
-    put(image, vmId) {
-      imageUsers.getOrInsertComputed(image, () => new Set()).add(vmId);
-      return imageTouched(image);
-    },
-    delete(image, vmId) {
-      imageUsers.get(image)?.delete(vmId);
-      if (imageUsers.get(image)?.size === 0) imageUsers.delete(image);
-      return imageTouched(image);
-    },
-  };
-}
-
-function backupTables({ setBackup, setJob, setListing }: BackupIndex) {
-  const changeJob = (jobId: string, _: string, entry?: KeyValue): Touched => {
-    setJob(jobId, entry);
-    return { kind: "object", of: BACKUP_JOBS, ids: [jobId] };
-  };
-  return {
-    backups: links(setBackup),
-    "backup-jobs": { put: changeJob, delete: changeJob },
-    "backup-listings": links((targetId, _, entry) => setListing(targetId, entry)),
   };
 }
 
 /** @param monotonicMs time at which heartbeats and reports are received */
 export function createStoreTables(monotonicMs: () => number): StoreTables {
-  const decode = createSharingDecoder();
-  const vmIndex = createVmIndex();
-  const nodeIndex = createNodeIndex(monotonicMs);
-  const nodeVms = createNodeVms(decode);
+  const vms = createVmTables(monotonicMs, () => view);
+  const images = createImageTables();
+  const cluster = createClusterTables(monotonicMs);
   const objectIndex = createObjectIndex();
   const backupIndex = createBackupIndex();
   const ledger = createRecordLedger(() => view);
-  const placements = new Map<string, Versioned<VmPlacement>>();
-  const images = new Map<string, Versioned<ImageManifest>>();
-  const imageUsers = new Map<string, Set<string>>();
   const traceRules = new Map<string, TraceRule>();
   const users = new Map<string, User>();
   const nodeKeys = new Map<string, NodeKeys>();
-  const serverParts = new Map<string, Versioned<ServerPart>>();
-  const memberReports = new Map<string, SeenMemberReport>();
-  const leaders = new Map<string, Leader>();
-  /** There is one, without an ID. */
-  const clusters = new Map<string, Cluster>();
   const authorities = new Map<string, AuthorityState>();
-  const strays = new Set<string>();
   let revision = 0n;
   /** Undefined after a change, until its revision is set. */
   let accessRevision: bigint | undefined;
@@ -153,103 +109,21 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     accessRevision = undefined;
     return { kind: "access" };
   };
-  let roomChanges = 0;
-
-  /** Combines a VM again after one of its records has changed. */
-  function refreshVm(vmId: string): Touched {
-    const placement = placements.get(vmId)?.value;
-    const nodeId = placement?.nodeId;
-    const status = nodeId === undefined ? undefined : nodeVms.view.status(nodeId, vmId)?.value;
-    // The VM was on other nodes since, and this one has not reported yet that it has it again.
-    const isOld = status !== undefined && isOutdated(status, placement?.epoch ?? 0);
-    vmIndex.refresh(vmId, placement, isOld ? undefined : status, nodeIndex.view.node(nodeId ?? ""));
-    updateStray(vmId);
-    return { kind: "vm", id: vmId };
-  }
-
-  function updateStray(vmId: string): void {
-    if (isStray(vmId, view)) strays.add(vmId);
-    else strays.delete(vmId);
-  }
-
-  /** The states of VMs also depend on their node. */
-  function refreshNode(nodeId: string): Touched {
-    roomChanges++;
-    for (const vmId of [...vmIndex.view.vmIdsOnNode(nodeId)]) refreshVm(vmId);
-    return { kind: "node", id: nodeId };
-  }
-
-  /** Objects take room, too: a service holds its published port. */
-  function setObject(of: string, path: string, entry?: KeyValue): Touched {
-    const ids = objectIndex.setObject(of, path, entry);
-    roomChanges++;
-    return { kind: "object", of, ids };
-  }
-
-  const nodeRecords = (kind: NodeRecord): RecordTable => ({
-    put: (nodeId, _, entry) => (nodeIndex.put(kind, nodeId, entry) ? refreshNode(nodeId) : nothing),
-    delete: (nodeId) => (nodeIndex.delete(kind, nodeId) ? refreshNode(nodeId) : nothing),
-  });
+  let objectChanges = 0;
 
   const tables: Readonly<Record<RecordKind, RecordTable>> = {
-    vms: {
-      put(vmId, _, entry) {
-        vmIndex.setIntent(vmId, decode(vmIntentCodec, entry));
-        return refreshVm(vmId);
-      },
-      delete(vmId) {
-        vmIndex.deleteIntent(vmId);
-        updateStray(vmId);
-        return { kind: "vm", id: vmId };
-      },
-    },
-    placements: recordsIn(placements, (entry) => decode(placementCodec, entry), refreshVm),
-    assign: {
-      put(nodeId, vmId, entry) {
-        nodeVms.putAssignment(nodeId, vmId, entry);
-        updateStray(vmId);
-        return { kind: "vm", id: vmId, assignedTo: nodeId };
-      },
-      delete(nodeId, vmId) {
-        nodeVms.deleteAssignment(nodeId, vmId);
-        updateStray(vmId);
-        return { kind: "vm", id: vmId, assignedTo: nodeId };
-      },
-    },
-    status: {
-      put(nodeId, vmId, entry) {
-        nodeVms.putStatus(nodeId, vmId, entry);
-        return refreshVm(vmId);
-      },
-      delete(nodeId, vmId) {
-        nodeVms.deleteStatus(nodeId, vmId);
-        return refreshVm(vmId);
-      },
-    },
-    nodes: nodeRecords("nodes"),
-    "node-policies": nodeRecords("node-policies"),
-    "node-history": nodeRecords("node-history"),
-    live: nodeRecords("live"),
-    images: recordsIn(images, imageCodec.decode, imageTouched),
-    "image-users": imageUserTable(imageUsers),
+    ...vms.tables,
+    ...images.tables,
+    ...cluster.tables,
     "trace-rules": recordsIn(traceRules, valueOf(traceRuleCodec), () => ({ kind: "trace-rules" })),
-    servers: recordsIn(serverParts, serverPartCodec.decode, (id) => ({ kind: "node", id })),
-    // Written every few seconds, and never requires an action.
-    members: recordsIn(
-      memberReports,
-      (entry) => ({ ...memberReportCodec.decode(entry).value, seenMs: monotonicMs() }),
-      () => nothing,
-    ),
-    leadership: recordsIn(
-      leaders,
-      (entry) => ({ ...leaseHolderCodec.decode(entry).value, createRevision: entry.createRevision }),
-      () => ({ kind: "leadership" }),
-    ),
-    cluster: recordsIn(clusters, valueOf(clusterCodec), () => ({ kind: "cluster" })),
     users: recordsIn(users, valueOf(userCodec), accessTouched),
     "node-keys": recordsIn(nodeKeys, valueOf(nodeKeysCodec), accessTouched),
     authorities: recordsIn(authorities, decodeAuthorities, accessTouched),
-    objects: { put: setObject, delete: setObject },
+    objects(of, path, entry) {
+      const ids = objectIndex.setObject(of, path, entry);
+      objectChanges++;
+      return { kind: "object", of, ids };
+    },
     uses: links(objectIndex.setUse),
     claims: links(objectIndex.setClaim),
     ...backupTables(backupIndex),
@@ -260,29 +134,25 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   };
 
   const view: StoreView = {
-    ...vmIndex.view,
-    ...nodeIndex.view,
-    ...nodeVms.view,
+    ...vms.view,
+    ...images.view,
+    ...cluster.view,
     ...objectIndex.view,
     backups: backupIndex.view,
-    strayVmIds: strays,
     get roomRevision() {
-      return vmIndex.view.roomRevision + roomChanges;
+      // Objects take room, too: a service holds its published port.
+      return vms.roomRevision() + objectChanges;
     },
     get revision() {
       return revision;
     },
     get cluster() {
-      return clusters.get("");
+      return cluster.record();
     },
-    placements,
-    orphans: () => nodeVms.orphans.values().filter((status) => isStillOrphan(status, view)),
-    images,
-    imageUsers: (name) => imageUsers.get(name) ?? noUsers,
     usageOf: (project) =>
       otherHoldersOf(view, project).reduce(
         (sum, { usage }) => addUsage(sum, usage),
-        vmIndex.view.vmUsage.get(project) ?? noUsage,
+        vms.view.vmUsage.get(project) ?? noUsage,
       ),
     holdingOf: (project, holding) =>
       holding === "keptBytes" || holding === "backupBytes"
@@ -298,17 +168,14 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     get accessRevision() {
       return accessRevision ?? revision;
     },
-    serverParts,
-    memberReports,
-    leader: (role) => leaders.get(role),
   };
 
   function change(text: string, entry: KeyValue | undefined): Touched {
     const key = parseKey(text);
     if (key === undefined) return nothing;
-    const [table, [first = "", ...rest]] = [tables[key.kind], key.parts];
-    if (entry === undefined) return ledger.count(key, 0, () => table.delete(first, rest.join("/")));
-    return ledger.count(key, text.length + entry.value.length, () => table.put(first, rest.join("/"), entry));
+    const [first = "", ...rest] = key.parts;
+    const bytes = entry === undefined ? 0 : text.length + entry.value.length;
+    return ledger.count(key, bytes, () => tables[key.kind](first, rest.join("/"), entry));
   }
 
   return {
@@ -322,6 +189,130 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   };
 }
 
+/** VMs and nodes belong together, because the state of a VM also depends on its node. */
+function createVmTables(monotonicMs: () => number, wholeView: () => StoreView) {
+  const decode = createSharingDecoder();
+  const vmIndex = createVmIndex();
+  const nodeIndex = createNodeIndex(monotonicMs);
+  const nodeVms = createNodeVms(decode);
+  const placements = new Map<string, Versioned<VmPlacement>>();
+  const scattered = new Set<string>();
+  const withTrash = new Set<string>();
+  let nodeChanges = 0;
+
+  /** Combines a VM again after one of its records has changed. */
+  function refreshVm(vmId: string): Touched {
+    const placement = placements.get(vmId)?.value;
+    const nodeId = placement?.nodeId;
+    const status = nodeId === undefined ? undefined : nodeVms.view.status(nodeId, vmId)?.value;
+    // The VM was on other nodes since, and this one has not reported yet that it has it again.
+    const isOld = status !== undefined && isOutdated(status, placement?.epoch ?? 0);
+    vmIndex.refresh(vmId, placement, isOld ? undefined : status, nodeIndex.view.node(nodeId ?? ""));
+    updateScattered(vmId);
+    return { kind: "vm", id: vmId };
+  }
+
+  function updateScattered(vmId: string): void {
+    if (isScattered(vmId, wholeView())) scattered.add(vmId);
+    else scattered.delete(vmId);
+    if (hasTrash(vmId, wholeView())) withTrash.add(vmId);
+    else withTrash.delete(vmId);
+  }
+
+  function nodeRecords(kind: NodeRecord): RecordTable {
+    return (nodeId, _, entry) => {
+      if (!nodeIndex.set(kind, nodeId, entry)) return nothing;
+      nodeChanges++;
+      for (const vmId of [...vmIndex.view.vmIdsOnNode(nodeId)]) refreshVm(vmId);
+      return { kind: "node", id: nodeId };
+    };
+  }
+
+  const tables = {
+    vms(vmId, _, entry) {
+      if (entry === undefined) vmIndex.deleteIntent(vmId);
+      else vmIndex.setIntent(vmId, decode(vmIntentCodec, entry));
+      return refreshVm(vmId);
+    },
+    placements: recordsIn(placements, (entry) => decode(placementCodec, entry), refreshVm),
+    assign(nodeId, vmId, entry) {
+      nodeVms.setAssignment(nodeId, vmId, entry);
+      updateScattered(vmId);
+      return { kind: "vm", id: vmId, assignedTo: nodeId };
+    },
+    status(nodeId, vmId, entry) {
+      nodeVms.setStatus(nodeId, vmId, entry);
+      return refreshVm(vmId);
+    },
+    nodes: nodeRecords("nodes"),
+    "node-policies": nodeRecords("node-policies"),
+    "node-history": nodeRecords("node-history"),
+    live: nodeRecords("live"),
+  } satisfies SomeTables;
+  const view = {
+    ...vmIndex.view,
+    ...nodeIndex.view,
+    ...nodeVms.view,
+    scatteredVmIds: scattered,
+    vmIdsWithTrash: withTrash,
+    placements,
+    orphans: () =>
+      nodeVms.orphans.values().filter(({ nodeId, vmId }) => nodeVms.view.assignment(nodeId, vmId) === undefined),
+  };
+  return { tables, view, roomRevision: () => vmIndex.view.roomRevision + nodeChanges };
+}
+
+function backupTables({ setBackup, setJob, setListing }: BackupIndex) {
+  return {
+    backups: links(setBackup),
+    "backup-jobs"(jobId, _, entry) {
+      setJob(jobId, entry);
+      return { kind: "object", of: BACKUP_JOBS, ids: [jobId] };
+    },
+    "backup-listings": links((targetId, _, entry) => setListing(targetId, entry)),
+  } satisfies SomeTables;
+}
+
+function createImageTables() {
+  const images = new Map<string, Versioned<ImageManifest>>();
+  const imageUsers = new Map<string, Set<string>>();
+  const tables = {
+    images: recordsIn(images, imageCodec.decode, (id) => ({ kind: "image", id })),
+    "image-users"(image, vmId, entry) {
+      if (entry === undefined) imageUsers.get(image)?.delete(vmId);
+      else imageUsers.getOrInsertComputed(image, () => new Set()).add(vmId);
+      if (imageUsers.get(image)?.size === 0) imageUsers.delete(image);
+      return { kind: "image", id: image };
+    },
+  } satisfies SomeTables;
+  return { tables, view: { images, imageUsers: (name: string) => imageUsers.get(name) ?? noUsers } };
+}
+
+function createClusterTables(monotonicMs: () => number) {
+  const serverParts = new Map<string, Versioned<ServerPart>>();
+  const memberReports = new Map<string, SeenMemberReport>();
+  const leaders = new Map<string, Leader>();
+  /** There is one, without an ID. */
+  const clusters = new Map<string, Cluster>();
+  const tables = {
+    servers: recordsIn(serverParts, serverPartCodec.decode, (id) => ({ kind: "node", id })),
+    // These are written every few seconds, and never require an action.
+    members: recordsIn(
+      memberReports,
+      (entry) => ({ ...memberReportCodec.decode(entry).value, seenMs: monotonicMs() }),
+      () => nothing,
+    ),
+    leadership: recordsIn(
+      leaders,
+      (entry) => ({ ...leaseHolderCodec.decode(entry).value, createRevision: entry.createRevision }),
+      () => ({ kind: "leadership" }),
+    ),
+    cluster: recordsIn(clusters, valueOf(clusterCodec), () => ({ kind: "cluster" })),
+  };
+  const view = { serverParts, memberReports, leader: (role: string) => leaders.get(role) };
+  return { tables, view, record: () => clusters.get("") };
+}
+
 /** Private keys stay in the store. */
 function decodeAuthorities(entry: KeyValue): AuthorityState {
   return withoutPrivateKeys(authoritiesCodec.decode(entry).value);
@@ -331,21 +322,12 @@ function valueOf<T extends object>(codec: RecordCodec<T>): (entry: KeyValue) => 
   return (entry) => codec.decode(entry).value;
 }
 
-/** Whether a node still has an assignment of a VM that was deleted or moved. */
-function isStray(vmId: string, view: StoreView): boolean {
-  const placedOn = nodeOf(vmId, view);
-  return view.nodeIdsHolding(vmId).some((id) => id !== placedOn && view.assignment(id, vmId) !== undefined);
+function hasTrash(vmId: string, view: StoreView): boolean {
+  return view.trashedVms.has(vmId) || view.placements.get(vmId)?.value.diskSets.every(isLive) === false;
 }
 
-/**
- * The node has the VM, but should not: the store does not know the VM, or was restored from before the VM moved there.
- * After an adoption or a deletion, this ends without a new report of the node.
- */
-function isStillOrphan({ nodeId, vmId }: VmStatus, view: StoreView): boolean {
-  return nodeOf(vmId, view) !== nodeId && view.assignment(nodeId ?? "", vmId) === undefined;
-}
-
-/** Where the VM is placed. Undefined if there is no such VM. */
-function nodeOf(vmId: string, view: StoreView): string | undefined {
-  return view.intents.has(vmId) ? view.placements.get(vmId)?.value.nodeId : undefined;
+function isScattered(vmId: string, view: StoreView): boolean {
+  const { diskSets = [] } = view.placements.get(vmId)?.value ?? {};
+  const usualNodeCount = view.intents.has(vmId) ? 1 : 0;
+  return hasTrash(vmId, view) || diskSets.length > 1 || view.nodeIdsHolding(vmId).length > usualNodeCount;
 }

@@ -3,8 +3,9 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { assignVm } from "#test/support/assign-vm.ts";
 import { createCacheScene, intentOf } from "#test/support/cache-scene.ts";
-import { type VmState, vmStates } from "#model/vm/vm.ts";
-import { aCreateVm, anImage, aRegistration, aReportOrder, aSpec, aStatus } from "#test/support/store-fixtures.ts";
+import { type NodeRole, type VmState, vmStates } from "#model/vm/vm.ts";
+import { aPlacement, primaryAssignment } from "#test/support/placement-fixtures.ts";
+import { aCreateVm, anImage, aRegistration, aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
 import { createImageRepository } from "../repositories/image-repository.ts";
 import {
   assignmentKey,
@@ -46,33 +47,13 @@ test("a VM without a status has a reason: the missing resources of each node, or
     reason: index === 0 ? ("cordoned" as const) : ("insufficient_memory" as const),
     message: `${nodeId} is too small`,
   }));
-  const refused = placementCodec.encode({
-    vmId: id,
-    nodeId: undefined,
-    refusals,
-    timeMs: 5,
-    attempts: 1,
-    epoch: 1,
-    move: undefined,
-    history: [],
-    exits: [],
-  });
+  const refused = placementCodec.encode(aPlacement({ vmId: id, nodeId: undefined, refusals, timeMs: 5 }));
   assert.deepEqual(await seen(await put(placementKey(id), refused)), {
     state: "pending",
     reason: "insufficient_memory",
     message: "each of a, b, c and 1 more is too small",
   });
-  const placed = placementCodec.encode({
-    vmId: id,
-    nodeId: "node-1",
-    refusals: [],
-    timeMs: 6,
-    attempts: 2,
-    epoch: 1,
-    move: undefined,
-    history: [],
-    exits: [],
-  });
+  const placed = placementCodec.encode(aPlacement({ vmId: id, nodeId: "node-1", timeMs: 6, attempts: 2 }));
   assert.equal((await seen(await put(placementKey(id), placed))).state, "scheduled");
   assert.deepEqual(cache.snapshot().allocation("node-1"), {
     vcpus: 1,
@@ -98,11 +79,10 @@ test("only reports of the VM's current node and placement are used", async () =>
   const servers = [createStatusRepository(store), createStatusRepository(store)] as const;
   const place = async (nodeId: string, epoch: number) => {
     await assignVm(store, vmId, nodeId, epoch);
-    const rest = { refusals: [], timeMs: 5, attempts: 1, move: undefined, history: [], exits: [] };
-    return put(placementKey(vmId), placementCodec.encode({ vmId, nodeId, epoch, ...rest }));
+    return put(placementKey(vmId), placementCodec.encode(aPlacement({ vmId, nodeId, epoch })));
   };
-  const report = async (nodeId: string, epoch: number, state: VmState, server = servers[0]) => {
-    const reported = await server.report(aStatus({ vmId, nodeId, epoch, state }), aReportOrder());
+  const report = async (nodeId: string, epoch: number, state: VmState, server = servers[0], order = aReportOrder()) => {
+    const reported = await server.report(aStatus({ vmId, nodeId, epoch, state }), order);
     await cache.waitForRevision(reported ?? assert.fail("the VM is there"));
     const { status } = cache.snapshot().vm(vmId) ?? assert.fail();
     return [status.nodeId, status.state];
@@ -115,25 +95,35 @@ test("only reports of the VM's current node and placement are used", async () =>
   // It comes back to the first node, whose words of before still arrive, through any server.
   await place("node-1", 3);
   assert.deepEqual(await report("node-1", 1, "stopped"), ["node-1", "scheduled"]);
+  const late = aReportOrder();
   assert.deepEqual(await report("node-1", 3, "running"), ["node-1", "running"]);
   for (const server of servers) {
-    assert.deepEqual(await report("node-1", 1, "stopped", server), ["node-1", "running"]);
+    assert.deepEqual(await report("node-1", 1, "stopped", server, late), ["node-1", "running"]);
+    assert.deepEqual(await report("node-1", 1, "stopped", server, aReportOrder("daemon-0")), ["node-1", "running"]);
     assert.deepEqual(await report("node-2", 2, "failed", server), ["node-1", "running"]);
   }
+  // A store that was recovered has an earlier epoch again.
+  await place("node-1", 1);
+  assert.deepEqual(await report("node-1", 1, "paused"), ["node-1", "paused"]);
 });
 
 test("a node that gets a VM again has not removed it, even if it did so earlier", async () => {
   await using scene = createCacheScene();
   const { openCache, put } = scene;
   const cache = await openCache();
-  const assign = (epoch: number) =>
-    put(assignmentKey("node-1", "vm-1"), assignmentCodec.encode({ ...assignmentOf("vm-1"), epoch }));
-  await assign(1);
+  const assign = (epoch: number, role: NodeRole) =>
+    put(
+      assignmentKey("node-1", "vm-1"),
+      assignmentCodec.encode({ ...primaryAssignment(intentOf("vm-1", 1), epoch), role }),
+    );
+  await assign(1, "former");
   const gone = vmStatusCodec.encode(aStatus({ epoch: 1, state: "stopped", removed: true }));
   await cache.waitForRevision(await put(statusKey("node-1", "vm-1"), gone));
   assert.equal(cache.snapshot().hasRemoved("node-1", "vm-1"), true);
-  await cache.waitForRevision(await assign(3));
-  assert.equal(cache.snapshot().hasRemoved("node-1", "vm-1"), false);
+  for (const role of ["primary", "former"] as const) {
+    await cache.waitForRevision(await assign(3, role));
+    assert.equal(cache.snapshot().hasRemoved("node-1", "vm-1"), false, role);
+  }
 });
 
 test("a node is alive while its lease exists, and shows whether it is cordoned", async () => {
@@ -158,23 +148,18 @@ test("a cache that follows all changes has the same content as a new one", async
   const nodeId = fc.constantFrom(...nodeIds);
   const epoch = fc.constantFrom(1, 2);
   const record = fc.oneof(
-    fc.record({ id: vmId, vcpus: fc.integer({ min: 1, max: 4 }) }).map(({ id, vcpus }) => ({
-      key: vmKey(id),
-      value: vmIntentCodec.encode(intentOf(id, vcpus)),
-    })),
+    fc
+      .record({ id: vmId, vcpus: fc.integer({ min: 1, max: 4 }), isTrashed: fc.boolean() })
+      .map(({ id, vcpus, isTrashed }) => ({
+        key: vmKey(id),
+        value: vmIntentCodec.encode({
+          ...intentOf(id, vcpus),
+          ...(isTrashed && { desiredState: "deleted", isDeletionComplete: true }),
+        }),
+      })),
     fc.record({ id: vmId, node: fc.option(nodeId, { nil: undefined }), epoch }).map(({ id, node, epoch }) => ({
       key: placementKey(id),
-      value: placementCodec.encode({
-        vmId: id,
-        nodeId: node,
-        refusals: [],
-        timeMs: 5,
-        attempts: 1,
-        epoch,
-        move: undefined,
-        history: [],
-        exits: [],
-      }),
+      value: placementCodec.encode(aPlacement({ vmId: id, nodeId: node, timeMs: 5, epoch })),
     })),
     fc.record({ vmId, nodeId, epoch, state: fc.constantFrom(...vmStates) }).map((status) => ({
       key: statusKey(status.nodeId, status.vmId),
@@ -182,7 +167,7 @@ test("a cache that follows all changes has the same content as a new one", async
     })),
     fc.record({ id: vmId, node: nodeId }).map(({ id, node }) => ({
       key: assignmentKey(node, id),
-      value: assignmentCodec.encode(assignmentOf(id)),
+      value: assignmentCodec.encode(primaryAssignment(intentOf(id, 1))),
     })),
     fc
       .record({ id: vmId })
@@ -217,9 +202,9 @@ test("a cache that follows all changes has the same content as a new one", async
       unplaced: [...view.unplacedVms.from()],
       listed: [...view.vmsByName("default")],
       names: vmIds.map((id) => view.findVm(`name-of-${id}`)?.intent.id),
-      deleted: new Set(view.deletedVmIds),
+      trashed: new Map(view.trashedVms),
       starting: new Set(view.startingVmIds),
-      strays: new Set(view.strayVmIds),
+      scattered: new Set(view.scatteredVmIds),
       holding: vmIds.map((id) => view.nodeIdsHolding(id).toSorted()),
       byNode: nodeIds.map((id) => [
         view.allocation(id),
@@ -232,24 +217,3 @@ test("a cache that follows all changes has the same content as a new one", async
     };
   }
 });
-
-function assignmentOf(id: string): Parameters<typeof assignmentCodec.encode>[0] {
-  return {
-    vmId: id,
-    project: "default",
-    vmName: id,
-    spec: aSpec(),
-    desiredState: "running",
-    generation: 1,
-    restartGeneration: 0,
-    force: false,
-    cause: undefined,
-    origin: undefined,
-    operationId: "o",
-    operationKind: "create",
-    operationTimeMs: 1,
-    imageDigest: "",
-    imageDiskBytes: 0,
-    epoch: 1,
-  };
-}

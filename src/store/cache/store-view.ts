@@ -18,7 +18,6 @@ import type { NeighbourIndex } from "./neighbour-index.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import type { SortedItems } from "./sorted-set.ts";
 
-/** Last heartbeat of a live node. */
 export interface NodeHeartbeat {
   /** Revision of the record. It changes with every written heartbeat. */
   readonly revision: bigint;
@@ -30,6 +29,9 @@ export interface SeenMemberReport extends MemberReport {
   /** Monotonic time of this node. The report's own time is by the clock of another machine. */
   readonly seenMs: number;
 }
+
+/** A node has reported a VM for which it has no assignment. */
+export type Orphan = VmStatus & { readonly nodeId: string };
 
 export interface Leader extends LeaseHolder {
   /** Identifies the term. */
@@ -49,11 +51,10 @@ export interface StoreView extends KindView {
   /** Paths (`pathOf`) of what the VM or object with this ID uses. */
   pathsUsedBy(id: string): ReadonlySet<string>;
 
-  /** By ID, in no particular order. */
   readonly intents: ReadonlyMap<string, Versioned<VmIntent>>;
   readonly placements: ReadonlyMap<string, Versioned<VmPlacement>>;
-  /** IDs of VMs that were requested to be deleted. */
-  readonly deletedVmIds: ReadonlySet<string>;
+  /** These VMs are deleted, but nodes still have something of them. They are not among the `intents`. */
+  readonly trashedVms: ReadonlyMap<string, Versioned<VmIntent>>;
   /** IDs of VMs with a lifetime. */
   readonly expiringVmIds: ReadonlySet<string>;
   /** VMs without a node, oldest first. */
@@ -75,7 +76,6 @@ export interface StoreView extends KindView {
   vm(vmId: string): Vm | undefined;
   /** Finds a VM of the project by ID, otherwise by name. Default: the default project. */
   findVm(nameOrId: string, project?: string): Vm | undefined;
-  /** In no particular order. */
   vms(): IteratorObject<Vm>;
   /** What the VMs of each project hold, whether they run or not. Projects without VMs are missing. */
   readonly vmUsage: ReadonlyMap<string, VmShare>;
@@ -85,24 +85,21 @@ export interface StoreView extends KindView {
   growthOfRecord(key: string, value: Uint8Array): Pick<Holdings, "objectCount" | "recordBytes">;
 
   assignment(nodeId: string, vmId: string): Versioned<VmAssignment> | undefined;
-  /** IDs of VMs with an assignment to a node on which they are not placed, also of VMs that no longer exist. */
-  readonly strayVmIds: ReadonlySet<string>;
-  /** By VM id. */
+  /** These VMs are deleted, have no intent, are on several nodes, or have a disk set on which no guest runs. */
+  readonly scatteredVmIds: ReadonlySet<string>;
+  /** These VMs are deleted, or have a disk set that gets no more writes. A healthy copy does not count. */
+  readonly vmIdsWithTrash: ReadonlySet<string>;
   assignmentsOf(nodeId: string): ReadonlyMap<string, Versioned<VmAssignment>>;
   status(nodeId: string, vmId: string): Versioned<ReportedVmStatus> | undefined;
   /** Whether the node has reported that the VM has left it, since the last request. It may keep older disks. */
   hasRemoved(nodeId: string, vmId: string): boolean;
-  /** The same, and it keeps none. */
-  hasNothingOf(nodeId: string, vmId: string): boolean;
-  /** Reports of VMs on nodes without a record in the store. */
-  orphans(): IteratorObject<VmStatus>;
-  /** Nodes with an assignment or a status of the VM, for `VmRepository.remove`. */
+  /** Reports of VMs on nodes without an assignment. */
+  orphans(): IteratorObject<Orphan>;
+  /** Nodes with an assignment or a status of the VM. */
   nodeIdsHolding(vmId: string): readonly string[];
 
   readonly registrations: ReadonlyMap<string, Versioned<NodeRegistration>>;
-  /** By node id. */
   readonly nodeHistories: ReadonlyMap<string, Versioned<NodeHistory>>;
-  /** Live nodes, by ID. */
   readonly heartbeats: ReadonlyMap<string, NodeHeartbeat>;
   /** Includes liveness and policy. */
   node(nodeId: string): Node | undefined;
@@ -114,27 +111,23 @@ export interface StoreView extends KindView {
   /** Sum over all VMs placed there, in any state, because a VM keeps its resources until it is deleted. Includes older disks. */
   allocation(nodeId: string): NodeAllocation;
 
-  /** By qualified name. */
+  /** The key is the qualified name. */
   readonly images: ReadonlyMap<string, Versioned<ImageManifest>>;
   /** IDs of VMs that use the image. */
   imageUsers(qualifiedName: string): ReadonlySet<string>;
 
-  /** By ID. Rules that have just ended may still be included. */
+  /** Rules that have just ended may still be included. */
   readonly traceRules: ReadonlyMap<string, TraceRule>;
 
-  /** By name. */
   readonly users: ReadonlyMap<string, User>;
-  /** By node id. */
   readonly nodeKeys: ReadonlyMap<string, NodeKeys>;
-  /** Without their private keys. */
+  /** Their private keys are left out. */
   readonly authorities: AuthorityState;
   /** A revision since which `users`, `nodeKeys` and `authorities` have not changed. It stays the same until they do. */
   readonly accessRevision: bigint;
-  /** Operators' settings for the node. */
   policy(nodeId: string): NodePolicy | undefined;
-  /** By node id. */
   readonly serverParts: ReadonlyMap<string, Versioned<ServerPart>>;
-  /** By node ID. Includes former members. */
+  /** Former members are included. */
   readonly memberReports: ReadonlyMap<string, SeenMemberReport>;
 
   leader(role: string): Leader | undefined;

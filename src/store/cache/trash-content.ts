@@ -1,73 +1,159 @@
-/** What deleted VMs and volumes have left on nodes (`control/disks/trash.ts`). Pure. */
+/** Lists the data that nodes keep although no VM or volume uses it (`control/disks/trash.ts`). Pure. */
 import { create } from "@bufbuild/protobuf";
 import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { type TrashItem, TrashItemSchema } from "#gen/api/blixard/v1/trash_pb.ts";
-import { TRASH } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/project.ts";
-import { completeFilesOf, dataOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
-import { resourcesOf } from "#model/cluster/vm-resources.ts";
-import type { VmAssignment } from "#model/vm/vm.ts";
-import { TRASH_MS } from "#model/vm/vm-intent.ts";
-import type { Versioned } from "../records/record-codec.ts";
-import type { StoreView } from "./store-view.ts";
+import { dataOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { isGone } from "#model/cluster/node.ts";
+import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
+import { type Cause, type DiskSet, isRestorable, PURGED } from "#model/disks/disk-set.ts";
+import { newestOperation } from "#model/vm/vm-assignments.ts";
+import { isEnding } from "#model/vm/vm-intent.ts";
+import type { VmPlacement } from "#model/vm/vm-placement.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import type { Orphan, StoreView } from "./store-view.ts";
 
-export interface DeletedVm {
-  readonly nodeId: string;
-  readonly assignment: Versioned<VmAssignment>;
-  /** Of the disks that its node has set aside. The last are the VM's own. */
-  readonly epochs: readonly number[];
+interface Listed {
+  readonly item: TrashItem;
+  /** A restore continues from the last one. */
+  readonly sets: readonly DiskSet[];
 }
 
-export type TrashEntry = { readonly item: TrashItem } & (
-  | { readonly vm: DeletedVm }
-  | { readonly volume: VolumeObject }
-);
+export type VmEntry = Listed & { readonly kind: "vm"; readonly intent: VmIntent; readonly placement: VmPlacement };
+export type VolumeEntry = Listed & { readonly kind: "volume"; readonly volume: VolumeObject };
+export type OrphanEntry = { readonly kind: "orphan"; readonly item: TrashItem; readonly orphan: Orphan };
+export type TrashEntry = VmEntry | VolumeEntry | OrphanEntry;
 
-/** Also what is due, until the leader has told its nodes. */
-export function trashOf(view: StoreView, project: string): readonly TrashEntry[] {
-  // An earlier project with the same name had other users.
-  const { time: createTime } = view.object(projectKind, project, project)?.metadata.created ?? {};
-  const isOwn = ({ item }: TrashEntry): boolean =>
-    item.project === project &&
-    (!createTime || !item.deleteTime || timestampMs(item.deleteTime) >= timestampMs(createTime));
-  return [...deletedVms(view), ...deletedVolumes(view)].filter(isOwn);
-}
+type Owner = Pick<TrashItem, "kind" | "ownerId" | "name" | "project" | "sizeBytes">;
 
-function* deletedVms(view: StoreView): Generator<TrashEntry> {
-  for (const vmId of view.strayVmIds.difference(view.intents)) {
-    for (const nodeId of view.nodeIdsHolding(vmId)) {
-      const assignment = view.assignment(nodeId, vmId);
-      const { purgeTimeMs, obsoleteDisks, epoch } = assignment?.value ?? {};
-      const sets = view.status(nodeId, vmId)?.value.setAsideDisks ?? [];
-      if (assignment === undefined || purgeTimeMs === undefined || obsoleteDisks !== undefined || sets.length === 0)
-        continue;
-      const { vmName: name, project, operationTimeMs } = assignment.value;
-      // A user has purged it.
-      if (purgeTimeMs <= operationTimeMs) continue;
-      const item = create(TrashItemSchema, {
-        ...{ kind: "vm", id: vmId, name, project, nodeIds: [nodeId] },
-        sizeBytes: BigInt(resourcesOf(assignment.value).diskBytes),
-        deleteTime: timestampFromMs(Math.round(operationTimeMs)),
-        purgeTime: timestampFromMs(Math.round(purgeTimeMs)),
-      });
-      const rankOf = (set: (typeof sets)[number]): number => (set.epoch === epoch ? 2 : Number(set.hasRun));
-      const epochs = sets.toSorted((left, right) => rankOf(left) - rankOf(right)).map((set) => set.epoch);
-      yield { item, vm: { nodeId, assignment, epochs } };
+/** It includes what has expired, until the leader has told the nodes. An item has no project if nobody knows its users. */
+export function* listTrash(view: StoreView): Generator<TrashEntry> {
+  for (const vmId of view.vmIdsWithTrash) {
+    const intent = (view.intents.get(vmId) ?? view.trashedVms.get(vmId))?.value;
+    const placement = view.placements.get(vmId)?.value;
+    if (intent === undefined || placement === undefined) continue;
+    const isDeleted = intent.isDeletionComplete === true;
+    if (!isDeleted && isEnding({ intent, placement })) continue;
+    const sizeBytes = BigInt(resourcesOfVm({ intent, placement }).diskBytes);
+    const owner = { kind: "vm", ownerId: vmId, name: intent.name, project: intent.project, sizeBytes };
+    const deleteTimeMs = isDeleted ? newestOperation(intent).timeMs : undefined;
+    for (const listed of listSets(view, owner, placement.diskSets, deleteTimeMs)) {
+      yield { kind: "vm", intent, placement, ...listed };
     }
   }
+  for (const volume of view.objects(volumeKind)) {
+    // Every check of a quota comes here, and most volumes have nothing in the trash.
+    const { assigned } = volume;
+    if (!assigned?.deletion && assigned?.diskSets.every(({ state }) => state === "current")) continue;
+    const { deletion, diskSets } = dataOf(volume);
+    const { name, project } = deletion ?? volume.metadata;
+    const owner = { kind: "volume", ownerId: volume.metadata.id, name, project, sizeBytes: volume.spec.sizeBytes };
+    const deleteTimeMs = deletion?.time && timestampMs(deletion.time);
+    for (const listed of listSets(view, owner, diskSets, deleteTimeMs)) yield { kind: "volume", volume, ...listed };
+  }
+  yield* listOrphans(view);
 }
 
-function* deletedVolumes(view: StoreView): Generator<TrashEntry> {
-  for (const volume of view.objects(volumeKind, { project: TRASH })) {
-    const data = dataOf(volume);
-    const { project = "", name = "", time: deleteTime, purged = true } = data.deletion ?? {};
-    if (purged || deleteTime === undefined) continue;
-    const item = create(TrashItemSchema, {
-      ...{ kind: volumeKind.name, id: volume.metadata.id, name, project, deleteTime },
-      sizeBytes: volume.spec.sizeBytes,
-      nodeIds: completeFilesOf(data).map(({ nodeId }) => nodeId),
-      purgeTime: timestampFromMs(timestampMs(deleteTime) + TRASH_MS),
+export function trashOf(view: StoreView, project: string): readonly TrashEntry[] {
+  return [...listTrash(view).filter(({ item }) => item.project === project)];
+}
+
+/** A deleted owner is one item. Every other set to which a user can go back is an item of its own. */
+function* listSets(
+  view: StoreView,
+  known: Owner,
+  all: readonly DiskSet[],
+  deleteTimeMs: number | undefined,
+): Generator<Listed> {
+  const isDeleted = deleteTimeMs !== undefined;
+  const owner = isDeleted && !isSameProject(view, known.project, deleteTimeMs) ? { ...known, project: "" } : known;
+  const isReachable = ({ nodeId }: DiskSet): boolean => !isGone(view.node(nodeId));
+  const single = all.filter((set) => isRestorable(set) && isReachable(set) && (!isDeleted || set.state === "found"));
+  // The files of a volume can share their ID.
+  for (const sets of Map.groupBy(single, ({ id }) => id).values()) if (sets[0]) yield toListed(owner, sets, sets[0]);
+  if (!isDeleted) return;
+  const rankOf = (set: DiskSet): number => (isReachable(set) ? 2 : 0) + (set.state === "current" ? 1 : 0);
+  const sets = all
+    .filter((set) => set.state !== "obsolete" && set.state !== "found" && set.expiryTimeMs !== PURGED)
+    .toSorted((left, right) => Number(isComplete(left)) - Number(isComplete(right)) || rankOf(left) - rankOf(right));
+  const best = sets.at(-1);
+  if (best === undefined) return;
+  const deleted = { id: owner.ownerId, state: "deleted", reason: "", timeMs: deleteTimeMs };
+  if (!isReachable(best) || !isComplete(best))
+    yield toListed(owner, sets, { ...deleted, reason: "no node of the cluster has its data" });
+  else if (best.state === "current") yield toListed(owner, sets, deleted);
+  else
+    yield toListed(owner, sets, {
+      ...deleted,
+      reason: `only older data is left (${best.reason})`,
+      timeMs: best.timeMs,
     });
-    yield { item, volume };
+}
+
+function isComplete(set: DiskSet): boolean {
+  return set.state === "current" || isRestorable(set);
+}
+
+function toListed(
+  owner: Owner,
+  sets: readonly DiskSet[],
+  { id, state, reason, timeMs }: Cause & Pick<TrashItem, "id" | "state">,
+): Listed {
+  const expiryTimeMs = sets.at(-1)?.expiryTimeMs;
+  const nodeIds = [...new Set(sets.map(({ nodeId }) => nodeId).toReversed())];
+  const item = create(TrashItemSchema, {
+    ...owner,
+    id,
+    state,
+    reason,
+    nodeIds,
+    time: timestampFromMs(Math.round(timeMs)),
+  });
+  if (expiryTimeMs !== undefined) item.purgeTime = timestampFromMs(Math.round(expiryTimeMs));
+  return { item, sets };
+}
+
+/** An earlier project with the same name had other users. */
+function isSameProject(view: StoreView, project: string, deleteTimeMs: number): boolean {
+  const createTime = view.object(projectKind, project, project)?.metadata.created?.time;
+  return createTime === undefined || Math.round(deleteTimeMs) >= timestampMs(createTime);
+}
+
+/** A VM that several nodes have reported is one item. What the others have is listed as soon as it has a record. */
+export function* listOrphans(view: StoreView): Generator<OrphanEntry> {
+  const unknown = view.orphans().filter(({ vmId }) => !view.intents.has(vmId) && !view.trashedVms.has(vmId));
+  const rankOf = ({ state, orphan }: Orphan): number => (orphan?.description ? 2 : 0) + (state === "stopped" ? 0 : 1);
+  for (const [vmId, reports] of Map.groupBy(unknown, (status) => status.vmId)) {
+    const orphan = reports.reduce((best, next) => (rankOf(next) > rankOf(best) ? next : best));
+    const { description, diskBytes = 0 } = orphan.orphan ?? {};
+    const item = create(TrashItemSchema, {
+      kind: "vm",
+      id: vmId,
+      ownerId: vmId,
+      name: description?.vmName ?? "",
+      project: description?.project ?? "",
+      state: "orphaned",
+      reason: `the cluster has no record of this VM, which is ${orphan.state}`,
+      sizeBytes: BigInt(diskBytes),
+      nodeIds: [orphan.nodeId],
+      time: timestampFromMs(Math.round(orphan.stateTimeMs)),
+    });
+    yield { kind: "orphan", item, orphan };
   }
+}
+
+/** Any node could have invented this item. */
+export function isOnlyReported({ state }: TrashItem): boolean {
+  return state === "orphaned" || state === "found";
+}
+
+/** What only a node has reported does not count, because any node could invent it. */
+export function trashBytesOf(view: StoreView, project: string): number {
+  return trashOf(view, project).reduce(
+    (sum, entry) =>
+      entry.kind === "orphan" || entry.item.state === "found"
+        ? sum
+        : sum + Number(entry.item.sizeBytes) * entry.sets.length,
+    0,
+  );
 }

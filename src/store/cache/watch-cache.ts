@@ -24,7 +24,6 @@ import type { StoreChange, StoreView } from "./store-view.ts";
 export interface WatchCacheOptions {
   readonly store: KeyValueStore;
   readonly clock: Clock;
-  /** Between 0 (inclusive) and 1. */
   readonly random: () => number;
   readonly logger: Logger;
   readonly tasks: Tasks;
@@ -43,7 +42,6 @@ export interface WatchCache extends AsyncDisposable {
    * followed.
    */
   readonly outdatedSinceMs: number | undefined;
-  /** Live and free: see `StoreView`. */
   snapshot(): StoreView;
   /**
    * Resolves when the view contains this revision.
@@ -72,7 +70,7 @@ const listedPrefixes = [
   ...recordKinds.filter((kind) => kind !== "vms" && !unlistedKinds.has(kind)).map(kindPrefix),
   kindPrefix("vms"),
 ];
-/** For each page. Many servers may list at once, after the store was away. */
+/** Each page may take this long. Many servers may list at once, after the store was away. */
 const LIST_TIMEOUT_MS = 60_000;
 
 export function createWatchCache(options: WatchCacheOptions): WatchCache {
@@ -114,7 +112,7 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
     }
   }
 
-  function noteFollowing(following: boolean): void {
+  function setFollowing(following: boolean): void {
     isFollowing = following;
     if (following) heardTimeMs = clock.now();
   }
@@ -148,12 +146,12 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
   async function follow(signal: AbortSignal, listed: () => void): Promise<void> {
     const turns = createTurns(clock, signal);
     tables = await list(signal, turns);
-    noteFollowing(true);
+    setFollowing(true);
     const { revision } = tables.view;
     gate.open(revision);
     feed.publishEverything(revision);
     listed();
-    for await (const batch of store.watch(STORE_PREFIX, revision + 1n, signal, noteFollowing)) {
+    for await (const batch of store.watch(STORE_PREFIX, revision + 1n, signal, setFollowing)) {
       await applyBatch(batch, turns);
     }
   }

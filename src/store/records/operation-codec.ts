@@ -33,7 +33,12 @@ export const emptyAnswerCodec = createRecordCodec(mapModel<object>().to(EmptyAns
 /** Responses never contain secrets. So they are gone as soon as the VM is deleted. */
 const intentWithoutSecrets: typeof vmIntentMapping = {
   ...vmIntentMapping,
-  toWire: (intent) => vmIntentMapping.toWire({ ...intent, spec: withoutSecrets(intent.spec) }),
+  toWire: ({ spec, pending, ...intent }) =>
+    vmIntentMapping.toWire({
+      ...intent,
+      spec: withoutSecrets(spec),
+      pending: pending && { ...pending, spec: withoutSecrets(pending.spec) },
+    }),
 };
 
 export const vmAnswerCodec = createRecordCodec(

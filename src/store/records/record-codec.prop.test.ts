@@ -43,6 +43,8 @@ import { imageUserCodec, vmIntentCodec, vmNameCodec } from "./vm-codec.ts";
 import { vmStatusCodec } from "./vm-status-codec.ts";
 import fc from "fast-check";
 import * as schemas from "#gen/store/blixard/store/v1/records_pb.ts";
+import { diskSetStates } from "#model/disks/disk-set.ts";
+import { diskVolumeStates } from "#model/vm/vm-disk.ts";
 
 const word = fc.string({ minLength: 1, maxLength: 20 });
 const role = fc.constantFrom(CallerRole.VIEWER, CallerRole.OPERATOR, CallerRole.ADMIN);
@@ -64,8 +66,12 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   scheme: fc.constantFrom("http", "https"),
   trace_id: word,
   "AccessTokenRecord.role": role,
-  "AssignmentRecord.spec": encodedSpec,
+  "AssignmentRecord.role": fc.constantFrom("primary", "copy", "receiver", "former"),
   "DiskCopyRecord.state": fc.constantFrom("copying", "complete", "ended"),
+  "DiskSet.state": fc.constantFrom(...diskSetStates),
+  "DiskSetReportRecord.state": fc.constantFrom("active", "idle", "missing"),
+  "DiskVolumeRecord.state": fc.constantFrom(...diskVolumeStates),
+  "EffectiveSpecRecord.spec": encodedSpec,
   "MigrationRecord.reason": fc.constantFrom(...vmMoveReasons),
   "NodeLifeEventRecord.kind": fc.constantFrom(...nodeLifeEventKinds),
   "PlacementRefusal.reason": fc.constantFrom(...placementRefusalReasons),
@@ -79,6 +85,8 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "VmOperation.kind": fc.constantFrom(...vmOperationKinds),
   "VmRecord.spec": encodedSpec,
   "VmSettingsRecord.spec": encodedSpec,
+  "VolumeDiskRecord.kind": fc.constant("persistent"),
+  "VolumeReportRecord.state": fc.constantFrom(...diskVolumeStates),
 };
 
 function anyMessage<D extends DescMessage>(schema: D): fc.Arbitrary<MessageShape<D>> {
@@ -194,8 +202,9 @@ test("the stored answer about a VM is read without changes, except for its secre
   fc.assert(
     fc.property(answers, (answer) => {
       const { value } = vmAnswerCodec.decode(entryOf(vmAnswerCodec.encode(answer)));
-      const { intent } = answer;
-      assert.deepEqual(value, { ...answer, intent: { ...intent, spec: withoutSecrets(intent.spec) } });
+      const intent = { ...answer.intent, spec: withoutSecrets(answer.intent.spec) };
+      if (intent.pending) intent.pending = { ...intent.pending, spec: withoutSecrets(intent.pending.spec) };
+      assert.deepEqual(value, { ...answer, intent });
     }),
   );
 });

@@ -44,7 +44,7 @@ export interface AccessChange {
 
 export interface CreateToken {
   readonly operation: Operation;
-  /** For messages: "create user ada". */
+  /** Messages name the request by this text, such as "create user ada". */
   readonly what: string;
   readonly token: AccessToken;
   /** The user that is written with the token. May throw to refuse the request. */
@@ -60,7 +60,7 @@ export interface AccessRepository {
   /** Undefined if another writer has changed the records. */
   setAuthorities(change: RecordChange<ClusterAuthorities>, options?: CallOptions): Promise<bigint | undefined>;
 
-  /** With the user that the token is for. @throws BlixardError OPERATION_ID_REUSED, STORE_*; errors of `plan` */
+  /** Also writes the token's user. @throws BlixardError OPERATION_ID_REUSED, STORE_*; errors of `plan` */
   createToken(request: CreateToken, options?: CallOptions): Promise<TokenCreated>;
   token(id: string, options?: CallOptions): Promise<StoredToken | undefined>;
   tokens(options?: CallOptions & { readonly limit?: number }): Promise<readonly AccessToken[]>;
@@ -85,54 +85,6 @@ export interface AccessRepository {
 }
 
 export function createAccessRepository(store: KeyValueStore): AccessRepository {
-  async function tryCreateToken(
-    { token, plan }: CreateToken,
-    once: OncePart<TokenAnswer>,
-    grant: GrantLease,
-    options?: CallOptions,
-  ): Promise<{ value: TokenCreated } | undefined> {
-    const user = await plan();
-    const lease = await grant(token.expireTimeMs - token.createTimeMs);
-    const changes = [
-      prepare(tokenKey(token.id), accessTokenCodec, { previous: undefined, next: token }, lease.id),
-      ...(user === undefined ? [] : [prepare(userKey(user.next.name), userCodec, user)]),
-    ];
-    const exist = projectUses("token", token.id, token.projects).map(({ compare }) => compare);
-    const uses = [
-      ...projectUses("token", token.id, token.projects, lease.id).map(({ put }) => put),
-      ...changeUses(user),
-    ];
-    const answer = { token, user: user?.next };
-    const revoked = await revokedTokens(user, token.id, options);
-    const result = await store.transact(
-      {
-        compare: [once.compare, ...changes.map((change) => change.compare), ...exist],
-        success: [...changes.map((change) => change.put), ...uses, ...revoked, once.record(answer)],
-      },
-      options,
-    );
-    return result.succeeded ? { value: { ...answer, revision: result.revision } } : undefined;
-  }
-
-  async function listTokens(options?: CallOptions & { readonly limit?: number }): Promise<readonly AccessToken[]> {
-    const { entries } = await store.range(kindPrefix("tokens"), options);
-    return entries.map((entry) => accessTokenCodec.decode(entry).value);
-  }
-
-  /** With the tokens of an earlier user of the same name, who was revoked, somebody could become the new one. */
-  async function revokedTokens(
-    user: RecordChange<User> | undefined,
-    ownTokenId: string | undefined,
-    options?: CallOptions,
-  ): Promise<readonly StoreOperation[]> {
-    if (user === undefined || user.previous !== undefined) return [];
-    return (await listTokens(options))
-      .filter(
-        ({ id, role, name, use }) => id !== ownTokenId && role !== "node" && (use?.name ?? name) === user.next.name,
-      )
-      .map(({ id }) => deleteKey(tokenKey(id)));
-  }
-
   async function write(
     changes: readonly PreparedChange[],
     options?: CallOptions,
@@ -150,23 +102,19 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
 
     createToken: (request, options) =>
       withLease(store, options, (grant) =>
-        settleOnce<TokenAnswer, TokenCreated>(
-          store,
-          {
-            what: request.what,
-            operation: request.operation,
-            codec: tokenAnswerCodec,
-            attempt: (once) => tryCreateToken(request, once, grant, options),
-            repeat: (answer, revision) => ({ ...answer, revision }),
-          },
-          options,
-        ),
+        settleOnce<TokenAnswer, TokenCreated>(store, options, {
+          what: request.what,
+          operation: request.operation,
+          codec: tokenAnswerCodec,
+          attempt: (once) => tryCreateToken(store, request, once, grant, options),
+          repeat: (answer, revision) => ({ ...answer, revision }),
+        }),
       ),
     async token(id, options) {
       const entry = await store.get(tokenKey(id), options);
       return entry && { ...accessTokenCodec.decode(entry), leaseId: entry.leaseId };
     },
-    tokens: listTokens,
+    tokens: (options) => listTokens(store, options),
     deleteToken(operation, id, options) {
       const key = tokenKey(id);
       const attempt: OnceChange["attempt"] = async (once) => {
@@ -179,7 +127,7 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
         if (result.succeeded) return result.revision;
         throw tokenNotFound(id);
       };
-      return changeOnce(store, { what: `revoke token ${id}`, operation, attempt }, options);
+      return changeOnce(store, options, { what: `revoke token ${id}`, operation, attempt });
     },
 
     user: (name, options) => readRecord(store, userKey(name), userCodec, options),
@@ -197,7 +145,7 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
       return write(changes, options, [
         ...(isNewNode ? [firstPolicy(nodeKeys.next.nodeId, token?.next)] : []),
         ...changeUses(user),
-        ...(await revokedTokens(user, token?.next.id, options)),
+        ...(await revokedTokens(store, user, token?.next.id, options)),
       ]);
     },
     revokeUser(operation, name, plan, options) {
@@ -207,18 +155,53 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
         if (user === undefined) throw userNotFound(name);
         const rest = plan(user.value);
         const change = rest === undefined ? deleteKey(key) : putRecord(key, userCodec, rest);
-        const result = await store.transact(
-          {
-            compare: [once.compare, unchanged(key, user)],
-            success: [change, ...changeUses({ previous: user, next: rest }), once.record],
-          },
-          options,
-        );
+        const success = [change, ...changeUses({ previous: user, next: rest }), once.record];
+        const result = await store.transact({ compare: [once.compare, unchanged(key, user)], success }, options);
         return result.succeeded ? result.revision : undefined;
       };
-      return changeOnce(store, { what: `revoke user ${name}`, operation, attempt }, options);
+      return changeOnce(store, options, { what: `revoke user ${name}`, operation, attempt });
     },
   };
+}
+
+async function tryCreateToken(
+  store: KeyValueStore,
+  { token, plan }: CreateToken,
+  once: OncePart<TokenAnswer>,
+  grant: GrantLease,
+  options?: CallOptions,
+): Promise<TokenCreated | undefined> {
+  const user = await plan();
+  const lease = await grant(token.expireTimeMs - token.createTimeMs);
+  const changes = [
+    prepare(tokenKey(token.id), accessTokenCodec, { previous: undefined, next: token }, lease.id),
+    ...projectUses("token", token.id, token.projects, lease.id),
+    ...(user === undefined ? [] : [prepare(userKey(user.next.name), userCodec, user)]),
+  ];
+  const answer = { token, user: user?.next };
+  const revoked = await revokedTokens(store, user, token.id, options);
+  const compare = [once.compare, ...changes.map((change) => change.compare)];
+  const success = [...changes.map((change) => change.put), ...changeUses(user), ...revoked, once.record(answer)];
+  const { succeeded, revision } = await store.transact({ compare, success }, options);
+  return succeeded ? { ...answer, revision } : undefined;
+}
+
+async function listTokens(store: KeyValueStore, options?: CallOptions): Promise<readonly AccessToken[]> {
+  const { entries } = await store.range(kindPrefix("tokens"), options);
+  return entries.map((entry) => accessTokenCodec.decode(entry).value);
+}
+
+/** With the tokens of an earlier user of the same name, who was revoked, somebody could become the new one. */
+async function revokedTokens(
+  store: KeyValueStore,
+  user: RecordChange<User> | undefined,
+  ownTokenId: string | undefined,
+  options?: CallOptions,
+): Promise<readonly StoreOperation[]> {
+  if (user === undefined || user.previous !== undefined) return [];
+  return (await listTokens(store, options))
+    .filter(({ id, role, name, use }) => id !== ownTokenId && role !== "node" && (use?.name ?? name) === user.next.name)
+    .map(({ id }) => deleteKey(tokenKey(id)));
 }
 
 /** It is written with the node's first key, so the leader never sees the node without it. */
@@ -246,7 +229,8 @@ export function projectUses(kind: "user" | "token", name: string, projects: Iter
 
 /** A user gets a project only from a token, whose own use shows that the project exists. */
 function changeUses(change: RecordChange<User | undefined, Versioned<User>> | undefined): readonly StoreOperation[] {
-  const [before, after] = [change?.previous?.value, change?.next];
+  const before = change?.previous?.value;
+  const after = change?.next;
   const onlyIn = (one: User | undefined, other: User | undefined) =>
     projectUses(
       "user",

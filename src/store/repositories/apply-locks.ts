@@ -11,7 +11,6 @@ import type { KeyValueStore } from "../kv/key-value-store.ts";
 import { absent } from "../writes/transaction-parts.ts";
 
 export interface ApplyLock extends AsyncDisposable {
-  /** At which it was taken. */
   readonly revision: bigint;
   /** Aborted when another apply may have got it. */
   readonly lost: AbortSignal;
@@ -62,7 +61,8 @@ export function createApplyLocks(store: KeyValueStore, clock: Clock): ApplyLocks
         throw new BlixardError("REQUEST_TOO_LARGE", `${projects.length} projects are too many`, { hint });
       }
       const lease = await store.grantLease(TTL_MS, { signal });
-      const [released, lost] = [new AbortController(), new AbortController()];
+      const released = new AbortController();
+      const lost = new AbortController();
       const renew = async (): Promise<void> => {
         while (await pause(clock, TTL_MS / 3, released.signal)) await lease.keepAlive();
       };

@@ -21,7 +21,7 @@ import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/t
 export interface JobChange {
   /** Returns the same job to change nothing at all. */
   job(current: BackupJob): BackupJob;
-  /** Of the job's backup. Undefined, as argument or as result: it is not listed. */
+  /** Changes the job's backup. Undefined, as argument or as result, means that it is not listed. */
   readonly backup?: ((current: Backup | undefined) => Backup | undefined) | undefined;
   /** If this VM is missing, nothing changes. */
   readonly vm?: { readonly id: string; change(current: VmIntent): VmIntent } | undefined;
@@ -29,11 +29,10 @@ export interface JobChange {
 }
 
 export interface JobRequest {
-  /** For messages: "cancel job 1a2b3c4d". */
+  /** Messages name the request by this text, such as "cancel job 1a2b3c4d". */
   readonly what: string;
   readonly operation: Operation & { readonly project: string };
   readonly jobId: string;
-  /** As in `Growth`. */
   readonly addsRecords?: boolean;
 }
 
@@ -71,33 +70,6 @@ export interface BackupRepository {
 }
 
 export function createBackupRepository(store: KeyValueStore, withinQuota = withoutQuotas(store)): BackupRepository {
-  async function tryChange(term: LeaderTerm, jobId: string, change: JobChange) {
-    const options = { signal: term.signal };
-    const key = backupJobKey(jobId);
-    const current = await readRecord(store, key, backupJobCodec, options);
-    const asItIs = { value: { job: current?.value, revision: current?.modRevision ?? 0n } };
-    if (current === undefined || hasEnded(current.value)) return asItIs;
-    const job = change.job(current.value);
-    if (job === current.value) return asItIs;
-    const compare = [unchanged(key, current)];
-    const success = [job, ...(change.next ?? [])].map((each) => putRecord(backupJobKey(each.id), backupJobCodec, each));
-    if (change.backup !== undefined) {
-      const listed = backupKey(job.targetId, job.backupId);
-      const before = await readRecord(store, listed, backupCodec, options);
-      const after = change.backup(before?.value);
-      compare.push(unchanged(listed, before));
-      success.push(after === undefined ? deleteKey(listed) : putRecord(listed, backupCodec, after));
-    }
-    if (change.vm !== undefined) {
-      const vm = await readRecord(store, vmKey(change.vm.id), vmIntentCodec, options);
-      if (vm === undefined) return asItIs;
-      compare.push(unchanged(vmKey(vm.value.id), vm));
-      success.push(putRecord(vmKey(vm.value.id), vmIntentCodec, change.vm.change(vm.value)));
-    }
-    const revision = await transactInTerm(store, term, success, compare);
-    return revision === undefined ? undefined : { value: { job, revision } };
-  }
-
   /** @param entries the store's copy before the target was read */
   async function storeListing(
     { project, targetId }: ListedTarget,
@@ -109,7 +81,8 @@ export function createBackupRepository(store: KeyValueStore, withinQuota = witho
     const known = new Map(entries.map((entry) => [entry.key, backupCodec.decode(entry)]));
     const found = new Map(backups?.map((backup) => [backupKey(targetId, backup.id), backup]));
     const writes = [...new Set(backups === undefined ? [] : [...known.keys(), ...found.keys()])].flatMap((key) => {
-      const [before, listed] = [known.get(key), found.get(key)];
+      const before = known.get(key);
+      const listed = found.get(key);
       // Only the store has the results of checks.
       const after = listed && { ...listed, dataCheck: before?.value.dataCheck, bootCheck: before?.value.bootCheck };
       if (before !== undefined && after !== undefined && equals(BackupSchema, before.value, after)) return [];
@@ -128,29 +101,25 @@ export function createBackupRepository(store: KeyValueStore, withinQuota = witho
 
   return {
     request: ({ what, operation, jobId, addsRecords = false }, plan, options) =>
-      settleOnce(
-        store,
-        {
-          what,
-          operation,
-          codec: backupJobCodec,
-          async attempt(once) {
-            const key = backupJobKey(jobId);
-            const current = await readRecord(store, key, backupJobCodec, options);
-            const job = await plan(current?.value);
-            const success = [putRecord(key, backupJobCodec, job), once.record(job)];
-            const growth = { project: operation.project, title: `a job to ${job.kind}`, usage: noUsage, addsRecords };
-            const result = await withinQuota(
-              growth,
-              { compare: [once.compare, unchanged(key, current)], success },
-              options,
-            );
-            return result.succeeded ? { value: { job, revision: result.revision } } : undefined;
-          },
-          repeat: (job, revision) => ({ job, revision }),
+      settleOnce(store, options, {
+        what,
+        operation,
+        codec: backupJobCodec,
+        async attempt(once) {
+          const key = backupJobKey(jobId);
+          const current = await readRecord(store, key, backupJobCodec, options);
+          const job = await plan(current?.value);
+          const success = [putRecord(key, backupJobCodec, job), once.record(job)];
+          const growth = { project: operation.project, title: `a job to ${job.kind}`, usage: noUsage, addsRecords };
+          const result = await withinQuota(
+            growth,
+            { compare: [once.compare, unchanged(key, current)], success },
+            options,
+          );
+          return result.succeeded ? { job, revision: result.revision } : undefined;
         },
-        options,
-      ),
+        repeat: (job, revision) => ({ job, revision }),
+      }),
     add: (term, jobs) =>
       applyControlWrites(
         store,
@@ -161,7 +130,7 @@ export function createBackupRepository(store: KeyValueStore, withinQuota = witho
           operations: [putRecord(backupJobKey(job.id), backupJobCodec, job)],
         })),
       ),
-    change: (term, jobId, change) => settle(`change job ${jobId}`, () => tryChange(term, jobId, change)),
+    change: (term, jobId, change) => settle(`change job ${jobId}`, () => tryChange(store, term, jobId, change)),
     forgetJobs: (term, jobIds) =>
       applyControlWrites(
         store,
@@ -183,4 +152,31 @@ export function createBackupRepository(store: KeyValueStore, withinQuota = witho
       return (listing) => storeListing(target, entries, listing, options);
     },
   };
+}
+
+async function tryChange(store: KeyValueStore, term: LeaderTerm, jobId: string, change: JobChange) {
+  const options = { signal: term.signal };
+  const key = backupJobKey(jobId);
+  const current = await readRecord(store, key, backupJobCodec, options);
+  const asItIs = { value: { job: current?.value, revision: current?.modRevision ?? 0n } };
+  if (current === undefined || hasEnded(current.value)) return asItIs;
+  const job = change.job(current.value);
+  if (job === current.value) return asItIs;
+  const compare = [unchanged(key, current)];
+  const success = [job, ...(change.next ?? [])].map((each) => putRecord(backupJobKey(each.id), backupJobCodec, each));
+  if (change.backup !== undefined) {
+    const listed = backupKey(job.targetId, job.backupId);
+    const before = await readRecord(store, listed, backupCodec, options);
+    const after = change.backup(before?.value);
+    compare.push(unchanged(listed, before));
+    success.push(after === undefined ? deleteKey(listed) : putRecord(listed, backupCodec, after));
+  }
+  if (change.vm !== undefined) {
+    const vm = await readRecord(store, vmKey(change.vm.id), vmIntentCodec, options);
+    if (vm === undefined) return asItIs;
+    compare.push(unchanged(vmKey(vm.value.id), vm));
+    success.push(putRecord(vmKey(vm.value.id), vmIntentCodec, change.vm.change(vm.value)));
+  }
+  const revision = await transactInTerm(store, term, success, compare);
+  return revision === undefined ? undefined : { value: { job, revision } };
 }

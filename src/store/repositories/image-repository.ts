@@ -47,7 +47,7 @@ export interface ImageDeleted {
 export interface TemplateRequest {
   readonly project: string;
   readonly name: string;
-  /** As the caller names it. */
+  /** This is the name or the ID that the caller gave. */
   readonly vm: string;
 }
 
@@ -59,7 +59,7 @@ export interface ImageRepository {
   create(image: ImageManifest, options?: CallOptions): Promise<ImageWritten>;
   /** Stores a shared copy of the manifest. @throws BlixardError IMAGE_NOT_FOUND; like `create` */
   share(request: ImageRequest, options?: CallOptions): Promise<ImageWritten>;
-  /** Like `create`, for a template. Each attempt to save a guest has other content, so the request identifies it. */
+  /** Each attempt to save a guest has other content, so the request identifies a template. */
   createTemplate(template: ImageManifest, request: TemplateRequest, options?: CallOptions): Promise<ImageWritten>;
   /** The template that this request has created before. @throws BlixardError OPERATION_ID_REUSED, STORE_* */
   createdTemplate(
@@ -68,10 +68,8 @@ export interface ImageRepository {
     options?: CallOptions,
   ): Promise<ImageManifest | undefined>;
   get(qualifiedName: string, options?: CallOptions): Promise<Versioned<ImageManifest> | undefined>;
-  list(
-    options?: CallOptions & { readonly limit?: number; readonly startAfter?: string },
-  ): Promise<readonly Versioned<ImageManifest>[]>;
-  /** IDs of VMs that use the image. */
+  list(options?: CallOptions): Promise<readonly Versioned<ImageManifest>[]>;
+  /** Returns the IDs of the VMs that use the image. */
   users(qualifiedName: string, options?: CallOptions & { readonly limit?: number }): Promise<readonly string[]>;
   /** Images that were deleted in the last 90 days and not imported again. */
   deletions(options?: CallOptions): Promise<readonly ImageReference[]>;
@@ -85,32 +83,12 @@ const DELETION_RETENTION_MS = 90 * 24 * 3600_000;
 const EXPIRED_PER_DELETION = 10;
 
 export function createImageRepository(store: KeyValueStore, withinQuota = withoutQuotas(store)): ImageRepository {
-  async function users(name: string, options?: CallOptions & { readonly limit?: number }): Promise<string[]> {
-    const { entries } = await store.range(imageUserPrefix(name), options);
-    return entries.flatMap((entry) => parseKey(entry.key)?.parts[1] ?? []);
-  }
-
-  async function vmNameOf(vmId: string, options?: CallOptions): Promise<string> {
-    const vm = (await readRecord(store, vmKey(vmId), vmIntentCodec, options))?.value;
-    if (vm === undefined) return vmId;
-    return vm.isImageShared ? qualifiedName(vm) : vm.name;
-  }
-
-  /** Keys of old deletions that every node must know by now. */
-  async function expiredDeletions(nowMs: number, options?: CallOptions): Promise<string[]> {
-    const { entries } = await store.range(kindPrefix("image-deletions"), options);
-    return entries
-      .filter((entry) => imageDeletionCodec.decode(entry).value.timeMs < nowMs - DELETION_RETENTION_MS)
-      .slice(0, EXPIRED_PER_DELETION)
-      .map(({ key }) => key);
-  }
-
   async function tryCreate(
     image: ImageManifest,
     once: OncePart<ImageManifest>,
     options?: CallOptions,
     conditions: readonly Compare[] = [],
-  ): Promise<{ value: ImageWritten } | undefined> {
+  ): Promise<ImageWritten | undefined> {
     const key = imageKey(qualifiedName(image));
     const existing = await readRecord(store, key, imageCodec, options);
     if (existing !== undefined) checkSameImage(existing.value, image);
@@ -131,103 +109,48 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
     );
     if (!succeeded) return undefined;
     const written = existing ?? { value: image, modRevision: revision };
-    return { value: { image: written, created: existing === undefined, repeated: false, revision } };
+    return { image: written, created: existing === undefined, repeated: false, revision };
   }
 
-  async function tryDelete(
-    request: ImageRequest,
-    once: OncePart<ImageManifest>,
-    options?: CallOptions,
-  ): Promise<{ value: ImageDeleted } | undefined> {
-    const { timeMs } = request;
-    const name = qualifiedName(request);
-    const key = imageKey(name);
-    const read = await readRecord(store, key, imageCodec, options);
-    if (read === undefined) throw imageNotFound(request.name);
-    const { value: image } = read;
-    const result = await store.transact(
-      {
-        compare: [once.compare, unchanged(key, read), { kind: "prefixEmpty", prefix: imageUserPrefix(name) }],
-        success: [
-          deleteKey(key),
-          ...projectUseKeys(image).map(deleteKey),
-          putRecord(imageDeletionKey(name, image.digest), imageDeletionCodec, { timeMs }),
-          ...(await expiredDeletions(timeMs, options)).map(deleteKey),
-          once.record(withoutChunks(image)),
-        ],
-      },
-      options,
-    );
-    if (result.succeeded) return { value: { revision: result.revision, image } };
-    const usedBy = await users(name, { ...options, limit: USERS_IN_MESSAGE + 1 });
-    if (usedBy.length > 0)
-      throw imageInUse(request.name, await Promise.all(usedBy.map((vmId) => vmNameOf(vmId, options))));
-    return undefined;
-  }
-
-  function createOnce(
-    image: ImageManifest,
-    request: { readonly what: string; readonly requestDigest: string },
-    options?: CallOptions,
-  ): Promise<ImageWritten> {
+  function createOnce(image: ImageManifest, what: string, requestDigest: string, options?: CallOptions) {
     const { project, operationId, createTimeMs } = image;
-    return settleOnce(
-      store,
-      {
-        what: request.what,
-        operation: { project, operationId, requestDigest: request.requestDigest, timeMs: createTimeMs },
-        codec: imageCodec,
-        attempt: (once) => tryCreate(image, once, options),
-        repeat: answeredBefore,
-      },
-      options,
-    );
+    return settleOnce(store, options, {
+      what,
+      operation: { project, operationId, requestDigest, timeMs: createTimeMs },
+      codec: imageCodec,
+      attempt: (once) => tryCreate(image, once, options),
+      repeat: answeredBefore,
+    });
   }
 
   return {
     create(image, options) {
       const { name, digest } = image;
-      const requestDigest = digestRequest("import image", { name, digest });
-      return createOnce(image, { what: `import image ${name}`, requestDigest }, options);
+      return createOnce(image, `import image ${name}`, digestRequest("import image", { name, digest }), options);
     },
     share: ({ project, name, ...operation }, options) =>
-      settleOnce(
-        store,
-        {
-          what: `share image ${name}`,
-          operation: { ...operation, requestDigest: digestRequest("share image", { project, name }) },
-          codec: imageCodec,
-          async attempt(once) {
-            const key = imageKey(qualifiedName({ project, name }));
-            const own = await readRecord(store, key, imageCodec, options);
-            if (own === undefined) throw imageNotFound(name, "name");
-            // If it were deleted in between, its content could be removed.
-            return tryCreate({ ...own.value, project: SHARED }, once, options, [unchanged(key, own)]);
-          },
-          repeat: answeredBefore,
+      settleOnce(store, options, {
+        what: `share image ${name}`,
+        operation: { ...operation, requestDigest: digestRequest("share image", { project, name }) },
+        codec: imageCodec,
+        async attempt(once) {
+          const key = imageKey(qualifiedName({ project, name }));
+          const own = await readRecord(store, key, imageCodec, options);
+          if (own === undefined) throw imageNotFound(name, "name");
+          // If it were deleted in between, its content could be removed.
+          return tryCreate({ ...own.value, project: SHARED }, once, options, [unchanged(key, own)]);
         },
-        options,
-      ),
+        repeat: answeredBefore,
+      }),
     createTemplate: (template, request, options) =>
-      createOnce(
-        template,
-        { what: `create template ${template.name}`, requestDigest: digestTemplate(request) },
-        options,
-      ),
+      createOnce(template, `create template ${template.name}`, digestTemplate(request), options),
     async createdTemplate(operationId, request, options) {
       const operation = { project: request.project, operationId, requestDigest: digestTemplate(request) };
       return (await findAnswer(store, { operation, codec: imageCodec }, options))?.value;
     },
     get: (name, options) => readRecord(store, imageKey(name), imageCodec, options),
-    async list(options = {}) {
-      const { startAfter, ...rest } = options;
-      const { entries } = await store.range(kindPrefix("images"), {
-        ...rest,
-        ...(startAfter === undefined ? {} : { startAfter: imageKey(startAfter) }),
-      });
-      return entries.map((entry) => imageCodec.decode(entry));
-    },
-    users,
+    list: async (options) => (await store.range(kindPrefix("images"), options)).entries.map(imageCodec.decode),
+    users: (name, options) => readUsers(store, name, options),
     async deletions(options) {
       const { entries } = await store.range(kindPrefix("image-deletions"), options);
       return entries.flatMap(({ key }) => {
@@ -236,18 +159,66 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
       });
     },
     delete: ({ name, ...operation }, options) =>
-      settleOnce(
-        store,
-        {
-          what: `delete image ${name}`,
-          operation: { ...operation, requestDigest: digestRequest("delete image", { name }) },
-          codec: imageCodec,
-          attempt: (once) => tryDelete({ name, ...operation }, once, options),
-          repeat: (_image, revision) => ({ revision, image: undefined }),
-        },
-        options,
-      ),
+      settleOnce(store, options, {
+        what: `delete image ${name}`,
+        operation: { ...operation, requestDigest: digestRequest("delete image", { name }) },
+        codec: imageCodec,
+        attempt: (once) => tryDelete(store, { name, ...operation }, once, options),
+        repeat: (_image, revision) => ({ revision, image: undefined }),
+      }),
   };
+}
+
+async function tryDelete(
+  store: KeyValueStore,
+  request: ImageRequest,
+  once: OncePart<ImageManifest>,
+  options?: CallOptions,
+): Promise<ImageDeleted | undefined> {
+  const { timeMs } = request;
+  const name = qualifiedName(request);
+  const key = imageKey(name);
+  const read = await readRecord(store, key, imageCodec, options);
+  if (read === undefined) throw imageNotFound(request.name);
+  const { value: image } = read;
+  const result = await store.transact(
+    {
+      compare: [once.compare, unchanged(key, read), { kind: "prefixEmpty", prefix: imageUserPrefix(name) }],
+      success: [
+        deleteKey(key),
+        ...projectUseKeys(image).map(deleteKey),
+        putRecord(imageDeletionKey(name, image.digest), imageDeletionCodec, { timeMs }),
+        ...(await expiredDeletions(store, timeMs, options)).map(deleteKey),
+        once.record(withoutChunks(image)),
+      ],
+    },
+    options,
+  );
+  if (result.succeeded) return { revision: result.revision, image };
+  const usedBy = await readUsers(store, name, { ...options, limit: USERS_IN_MESSAGE + 1 });
+  if (usedBy.length > 0)
+    throw imageInUse(request.name, await Promise.all(usedBy.map((vmId) => vmNameOf(store, vmId, options))));
+  return undefined;
+}
+
+async function readUsers(store: KeyValueStore, name: string, options?: CallOptions & { readonly limit?: number }) {
+  const { entries } = await store.range(imageUserPrefix(name), options);
+  return entries.flatMap((entry) => parseKey(entry.key)?.parts[1] ?? []);
+}
+
+async function vmNameOf(store: KeyValueStore, vmId: string, options?: CallOptions): Promise<string> {
+  const vm = (await readRecord(store, vmKey(vmId), vmIntentCodec, options))?.value;
+  if (vm === undefined) return vmId;
+  return vm.isImageShared ? qualifiedName(vm) : vm.name;
+}
+
+/** Keys of old deletions that every node must know by now. */
+async function expiredDeletions(store: KeyValueStore, nowMs: number, options?: CallOptions): Promise<string[]> {
+  const { entries } = await store.range(kindPrefix("image-deletions"), options);
+  return entries
+    .filter((entry) => imageDeletionCodec.decode(entry).value.timeMs < nowMs - DELETION_RETENTION_MS)
+    .slice(0, EXPIRED_PER_DELETION)
+    .map(({ key }) => key);
 }
 
 function answeredBefore(value: ImageManifest, revision: bigint): ImageWritten {
@@ -267,7 +238,7 @@ function digestTemplate({ name, vm }: TemplateRequest): string {
   return digestRequest("create template", { name, vm });
 }
 
-/** For the stored response. The checksums of a large image alone could fill a transaction; user data may be secret. */
+/** A stored response leaves out checksums, which could fill a transaction, and user data, which may be secret. */
 function withoutChunks({ guest, ...image }: ImageManifest): ImageManifest {
   const files = image.files.map((file) => ({ ...file, chunkSha256: [] }));
   return { ...image, files, ...(guest && { guest: { ...guest, spec: withoutSecrets(guest.spec) } }) };

@@ -17,7 +17,7 @@ import {
   nodePolicyKey,
   statusPrefix,
 } from "../kv/keys.ts";
-import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
+import type { CallOptions, Compare, KeyValueStore } from "../kv/key-value-store.ts";
 import { recordRemovedServer } from "./replacement-repository.ts";
 import { CONTROL_ROLE } from "../writes/leadership.ts";
 import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
@@ -38,7 +38,7 @@ import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/t
 
 export interface RegisterNode {
   readonly registration: NodeRegistration;
-  /** New for every start of the daemon. */
+  /** Every start of the daemon has a new one. */
   readonly instanceId: string;
   /** Requested TTL. The store may grant more. */
   readonly leaseTtlMs: number;
@@ -46,7 +46,7 @@ export interface RegisterNode {
 
 export interface NodeLease {
   readonly leaseId: string;
-  /** Granted TTL. */
+  /** The store has granted this time. */
   readonly ttlMs: number;
   /** Revision of the registration, for `WatchCache.waitForRevision`. */
   readonly revision: bigint;
@@ -72,7 +72,6 @@ export interface ChangeNodePolicy {
   readonly check?: (() => void) | undefined;
 }
 
-/** The node in the stored response. */
 export interface NodePolicyChanged extends NodeAnswer {
   readonly revision: bigint;
 }
@@ -109,59 +108,8 @@ export interface NodeRepository {
 
 /** @param heartbeatStore the same store, for heartbeats */
 export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyValueStore = store): NodeRepository {
-  /** A registration that may have been stored keeps its lease. Without it, the node's VMs would move while they run here. */
-  function register(request: RegisterNode, options?: CallOptions): Promise<NodeLease> {
-    return withLease(store, options, async (grant) => {
-      const { registration, instanceId } = request;
-      const nodeId = registration.id;
-      const lease = await grant(request.leaseTtlMs);
-      // Guests of a node without fencing are not moved, so its loss need not be detected quickly.
-      const written = registration.server && registration.fenced;
-      const holder = { nodeId, instanceId, ...(written ? { silenceLimitMs: lease.ttlMs } : {}) };
-      const { revision, previousLeaseId } = await settle(`register node ${nodeId}`, async () => {
-        const [node, liveness] = await Promise.all([
-          readRecord(store, nodeKey(nodeId), nodeCodec, options),
-          store.get(livenessKey(nodeId), options),
-        ]);
-        if (liveness !== undefined) checkLocation(registration, node?.value);
-        const result = await store.transact(
-          {
-            compare: [unchanged(nodeKey(nodeId), node), unchanged(livenessKey(nodeId), liveness)],
-            success: [
-              putRecord(nodeKey(nodeId), nodeCodec, carryUnknown(node?.value, registration)),
-              putRecord(livenessKey(nodeId), leaseHolderCodec, holder, lease.id),
-            ],
-          },
-          options,
-        );
-        if (!result.succeeded) return undefined;
-        return { value: { revision: result.revision, previousLeaseId: liveness?.leaseId } };
-      });
-      if (previousLeaseId !== undefined && previousLeaseId !== lease.id) {
-        await store.revokeLease(previousLeaseId, options);
-      }
-      const { ttlMs } = await lease.keepAlive();
-      return { leaseId: lease.id, ttlMs, revision };
-    });
-  }
-
-  /** A machine that has never registered has only its keys, and perhaps a policy. */
-  async function removeJoining(nodeId: string, once: OncePart<NodeAnswer>, options?: CallOptions) {
-    const keys = await store.get(nodeKeysKey(nodeId), options);
-    if (keys === undefined) throw nodeNotFound(nodeId);
-    const answer = { registration: joiningNode(nodeId), policy: { ...noNodePolicy, ...policiesAfter.remove } };
-    const { succeeded, revision } = await store.transact(
-      {
-        compare: [once.compare, absent(nodeKey(nodeId)), unchanged(keys.key, keys)],
-        success: [deleteKey(keys.key), deleteKey(nodePolicyKey(nodeId)), once.record(answer)],
-      },
-      options,
-    );
-    return succeeded ? { value: { ...answer, revision } } : undefined;
-  }
-
   return {
-    register,
+    register: (request, options) => register(store, request, options),
     renew: (leaseId) => heartbeatStore.renewLease(leaseId),
     confirmHeartbeat: (nodeId, leaseId) =>
       settle(`write the heartbeat of ${nodeId}`, async () => {
@@ -177,70 +125,48 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
       }),
     async giveUp({ nodeId, heartbeatRevision, term }, options) {
       const key = livenessKey(nodeId);
-      const office = leadershipKey(CONTROL_ROLE);
-      const { succeeded } = await store.transact(
-        {
-          compare: [
-            { kind: "modRevision", key, equals: heartbeatRevision },
-            ...(term === undefined
-              ? []
-              : [{ kind: "createRevision" as const, key: office, equals: term.createRevision }]),
-          ],
-          success: [key, ...(term === undefined ? [] : [office])].map(deleteKey),
-        },
-        options,
-      );
-      return succeeded;
+      const compare: Compare[] = [{ kind: "modRevision", key, equals: heartbeatRevision }];
+      const success = [deleteKey(key)];
+      if (term !== undefined) {
+        compare.push({ kind: "createRevision", key: leadershipKey(CONTROL_ROLE), equals: term.createRevision });
+        success.push(deleteKey(leadershipKey(CONTROL_ROLE)));
+      }
+      return (await store.transact({ compare, success }, options)).succeeded;
     },
     changePolicy({ nodeId, change, caller, trace, check, ...operation }, options) {
       const what = `${change} node ${nodeId}`;
       const key = nodePolicyKey(nodeId);
-      return settleOnce<NodeAnswer, NodePolicyChanged>(
-        store,
-        {
-          what,
-          operation: { ...operation, requestDigest: digestRequest(what, {}) },
-          codec: nodeAnswerCodec,
-          async attempt(once) {
-            const [node, previous] = await Promise.all([
-              readRecord(store, nodeKey(nodeId), nodeCodec, options),
-              readRecord(store, key, nodePolicyCodec, options),
-            ]);
-            if (node === undefined && change === "remove") return removeJoining(nodeId, once, options);
-            if (node === undefined) throw nodeNotFound(nodeId);
-            if (previous?.value.removed === true && change !== "remove") throw nodeWasRemoved(nodeId);
-            check?.();
-            const event = { change, timeMs: operation.timeMs, caller, trace };
-            const events = addPolicyEvent(previous?.value.events ?? [], event);
-            const policy = { ...noNodePolicy, ...previous?.value, ...policiesAfter[change], events };
-            const answer = { registration: node.value, policy };
-            const server = change === "remove" ? await recordRemovedServer(store, node.value, options) : undefined;
-            const result = await store.transact(
-              {
-                compare: [
-                  once.compare,
-                  { kind: "exists", key: nodeKey(nodeId) },
-                  unchanged(key, previous),
-                  // Its VMs start elsewhere. Only the lease shows for certain that the node is lost.
-                  ...(change === "remove" ? [absent(livenessKey(nodeId))] : []),
-                  ...(server?.compare ?? []),
-                ],
-                success: [
-                  putRecord(key, nodePolicyCodec, policy),
-                  // Its certificates are no longer accepted, wherever the machine is.
-                  ...(change === "remove" ? [deleteKey(nodeKeysKey(nodeId))] : []),
-                  ...(server?.success ?? []),
-                  once.record(answer),
-                ],
-              },
-              options,
-            );
-            return result.succeeded ? { value: { ...answer, revision: result.revision } } : undefined;
-          },
-          repeat: (answer, revision) => ({ ...answer, revision }),
+      return settleOnce<NodeAnswer, NodePolicyChanged>(store, options, {
+        what,
+        operation: { ...operation, requestDigest: digestRequest(what, {}) },
+        codec: nodeAnswerCodec,
+        async attempt(once) {
+          const [node, previous] = await Promise.all([
+            readRecord(store, nodeKey(nodeId), nodeCodec, options),
+            readRecord(store, key, nodePolicyCodec, options),
+          ]);
+          if (node === undefined && change === "remove") return removeJoining(store, nodeId, once, options);
+          if (node === undefined) throw nodeNotFound(nodeId);
+          if (previous?.value.removed === true && change !== "remove") throw nodeWasRemoved(nodeId);
+          check?.();
+          const event = { change, timeMs: operation.timeMs, caller, trace };
+          const events = addPolicyEvent(previous?.value.events ?? [], event);
+          const policy = { ...noNodePolicy, ...previous?.value, ...policiesAfter[change], events };
+          const answer = { registration: node.value, policy };
+          const compare: Compare[] = [once.compare, { kind: "exists", key: nodeKey(nodeId) }, unchanged(key, previous)];
+          const success = [putRecord(key, nodePolicyCodec, policy), once.record(answer)];
+          if (change === "remove") {
+            const server = await recordRemovedServer(store, node.value, options);
+            // Its VMs start elsewhere. Only the lease shows for certain that the node is lost.
+            compare.push(absent(livenessKey(nodeId)), ...server.compare);
+            // Its certificates are no longer accepted, wherever the machine is.
+            success.push(deleteKey(nodeKeysKey(nodeId)), ...server.success);
+          }
+          const { succeeded, revision } = await store.transact({ compare, success }, options);
+          return succeeded ? { ...answer, revision } : undefined;
         },
-        options,
-      );
+        repeat: (answer, revision) => ({ ...answer, revision }),
+      });
     },
     revokeKeys: (nodeId, options) => revokeKeys(store, nodeId, options),
     forget: (term, nodeId) =>
@@ -253,6 +179,53 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
         return { value: await transactInTerm(store, term, deletions, [absent(livenessKey(nodeId))]) };
       }),
   };
+}
+
+/** A registration that may have been stored keeps its lease. Without it, the node's VMs would move while they run here. */
+function register(store: KeyValueStore, request: RegisterNode, options?: CallOptions): Promise<NodeLease> {
+  return withLease(store, options, async (grant) => {
+    const { registration, instanceId } = request;
+    const nodeId = registration.id;
+    const lease = await grant(request.leaseTtlMs);
+    // Guests of a node without fencing are not moved, so its loss need not be detected quickly.
+    const written = registration.server && registration.fenced;
+    const holder = { nodeId, instanceId, ...(written ? { silenceLimitMs: lease.ttlMs } : {}) };
+    const { revision, previousLeaseId } = await settle(`register node ${nodeId}`, async () => {
+      const [node, liveness] = await Promise.all([
+        readRecord(store, nodeKey(nodeId), nodeCodec, options),
+        store.get(livenessKey(nodeId), options),
+      ]);
+      if (liveness !== undefined) checkLocation(registration, node?.value);
+      const result = await store.transact(
+        {
+          compare: [unchanged(nodeKey(nodeId), node), unchanged(livenessKey(nodeId), liveness)],
+          success: [
+            putRecord(nodeKey(nodeId), nodeCodec, carryUnknown(node?.value, registration)),
+            putRecord(livenessKey(nodeId), leaseHolderCodec, holder, lease.id),
+          ],
+        },
+        options,
+      );
+      if (!result.succeeded) return undefined;
+      return { value: { revision: result.revision, previousLeaseId: liveness?.leaseId } };
+    });
+    if (previousLeaseId !== undefined && previousLeaseId !== lease.id) {
+      await store.revokeLease(previousLeaseId, options);
+    }
+    const { ttlMs } = await lease.keepAlive();
+    return { leaseId: lease.id, ttlMs, revision };
+  });
+}
+
+/** A machine that has never registered has only its keys, and perhaps a policy. */
+async function removeJoining(store: KeyValueStore, nodeId: string, once: OncePart<NodeAnswer>, options?: CallOptions) {
+  const keys = await store.get(nodeKeysKey(nodeId), options);
+  if (keys === undefined) throw nodeNotFound(nodeId);
+  const answer = { registration: joiningNode(nodeId), policy: { ...noNodePolicy, ...policiesAfter.remove } };
+  const compare = [once.compare, absent(nodeKey(nodeId)), unchanged(keys.key, keys)];
+  const success = [deleteKey(keys.key), deleteKey(nodePolicyKey(nodeId)), once.record(answer)];
+  const { succeeded, revision } = await store.transact({ compare, success }, options);
+  return succeeded ? { ...answer, revision } : undefined;
 }
 
 function revokeKeys(store: KeyValueStore, nodeId: string, options?: CallOptions): Promise<void> {

@@ -25,7 +25,7 @@ import { type Growth, growthOf, noUsage, type Usage } from "#model/quota.ts";
 import { type QuotaGate, withoutQuotas } from "../writes/quota-gate.ts";
 
 export interface ObjectWrite<T extends KindMessage> {
-  /** For messages: "create project shop". */
+  /** Messages name the request by this text, such as "create project shop". */
   readonly what: string;
   readonly operation: Operation;
   /** May throw to refuse. Called again if the view was out of date. */
@@ -35,7 +35,7 @@ export interface ObjectWrite<T extends KindMessage> {
 }
 
 export interface ObjectWritten<T extends KindMessage> {
-  /** Without its secrets. After a deletion, its last state. A repeated request gets the first answer. */
+  /** It has no secrets. A deletion returns its last state, and a repeated request gets the first answer. */
   readonly object: ObjectOf<T>;
   readonly revision: bigint;
 }
@@ -59,7 +59,7 @@ export function createObjectRepository(
     { what, operation, plan, check }: ObjectWrite<T>,
     signal = new AbortController().signal,
   ): Promise<ObjectWritten<T>> {
-    async function attempt(once: OncePart<ObjectOf<T>>): Promise<{ value: ObjectWritten<T> } | undefined> {
+    async function attempt(once: OncePart<ObjectOf<T>>): Promise<ObjectWritten<T> | undefined> {
       const decide = () => {
         const planned = plan(cache.snapshot());
         return { planned, ...toTransaction(cache.snapshot(), kind, planned, once) };
@@ -76,12 +76,13 @@ export function createObjectRepository(
       await check?.(decided.planned);
       const { succeeded, revision } = await withinQuota(decided.growth, decided.transaction, { signal });
       await readBack(cache, clock, revision, signal);
-      return succeeded ? { value: { object: decided.answer, revision } } : undefined;
+      return succeeded ? { object: decided.answer, revision } : undefined;
     }
 
     let attempts = 0;
     return settleOnce<ObjectOf<T>, ObjectWritten<T>>(
       store,
+      { signal },
       {
         what,
         operation,
@@ -89,7 +90,6 @@ export function createObjectRepository(
         attempt: (once) => (attempts++ === 0 ? attempt(once) : retries.run(signal, () => attempt(once))),
         repeat: (object, revision) => ({ object, revision }),
       },
-      { signal },
     );
   }
 

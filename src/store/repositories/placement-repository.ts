@@ -1,79 +1,147 @@
-/** Placements and the resulting assignments. The leader writes them, and a few requests of users. */
+/** Writes where VMs and their disks are (`placement-write.ts`): for the leader, for users and for nodes. */
+import { hasSameContent } from "#base/same-content.ts";
+import { TRASH } from "#kinds/kind.ts";
+import { dataOf, volumeKind, withData } from "#kinds/volume.ts";
+import { type Cause, expireWithOwner } from "#model/disks/disk-set.ts";
+import { noUsage } from "#model/quota.ts";
+import { distrustRecovered } from "#model/vm/disk-copy.ts";
+import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
-import type { Vm, VmAssignment, VmIntent } from "#model/vm/vm.ts";
-import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../writes/control-batch.ts";
-import { assignmentKey, livenessKey, placementKey, vmKey } from "../kv/keys.ts";
-import type { CallOptions, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { settle } from "../kv/compare-and-swap.ts";
+import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
+import { assignmentKey, kindPrefix, objectKey, placementKey, vmKey } from "../kv/keys.ts";
 import type { LeaderTerm } from "../kv/leader-term.ts";
+import { objectCodec } from "../records/object-codec.ts";
+import { vmAnswerCodec } from "../records/operation-codec.ts";
 import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
-import { carryUnknown } from "#wire/unknown-fields.ts";
-import type { Versioned } from "../records/record-codec.ts";
-import { absent, putRecord, unchanged } from "../writes/transaction-parts.ts";
+import { vmIntentCodec } from "../records/vm-codec.ts";
+import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../writes/control-batch.ts";
+import { type Operation, operationIdReused, settleOnce } from "../writes/operations.ts";
+import { type PlacementWrite, toPlacementWrite, toVolumeWrite, type VmRecords } from "../writes/placement-write.ts";
 import { withoutQuotas } from "../writes/quota-gate.ts";
-import { applyVmRequest, type VmRequest, type VmRequestDone } from "../writes/vm-request.ts";
+import { readRecord } from "../writes/transaction-parts.ts";
 
-export interface PlacementWrite {
-  /** The intent on which the decision is based. */
-  readonly vm: Versioned<VmIntent>;
-  /** The previous placement when this was decided. */
-  readonly previous: Versioned<VmPlacement> | undefined;
-  readonly placement: VmPlacement;
-  /** The VM moves because its node is lost. The node must still be lost when this is written. */
-  readonly lostNodeId?: string | undefined;
-  /** Assignment for the new node. Undefined while the VM is pending, or if it stays. */
-  readonly assignment: VmAssignment | undefined;
+export interface PlacementRequest extends Operation {
+  /** The name or the ID of the VM. */
+  readonly vm: string;
 }
 
+export interface PlacementChanged {
+  readonly vm: Vm;
+  readonly revision: bigint;
+}
+
+/** A node changes this much of a VM. */
+export type ReportedChange = Omit<PlacementWrite, "records">;
+
+/** Every method can throw BlixardError STORE_*. */
 export interface PlacementRepository {
-  /** Uses transactions of at most 128 operations. @throws BlixardError NOT_LEADER, STORE_* */
-  apply(term: LeaderTerm, writes: readonly PlacementWrite[]): Promise<BatchOutcome>;
-  /** On request of a user, as `applyVmRequest`. */
+  /** Combines the leader's writes into few transactions. @throws BlixardError NOT_LEADER */
+  apply(term: LeaderTerm, writes: readonly ControlWrite[]): Promise<BatchOutcome>;
+  /**
+   * Writes a user's request once for each operation ID.
+   * @param verb is for messages, for example "migrate"
+   * @param plan decides on the current state, and may throw to refuse
+   * @throws BlixardError OPERATION_ID_REUSED
+   */
   request(
     verb: string,
-    operation: VmRequest,
-    plan: () => PlacementWrite & { readonly answer: Vm },
+    operation: PlacementRequest,
+    plan: () => { readonly write: PlacementWrite; readonly answer: Vm },
     options?: CallOptions,
-  ): Promise<VmRequestDone>;
+  ): Promise<PlacementChanged>;
+  /**
+   * Decides on the stored records, because a node acts on the answer and a cache may be behind.
+   * @returns the planned placement, or undefined if the VM has none or the plan has refused
+   */
+  change(
+    vmId: string,
+    plan: (
+      placement: VmPlacement,
+      records: VmRecords,
+    ) => Promise<ReportedChange | undefined> | ReportedChange | undefined,
+  ): Promise<VmPlacement | undefined>;
+  /** Call this when the store was recovered, before it serves. */
+  distrustAll(cause: Cause): Promise<void>;
 }
 
 export function createPlacementRepository(
   store: KeyValueStore,
   withinQuota = withoutQuotas(store),
 ): PlacementRepository {
+  const change: PlacementRepository["change"] = (vmId, plan) =>
+    settle(`change the placement of VM ${vmId}`, async () => {
+      const records = await readRecords(store, vmId);
+      const planned = records?.placement && (await plan(records.placement.value, records));
+      if (records === undefined || planned === undefined) return { value: undefined };
+      const { compare, operations } = toPlacementWrite({ ...planned, records });
+      const isStored = operations.length === 0 || (await store.transact({ compare, success: operations })).succeeded;
+      return isStored ? { value: planned.placement } : undefined;
+    });
+
   return {
-    apply: (term, writes) => applyControlWrites(store, term, writes.values().map(toControlWrite)),
-    request(verb, operation, plan, options) {
-      const decide = (): { readonly write: ControlWrite; readonly answer: Vm } => {
-        const { answer, ...planned } = plan();
-        return { answer, write: toControlWrite(planned) };
-      };
-      return applyVmRequest({ store, withinQuota }, verb, operation, decide, options);
+    apply: (term, writes) => applyControlWrites(store, term, writes),
+    request: (verb, operation, plan, options) =>
+      settleOnce<Vm, PlacementChanged>(store, options, {
+        what: `${verb} VM ${operation.vm}`,
+        operation,
+        codec: vmAnswerCodec,
+        async attempt(once) {
+          const { answer, write } = plan();
+          const { compare, operations } = toPlacementWrite(write);
+          // It takes nothing from the quotas, but the store keeps the rewritten assignment as history.
+          const result = await withinQuota(
+            { project: answer.intent.project, title: `VM ${answer.intent.name}`, usage: noUsage },
+            { compare: [once.compare, ...compare], success: [...operations, once.record(answer)] },
+            options,
+          );
+          return result.succeeded ? { vm: answer, revision: result.revision } : undefined;
+        },
+        repeat(vm, revision) {
+          const { id, name } = vm.intent;
+          if (operation.vm === id || operation.vm === name) return { vm, revision };
+          throw operationIdReused(operation.operationId, `${verb} VM ${name}`);
+        },
+      }),
+    change,
+    async distrustAll(cause) {
+      await keepDeletedVolumes(store);
+      for (const entry of (await store.range(kindPrefix("placements"))).entries) {
+        const { value: stored } = placementCodec.decode(entry);
+        if (hasSameContent(stored, distrustRecovered(stored, cause))) continue;
+        await change(stored.vmId, (placement) => ({
+          placement: distrustRecovered(placement, cause),
+          timeMs: cause.timeMs,
+        }));
+      }
     },
   };
 }
 
-function toControlWrite({ vm, previous, placement, lostNodeId, assignment }: PlacementWrite): ControlWrite {
-  const { vmId, nodeId } = placement;
-  const operations: StoreOperation[] = [
-    putRecord(placementKey(vmId), placementCodec, carryUnknown(previous?.value, placement)),
-  ];
-  const previousNodeId = previous?.value.nodeId;
-  if (previousNodeId !== undefined && previousNodeId !== nodeId && assignment !== undefined) {
-    // Without this assignment, the old node would keep the VM as an orphan when it returns.
-    const epoch = previous?.value.epoch ?? 0;
-    const recalled = { ...assignment, epoch, desiredState: "deleted", force: true } as const;
-    operations.push(putRecord(assignmentKey(previousNodeId, vmId), assignmentCodec, recalled));
+/** A user may have restored them since the snapshot, so they stay in the trash until they are purged. */
+async function keepDeletedVolumes(store: KeyValueStore): Promise<void> {
+  const { entries } = await store.range(objectKey({ kind: volumeKind.name, project: TRASH, name: "" }));
+  for (const entry of entries) {
+    const before = objectCodec(volumeKind).decode(entry);
+    const after = withData(before.value, { diskSets: expireWithOwner(dataOf(before.value).diskSets, undefined) });
+    const { compare, operations } = toVolumeWrite({ before, after });
+    await store.transact({ compare, success: operations });
   }
-  if (nodeId !== undefined && assignment !== undefined) {
-    operations.push(putRecord(assignmentKey(nodeId, vmId), assignmentCodec, assignment));
-  }
-  return {
-    id: vmId,
-    compare: [
-      unchanged(vmKey(vmId), vm),
-      unchanged(placementKey(vmId), previous),
-      ...(lostNodeId === undefined ? [] : [absent(livenessKey(lostNodeId))]),
-    ],
-    operations,
-  };
+}
+
+async function readRecords(store: KeyValueStore, vmId: string): Promise<VmRecords | undefined> {
+  const [vm, placement] = await Promise.all([
+    readRecord(store, vmKey(vmId), vmIntentCodec),
+    readRecord(store, placementKey(vmId), placementCodec),
+  ]);
+  if (vm === undefined || placement === undefined) return undefined;
+  const nodeIds = new Set([...activeNodesOf(placement.value), ...placement.value.diskSets.map(({ nodeId }) => nodeId)]);
+  const found = await Promise.all(
+    nodeIds.values().map(async (nodeId) => {
+      const assignment = await readRecord(store, assignmentKey(nodeId, vmId), assignmentCodec);
+      return assignment === undefined ? [] : [[nodeId, assignment] as const];
+    }),
+  );
+  return { vm, placement, assignments: new Map(found.flat()) };
 }

@@ -1,7 +1,7 @@
 /** Stores the progress of a replacement of the certificate authorities, and which removed servers call for one. */
 import { authorityLimits, type ClusterAuthorities } from "#model/access/authority.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
-import type { CallOptions, Compare, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
+import type { CallOptions, KeyValueStore, Transaction } from "../kv/key-value-store.ts";
 import { authoritiesKey, kindPrefix, nodeKeysKey, serverPartKey } from "../kv/keys.ts";
 import { type LeaderTerm, termCompare } from "../kv/leader-term.ts";
 import { settle } from "../kv/compare-and-swap.ts";
@@ -26,14 +26,9 @@ export interface ReplacementRepository {
   change(plan: PlanAuthorities, options?: CallOptions & { readonly term?: LeaderTerm }): Promise<bigint>;
 }
 
-interface TransactionParts {
-  readonly compare: readonly Compare[];
-  readonly success: readonly StoreOperation[];
-}
-
 export function createReplacementRepository(store: KeyValueStore): ReplacementRepository {
   /** Undefined if a comparison has failed. */
-  async function attempt(plan: PlanAuthorities, more: TransactionParts, options?: CallOptions) {
+  async function attempt(plan: PlanAuthorities, more: Transaction, options?: CallOptions) {
     const previous = await readRecord(store, authoritiesKey, authoritiesCodec, options);
     if (previous === undefined) throw new Error("the cluster has no certificate authority");
     const next = await plan(previous.value);
@@ -59,15 +54,11 @@ export function createReplacementRepository(store: KeyValueStore): ReplacementRe
 
   return {
     begin: (operation, plan, options) =>
-      changeOnce(
-        store,
-        {
-          what: "replace the certificate authorities",
-          operation,
-          attempt: (once) => attempt(plan, { compare: [once.compare], success: [once.record] }, options),
-        },
-        options,
-      ),
+      changeOnce(store, options, {
+        what: "replace the certificate authorities",
+        operation,
+        attempt: (once) => attempt(plan, { compare: [once.compare], success: [once.record] }, options),
+      }),
     change: (plan, { term, ...options } = {}) =>
       settle("continue to replace the certificate authorities", async () => {
         const revision = await attempt(plan, { compare: term ? [termCompare(term)] : [], success: [] }, options);
@@ -76,12 +67,12 @@ export function createReplacementRepository(store: KeyValueStore): ReplacementRe
   };
 }
 
-/** For the transaction that removes a node. Records it if it is or was a server, and so has had a copy of the store. */
+/** Records in the removal of a node that it is or was a server, and so has had a copy of the store. */
 export async function recordRemovedServer(
   store: KeyValueStore,
   { id: nodeId, server }: NodeRegistration,
   options?: CallOptions,
-): Promise<TransactionParts> {
+): Promise<Transaction> {
   const [part, keys, previous] = await Promise.all([
     store.get(serverPartKey(nodeId), options),
     readRecord(store, nodeKeysKey(nodeId), nodeKeysCodec, options),

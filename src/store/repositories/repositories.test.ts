@@ -3,9 +3,8 @@ import assert from "node:assert/strict";
 import { beforeEach, describe, test } from "node:test";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import type { NodePolicyChange } from "#model/cluster/node-history.ts";
-import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
-import type { VmAssignment, VmIntent } from "#model/vm/vm.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";
 import { assignVm } from "#test/support/assign-vm.ts";
 import { aCreateVm, aDeletion, anImage, aRegistration, aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
@@ -28,6 +27,11 @@ import type { Versioned } from "../records/record-codec.ts";
 import { createStatusRepository } from "./status-repository.ts";
 import { createVmRepository } from "./vm-repository.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { aPlacement, primaryAssignment } from "#test/support/placement-fixtures.ts";
+import { removeVm } from "#test/support/remove-vm.ts";
+import { toPlacementWrite, type VmRecords } from "../writes/placement-write.ts";
+import { readRecord } from "../writes/transaction-parts.ts";
+import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
 
 let memory: MemoryKeyValueStore;
 let store: UnreliableStore;
@@ -49,43 +53,14 @@ async function createVms(count: number): Promise<Versioned<VmIntent>[]> {
   return created;
 }
 
-function placementOf(vm: Versioned<VmIntent>, nodeId: string | undefined): VmPlacement {
-  return {
-    vmId: vm.value.id,
-    nodeId,
-    refusals: [],
-    timeMs: 7,
-    attempts: 1,
-    epoch: 1,
-    move: undefined,
-    history: [],
-    exits: [],
-  };
+function placeOn(nodeId: string, records: VmRecords): ControlWrite {
+  const intent = records.vm.value;
+  const placement = aPlacement({ vmId: intent.id, nodeId });
+  return toPlacementWrite({ records, placement, timeMs: 7, request: primaryAssignment(intent) });
 }
 
-function assignmentOf({ value }: Versioned<VmIntent>): VmAssignment {
-  return {
-    vmId: value.id,
-    project: "default",
-    vmName: value.name,
-    spec: value.spec,
-    desiredState: value.desiredState,
-    generation: value.generation,
-    restartGeneration: value.restartGeneration,
-    force: value.force,
-    cause: undefined,
-    origin: value.origin,
-    operationId: value.createOperationId,
-    operationKind: "create",
-    operationTimeMs: 5,
-    imageDigest: value.imageDigest,
-    imageDiskBytes: value.imageDiskBytes,
-    epoch: 1,
-  };
-}
-
-function firstPlacementOf(vm: Versioned<VmIntent>) {
-  return { vm, previous: undefined, placement: placementOf(vm, "node-1"), assignment: assignmentOf(vm) };
+function firstPlacementOf(vm: Versioned<VmIntent>): ControlWrite {
+  return placeOn("node-1", { vm, placement: undefined, assignments: new Map() });
 }
 
 describe("placements", () => {
@@ -125,25 +100,20 @@ describe("placements", () => {
     assert.equal(await memory.get(assignmentKey("node-1", changed.value.id)), undefined);
   });
 
-  test("a VM that moves is deleted on its old node by an assignment that waits for this node", async () => {
+  test("a VM that moves is ended on its old node by an assignment that waits for this node", async () => {
     const [vm] = await createVms(1);
     assert.ok(vm !== undefined);
     const { id } = vm.value;
     const placements = createPlacementRepository(store);
-    const first = firstPlacementOf(vm);
-    const { revision } = await placements.apply(term, [first]);
-    assert.ok(revision !== undefined);
-    const moved = {
-      vm,
-      previous: { value: first.placement, modRevision: revision },
-      placement: placementOf(vm, "node-2"),
-      assignment: assignmentOf(vm),
-    };
+    await placements.apply(term, [firstPlacementOf(vm)]);
+    const placement = await readRecord(memory, placementKey(id), placementCodec);
+    const assignment = (await readRecord(memory, assignmentKey("node-1", id), assignmentCodec)) ?? assert.fail();
+    const moved = placeOn("node-2", { vm, placement, assignments: new Map([["node-1", assignment]]) });
     await placements.apply(term, [moved]);
     const assignments = createAssignmentRepository(store);
     const wanted = async (nodeId: string) =>
-      (await assignments.list(nodeId)).assignments.map((one) => one.desiredState).toArray();
-    assert.deepEqual([await wanted("node-1"), await wanted("node-2")], [["deleted"], ["running"]]);
+      (await assignments.list(nodeId)).assignments.map((one) => one.role).toArray();
+    assert.deepEqual([await wanted("node-1"), await wanted("node-2")], [["former"], ["primary"]]);
     // The same decision again is stale: its basis is gone.
     assert.deepEqual((await placements.apply(term, [moved])).stale, [id]);
   });
@@ -154,13 +124,6 @@ describe("placements", () => {
     const late = { ...term, createRevision: term.createRevision - 1n };
     const writes = vms.map(firstPlacementOf);
     await assert.rejects(createPlacementRepository(store).apply(late, writes), hasCode("NOT_LEADER"));
-    const assignments = createAssignmentRepository(store);
-    const [vm] = vms;
-    assert.ok(vm !== undefined);
-    await assert.rejects(
-      assignments.apply(late, [{ nodeId: "node-1", vm, previous: undefined, assignment: assignmentOf(vm) }]),
-      hasCode("NOT_LEADER"),
-    );
     assert.equal(memory.revision, before);
   });
 
@@ -402,20 +365,17 @@ describe("images and the cluster", () => {
       images.delete(aDeletion()),
       (error) => hasCode("IMAGE_IN_USE")(error) && String(error).includes(`used by VM ${vm.value.name}`),
     );
-    await createVmRepository(memory).remove(term, vm, []);
+    await removeVm(memory, term, vm);
     store.doom("answer_lost");
     await images.delete(aDeletion());
     await assert.rejects(images.delete(aDeletion({ operationId: "delete-2" })), hasCode("IMAGE_NOT_FOUND"));
   });
 
-  test("images are listed by name, page by page", async () => {
+  test("images are listed by name", async () => {
     const images = createImageRepository(store);
     for (const name of ["c", "a", "b"]) await images.create(anImage({ name }));
-    const names = async (options: Parameters<typeof images.list>[0]): Promise<string[]> =>
-      (await images.list(options)).map(({ value }) => value.name);
-    assert.deepEqual(await names({}), ["a", "b", "c"]);
-    assert.deepEqual(await names({ limit: 2 }), ["a", "b"]);
-    assert.deepEqual(await names({ limit: 2, startAfter: "b" }), ["c"]);
+    const names = (await images.list()).map(({ value }) => value.name);
+    assert.deepEqual(names, ["a", "b", "c"]);
   });
 
   test("the first server creates the cluster ID, and all others use it", async () => {

@@ -51,30 +51,26 @@ export function createServerRepository(store: KeyValueStore): ServerRepository {
       await store.transact({ compare: [], success: [put] }, options);
     },
     setBarred: ({ operation, nodeId, barredFromConsensus, check }, options) =>
-      changeOnce(
-        store,
-        {
-          what: `${barredFromConsensus ? "remove" : "readmit"} server ${nodeId}`,
-          operation,
-          async attempt(once) {
-            await check?.();
-            const key = nodePolicyKey(nodeId);
-            const previous = await readRecord(store, key, nodePolicyCodec, options);
-            const policy = { ...(previous?.value ?? noNodePolicy), barredFromConsensus };
-            const result = await store.transact(
-              {
-                compare: [once.compare, { kind: "exists", key: nodeKey(nodeId) }, unchanged(key, previous)],
-                success: [putRecord(key, nodePolicyCodec, policy), once.record],
-                failure: [{ kind: "get", key: nodeKey(nodeId) }],
-              },
-              options,
-            );
-            if (result.succeeded) return result.revision;
-            if (result.gets[0] === undefined) throw nodeNotFound(nodeId);
-            return undefined;
-          },
+      changeOnce(store, options, {
+        what: `${barredFromConsensus ? "remove" : "readmit"} server ${nodeId}`,
+        operation,
+        async attempt(once) {
+          await check?.();
+          const key = nodePolicyKey(nodeId);
+          const previous = await readRecord(store, key, nodePolicyCodec, options);
+          const policy = { ...(previous?.value ?? noNodePolicy), barredFromConsensus };
+          const result = await store.transact(
+            {
+              compare: [once.compare, { kind: "exists", key: nodeKey(nodeId) }, unchanged(key, previous)],
+              success: [putRecord(key, nodePolicyCodec, policy), once.record],
+              failure: [{ kind: "get", key: nodeKey(nodeId) }],
+            },
+            options,
+          );
+          if (result.succeeded) return result.revision;
+          if (result.gets[0] === undefined) throw nodeNotFound(nodeId);
+          return undefined;
         },
-        options,
-      ),
+      }),
   };
 }

@@ -1,20 +1,19 @@
 /**
  * Status of VMs, reported by their nodes. Only its own node writes a status, but reports can arrive through any server,
- * late and out of order. The newest one wins, by the epoch of the placement, the run of the daemon, and the number of
- * the report.
+ * late and out of order. The newest one wins, by the run of the daemon and the number of the report.
  *
  * A report compares the revision of the previous one (as the caller knows it, or read after the first conflict), so that
  * a delayed write cannot overwrite a newer one. A report needs the node's assignment, so no node reports for the VMs of
  * others, and nothing is left after a deletion. Reports of orphans are accepted while they have no assignment.
  */
+import { isOutdated } from "#model/vm/vm-placement.ts";
 import type { VmStatus } from "#model/vm/vm.ts";
-import { isOutdated } from "#model/vm/vm-epoch.ts";
 import type { ReportedVmStatus, ReportOrder } from "#wire/vm-status-codec.ts";
 import { earlierExits } from "#model/vm/vm-history.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
 import { settle } from "../kv/compare-and-swap.ts";
-import { assignmentKey, livenessKey, statusKey, statusPrefix, vmKey } from "../kv/keys.ts";
-import type { CallOptions, Compare, KeyValueStore } from "../kv/key-value-store.ts";
+import { assignmentKey, livenessKey, statusKey, statusPrefix } from "../kv/keys.ts";
+import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
 import { leaseHolderCodec } from "../records/node-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { vmStatusCodec } from "../records/vm-status-codec.ts";
@@ -49,14 +48,14 @@ export function createStatusRepository(
     options: CallOptions | undefined,
   ): Promise<boolean> {
     if (last === undefined) return false;
-    // An orphan has no epoch, because it has no placement.
-    if (last.epoch !== 0 && status.epoch !== 0 && last.epoch !== status.epoch) return isOutdated(status, last.epoch);
     const stored = last.order;
-    if (stored === undefined) return false;
-    if (stored.instanceId === order.instanceId) return stored.sequence >= order.sequence;
+    // This comes before the epoch, which goes back when the store is recovered.
+    if (stored?.instanceId === order.instanceId) return stored.sequence >= order.sequence;
     // Of two runs of the daemon, the one that registered last is newer.
-    const holder = await store.get(livenessKey(nodeId), options);
-    return holder !== undefined && leaseHolderCodec.decode(holder).value.instanceId === stored.instanceId;
+    const entry = await store.get(livenessKey(nodeId), options);
+    const holder = entry && leaseHolderCodec.decode(entry).value.instanceId;
+    if (holder === order.instanceId) return false;
+    return (holder !== undefined && holder === stored?.instanceId) || isOutdated(status, last.epoch);
   }
 
   return {
@@ -68,29 +67,26 @@ export function createStatusRepository(
           return { value: last.modRevision };
         }
         // The placement has the exits from the VM's earlier times on this node.
-        const isSameLife = last !== undefined && !isOutdated(last.value, status.epoch);
-        const earlier = earlierExits(isSameLife ? last?.value : undefined, status.lastExit);
+        const isSamePlacement = last !== undefined && !isOutdated(last.value, status.epoch);
+        const earlier = earlierExits(isSamePlacement ? last?.value : undefined, status.lastExit);
         const next = carryUnknown(last?.value, {
           ...status,
           order,
           ...(earlier.length === 0 ? {} : { earlierExits: earlier }),
         });
         const isOrphan = status.orphan !== undefined;
-        const owners = ownerKeysOf(status);
+        const owner = assignmentKey(status.nodeId, status.vmId);
         const result = await store.transact(
           {
-            compare: [
-              ...owners.map((owner): Compare => (isOrphan ? absent(owner) : { kind: "exists", key: owner })),
-              unchanged(key, last),
-            ],
+            compare: [isOrphan ? absent(owner) : { kind: "exists", key: owner }, unchanged(key, last)],
             success: [isOrphan && status.removed ? deleteKey(key) : putRecord(key, vmStatusCodec, next)],
-            failure: [key, ...owners].map((each) => ({ kind: "get", key: each })),
+            failure: [key, owner].map((each) => ({ kind: "get", key: each })),
           },
           options,
         );
         if (result.succeeded) return { value: result.revision };
-        const [statusEntry, ...ownerEntries] = result.gets;
-        if (ownerEntries.some((entry) => (entry === undefined) !== isOrphan)) return { value: undefined };
+        const [statusEntry, ownerEntry] = result.gets;
+        if ((ownerEntry === undefined) !== isOrphan) return { value: undefined };
         last = statusEntry === undefined ? undefined : vmStatusCodec.decode(statusEntry);
         return undefined;
       });
@@ -100,11 +96,4 @@ export function createStatusRepository(
       return entries.values().map((entry) => vmStatusCodec.decode(entry).value);
     },
   };
-}
-
-/** The keys that must exist for this report. For that of an orphan, they must be absent. */
-function ownerKeysOf({ nodeId, vmId, removed, orphan }: VmStatus & { readonly nodeId: string }): readonly string[] {
-  const assignment = assignmentKey(nodeId, vmId);
-  // A removal belongs to the assignment that requested it. The VM may have moved to another node, and ended there.
-  return removed || orphan !== undefined ? [assignment] : [assignment, vmKey(vmId)];
 }

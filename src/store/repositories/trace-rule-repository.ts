@@ -34,7 +34,7 @@ export function createTraceRuleRepository(store: KeyValueStore): TraceRuleReposi
     once: OncePart<TraceRule>,
     grant: GrantLease,
     options?: CallOptions,
-  ): Promise<{ value: TraceRuleWritten } | undefined> {
+  ): Promise<TraceRuleWritten | undefined> {
     const rule = plan();
     const guard = await store.get(traceRuleGuardKey, options);
     const { entries } = await store.range(kindPrefix("trace-rules"), { ...options, limit: traceRuleLimits.rules });
@@ -52,47 +52,39 @@ export function createTraceRuleRepository(store: KeyValueStore): TraceRuleReposi
       },
       options,
     );
-    return result.succeeded ? { value: { rule, revision: result.revision } } : undefined;
+    return result.succeeded ? { rule, revision: result.revision } : undefined;
   }
 
   return {
     create: (operation, plan, options) =>
       withLease(store, options, (grant) =>
-        settleOnce<TraceRule, TraceRuleWritten>(
-          store,
-          {
-            what: "create a trace rule",
-            operation,
-            codec: traceRuleCodec,
-            attempt: (once) => tryCreate(plan, once, grant, options),
-            repeat: (rule, revision) => ({ rule, revision }),
-          },
-          options,
-        ),
+        settleOnce<TraceRule, TraceRuleWritten>(store, options, {
+          what: "create a trace rule",
+          operation,
+          codec: traceRuleCodec,
+          attempt: (once) => tryCreate(plan, once, grant, options),
+          repeat: (rule, revision) => ({ rule, revision }),
+        }),
       ),
     async delete(operation, ruleId, options) {
       const key = traceRuleKey(ruleId);
       let leaseId: string | undefined;
-      const revision = await changeOnce(
-        store,
-        {
-          what: `delete trace rule ${ruleId}`,
-          operation,
-          async attempt(once) {
-            const entry = await store.get(key, options);
-            const { project = DEFAULT_PROJECT } = operation;
-            if (entry === undefined || traceRuleCodec.decode(entry).value.project !== project)
-              throw traceRuleNotFound(ruleId);
-            leaseId = entry.leaseId;
-            const result = await store.transact(
-              { compare: [once.compare, { kind: "exists", key }], success: [deleteKey(key), once.record] },
-              options,
-            );
-            return result.succeeded ? result.revision : undefined;
-          },
+      const revision = await changeOnce(store, options, {
+        what: `delete trace rule ${ruleId}`,
+        operation,
+        async attempt(once) {
+          const entry = await store.get(key, options);
+          const { project = DEFAULT_PROJECT } = operation;
+          if (entry === undefined || traceRuleCodec.decode(entry).value.project !== project)
+            throw traceRuleNotFound(ruleId);
+          leaseId = entry.leaseId;
+          const result = await store.transact(
+            { compare: [once.compare, { kind: "exists", key }], success: [deleteKey(key), once.record] },
+            options,
+          );
+          return result.succeeded ? result.revision : undefined;
         },
-        options,
-      );
+      });
       // The lease has no more keys. If revoking it fails, it expires.
       if (leaseId !== undefined) await store.revokeLease(leaseId, options).catch(() => undefined);
       return revision;

@@ -1,4 +1,4 @@
-/** Restores and purges deleted VMs and volumes, once for each operation ID. */
+/** Restores and purges items of the trash, once for each operation ID. */
 import { create } from "@bufbuild/protobuf";
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { TrashAnswerRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
@@ -7,17 +7,18 @@ import { BlixardError } from "#base/errors.ts";
 import { volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import { imageOfVm } from "#model/image/image.ts";
 import { qualifiedName } from "#model/project.ts";
-import type { VmPlacement } from "#model/vm/vm-placement.ts";
-import type { VmAssignment, VmIntent } from "#model/vm/vm.ts";
+import { noUsage } from "#model/quota.ts";
+import { newestOperation, planRequest } from "#model/vm/vm-assignments.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
 import { catchUp } from "../cache/read-back.ts";
 import type { StoreView } from "../cache/store-view.ts";
 import type { WatchCache } from "../cache/watch-cache.ts";
 import type { KeyValueStore, Transaction } from "../kv/key-value-store.ts";
-import { assignmentKey, imageKey, imageUserKey, placementKey, vmKey, vmNameKey } from "../kv/keys.ts";
-import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
-import { createRecordCodec, type Versioned } from "../records/record-codec.ts";
+import { imageKey, imageUserKey, vmKey, vmNameKey } from "../kv/keys.ts";
+import { createRecordCodec } from "../records/record-codec.ts";
 import { imageUserCodec, vmIntentCodec, vmNameCodec } from "../records/vm-codec.ts";
 import { type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
+import { type PlacementWrite, toPlacementWrite } from "../writes/placement-write.ts";
 import type { QuotaGate } from "../writes/quota-gate.ts";
 import { absent, putRecord, unchanged } from "../writes/transaction-parts.ts";
 import type { VmWriter } from "../writes/vm-writer.ts";
@@ -25,14 +26,8 @@ import { planObjectWrite } from "./object-repository.ts";
 
 export type TrashWrite = { readonly answer: TrashItem } & (
   | { readonly kind: "volume"; readonly before: VolumeObject; readonly after: VolumeObject }
-  | {
-      readonly kind: "vm";
-      readonly nodeId: string;
-      readonly before: Versioned<VmAssignment>;
-      readonly after: VmAssignment;
-      /** The VM exists again. */
-      readonly restored?: { readonly intent: VmIntent; readonly placement: VmPlacement };
-    }
+  /** With an intent, the VM exists again. */
+  | { readonly kind: "vm"; readonly write: PlacementWrite; readonly intent?: VmIntent }
 );
 
 export interface TrashWritten {
@@ -80,30 +75,23 @@ export function createTrashRepository(options: TrashRepositoryOptions): TrashRep
       const planned = planObjectWrite(cache.snapshot(), volumeKind, write);
       return withinQuota(planned.growth, withOnce(planned), { signal });
     }
-    const { nodeId, before, after, restored } = write;
-    const { vmId } = after;
-    const key = assignmentKey(nodeId, vmId);
-    const compare = [unchanged(key, before), absent(vmKey(vmId))];
-    const success = [putRecord(key, assignmentCodec, after)];
-    if (restored === undefined) return store.transact(withOnce({ compare, success }), { signal });
-    const [nameKey, image] = [vmNameKey(qualifiedName(restored.intent)), imageOfVm(restored.intent)];
-    const transactionOf = (intent: VmIntent): Transaction =>
-      withOnce({
-        compare: [...compare, absent(nameKey), unchanged(imageKey(image), cache.snapshot().images.get(image))],
-        success: [
-          putRecord(vmKey(vmId), vmIntentCodec, intent),
-          putRecord(nameKey, vmNameCodec, { vmId }),
-          putRecord(imageUserKey(image, vmId), imageUserCodec, { vmId }),
-          putRecord(placementKey(vmId), placementCodec, restored.placement),
-          ...success,
-        ],
-      });
-    return writeVm({ before: undefined, next: restored.intent }, transactionOf, { signal });
+    if (write.intent !== undefined) {
+      const transactionOf = (intent: VmIntent) => withOnce(toRestoration(cache.snapshot(), write.write, intent));
+      return writeVm({ before: undefined, next: write.intent }, transactionOf, { signal });
+    }
+    const { compare, operations } = toPlacementWrite(write.write);
+    const { value: intent, modRevision } = write.write.records.vm;
+    const created = modRevision === 0n ? [putRecord(vmKey(intent.id), vmIntentCodec, intent)] : [];
+    const growth = { project: intent.project, title: `VM ${intent.name}`, usage: noUsage };
+    const transaction = withOnce({ compare, success: [...created, ...operations] });
+    // The store keeps rewritten assignments as history, but a purge must always be possible.
+    return write.write.request ? withinQuota(growth, transaction, { signal }) : store.transact(transaction, { signal });
   }
 
   return (what, operation, plan, signal) =>
     settleOnce<TrashItem, TrashWritten>(
       store,
+      { signal },
       {
         what,
         operation,
@@ -113,10 +101,30 @@ export function createTrashRepository(options: TrashRepositoryOptions): TrashRep
           await catchUp(store, cache, clock, signal ?? new AbortController().signal);
           const write = plan(cache.snapshot());
           const { succeeded, revision } = await send(write, once, signal);
-          return succeeded ? { value: { item: write.answer, revision } } : undefined;
+          return succeeded ? { item: write.answer, revision } : undefined;
         },
         repeat: (item, revision) => ({ item, revision }),
       },
-      { signal },
     );
+}
+
+/** The VM gets its name and its image back. */
+function toRestoration(view: StoreView, write: PlacementWrite, intent: VmIntent): Transaction {
+  const { id: vmId } = intent;
+  const nameKey = vmNameKey(qualifiedName(intent));
+  const image = imageOfVm(intent);
+  const { compare, operations } = toPlacementWrite({
+    ...write,
+    records: { ...write.records, vm: { ...write.records.vm, value: intent } },
+    request: planRequest({ intent, placement: write.placement }, newestOperation(intent).trace),
+  });
+  return {
+    compare: [...compare, absent(nameKey), unchanged(imageKey(image), view.images.get(image))],
+    success: [
+      putRecord(vmKey(vmId), vmIntentCodec, intent),
+      putRecord(nameKey, vmNameCodec, { vmId }),
+      putRecord(imageUserKey(image, vmId), imageUserCodec, { vmId }),
+      ...operations,
+    ],
+  };
 }

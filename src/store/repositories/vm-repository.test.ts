@@ -25,6 +25,7 @@ import { createStatusRepository } from "./status-repository.ts";
 import type { IntentOperation } from "#model/vm/vm-intent.ts";
 import { createVmRepository, vmIdOf, type VmRepository } from "./vm-repository.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { removeVm } from "#test/support/remove-vm.ts";
 
 let memory: MemoryKeyValueStore;
 let store: UnreliableStore;
@@ -131,7 +132,7 @@ describe("a new VM", () => {
     const { vm } = await vms.create(aCreateVm());
     const other = aCreateVm({ operationId: "operation-2" });
     await assert.rejects(vms.create(other), hasCode("VM_NAME_TAKEN"));
-    await vms.remove(await takeOffice(memory), vm, []);
+    await removeVm(store, await takeOffice(memory), vm);
     assert.equal((await vms.create(other)).changed, true);
   });
 
@@ -181,7 +182,7 @@ describe("a new VM", () => {
         assert.ok(current !== undefined);
         const term = await takeOffice(memory);
         store.doom(...fates);
-        await settled(() => vms.remove(term, current, []));
+        await settled(() => removeVm(store, term, current));
         assert.deepEqual(
           (await keys()).filter((key) => !key.startsWith("leadership/")),
           [],
@@ -285,19 +286,19 @@ describe("an operation on a VM", () => {
       assert.notEqual(await statuses.report(aStatus({ vmId: vm.value.id, nodeId }), aReportOrder()), undefined);
     }
     const term = await takeOffice(memory);
-    assert.notEqual(await vms.remove(term, vm, ["node-1", "node-2"]), undefined);
+    assert.notEqual(await removeVm(store, term, vm, ["node-1", "node-2"]), undefined);
     assert.deepEqual(await keys(), ["leadership/control"]);
     assert.equal(await statuses.report(aStatus({ vmId: vm.value.id }), aReportOrder()), undefined);
     assert.deepEqual(await keys(), ["leadership/control"]);
-    assert.equal(await vms.remove(term, vm, ["node-1"]), undefined);
+    assert.equal(await removeVm(store, term, vm, ["node-1"]), undefined);
   });
 
   test("only the leader removes a VM, and only if its desired state has not changed since", async () => {
     const { vm } = await vms.create(aCreateVm());
     const term = await takeOffice(memory);
     await vms.changeIntent(vm.value.id, operation("restart"));
-    assert.equal(await vms.remove(term, vm, []), undefined);
-    await assert.rejects(vms.remove({ ...term, createRevision: 1n }, vm, []), hasCode("NOT_LEADER"));
+    assert.equal(await removeVm(store, term, vm), undefined);
+    await assert.rejects(removeVm(store, { ...term, createRevision: 1n }, vm), hasCode("NOT_LEADER"));
     assert.notEqual(await vms.get(vm.value.id), undefined);
   });
 

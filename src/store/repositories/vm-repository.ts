@@ -1,7 +1,4 @@
-/**
- * Desired states of VMs. The API writes them (create, change), idempotently by operation ID. The leader deletes them at
- * the end of a deletion (remove).
- */
+/** Writes the intents of VMs, once for each operation ID. The leader removes them (`placement-write.ts`). */
 import { createHash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
 import { imageCandidates, type ImageManifest, imageOfVm, imagesOf } from "#model/image/image.ts";
@@ -9,11 +6,9 @@ import { newIntent, type NewVm } from "#model/image/vm-from-image.ts";
 import { vmNotFound } from "#model/not-found.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent, VmOperation } from "#model/vm/vm.ts";
-import { settle } from "../kv/compare-and-swap.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
-import { assignmentKey, imageKey, imageUserKey, placementKey, statusKey, vmKey, vmNameKey } from "../kv/keys.ts";
+import { imageKey, imageUserKey, placementKey, vmKey, vmNameKey } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore, TransactionResult } from "../kv/key-value-store.ts";
-import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
 import { digestRequest, type OncePart, operationIdReused, settleOnce } from "../writes/operations.ts";
 import { imageCodec } from "../records/image-codec.ts";
 import { vmAnswerCodec } from "../records/operation-codec.ts";
@@ -21,9 +16,7 @@ import type { Versioned } from "../records/record-codec.ts";
 import { imageUserCodec, vmIntentCodec, vmNameCodec } from "../records/vm-codec.ts";
 import { changeSettings, type IntentOperation, planIntentChange, type UpdatedSettings } from "#model/vm/vm-intent.ts";
 import { DEFAULT_PROJECT, inProject, qualifiedName } from "#model/project.ts";
-import { linksOfVm } from "#kinds/vm-links.ts";
-import { linkKeys } from "../writes/link-writes.ts";
-import { plainVmWriter } from "../writes/vm-writer.ts";
+import { plainVmWriter, type VmWriter } from "../writes/vm-writer.ts";
 import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface CreateVm extends NewVm {
@@ -37,7 +30,6 @@ export interface VmWritten {
   readonly answer: Vm;
   /** False if nothing changed, or if the request was repeated. */
   readonly changed: boolean;
-  /** For `WatchCache.waitForRevision`. */
   readonly revision: bigint;
 }
 
@@ -51,9 +43,7 @@ export interface CreateVmOptions extends CallOptions {
 export interface ChangeIntentOptions extends CallOptions {
   /** The VM is looked for only there. Default: the default project. */
   readonly project?: string | undefined;
-  /**
-   * Returns the intent to store, or throws to refuse the change. A repeated request still gets the first response.
-   */
+  /** Returns the intent to store, or throws to refuse the change. A repeated request still gets the first response. */
   readonly admit?: (current: VmIntent, next: VmIntent) => VmIntent;
   /** ID of the VM, if the caller knows it without reading the store. */
   readonly knownId?: () => string | undefined;
@@ -63,21 +53,18 @@ export interface ChangeIntentOptions extends CallOptions {
 
 export interface UpdateSettings {
   readonly operation: VmOperation;
-  /** As in `CreateVm`. */
   readonly requestDigest: string;
   /** The new settings. May throw to refuse the change. */
   readonly plan: (current: VmIntent) => UpdatedSettings;
   /** The placement that `plan` has seen. It must still be the same. */
   readonly placementOf: (vmId: string) => Versioned<VmPlacement> | undefined;
-  /** The same for an image that the VM begins to use. */
+  /** An image that the VM begins to use must also still be as `plan` has seen it. */
   readonly imageOf: (qualifiedName: string) => Versioned<ImageManifest> | undefined;
 }
 
-interface PlannedChange {
+interface PlannedChange extends Partial<Pick<UpdateSettings, "placementOf" | "imageOf">> {
   readonly requestDigest: string;
   readonly plan: (current: VmIntent) => VmIntent;
-  readonly placementOf?: UpdateSettings["placementOf"];
-  readonly imageOf?: UpdateSettings["imageOf"];
 }
 
 export interface VmRepository {
@@ -90,18 +77,11 @@ export interface VmRepository {
    * @throws BlixardError VM_NOT_FOUND, VM_STATE_CONFLICT, OPERATION_ID_REUSED, STORE_*
    */
   changeIntent(reference: string, operation: IntentOperation, options?: ChangeIntentOptions): Promise<VmWritten>;
-  /** As `changeIntent`. */
   updateSettings(
     reference: string,
     update: UpdateSettings,
     options?: Omit<ChangeIntentOptions, "admit">,
   ): Promise<VmWritten>;
-  /**
-   * Deletes all records of a VM in one transaction. `nodeIds`: all nodes with an assignment or a status of it.
-   * Undefined: it was already deleted, or the intent has changed since.
-   * @throws BlixardError NOT_LEADER, STORE_*
-   */
-  remove(term: LeaderTerm, vm: Versioned<VmIntent>, nodeIds: readonly string[]): Promise<bigint | undefined>;
 }
 
 /** A UUID (version 8) derived from the operation ID. */
@@ -120,161 +100,44 @@ export function vmIdOf(operationId: string, project = DEFAULT_PROJECT): string {
 }
 
 export function createVmRepository(store: KeyValueStore, writeVm = plainVmWriter(store)): VmRepository {
-  async function get(vmId: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined> {
-    return readRecord(store, vmKey(vmId), vmIntentCodec, options);
-  }
-
-  async function getByName(name: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined> {
-    const named = await readRecord(store, vmNameKey(name), vmNameCodec, options);
-    return named && get(named.value.vmId, options);
-  }
-
-  async function find(reference: string, options: ChangeIntentOptions): Promise<Versioned<VmIntent>> {
-    const { project = DEFAULT_PROJECT } = options;
-    const byId = await get(options.knownId?.() ?? reference, options);
-    const found =
-      byId?.value.project === project ? byId : await getByName(qualifiedName({ project, name: reference }), options);
-    if (found === undefined) throw vmNotFound(reference, project);
-    return found;
-  }
-
-  async function readImage(
-    { project, spec }: CreateVm,
-    options?: CallOptions,
-  ): Promise<Versioned<ImageManifest> | undefined> {
-    const [own, shared] = imageCandidates({ project, name: spec.image });
-    return (
-      (await readRecord(store, imageKey(own), imageCodec, options)) ??
-      readRecord(store, imageKey(shared), imageCodec, options)
-    );
-  }
-
-  async function tryCreate(
-    request: CreateVm,
-    once: OncePart<Vm>,
-    image: Versioned<ImageManifest> | undefined,
-    options?: CallOptions,
-  ): Promise<{ value: VmWritten } | undefined> {
-    const vmId = vmIdOf(request.operationId, request.project);
-    const next = newIntent(vmId, request, image?.value);
-    const answerOf = (intent: VmIntent): Vm => joinVm(intent, undefined, undefined);
-    const [nameKey, imageName] = [vmNameKey(qualifiedName(next)), imageOfVm(next)];
-    const result = await writeVm(
-      { before: undefined, next },
-      (intent) => ({
-        compare: [
-          once.compare,
-          absent(vmKey(vmId)),
-          absent(nameKey),
-          { kind: "modRevision", key: imageKey(imageName), equals: image?.modRevision ?? -1n },
-        ],
-        success: [
-          putRecord(vmKey(vmId), vmIntentCodec, intent),
-          putRecord(nameKey, vmNameCodec, { vmId }),
-          putRecord(imageUserKey(imageName, vmId), imageUserCodec, { vmId }),
-          once.record(answerOf(intent)),
-        ],
-        failure: [
-          { kind: "get", key: vmKey(vmId) },
-          { kind: "get", key: nameKey },
-          ...imageCandidates({ ...request, name: request.spec.image }).map(
-            (name) => ({ kind: "get", key: imageKey(name) }) as const,
-          ),
-        ],
-      }),
-      options,
-    );
-    if (!result.succeeded) {
-      explainFailedCreate(request, result);
-      return undefined;
-    }
-    const { revision, intent } = result;
-    return {
-      value: { vm: { value: intent, modRevision: revision }, answer: answerOf(intent), changed: true, revision },
-    };
-  }
-
-  async function tryChange(
-    reference: string,
-    { plan, placementOf, imageOf }: PlannedChange,
-    once: OncePart<Vm>,
-    options: ChangeIntentOptions,
-  ): Promise<{ value: VmWritten } | undefined> {
-    const current = await find(reference, options);
-    const planned = plan(current.value);
-    const changed = planned !== current.value;
-    const next = changed ? (options.admit?.(current.value, planned) ?? planned) : planned;
-    const images = changeImageUse(current.value, next, imageOf);
-    let answer = joinVm(next, undefined, undefined);
-    const key = vmKey(next.id);
-    const placed = placementOf === undefined ? [] : [unchanged(placementKey(next.id), placementOf(next.id))];
-    const result = await writeVm(
-      { before: current.value, next },
-      (intent) => {
-        answer = options.view?.(intent) ?? { ...answer, intent };
-        return {
-          compare: [once.compare, unchanged(key, current), ...placed, ...images.compare],
-          success: [
-            ...(changed ? [putRecord(key, vmIntentCodec, intent)] : []),
-            ...images.success,
-            once.record(answer),
-          ],
-        };
-      },
-      options,
-    );
-    if (!result.succeeded) return undefined;
-    const { revision } = result;
-    const vm = changed ? { value: result.intent, modRevision: revision } : current;
-    return { value: { vm, answer, changed, revision } };
-  }
-
   function changeVm(
     reference: string,
     operation: VmOperation,
     change: PlannedChange,
     options: ChangeIntentOptions,
   ): Promise<VmWritten> {
-    return settleOnce(
-      store,
-      {
-        what: `${operation.kind} VM ${reference}`,
-        operation: { ...operation, project: options.project ?? DEFAULT_PROJECT, requestDigest: change.requestDigest },
-        codec: vmAnswerCodec,
-        attempt: (once) => tryChange(reference, change, once, options),
-        repeat(answer, revision) {
-          const { id, name } = answer.intent;
-          if (reference === id || reference === name) return answeredBefore(answer, revision);
-          throw operationIdReused(operation.operationId, `${operation.kind} VM ${name}`);
-        },
+    return settleOnce(store, options, {
+      what: `${operation.kind} VM ${reference}`,
+      operation: { ...operation, project: options.project ?? DEFAULT_PROJECT, requestDigest: change.requestDigest },
+      codec: vmAnswerCodec,
+      attempt: async (once) => tryChange(writeVm, await requireVm(store, reference, options), change, once, options),
+      repeat(answer, revision) {
+        const { id, name } = answer.intent;
+        if (reference === id || reference === name) return answeredBefore(answer, revision);
+        throw operationIdReused(operation.operationId, `${operation.kind} VM ${name}`);
       },
-      options,
-    );
+    });
   }
 
   return {
     create(request, options) {
-      // Only for the first attempt, because it may be out of date.
+      // Only the first attempt uses it, because it may be out of date.
       let image = options?.knownImage;
-      return settleOnce(
-        store,
-        {
-          what: `create VM ${request.name}`,
-          operation: request,
-          codec: vmAnswerCodec,
-          async attempt(once) {
-            options?.admit?.();
-            const known = image ?? (await readImage(request, options));
-            image = undefined;
-            return tryCreate(request, once, known, options);
-          },
-          repeat: answeredBefore,
+      return settleOnce(store, options, {
+        what: `create VM ${request.name}`,
+        operation: request,
+        codec: vmAnswerCodec,
+        async attempt(once) {
+          options?.admit?.();
+          const known = image ?? (await readImage(store, request, options));
+          image = undefined;
+          return tryCreate(writeVm, request, once, known, options);
         },
-        options,
-      );
+        repeat: answeredBefore,
+      });
     },
-    get,
-    getByName,
+    get: (vmId, options) => readVm(store, vmId, options),
+    getByName: (name, options) => readVmByName(store, name, options),
     changeIntent(reference, operation, options = {}) {
       const requestDigest = digestRequest(operation.kind, { force: operation.force, purge: operation.purge });
       const plan = (current: VmIntent): VmIntent => planIntentChange(current, operation);
@@ -284,27 +147,116 @@ export function createVmRepository(store: KeyValueStore, writeVm = plainVmWriter
       const plan = (current: VmIntent): VmIntent => changeSettings(current, planSettings(current), operation);
       return changeVm(reference, operation, { ...update, plan }, options);
     },
-    remove: (term, vm, nodeIds) =>
-      settle(`remove VM ${vm.value.name}`, async () => {
-        const { id } = vm.value;
-        const keys = [
-          vmKey(id),
-          vmNameKey(qualifiedName(vm.value)),
-          placementKey(id),
-          ...linkKeys(id, linksOfVm(vm.value)),
-          ...[...imagesOf(vm.value)].map((image) => imageUserKey(image, id)),
-          ...new Set(nodeIds.flatMap((nodeId) => [assignmentKey(nodeId, id), statusKey(nodeId, id)])),
-        ];
-        return {
-          value: await transactInTerm(store, term, keys.map(deleteKey), [unchanged(vmKey(id), vm)]),
-        };
-      }),
   };
+}
+
+async function readVm(store: KeyValueStore, vmId: string, options?: CallOptions) {
+  const vm = await readRecord(store, vmKey(vmId), vmIntentCodec, options);
+  return vm?.value.isDeletionComplete === true ? undefined : vm;
+}
+
+async function readVmByName(store: KeyValueStore, name: string, options?: CallOptions) {
+  const named = await readRecord(store, vmNameKey(name), vmNameCodec, options);
+  return named && readVm(store, named.value.vmId, options);
+}
+
+async function requireVm(store: KeyValueStore, reference: string, options: ChangeIntentOptions) {
+  const { project = DEFAULT_PROJECT } = options;
+  const byId = await readVm(store, options.knownId?.() ?? reference, options);
+  if (byId?.value.project === project) return byId;
+  const found = await readVmByName(store, qualifiedName({ project, name: reference }), options);
+  if (found === undefined) throw vmNotFound(reference, project);
+  return found;
+}
+
+async function readImage(store: KeyValueStore, { project, spec }: CreateVm, options?: CallOptions) {
+  const [own, shared] = imageCandidates({ project, name: spec.image });
+  return (
+    (await readRecord(store, imageKey(own), imageCodec, options)) ??
+    readRecord(store, imageKey(shared), imageCodec, options)
+  );
+}
+
+async function tryCreate(
+  writeVm: VmWriter,
+  request: CreateVm,
+  once: OncePart<Vm>,
+  image: Versioned<ImageManifest> | undefined,
+  options?: CallOptions,
+): Promise<VmWritten | undefined> {
+  const vmId = vmIdOf(request.operationId, request.project);
+  const next = newIntent(vmId, request, image?.value);
+  const answerOf = (intent: VmIntent): Vm => joinVm(intent, undefined, undefined);
+  const nameKey = vmNameKey(qualifiedName(next));
+  const imageName = imageOfVm(next);
+  const result = await writeVm(
+    { before: undefined, next },
+    (intent) => ({
+      compare: [
+        once.compare,
+        absent(vmKey(vmId)),
+        absent(nameKey),
+        { kind: "modRevision", key: imageKey(imageName), equals: image?.modRevision ?? -1n },
+      ],
+      success: [
+        putRecord(vmKey(vmId), vmIntentCodec, intent),
+        putRecord(nameKey, vmNameCodec, { vmId }),
+        putRecord(imageUserKey(imageName, vmId), imageUserCodec, { vmId }),
+        once.record(answerOf(intent)),
+      ],
+      failure: [
+        { kind: "get", key: vmKey(vmId) },
+        { kind: "get", key: nameKey },
+        ...imageCandidates({ ...request, name: request.spec.image }).map(
+          (name) => ({ kind: "get", key: imageKey(name) }) as const,
+        ),
+      ],
+    }),
+    options,
+  );
+  if (!result.succeeded) {
+    explainFailedCreate(request, result);
+    return undefined;
+  }
+  const { revision, intent } = result;
+  return { vm: { value: intent, modRevision: revision }, answer: answerOf(intent), changed: true, revision };
+}
+
+async function tryChange(
+  writeVm: VmWriter,
+  current: Versioned<VmIntent>,
+  { plan, placementOf, imageOf }: PlannedChange,
+  once: OncePart<Vm>,
+  options: ChangeIntentOptions,
+): Promise<VmWritten | undefined> {
+  const planned = plan(current.value);
+  const changed = planned !== current.value;
+  const next = changed ? (options.admit?.(current.value, planned) ?? planned) : planned;
+  const images = changeImageUse(current.value, next, imageOf);
+  let answer = joinVm(next, undefined, undefined);
+  const key = vmKey(next.id);
+  const placed = placementOf === undefined ? [] : [unchanged(placementKey(next.id), placementOf(next.id))];
+  const result = await writeVm(
+    { before: current.value, next },
+    (intent) => {
+      answer = options.view?.(intent) ?? { ...answer, intent };
+      return {
+        compare: [once.compare, unchanged(key, current), ...placed, ...images.compare],
+        success: [...(changed ? [putRecord(key, vmIntentCodec, intent)] : []), ...images.success, once.record(answer)],
+      };
+    },
+    options,
+  );
+  if (!result.succeeded) return undefined;
+  const { revision } = result;
+  const vm = changed ? { value: result.intent, modRevision: revision } : current;
+  return { vm, answer, changed, revision };
 }
 
 /** The parts of a transaction that keep the images of a VM from being deleted, and release those that it has left. */
 function changeImageUse(current: VmIntent, next: VmIntent, imageOf: PlannedChange["imageOf"]) {
-  const [before, after] = [imagesOf(current), imagesOf(next)];
+  const before = imagesOf(current);
+  const after = imagesOf(next);
   const added = [...after.difference(before)];
   return {
     compare: added.map((name) => unchanged(imageKey(name), imageOf?.(name))),

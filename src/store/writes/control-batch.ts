@@ -11,9 +11,7 @@ import type { RevisionCompare } from "./transaction-parts.ts";
 export interface ControlWrite {
   /** The ID of the VM or other object that it changes, for the outcome. */
   readonly id: string;
-  /** A write has at most 4 comparisons. */
   readonly compare: readonly RevisionCompare[];
-  /** A write has at most 4 operations. */
   readonly operations: readonly StoreOperation[];
 }
 

@@ -45,8 +45,8 @@ export interface OnceWrite<Answer extends object, Result> {
   readonly what: string;
   readonly operation: Operation;
   readonly codec: RecordCodec<Answer>;
-  /** One attempt, like those of `settle`. Undefined if a comparison failed. */
-  attempt(once: OncePart<Answer>): Promise<{ readonly value: Result } | undefined>;
+  /** Makes one attempt. Resolves with undefined if a comparison failed. */
+  attempt(once: OncePart<Answer>): Promise<Result | undefined>;
   /** Result for a request that was answered before. */
   repeat(answer: Answer, revision: bigint): Result;
 }
@@ -54,8 +54,8 @@ export interface OnceWrite<Answer extends object, Result> {
 /** @throws BlixardError OPERATION_ID_REUSED; errors of `settle` and `attempt` */
 export async function settleOnce<Answer extends object, Result>(
   store: KeyValueStore,
+  options: CallOptions | undefined,
   { what, operation, codec, attempt, repeat }: OnceWrite<Answer, Result>,
-  options?: CallOptions,
 ): Promise<Result> {
   const key = keyOf(operation);
   const once: OncePart<Answer> = {
@@ -72,7 +72,7 @@ export async function settleOnce<Answer extends object, Result>(
     let refusal: BlixardError | undefined;
     try {
       const written = await attempt(once);
-      if (written !== undefined) return written;
+      if (written !== undefined) return { value: written };
     } catch (error) {
       // The first request itself may be the reason for the error, for example if it deleted the VM.
       if (!(error instanceof BlixardError) || error.fault !== "user" || error.code === "CANCELLED") throw error;
@@ -122,23 +122,16 @@ export interface OnceChange {
  */
 export function changeOnce(
   store: KeyValueStore,
+  options: CallOptions | undefined,
   { what, operation, attempt }: OnceChange,
-  options?: CallOptions,
 ): Promise<bigint> {
-  return settleOnce<object, bigint>(
-    store,
-    {
-      what,
-      operation,
-      codec: emptyAnswerCodec,
-      async attempt({ compare, record }) {
-        const revision = await attempt({ compare, record: record({}) });
-        return revision === undefined ? undefined : { value: revision };
-      },
-      repeat: (_answer, revision) => revision,
-    },
-    options,
-  );
+  return settleOnce<object, bigint>(store, options, {
+    what,
+    operation,
+    codec: emptyAnswerCodec,
+    attempt: ({ compare, record }) => attempt({ compare, record: record({}) }),
+    repeat: (_answer, revision) => revision,
+  });
 }
 
 export function operationIdReused(operationId: string, what: string): BlixardError {

@@ -11,11 +11,13 @@ import { aCreateVm } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { aDiskSet, aPlacement } from "#test/support/placement-fixtures.ts";
 import { createBackupRepository } from "../repositories/backup-repository.ts";
 import { createVmRepository } from "../repositories/vm-repository.ts";
 import { createQuotaGate, writeLimits } from "./quota-gate.ts";
-import { applyVmRequest } from "./vm-request.ts";
 import { createVmWriter } from "./vm-writer.ts";
+import { createPlacementRepository } from "../repositories/placement-repository.ts";
+import { newRecords } from "./placement-write.ts";
 
 /** @param beforeTransaction called before each one of this server reaches the store */
 async function aServer(context: TestContext, quotas: string, beforeTransaction: () => Promise<unknown>) {
@@ -88,13 +90,13 @@ test("requests about placements and backup jobs wait for that rate too", async (
   const store = { ...api.store, transact: async () => ({ succeeded: true, revision: 1n, gets: [] }) };
   const withinQuota = createQuotaGate({ store, cache: api.cache, clock, tracing: api.telemetry.tracing });
   const operation = { project: "default", operationId: "large", requestDigest: "", timeMs: 0, vm: "web" };
-  const put = { kind: "put", key: "k", value: new Uint8Array(writeLimits.burstBytes + 2 ** 20) } as const;
+  const placement = aPlacement({ diskSets: [aDiskSet({ reason: "x".repeat(writeLimits.burstBytes + 2 ** 20) })] });
   const answer = joinVm(intentOf("web", 1), undefined, undefined);
   const job = createMessage(BackupJobSchema, { message: "x".repeat(2 * writeLimits.freeBytes) });
   const requests = [
-    applyVmRequest({ store, withinQuota }, "scrub", operation, () => ({
+    createPlacementRepository(store, withinQuota).request("scrub", operation, () => ({
       answer,
-      write: { id: "web", compare: [], operations: [put] },
+      write: { records: newRecords(answer.intent), placement, timeMs: 0 },
     })),
     createBackupRepository(store, withinQuota).request({ what: "cancel", operation, jobId: "job" }, async () => job),
   ];

@@ -1,5 +1,5 @@
 /**
- * Sends the transactions that store a VM's intent. It adds what they all need: the disks of its volumes, its address in its
+ * Sends the transactions that store a VM's intent. It adds what they all need: the IDs of its volumes, its address in its
  * network, the keys that keep these from being deleted, and the check of its project's quotas.
  */
 import { isDeepStrictEqual } from "node:util";
@@ -74,7 +74,7 @@ export function createVmWriter({ store, cache, clock, withinQuota }: VmWriterOpt
   };
 }
 
-/** Returns a writer for the leader, which only removes VMs. It knows neither networks nor quotas. */
+/** This writer knows neither networks nor quotas. */
 export function plainVmWriter(store: KeyValueStore): VmWriter {
   return async ({ next }, transactionOf, options) => ({
     ...(await store.transact(transactionOf(next), options)),

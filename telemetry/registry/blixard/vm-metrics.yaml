@@ -245,7 +245,7 @@ groups:
     type: metric
     metric_name: blixard.vm.older_disks
     stability: development
-    brief: Sets of older disks that nodes keep for a VM until their successor has proved good. Without any, there is no series. Only the leader reports it.
+    brief: Sets of older, differing or found disks that a VM has in the trash. Without any, there is no series. Only the leader reports it.
     instrument: gauge
     unit: "{set}"
     annotations:

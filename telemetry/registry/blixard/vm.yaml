@@ -68,7 +68,7 @@ groups:
         type:
           members:
             - { id: create, value: create, brief: From the request to the guest's ready., stability: development }
-            - { id: adopt, value: adopt, brief: An orphan was adopted., stability: development }
+            - { id: adopt, value: adopt, brief: A deleted or orphaned VM was restored., stability: development }
             - { id: start, value: start, brief: A stopped VM was started., stability: development }
             - { id: stop, value: stop, brief: The VM was stopped., stability: development }
             - { id: restart, value: restart, brief: Stopped and started again., stability: development }

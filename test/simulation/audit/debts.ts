@@ -1,7 +1,9 @@
 /** Says what the cluster still owes its users. After the faults have ended, that must become nothing. */
-import { dataOf, isCurrent, statusOfVolume, volumeKind } from "#kinds/volume.ts";
+import { dataOf, statusOfVolume, volumeKind } from "#kinds/volume.ts";
+import { isLive } from "#model/disks/disk-set.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
-import { olderDisksOf } from "#model/vm/older-disks.ts";
+import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
@@ -39,8 +41,7 @@ export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boo
     if (data.deletion !== undefined || isHurt(id) || (user !== undefined && isHurt(user.intent.id))) continue;
     const waitsForVm = user !== undefined && user.status.state !== "running" && state !== "detaching";
     const isDone =
-      ["empty", "attached"].includes(state) ||
-      (state === "detached" && hasAllCopies && data.files.every((file) => isCurrent(data, file)));
+      ["empty", "attached"].includes(state) || (state === "detached" && hasAllCopies && data.diskSets.every(isLive));
     if (!isDone && !waitsForVm && user?.status.state !== "paused") owe(id, `volume ${id} is ${state}: ${message}`);
   }
   for (const job of view.backups.activeJobs.values()) {
@@ -82,9 +83,9 @@ function debtOfVm(cluster: SimulatedCluster, vm: Vm, isHurt: boolean): string | 
       .vms()
       .some((other) => other.intent.spec.antiAffinity.length > 0) || fixedPortsOf(intent.spec.network).length > 0;
   if (hasNoPlaceForCopy && placement?.diskCopy?.toNodeId === "") return undefined;
-  if (intent.spec.diskCopies > 1 && completeDiskCopy(placement) === undefined)
+  if (effectiveSpecOf(vm).diskCopies > 1 && completeDiskCopy(placement) === undefined)
     return is(`has no copy: ${placement?.diskCopy?.reason}`);
-  const older = olderDisksOf(placement).find(({ isUnknown, differs }) => !isUnknown && differs !== true);
+  const older = olderDisksOf(placement).find(({ state }) => state === "older");
   return older && is(`still has older disks on ${older.nodeId}`);
 }
 

@@ -1,9 +1,8 @@
 /** Deletes whatever the API lists. Then no record and no disk may be left. */
-import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { volumeKind } from "#kinds/volume.ts";
-import { aboutOlderDisks, aboutOrphan } from "../workload/disk-operations.ts";
+import type { StoredDisk } from "#runtime/simulated/simulated-host.ts";
 import { aboutVm, ask, listTrash, listVolumes, type Scene } from "../workload/operation.ts";
 import { LOOK_MS } from "./settle.ts";
 
@@ -29,11 +28,19 @@ export async function deleteEverything(scene: Scene): Promise<void> {
 
 function findLeftovers({ cluster }: Scene): readonly string[] {
   const view = cluster.view();
+  // Nodes do not report files of volumes that a recovered store has forgotten. They keep them.
+  const isListable = ({ path }: StoredDisk): boolean => !cluster.wasRecovered || !path.startsWith("volumes/");
   const machines = cluster.machines.filter(({ power }) => power === "on");
   return [
     ...view.intents.keys().map((id) => `VM ${id}`),
+    ...view.trashedVms.keys().map((id) => `the record of the deleted VM ${id}`),
     ...view.objects(volumeKind).map(({ metadata }) => `volume ${metadata.id}`),
-    ...machines.flatMap(({ id, host }) => host.storedDisks().map(({ path }) => `${path} on ${id}`)),
+    ...machines.flatMap(({ id, host }) =>
+      host
+        .storedDisks()
+        .filter(isListable)
+        .map(({ path }) => `${path} on ${id}`),
+    ),
     ...machines.flatMap(({ id }) =>
       [...view.assignmentsOf(id).keys()].map((vmId) => `the assignment of ${vmId} to ${id}`),
     ),
@@ -44,11 +51,7 @@ async function deleteWhatIsListed(scene: Scene): Promise<void> {
   const { cluster } = scene;
   for (const vm of cluster.view().vms().toArray()) {
     await ask(scene, VmService.method.deleteVm, aboutVm(vm, { purge: true, force: true }).request);
-    for (const older of vm.placement?.olderDisks ?? [])
-      await ask(scene, VmService.method.deleteVmOlderDisks, aboutOlderDisks(vm, older).request);
   }
-  for (const orphan of cluster.view().orphans().toArray())
-    await ask(scene, OrphanService.method.deleteOrphan, aboutOrphan(orphan).request);
   for (const { metadata } of listVolumes(scene))
     await ask(scene, volumeKind.methods.delete, { name: metadata.id, project: metadata.project });
   for (const { id: item, project } of listTrash(scene))

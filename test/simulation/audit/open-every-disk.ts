@@ -1,14 +1,12 @@
 /** Gives every disk to a guest, so that the checker sees its content. */
-import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
-import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { type TrashItem, TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { statusOfVolume } from "#kinds/volume.ts";
-import { olderDisksOf } from "#model/vm/older-disks.ts";
+import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { isLackedBy, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { hasArrived, volumesOf } from "#model/vm/vm-volumes.ts";
 import { isWanted, type LedgerDisk } from "../checker/ledger.ts";
-import { planAdoption, planGoingBack, planRevert } from "../workload/disk-operations.ts";
+import { planRestore } from "../workload/disk-operations.ts";
 import { aboutVm, ask, carryOut, listTrash, listVolumes, type Scene } from "../workload/operation.ts";
 import { hasNoPlace } from "./debts.ts";
 import { isHurt, isOnDestroyedMachine, LOOK_MS, settle } from "./settle.ts";
@@ -18,30 +16,41 @@ const { method } = VmService;
 /** Where faults have destroyed data, the operator goes back to what is left. */
 export async function rescueData(scene: Scene): Promise<void> {
   const { cluster } = scene;
-  for (const orphan of cluster.view().orphans().toArray())
-    await carryOut(scene, OrphanService.method.adoptOrphan, planAdoption(scene, orphan));
+  for (const item of listTrash(scene)) if (item.state === "orphaned") await restore(scene, item);
   for (const vm of cluster.view().vms().toArray()) if (isOnDestroyedMachine(scene, vm)) await goBack(scene, vm);
   for (const volume of listVolumes(scene)) {
-    if (statusOfVolume(cluster.view(), volume).earlierVersion === 0n) continue;
-    await carryOut(scene, VolumeService.method.revertVolume, planRevert(scene, volume));
+    if (statusOfVolume(cluster.view(), volume).state === "lost")
+      await restore(scene, newestOf(scene, volume.metadata.id));
   }
 }
 
+function newestOf(scene: Scene, id: string): TrashItem | undefined {
+  return listTrash(scene).findLast(({ ownerId }) => ownerId === id);
+}
+
+async function restore(scene: Scene, item: TrashItem | undefined): Promise<void> {
+  if (item !== undefined) await carryOut(scene, TrashService.method.restoreFromTrash, planRestore(scene, item));
+}
+
 async function goBack(scene: Scene, vm: Vm): Promise<void> {
-  const older = olderDisksOf(vm.placement).at(-1);
-  if (older === undefined) return;
-  const lacked = volumeDisksOf(vm.intent.spec).filter((disk) => isLackedBy(disk, older));
+  const item = newestOf(scene, vm.intent.id);
+  const older = olderDisksOf(vm.placement).find(({ id }) => id === item?.id);
+  const lacked = volumesOf(vm).filter(
+    (disk) => hasArrived(disk) && older?.volumeIds.includes(disk.volume.id) === false,
+  );
   if (lacked.length > 0) {
     await ask(scene, method.updateVm, aboutVm(vm, { removedVolumes: lacked.map(({ name }) => name) }).request);
     await scene.cluster.clock.delay(LOOK_MS);
   }
-  await carryOut(scene, method.restoreVmOlderDisks, planGoingBack(scene, vm, older));
+  await restore(scene, item);
 }
 
 export async function openEveryDisk(scene: Scene): Promise<void> {
   const { cluster } = scene;
-  for (const [index, { id: item, project }] of listTrash(scene).entries())
-    await ask(scene, TrashService.method.restoreFromTrash, { item, project, newName: `back-${index}` });
+  for (const [index, item] of listTrash(scene).entries()) {
+    if (item.state !== "deleted") continue;
+    await carryOut(scene, TrashService.method.restoreFromTrash, planRestore(scene, item, `back-${index}`));
+  }
   const refused = new Set<string>();
   for (const vm of cluster.view().vms().toArray()) {
     if (vm.status.state === "running") continue;

@@ -1,5 +1,6 @@
 /** Waits until the cluster owes nothing any more. */
 import type { Vm } from "#model/vm/vm.ts";
+import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import { isVolume, isWanted, type LedgerDisk } from "../checker/ledger.ts";
 import { allDisksOf } from "../workload/disk-operations.ts";
 import type { Scene } from "../workload/operation.ts";
@@ -45,7 +46,10 @@ export function isHurt(scene: Scene, id: string): boolean {
   // The snapshot of the store may have VMs and volumes whose data was deleted or has moved since.
   const isOutdated = (disk: LedgerDisk): boolean => cluster.wasRecovered && (isVolume(disk) || !isWanted(disk));
   const disks = vm === undefined ? [ledger.disks.get(id) ?? []].flat() : allDisksOf(scene, vm);
-  return disks.some((disk) => data.isDamaged(disk) || isOutdated(disk));
+  // Empty disks look alike, so the checker cannot tell which of them a destroyed machine had.
+  const mayBeDestroyed = (disk: LedgerDisk): boolean =>
+    isVolume(disk) && disk.expected.has(EMPTY) && cluster.machines.some(({ power }) => power === "destroyed");
+  return disks.some((disk) => data.isDamaged(disk) || disk.hasRotted || isOutdated(disk) || mayBeDestroyed(disk));
 }
 
 export function isOnDestroyedMachine({ cluster }: Scene, { placement }: Vm): boolean {

@@ -187,5 +187,5 @@ function copiesWanted(cluster: SimulatedCluster, disk: LedgerDisk): number {
     return volume === undefined || dataOf(volume).deletion !== undefined ? 0 : volume.spec.copies;
   }
   const intent = view.intents.get(disk.vmId)?.value;
-  return intent === undefined || isBeingDeleted(intent) ? 0 : (intent.beforeVolumes ?? intent.spec).diskCopies;
+  return intent === undefined || isBeingDeleted(intent) ? 0 : intent.spec.diskCopies;
 }

@@ -6,7 +6,7 @@ import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { kindOfJob } from "#kinds/backup-view.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
-import { isLeaving } from "#model/vm/vm-volumes.ts";
+import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
 import { EMPTY, GARBAGE, type GuestDisk } from "#runtime/simulated/simulated-host.ts";
 import type { SimulatedBackup } from "../world/archive.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
@@ -133,9 +133,11 @@ function mayHave(entry: ReturnType<Moment["get"]>, content: number): boolean {
   return entry.contents.has(content) || entry.disk.permits.values().some((permit) => permit.accepts(content));
 }
 
-function persistentDisksOf({ spec, imageDiskBytes }: VmIntent): readonly Pick<GuestDisk, "name" | "volumeId">[] {
+function persistentDisksOf(intent: VmIntent): readonly Pick<GuestDisk, "name" | "volumeId">[] {
+  const { imageDiskBytes } = intent;
+  const spec = effectiveSpecOf({ intent });
   const root = imageDiskBytes > 0 && spec.rootDisk === "persistent" ? [{ name: "root", volumeId: undefined }] : [];
-  const others = spec.disks.filter((disk) => disk.kind === "persistent" && !isLeaving(disk));
+  const others = spec.disks.filter((disk) => disk.kind === "persistent");
   return [...root, ...others.map(({ name, volume }) => ({ name, volumeId: volume?.id }))];
 }
 
@@ -151,7 +153,7 @@ function learnOrigin(
   for (const named of persistentDisksOf(intent)) {
     const disk = ledger.diskOf(intent.id, named);
     if (named.volumeId === undefined && intent.spec.acceptDiskLoss) disk.permits.add(REPLACEABLE);
-    if (named.volumeId === undefined && intent.spec.lifetimeMs !== undefined) disk.isGivenUp = true;
+    if (named.volumeId === undefined && intent.spec.lifetimeMs > 0) disk.isGivenUp = true;
     if (job === undefined || backup === undefined || disk.past.size > 1) continue;
     const renamed = Object.entries(job.restore?.volumes ?? {}).find(([, name]) => name === named.name);
     expectRestored(disk, backup.contents.get(renamed?.[0] ?? named.name));
@@ -176,6 +178,7 @@ function learnOriginOfVolume(
 function expectRestored(disk: LedgerDisk, content = EMPTY): void {
   disk.expected = new Set([content]);
   disk.past.add(content);
+  disk.hasRotted ||= content === GARBAGE;
   // Until a guest writes to it, its content is also that of the original, and a job that fails deletes it.
   disk.isAtRisk = true;
 }

@@ -18,7 +18,6 @@ export interface RecordChecker {
 export function checkRecords(cluster: SimulatedCluster): RecordChecker {
   const { history } = cluster;
   const lastSeen = new Map<string, Vm>();
-  const withDisks = new Set<string>();
   const jobs = new Map<string, BackupJob>();
 
   cluster.observers.add({
@@ -29,7 +28,6 @@ export function checkRecords(cluster: SimulatedCluster): RecordChecker {
         const vm = view.vm(vmId);
         if (vm === undefined) continue;
         lastSeen.set(vmId, vm);
-        if (vm.intent.imageDiskBytes > 0 || vm.intent.spec.disks.length > 0) withDisks.add(vmId);
       }
     },
   });
@@ -44,10 +42,9 @@ export function checkRecords(cluster: SimulatedCluster): RecordChecker {
       for (const [vmId, { intent, placement }] of lastSeen) {
         if (isBeingDeleted(intent)) continue;
         if (!cluster.view().intents.has(vmId)) history.violate(`VM ${vmId} is gone, but nobody has deleted it`, vmId);
-        // Disks can have reasons to stay on other machines.
-        if (withDisks.has(vmId)) continue;
         for (const { id, host } of runningMachinesOf(cluster)) {
-          if (id !== placement?.nodeId && host.keptVmIds().includes(vmId))
+          const isRecorded = id === placement?.nodeId || placement?.diskSets.some(({ nodeId }) => nodeId === id);
+          if (!isRecorded && host.keptVmIds().includes(vmId))
             history.violate(`${id} still has files of VM ${vmId}`, vmId);
         }
       }

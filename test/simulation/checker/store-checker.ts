@@ -1,9 +1,8 @@
 /** Records how VMs change in the store, and checks that no request takes a project beyond its quota. */
 import { projectKind } from "#kinds/project.ts";
-import { olderDisksOf } from "#model/vm/older-disks.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { currentMigration, MIGRATION_FAILED } from "#model/vm/vm-migration.ts";
-import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { volumesOf } from "#model/vm/vm-volumes.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 
 export function checkStore(cluster: SimulatedCluster): void {
@@ -42,8 +41,8 @@ function describeVm({ intent, placement, status }: Vm): string {
     currentMigration(placement) && `moves to ${placement?.migration?.toNodeId}`,
     status.reason === MIGRATION_FAILED && placement?.migration?.failure,
     diskCopy && `copy ${diskCopy.state} on ${diskCopy.toNodeId}@${diskCopy.epoch}`,
-    ...olderDisksOf(placement).map((older) => `older disks ${older.nodeId}@${older.epoch}`),
-    ...volumeDisksOf(intent.spec).map(({ name, volume }) => `${name}=${volume.id} ${volume.state}`),
+    ...(placement?.diskSets ?? []).map((set) => `${set.state} ${set.id} on ${set.nodeId}`),
+    ...volumesOf({ intent, placement }).map(({ name, volume }) => `${name}=${volume.id} ${volume.state}`),
   ];
   return parts.filter(Boolean).join(", ");
 }

@@ -119,7 +119,11 @@ scenario(
     await assert.rejects(scene.vms.startVm({ vm: "db-2" }), /being restored/);
     await assert.rejects(scene.vms.updateVm({ vm: "db-2", spec: { vcpus: 2 } }), /being restored/);
     assert.equal(await scene.settle(backups.result(job)), "succeeded");
-    await scene.expectVm("db-2", { state: "running", spec: { ...kept, volumes: ["pgdata-2"], diskCopies: 2 } });
+    await scene.expectVm("db-2", {
+      state: "running",
+      spec: { ...kept, volumes: ["pgdata-2"] },
+      effectiveDiskCopies: 2,
+    });
     assert.equal((await scene.vm("db-2")).backups?.restoreJobId ?? "", "");
     assert.deepEqual((await networkOf(scene, "db-2")).hostPorts, [0]);
     const { entries } = await scene.client(ExplainService).explainVm({ vm: "db-2" });

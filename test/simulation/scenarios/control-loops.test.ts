@@ -4,10 +4,11 @@ import { describe } from "node:test";
 import { DesiredVmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { schedulerQueueAge, schedulerQueueSize, vmCount, vmPlacementAttempts } from "#gen/telemetry/metrics.ts";
 import { leadershipKey, placementKey, vmKey, vmNameKey } from "#store/kv/keys.ts";
-import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
+import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createVmRepository } from "#store/repositories/vm-repository.ts";
-import { anAssignment, createTrace } from "#test/support/agent-fixtures.ts";
+import { deleteKey } from "#store/writes/transaction-parts.ts";
+import { createTrace } from "#test/support/agent-fixtures.ts";
 import { aCreateVm, aDiskFile, anImage, aSpec } from "#test/support/store-fixtures.ts";
 import { listOrphans } from "./recovery.ts";
 import { scenario, TRACED } from "./scene.ts";
@@ -151,9 +152,8 @@ describe("the control loops", () => {
     const { signal } = new AbortController();
     const stale = { nodeId: node, instanceId: "earlier", key: leadershipKey("control"), createRevision: 1n, signal };
     const { id } = await scene.createVm("web");
-    const vm = scene.cluster.view().intents.get(id) ?? assert.fail();
-    const write = { nodeId: node, vm, previous: undefined, assignment: anAssignment({ vmId: id }) };
-    await assert.rejects(createAssignmentRepository(scene.cluster.store).apply(stale, [write]), { code: "NOT_LEADER" });
+    const write = { id, compare: [], operations: [deleteKey(placementKey(id))] };
+    await assert.rejects(createPlacementRepository(scene.cluster.store).apply(stale, [write]), { code: "NOT_LEADER" });
   });
 });
 

@@ -159,7 +159,7 @@ scenario("a paused VM stays on a drained node, and leaves when it is resumed", a
   assert.partialDeepStrictEqual(await remainingOn(scene, home), [{ name: "db", stays: true }]);
   await scene.expectVm("db", { state: "paused", nodeId: home.id });
   await scene.change("resume", "db");
-  assert.notEqual((await scene.vm("db")).nodeId, home.id);
+  await assertRunsElsewhere(scene, home);
 });
 
 for (const verbs of [["suspend"], ["suspend", "stop"]] as const) {

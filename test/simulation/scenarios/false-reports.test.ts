@@ -3,6 +3,7 @@
  * Only the lies know how reports are stored.
  */
 import assert from "node:assert/strict";
+import { newDiskSetId } from "#model/disks/disk-set.ts";
 import { imagesOfNode } from "#control/access/node-rights.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { nameOf } from "#kinds/kind.ts";
@@ -13,13 +14,15 @@ import { createVolumeRepository } from "#store/repositories/volume-repository.ts
 import { assignVm } from "#test/support/assign-vm.ts";
 import { aReportOrder, aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { listOlderDisks } from "./recovery.ts";
+import { listOlderDisks, restoreFromTrash } from "./recovery.ts";
 import { type Scene, scenario, WITH_DISK } from "./scene.ts";
 
-const THIEF = "stolen";
+const THIEF = "node-3";
 
 /** Like each lie, it resolves with whether the store has accepted it. */
 async function report(scene: Scene, status: Partial<VmStatus>): Promise<boolean> {
+  // The thief speaks in place of its daemon.
+  scene.machine(THIEF).killDaemon();
   const statuses = createStatusRepository(scene.cluster.store);
   return (await scene.settle(statuses.report(aStatus({ ...status, nodeId: THIEF }), aReportOrder()))) !== undefined;
 }
@@ -31,9 +34,12 @@ function claimOrphan(scene: Scene, vmName: string): Promise<boolean> {
 }
 
 function claimManyDisks(scene: Scene, vmId: string, as: "assigned" | "orphan"): Promise<boolean> {
-  const setAsideDisks = Array.from({ length: 1000 }, (_, index) => ({ epoch: 10 + index, hasRun: true }));
+  const diskSets = Array.from(
+    { length: 1000 },
+    (_, index) => ({ id: newDiskSetId(index), state: "active", hasRun: true }) as const,
+  );
   const asOrphan = { epoch: 0, orphan: { description: undefined, diskBytes: 0 } };
-  return report(scene, { vmId, setAsideDisks, ...(as === "orphan" && asOrphan) });
+  return report(scene, { vmId, diskSets, ...(as === "orphan" && asOrphan) });
 }
 
 function claimVolume(scene: Scene, name: string): Promise<boolean> {
@@ -41,9 +47,14 @@ function claimVolume(scene: Scene, name: string): Promise<boolean> {
   const stored = {
     kind: "stored",
     volumeId: volume.metadata.id,
-    version: Number(dataOf(volume).version) || 1,
+    diskSetId: dataOf(volume).diskSets[0]?.id ?? newDiskSetId(0),
   } as const;
-  return scene.settle(createVolumeRepository(scene.cluster.store).change(nameOf(volumeKind, volume), THIEF, stored));
+  return scene.settle(
+    createVolumeRepository(scene.cluster.store).change(nameOf(volumeKind, volume), stored, {
+      nodeId: THIEF,
+      timeMs: 0,
+    }),
+  );
 }
 
 scenario("a node that calls a VM of another node its orphan gets neither its settings nor its image", async (scene) => {
@@ -53,7 +64,7 @@ scenario("a node that calls a VM of another node its orphan gets neither its set
   });
   await claimOrphan(scene, "web");
   const assignment = scene.cluster.view().assignment(THIEF, id)?.value;
-  assert.equal(assignment?.desiredState, "deleted");
+  assert.equal(assignment?.role, "former");
   assert.doesNotMatch(JSON.stringify(assignment), /marked/);
   assert.deepEqual([...imagesOfNode(scene.cluster.view(), THIEF)], []);
   assert.deepEqual((await scene.vm("web")).status, status);
@@ -91,4 +102,26 @@ scenario("a node cannot become a holder of a volume by saying that it has stored
   await assertClaimFails();
   await scene.purge("db");
   await assertClaimFails();
+});
+
+scenario("a report that contradicts itself does not keep the leader writing", async (scene) => {
+  const { id: vmId } = await scene.createVm("db", WITH_DISK);
+  const diskSets = (["missing", "active"] as const).map((state) => ({ id: newDiskSetId(0), state, hasRun: true }));
+  await report(scene, { vmId, diskSets, epoch: 0, orphan: { description: undefined, diskBytes: 0 } });
+  const readRevision = () => scene.cluster.view().placements.get(vmId)?.modRevision;
+  const revision = readRevision();
+  await scene.pass(1000);
+  assert.equal(readRevision(), revision);
+});
+
+scenario("an invented orphan does not keep a user from restoring an item with the same ID", async (scene) => {
+  const { metadata } = await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  const vmId = metadata?.id ?? assert.fail();
+  await scene.createVm("db", { volumes: ["data"] });
+  await scene.purge("db");
+  await scene.settle(scene.volumes.deleteVolume({ name: "data" }));
+  const description = { project: "default", vmName: "data", spec: aSpec(), imageDigest: "" };
+  await report(scene, { vmId, epoch: 0, orphan: { description, diskBytes: 0 } });
+  await restoreFromTrash(scene, vmId);
+  assert.equal((await scene.volumes.getVolume({ name: "data" })).status?.state, "detached");
 });

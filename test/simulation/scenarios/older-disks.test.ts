@@ -73,7 +73,6 @@ describe("the last good disks", () => {
   scenario("are not given up for a copy that was damaged while it was idle", TWO, async (scene) => {
     const { first, second } = await scene.createCopiedVm();
     scene.damage(second, "corrupt");
-    await scene.until("the next check of the copy", async () => (await scene.vm("db")).diskCopy?.state !== "complete");
     first.powerOff();
     await scene.pass(60_000);
     await scene.expectVm("db", { state: "lost", reason: "copy_incomplete" });

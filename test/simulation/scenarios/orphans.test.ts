@@ -5,7 +5,7 @@ import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Spec } from "../workload/vm-operations.ts";
-import { adoptOrphan, deleteOrphan, listOrphans, restoreOlderDisks, saveStore } from "./recovery.ts";
+import { adoptOrphan, deleteOrphan, listOlderDisks, listOrphans, restoreOlderDisks, saveStore } from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1 };
@@ -92,7 +92,7 @@ describe("a store without records of the VMs on its node", () => {
     await forget();
     await scene.createVm("web");
     await assert.rejects(adoptOrphan(scene, "web"), { code: "VM_NAME_TAKEN" });
-    await assert.rejects(adoptOrphan(scene, "nobody"), { code: "VM_NOT_FOUND" });
+    await assert.rejects(adoptOrphan(scene, "nobody"), { code: "OBJECT_NOT_FOUND" });
     await adoptOrphan(scene, "web", "old-web");
     await forgetImage();
     await assert.rejects(adoptOrphan(scene, id), { code: "IMAGE_NOT_FOUND" });
@@ -136,14 +136,11 @@ describe("a store that was restored from before a VM moved", () => {
     assert.deepEqual(await listOrphans(scene), []);
   });
 
-  scenario("keeps its latest persistent disks, and says how to continue with them", TWO, async (scene) => {
+  scenario("keeps its latest persistent disks, and lets a user continue with them", TWO, async (scene) => {
     const second = await forgetMove(scene, WITH_DISK);
-    assert.deepEqual(
-      (await listOrphans(scene)).map(({ nodeId, name }) => [nodeId, name]),
-      [[second.id, "web"]],
-    );
-    const hint = /`blixard vm stop web --wait`, then `blixard vm older-disks restore web`/;
-    await assert.rejects(adoptOrphan(scene, "web"), { hint });
+    const found = await listOlderDisks(scene, "web");
+    assert.partialDeepStrictEqual(found, [{ nodeId: second.id, unknown: true }]);
+    assert.equal(second.host.guests.size, 1);
     await scene.change("stop", "web");
     await restoreOlderDisks(scene, "web");
     const latest = contentsOn(second);

@@ -1,35 +1,37 @@
 /** The ways in which a user gets earlier data back or gives it up. Each tells the checkers what it allows. */
 import assert from "node:assert/strict";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
-import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
-import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { acceptRisk, allow, allowGoingBack } from "../workload/permits.ts";
 import type { Scene } from "./scene.ts";
 
 /** The oldest ones come first. */
 export async function listOlderDisks(scene: Scene, vm: string) {
-  return (await scene.vm(vm)).olderDisks.map(({ nodeId, reason, unknown }) => ({ nodeId, reason, unknown }));
+  return (await scene.vm(vm)).olderDisks.map(({ nodeId, reason, state }) => ({
+    nodeId,
+    reason,
+    unknown: state === "found",
+  }));
 }
 
 /** @param index their place in `listOlderDisks`; -1 is the last */
 export async function restoreOlderDisks(scene: Scene, vm: string, index = 0): Promise<void> {
   const request = await nameOlderDisks(scene, vm, index);
-  await announce(scene, allowGoingBack, () => scene.vms.restoreVmOlderDisks(request));
+  await announce(scene, allowGoingBack, () => scene.client(TrashService).restoreFromTrash(request));
 }
 
 export async function deleteOlderDisks(scene: Scene, vm: string): Promise<void> {
   const request = await nameOlderDisks(scene, vm, 0);
-  await announce(scene, acceptRisk, () => scene.vms.deleteVmOlderDisks(request));
+  await announce(scene, acceptRisk, () => scene.client(TrashService).purgeFromTrash(request));
 }
 
 export async function revertVolume(scene: Scene, name: string): Promise<void> {
-  const version = (await scene.volumes.getVolume({ name })).status?.earlierVersion ?? 0n;
-  await announce(scene, allowGoingBack, () => scene.volumes.revertVolume({ name, version }));
+  const { id: item } = (await listItems(scene, "older")).findLast((each) => each.name === name) ?? { id: name };
+  await announce(scene, allowGoingBack, () => scene.client(TrashService).restoreFromTrash({ item }));
 }
 
 export async function listTrash(scene: Scene): Promise<readonly string[]> {
-  return (await scene.client(TrashService).listTrash({})).items.map(({ name }) => name).toSorted();
+  return (await listItems(scene, "deleted")).map(({ name }) => name).toSorted();
 }
 
 export async function restoreFromTrash(scene: Scene, item: string, newName = "") {
@@ -38,19 +40,18 @@ export async function restoreFromTrash(scene: Scene, item: string, newName = "")
 }
 
 export async function listOrphans(scene: Scene) {
-  const { orphans } = await scene.client(OrphanService).listOrphans({});
-  return orphans
-    .map(({ name, nodeId, status }) => ({ name, nodeId, isRunning: status?.state === VmState.RUNNING }))
+  return (await listItems(scene, "orphaned"))
+    .map(({ name, nodeIds: [nodeId], reason }) => ({ name, nodeId, isRunning: reason.endsWith("running") }))
     .toSorted((left, right) => left.name.localeCompare(right.name));
 }
 
 export async function adoptOrphan(scene: Scene, vm: string, newName = ""): Promise<void> {
-  await scene.settle(scene.client(OrphanService).adoptOrphan({ vm, newName }));
+  await scene.settle(scene.client(TrashService).restoreFromTrash({ item: vm, newName }));
 }
 
 /** Its node deletes it a moment later. */
 export async function deleteOrphan(scene: Scene, vm: string): Promise<void> {
-  await scene.client(OrphanService).deleteOrphan({ vm });
+  await scene.client(TrashService).purgeFromTrash({ item: vm });
 }
 
 /** Saves a snapshot of the store. The result stops all daemons and goes back to it, like `cluster recover`. */
@@ -72,8 +73,8 @@ export function expectEarlierData({ ledger }: Scene): void {
 }
 
 async function nameOlderDisks(scene: Scene, vm: string, index: number) {
-  const { nodeId, epoch } = (await scene.vm(vm)).olderDisks.at(index) ?? assert.fail(`VM ${vm} has no older disks`);
-  return { vm, node: nodeId, epoch };
+  const { id } = (await scene.vm(vm)).olderDisks.at(index) ?? assert.fail(`VM ${vm} has no older disks`);
+  return { item: id };
 }
 
 async function announce(scene: Scene, permit: typeof acceptRisk, send: () => Promise<unknown>): Promise<void> {
@@ -86,4 +87,8 @@ async function announce(scene: Scene, permit: typeof acceptRisk, send: () => Pro
   }
   end({ kind: "done" });
   await scene.pass();
+}
+
+async function listItems(scene: Scene, state: string) {
+  return (await scene.client(TrashService).listTrash({})).items.filter((item) => item.state === state);
 }

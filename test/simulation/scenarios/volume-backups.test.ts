@@ -114,7 +114,7 @@ for (const [subject, volume] of [
       await scene.change("delete", "db");
       const job = await restore({ volume, replaceVolumes: true });
       const view = () => scene.cluster.view();
-      const stages: (() => unknown)[] = [
+      const stages: readonly (() => unknown)[] = [
         () => view().object(volumeKind, "default", "pgdata-old"),
         () => view().backups.jobs.get(job.id)?.attempts,
         () => view().backups.jobs.get(job.id)?.restore?.isComplete,

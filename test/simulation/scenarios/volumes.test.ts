@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import { volumeCopyMissing, volumeSize } from "#gen/telemetry/metrics.ts";
+import { STORE_PREFIX, vmKey } from "#store/kv/keys.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
+import { allowGoingBack } from "../workload/permits.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
-import { listTrash, restoreFromTrash, restoreOlderDisks, revertVolume } from "./recovery.ts";
+import { expectEarlierData, listTrash, restoreFromTrash, restoreOlderDisks, revertVolume } from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const FAILOVER_MS = 60_000;
@@ -208,11 +210,11 @@ scenario(
   async (scene) => {
     const { first } = await createDetached(scene, 2);
     const [detached] = contentsOn(first);
-    await assert.rejects(revertVolume(scene, "data"), /is detached, and its present data would be lost/);
     await scene.createVm("db");
     await untilUnprotected(scene, attach(scene, "db"));
+    await assert.rejects(revertVolume(scene, "data"), /is attached, and its present data would be lost/);
     await destroy(scene, await scene.machineOf("db"));
-    assert.match((await volumeOf(scene)).message, /node-\d has it as of .*volume detach data.*volume revert data/);
+    assert.match((await volumeOf(scene)).message, /node-\d has it as of .*volume detach data.*trash restore \w{12}/);
     await assert.rejects(revertVolume(scene, "data"), /is among the disks of VM db/);
     await scene.purge("db");
     await revertVolume(scene, "data");
@@ -231,7 +233,7 @@ scenario(
     await destroy(scene, await scene.machineOf("db"));
     await assert.rejects(scene.purge("db"), /the last data of volume data is in its older disks/);
     await scene.settle(detach(scene, "db"));
-    assert.match((await volumeOf(scene)).message, /Older disks on node-\d have it as of .*vm older-disks restore db/);
+    assert.match((await volumeOf(scene)).message, /node-\d has it as of .*trash restore \w{12}/);
     await scene.change("stop", "db");
     await restoreOlderDisks(scene, "db", -1);
     await scene.purge("db");
@@ -259,7 +261,7 @@ scenario("while no node can take the second copy of a volume, its VM keeps the e
   await destroy(scene, last);
   down.start();
   await scene.pass(FAILOVER_MS);
-  assert.match((await volumeOf(scene)).message, /vm older-disks restore db/);
+  assert.match((await volumeOf(scene)).message, /trash restore \w{12}/);
   await restoreOlderDisks(scene, "db", -1);
   await assertNextUserFinds(scene, earlier);
 });
@@ -294,3 +296,108 @@ for (const lost of ["first", "last"] as const) {
     assert.partialDeepStrictEqual(await volumeOf(scene), { hasAllCopies: true, message: "" });
   });
 }
+
+scenario("a VM from the trash gets its own volume, and never another one with the same name", async (scene) => {
+  await createVolume(scene, 1);
+  await scene.createVm("db", { ...WITH_DISK, volumes: ["data"] });
+  await scene.change("delete", "db");
+  await scene.volumes.deleteVolume({ name: "data" });
+  await createVolume(scene, 1);
+  await restoreFromTrash(scene, "data", "saved");
+  assert.deepEqual(await restoreFromTrash(scene, "db"), { missingVolumes: [] });
+  assert.deepEqual((await scene.vm("db")).spec.volumes, ["saved"]);
+
+  await scene.change("delete", "db");
+  await scene.volumes.deleteVolume({ name: "saved" });
+  await createVolume(scene, 1, "saved");
+  assert.deepEqual(await restoreFromTrash(scene, "db"), { missingVolumes: ["saved"] });
+  assert.deepEqual((await scene.vm("db")).spec.volumes, []);
+});
+
+scenario("a VM from the trash has its snapshots before it starts", async (scene) => {
+  await scene.createVm("db", WITH_DISK);
+  await scene.vms.createVmSnapshot({ vm: "db", name: "before" });
+  await scene.change("delete", "db");
+  await restoreFromTrash(scene, "db");
+  await scene.expectVm("db", { state: "stopped", snapshots: ["before"] });
+  assert.equal((await scene.vms.listVmSnapshots({ vm: "db" })).snapshots.length, 1);
+});
+
+scenario("a deleted VM with two copies can be restored after its node was destroyed", async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  await scene.change("delete", "db");
+  await destroy(scene, first);
+  const kept = contentsOn(second);
+  expectEarlierData(scene);
+  await restoreFromTrash(scene, "db");
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "running", nodeId: second.id });
+  assert.deepEqual([scene.foundOn("own")], kept);
+});
+
+scenario(
+  "a snapshot is not restored without a volume that was attached again while the VM was stopped",
+  async (scene) => {
+    await createVolume(scene, 1);
+    await scene.createVm("db", { ...WITH_DISK, volumes: ["data"] });
+    const snapshot = { vm: "db", name: "before" };
+    await scene.vms.createVmSnapshot(snapshot);
+    await scene.change("stop", "db");
+    await scene.settle(detach(scene, "db"));
+    await attach(scene, "db");
+    await assert.rejects(scene.vms.restoreVmSnapshot(snapshot), {
+      message: /volume data is not yet among the disks/,
+      hint: /Start the VM once/,
+    });
+    await scene.change("start", "db");
+    await scene.change("stop", "db");
+    allowGoingBack([...scene.ledger.disks.values()]);
+    assert.deepEqual((await scene.vms.restoreVmSnapshot(snapshot)).snapshot?.disks.toSorted(), ["data", "own"]);
+  },
+);
+
+scenario("a snapshot of a stopped VM contains a new volume that no guest has had yet", async (scene) => {
+  await createVolume(scene, 1);
+  await scene.createVm("db", WITH_DISK);
+  await scene.change("stop", "db");
+  await scene.settle(attach(scene, "db"));
+  const { snapshot } = await scene.vms.createVmSnapshot({ vm: "db", name: "before" });
+  assert.deepEqual(snapshot?.disks.toSorted(), ["data", "own"]);
+});
+
+scenario("an attach takes four writes, and only the user's changes the VM's spec", { nodes: 1 }, async (scene) => {
+  await createDetached(scene, 1);
+  const { id } = await scene.createVm("db", WITH_DISK);
+  const { store } = scene.cluster;
+  const { revision: before } = await store.range(STORE_PREFIX);
+  const written = new Map<bigint, string[]>();
+  const over = new AbortController();
+  async function watch(): Promise<void> {
+    for await (const { events } of store.watch(STORE_PREFIX, before + 1n, over.signal)) {
+      for (const event of events) {
+        const { key, modRevision } = event.kind === "put" ? event.entry : event;
+        if (key.includes(id) || key.includes("/volume/")) written.getOrInsert(modRevision, []).push(key);
+      }
+    }
+  }
+  await Promise.all([watch(), scene.settle(attach(scene, "db")).then(() => over.abort())]);
+  assert.equal((await volumeOf(scene)).state, "attached");
+  assert.deepEqual(
+    [...written.values()].map((keys) => keys.includes(vmKey(id))),
+    [true, false, false, false],
+  );
+});
+
+scenario("a volume leaves a VM whose copy is unusable because another of its disks is damaged", async (scene) => {
+  await createVolume(scene, 2);
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  await scene.change("stop", "db");
+  await destroy(scene, first);
+  const fileOf = (name: string) => second.host.storedDisks().find(({ path }) => path.endsWith(`/${name}`));
+  const written = fileOf("data")?.content;
+  fileOf("own")?.corrupt();
+  scene.data.acceptDamage();
+  await scene.purge("db");
+  assert.deepEqual(await scene.vmNames(), []);
+  await assertNextUserFinds(scene, written);
+});

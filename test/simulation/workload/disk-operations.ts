@@ -1,20 +1,14 @@
 /** Snapshots, and every way in which a user gets earlier data back or gives it up. */
-import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
-import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { type TrashItem, TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
-import { statusOfVolume, volumeKind, type VolumeObject } from "#kinds/volume.ts";
-import { olderDisksOf } from "#model/vm/older-disks.ts";
-import type { Vm, VmStatus } from "#model/vm/vm.ts";
-import type { OlderDisks } from "#model/vm/vm-placement.ts";
-import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
-import type { LedgerDisk, Moment, Permit } from "../checker/ledger.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { volumesOf } from "#model/vm/vm-volumes.ts";
+import { isVolume, type LedgerDisk, type Moment, type Permit } from "../checker/ledger.ts";
 import {
   aboutVm,
   type Operation,
   operation,
   pickAny,
-  pickObject,
   pickVm,
   type Plan,
   listTrash,
@@ -27,7 +21,6 @@ import { isRunning, isStopped } from "./vm-operations.ts";
 
 const { method } = VmService;
 const hasSnapshots = ({ status }: Vm): boolean => status.snapshots.length > 0;
-const hasOlderDisks = ({ placement }: Vm): boolean => olderDisksOf(placement).length > 0;
 
 /** Each name is used once in a run. The moments are unknown if its request has not succeeded. */
 const snapshotsOfScenes = new WeakMap<Scene, Map<string, readonly Moment[] | undefined>>();
@@ -80,47 +73,38 @@ function planSnapshotRestore(scene: Scene): Plan<typeof method.restoreVmSnapshot
 }
 
 /** They include the volumes that are leaving. */
-export function allDisksOf({ ledger }: Scene, { intent }: Vm): readonly LedgerDisk[] {
-  const volumes = volumeDisksOf(intent.spec).map(({ name, volume }) =>
+export function allDisksOf({ ledger }: Scene, { intent, placement }: Vm): readonly LedgerDisk[] {
+  const volumes = volumesOf({ intent, placement }).map(({ name, volume }) =>
     ledger.diskOf(intent.id, { name, volumeId: volume.id }),
   );
   return [...ledger.ownDisksOf(intent.id), ...volumes];
 }
 
-export function aboutOlderDisks(vm: Vm, { nodeId, epoch }: OlderDisks) {
-  return aboutVm(vm, { node: nodeId, epoch: BigInt(epoch) });
+/** A disk set of a VM can have every volume that the VM has had. */
+function disksOfItem(scene: Scene, { ownerId, state }: TrashItem): readonly LedgerDisk[] {
+  const vm = scene.cluster.view().vm(ownerId);
+  if (vm !== undefined && state !== "found") return allDisksOf(scene, vm);
+  const isIn = ({ key, vmId }: LedgerDisk): boolean =>
+    key.startsWith(ownerId) || (state !== "deleted" && vmId === ownerId);
+  return [...scene.ledger.disks.values().filter(isIn)];
 }
 
-export function planGoingBack(scene: Scene, vm: Vm, older: OlderDisks): Plan<typeof method.restoreVmOlderDisks> {
-  return { ...aboutOlderDisks(vm, older), announce: () => allowGoingBack(allDisksOf(scene, vm)) };
-}
-
-export function planRevert(scene: Scene, volume: VolumeObject): Plan<typeof VolumeService.method.revertVolume> {
-  const { id, project } = volume.metadata;
-  const version = statusOfVolume(scene.cluster.view(), volume).earlierVersion;
-  return {
-    request: { name: id, project, version },
-    locks: [id],
-    announce: () => allowGoingBack(disksWithId(scene, id)),
-  };
-}
-
-/** @param id of a VM or a volume */
-function disksWithId({ ledger }: Scene, id: string): readonly LedgerDisk[] {
-  return [...ledger.disks.values().filter(({ key }) => key.startsWith(id))];
-}
-
-export function aboutOrphan({ vmId, orphan }: VmStatus) {
-  return { request: { vm: vmId, project: orphan?.description?.project ?? "" }, locks: [vmId] };
-}
-
-/** Its files can have every disk that its VM has had. */
-function disksOfOrphan({ ledger }: Scene, orphan: VmStatus): readonly LedgerDisk[] {
-  return [...ledger.disks.values().filter(({ vmId }) => vmId === orphan.vmId)];
-}
-
-export function planAdoption(scene: Scene, orphan: VmStatus): Plan<typeof OrphanService.method.adoptOrphan> {
-  return { ...aboutOrphan(orphan), announce: () => allowGoingBack(disksOfOrphan(scene, orphan)) };
+export function planRestore(
+  scene: Scene,
+  item: TrashItem,
+  newName = "",
+): Plan<typeof TrashService.method.restoreFromTrash> {
+  function announce() {
+    const disks = disksOfItem(scene, item);
+    // The volumes of an orphan become its own disks.
+    for (const { name, past } of item.state === "orphaned" ? disks.filter(isVolume) : []) {
+      allow([scene.ledger.diskOf(item.id, { name, volumeId: undefined })], () => ({
+        accepts: (content) => past.has(content),
+      }));
+    }
+    return allowGoingBack(item.state === "deleted" && item.reason === "" ? [] : disks);
+  }
+  return { request: { item: item.id, project: item.project, newName }, locks: [item.ownerId], announce };
 }
 
 export const diskOperations: readonly Operation[] = [
@@ -130,42 +114,20 @@ export const diskOperations: readonly Operation[] = [
     const vm = pickVm(scene, hasSnapshots);
     return vm && aboutVm(vm, { name: pickAny(scene.random, vm.status.snapshots) ?? "none" });
   }),
-  operation(method.restoreVmOlderDisks, 4, (scene) => {
-    const vm = pickVm(scene, (each) => hasOlderDisks(each) && !isRunning(each));
-    const older = pickAny(scene.random, olderDisksOf(vm?.placement));
-    return vm && older && planGoingBack(scene, vm, older);
+  operation(TrashService.method.restoreFromTrash, 12, (scene) => {
+    const { random } = scene;
+    const item = pickAny(random, listTrash(scene));
+    const isRenamed = random.chance(item?.id === item?.ownerId ? 0.3 : 0.02);
+    return item && planRestore(scene, item, isRenamed ? random.pick(item.kind === "vm" ? VM_NAMES : VOLUME_NAMES) : "");
   }),
-  operation(method.deleteVmOlderDisks, 1, (scene) => {
-    const vm = pickVm(scene, (each) => hasOlderDisks(each) && isRunning(each));
-    const older = pickAny(scene.random, olderDisksOf(vm?.placement));
-    return vm && older && { ...aboutOlderDisks(vm, older), announce: () => acceptRisk(allDisksOf(scene, vm)) };
-  }),
-  operation(VolumeService.method.revertVolume, 4, (scene) => {
-    const volume = pickObject(scene, volumeKind);
-    const isLost = volume !== undefined && statusOfVolume(scene.cluster.view(), volume).state === "lost";
-    return volume && (isLost || scene.random.chance(0.05)) ? planRevert(scene, volume) : undefined;
-  }),
-  operation(TrashService.method.restoreFromTrash, 4, (scene) => {
-    const item = pickAny(scene.random, listTrash(scene));
-    const newName = scene.random.chance(0.3) ? scene.random.pick(item?.kind === "vm" ? VM_NAMES : VOLUME_NAMES) : "";
-    return item && { request: { item: item.id, project: item.project, newName }, locks: [item.id] };
-  }),
-  operation(TrashService.method.purgeFromTrash, 1, (scene) => {
+  operation(TrashService.method.purgeFromTrash, 2, (scene) => {
     const item = pickAny(scene.random, listTrash(scene));
     return (
       item && {
         request: { item: item.id, project: item.project },
-        locks: [item.id],
-        announce: () => giveUp(disksWithId(scene, item.id)),
+        locks: [item.ownerId],
+        announce: () => (item.state === "deleted" ? giveUp : acceptRisk)(disksOfItem(scene, item)),
       }
     );
-  }),
-  operation(OrphanService.method.adoptOrphan, 6, (scene) => {
-    const orphan = pickAny(scene.random, scene.cluster.view().orphans());
-    return orphan && planAdoption(scene, orphan);
-  }),
-  operation(OrphanService.method.deleteOrphan, 2, (scene) => {
-    const orphan = pickAny(scene.random, scene.cluster.view().orphans());
-    return orphan && { ...aboutOrphan(orphan), announce: () => acceptRisk(disksOfOrphan(scene, orphan)) };
   }),
 ];

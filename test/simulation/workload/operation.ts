@@ -106,7 +106,7 @@ export function listVolumes({ cluster }: Scene): readonly VolumeObject[] {
 }
 
 export function listTrash({ cluster }: Scene): readonly TrashItem[] {
-  return PROJECTS.flatMap((project) => trashOf(cluster.view(), project).map(({ item }) => item));
+  return [...PROJECTS, ""].flatMap((project) => trashOf(cluster.view(), project).map(({ item }) => item));
 }
 
 export function pickNode({ cluster, random }: Scene): string {

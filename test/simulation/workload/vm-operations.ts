@@ -15,7 +15,6 @@ import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import type { DesiredVmState, Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted, isSuspended } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
-import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { REPLACEABLE } from "../checker/data-checker.ts";
 import { isLeftBehind } from "../checker/ledger.ts";
 import type { Outcome } from "./calls.ts";
@@ -168,7 +167,7 @@ export const vmOperations: readonly Operation[] = [
     return name === undefined ? undefined : { spec: { volumes: [name] } };
   }),
   update(8, ({ random }, { intent }) => {
-    const disk = pickAny(random, volumeDisksOf(intent.spec));
+    const disk = pickAny(random, intent.volumes ?? []);
     return disk && { removedVolumes: [disk.name] };
   }),
   operation(method.migrateVm, 6, (scene) => {

@@ -16,7 +16,7 @@ import type {
 import type { StoreView } from "#store/cache/store-view.ts";
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
-import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
+import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { restoreSnapshot } from "#store/snapshot-file.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import {
@@ -184,7 +184,10 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
           yield* snapshot;
         })(),
       );
-      await createDiskCopyRepository(recovered).endAll("the cluster was recovered", clock.now());
+      await createPlacementRepository(recovered).distrustAll({
+        reason: "the cluster was recovered",
+        timeMs: clock.now(),
+      });
       await cache.stop();
       store = recovered;
       cache = await watchStore(store, clock, observers);

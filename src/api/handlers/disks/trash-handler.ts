@@ -2,7 +2,7 @@
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import type { Trash } from "#control/disks/trash.ts";
-import { requestOf } from "../../call/call.ts";
+import { principalOf, requestOf } from "../../call/call.ts";
 import { parsePageRequest, selectPage } from "../pages.ts";
 
 export interface TrashHandlerOptions {
@@ -11,8 +11,8 @@ export interface TrashHandlerOptions {
 
 export function createTrashHandler({ trash }: TrashHandlerOptions): ServiceImpl<typeof TrashService> {
   return {
-    listTrash(request) {
-      const page = selectPage(trash.list(request.project), parsePageRequest(request), {
+    listTrash(request, { values }) {
+      const page = selectPage(trash.list(principalOf(values), request), parsePageRequest(request), {
         nameOf: ({ name, id }) => `${name}/${id}`,
       });
       return { items: [...page.items], nextPageToken: page.nextToken };

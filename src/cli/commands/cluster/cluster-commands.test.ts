@@ -67,7 +67,7 @@ test("cluster status shows the last pass of each control loop, also as JSON", as
             changes: { placed: 2, pending: 1 },
             lastError: { time: ago(180), code: "STORE_UNAVAILABLE", message: "the store has no leader" },
           },
-          { name: "deletion", startTime: ago(7200), duration: {} },
+          { name: "lifetime", startTime: ago(7200), duration: {} },
         ],
       }),
     },
@@ -75,7 +75,7 @@ test("cluster status shows the last pass of each control loop, also as JSON", as
   const io = new FakeCliIo({ environment: node.environment });
   assert.equal(await runCli(["cluster", "status"], io), 0);
   assert.match(io.output, /^placement +\ds +12ms +2 placed, 1 pending +3m\S* ago: the store has no leader$/m);
-  assert.match(io.output, /^deletion +2h\S* +\S+ +nothing to do$/m);
+  assert.match(io.output, /^lifetime +2h\S* +\S+ +nothing to do$/m);
   const json = new FakeCliIo({ environment: node.environment });
   assert.equal(await runCli(["cluster", "status", "-o", "json"], json), 0);
   const { controlLoops } = JSON.parse(json.output) as { controlLoops: { name: string; changes: object }[] };

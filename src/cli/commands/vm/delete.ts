@@ -2,7 +2,6 @@
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { defineCommand } from "../../command.ts";
 import { changeVms, forceOption, operationOptions, vmsArgument } from "./vm-operation.ts";
-import { ownDisksOf } from "#model/vm/vm-volumes.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import { confirmDeletion, deletionOptions } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
@@ -36,7 +35,7 @@ async function askForDisks(context: CommandContext, references: readonly string[
     const found = await vms.getVm({ vm: reference }, { signal: context.signal }).catch(() => undefined);
     if (found?.vm?.spec === undefined) continue;
     const spec = vmSpecFromMessage(found.vm.spec);
-    const disks = ownDisksOf(spec).flatMap(({ name, kind }) => (kind === "persistent" ? name : []));
+    const disks = spec.disks.flatMap(({ name, kind }) => (kind === "persistent" ? name : []));
     if (spec.rootDisk === "persistent" && found.vm.imageDiskBytes > 0n) disks.unshift("root");
     if (disks.length > 0 && spec.protect !== true)
       losses.push(`the disks of VM ${found.vm.name} (${disks.join(", ")})`);

@@ -50,7 +50,7 @@ export const vmList = defineCommand({
     }
     if (all.orphanCount > 0) {
       await io.stderr.write(
-        `${all.orphanCount} more on the nodes without a record in the cluster: see \`blixard orphan list\`\n`,
+        `${all.orphanCount} more on the nodes without a record in the cluster: see \`blixard trash list -A\`\n`,
       );
     }
   },

@@ -63,14 +63,6 @@ export const vmNoun: NounEntry = {
       summary: "Compares both copies of a VM's disks, or repairs them.",
       load: async () => (await import("./disks/scrub.ts")).vmScrub,
     },
-    "older-disks restore": {
-      summary: "Lets a VM continue from its older disks.",
-      load: async () => (await import("./disks/older-disks.ts")).vmOlderDisksRestore,
-    },
-    "older-disks delete": {
-      summary: "Deletes older disks of a VM.",
-      load: async () => (await import("./disks/older-disks.ts")).vmOlderDisksDelete,
-    },
     export: {
       summary: "Saves the disks of a VM as qcow2 files on this machine.",
       load: async () => (await import("./disks/export.ts")).vmExport,

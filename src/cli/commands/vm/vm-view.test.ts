@@ -59,7 +59,12 @@ test("vm get says where the copy of the disks is, and why there is none", () => 
 test("vm get shows the settings that apply, also where the user has chosen none", () => {
   const shown = (input: VmSpecInput, accelerator: string): string => {
     const spec = vmSpecToMessage(parseVmSpec({ image: "debian", ...input }));
-    const vm = create(VmSchema, { spec, imageDiskBytes: 2n ** 31n, status: { accelerator } });
+    const vm = create(VmSchema, {
+      spec,
+      effectiveDiskCopies: Number(input.diskCopies ?? 1),
+      imageDiskBytes: 2n ** 31n,
+      status: { accelerator },
+    });
     return vmDetails(vm, 0, { width: undefined }).join("\n");
   };
   assert.match(shown({}, "tcg"), /^Boot timeout +10m \(default\)\nStop timeout +10m \(default\)$/m);
@@ -67,4 +72,19 @@ test("vm get shows the settings that apply, also where the user has chosen none"
   assert.match(shown({}, ""), /^Stop timeout +2m, or 10m without KVM \(default\)$/m);
   assert.match(shown({ stopTimeoutMs: 15_000 }, "tcg"), /^Stop timeout +15s$/m);
   assert.match(shown({ rootDisk: "persistent", diskCopies: 2 }, "kvm"), /^On node loss +restart on the node with/m);
+});
+
+test("vm get shows volumes, what they change about the VM, and older disks with their IDs", () => {
+  const vm = create(VmSchema, {
+    spec: vmSpecToMessage(parseVmSpec({ image: "debian", volumes: ["pgdata:/data"] })),
+    volumes: [{ name: "pgdata", path: "/data", sizeBytes: 2n ** 30n, state: "arriving" }],
+    needsItsDisks: true,
+    olderDisks: [{ id: "5f0c2a9be417", nodeId: "node-1", state: "older", time: { seconds: 1_700_000_000n } }],
+  });
+  const shown = (effectiveDiskCopies: number): string =>
+    vmDetails({ ...vm, effectiveDiskCopies }, 0, { width: undefined }).join("\n");
+  assert.match(shown(1), /^Volumes +pgdata 1 GiB at \/data \(attaching\)$/m);
+  assert.match(shown(1), /^On node loss +hold$/m);
+  assert.match(shown(1), /^Older disks +5f0c2a9be417: older, on node-1, with the data until 2023-11-14T22:13:20.000Z/m);
+  assert.match(shown(2), /^Disk copies +2 \(because of its volumes\)$/m);
 });

@@ -149,7 +149,7 @@ test("vm delete --wait waits until it is gone", async () => {
 });
 
 test("vm delete --wait names the volume for which the deletion waits", async () => {
-  const vm = fakeVm({ disks: [{ name: "data", volume: { state: "released" } }] });
+  const vm = fakeVm({ volumes: [{ name: "data", state: "released" }] });
   await using node = await FakeNode.start({
     vms: {
       deleteVm: () => ({ vm }),

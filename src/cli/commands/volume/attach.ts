@@ -5,7 +5,6 @@ import { BlixardError } from "#base/errors.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { defineCommand } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
-import { printable } from "../../output/text.ts";
 import { startLimit, type Unfinished, VM_TIMEOUT_MS, waitFor, type WaitOptions } from "../../wait.ts";
 import { operationOptions, vmArgument } from "../vm/vm-operation.ts";
 
@@ -38,7 +37,8 @@ export const volumeDetach = defineCommand({
   async run(context, { volume }, { operationId = "", ...options }) {
     const { node, signal } = context;
     const { metadata, status } = await (await node.client(VolumeService)).getVolume({ name: volume }, { signal });
-    const [name, vm] = [metadata?.name ?? volume, status?.vm ?? ""];
+    const name = metadata?.name ?? volume;
+    const vm = status?.vm ?? "";
     if (vm !== "") {
       const vms = await node.client(VmService);
       const isWanted = (await vms.getVm({ vm }, { signal })).vm?.spec?.volumes.some(
@@ -66,18 +66,15 @@ async function report(context: CommandContext, name: string, goal: Goal, options
     : await volumes.getVolume({ name }, { signal: context.signal });
   const { vm = "", message = "" } = volume.status ?? {};
   const line = `volume ${name} is ${isReached(volume) ? "" : "being "}${goal}${vm && ` ${goal === "attached" ? "to" : "from"} ${vm}`}`;
-  await context.printer.message(VolumeSchema, volume, () => [printable(`${line}${message && `; ${message}`}`)]);
+  await context.printer.outcome(VolumeSchema, volume, `${line}${message && `; ${message}`}`);
 }
 
 /** @throws BlixardError VM_STATE_CONFLICT if waiting does not help */
 function describeUnfinished(name: string, goal: Goal, volume: Volume): Unfinished {
-  const { state = "", message = "" } = volume.status ?? {};
+  const { state = "", message = "", hasFailed = false } = volume.status ?? {};
   const hint = hints[goal](name, volume);
-  // The leader detaches a lost volume in a moment, unless older disks have it.
-  if (state === "lost" && (goal === "attached" || message.includes("older-disks restore")))
-    throw new BlixardError("VM_STATE_CONFLICT", `volume ${name} is lost: ${message}`);
-  if (message.startsWith(`it cannot be ${goal}:`))
-    throw new BlixardError("VM_STATE_CONFLICT", `volume ${name}: ${message}`, { hint });
+  if (hasFailed && state === "lost") throw new BlixardError("VM_STATE_CONFLICT", `volume ${name} is lost: ${message}`);
+  if (hasFailed) throw new BlixardError("VM_STATE_CONFLICT", `volume ${name}: ${message}`, { hint });
   return { state, detail: message, reason: message || `it is ${state}`, hint };
 }
 

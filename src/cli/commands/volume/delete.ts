@@ -5,7 +5,6 @@ import { dataOf } from "#kinds/volume.ts";
 import { defineCommand } from "../../command.ts";
 import { confirmDeletion, deletionOptions } from "../../confirm.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 
 export const volumeDelete = defineCommand({
   description:
@@ -23,12 +22,12 @@ export const volumeDelete = defineCommand({
     }
     const volume = await volumes.deleteVolume({ name, operationId }, { signal });
     const { id = "", name: deleted = name } = volume.metadata ?? {};
-    const isInTrash = dataOf(volume).files.length > 0;
+    const isInTrash = dataOf(volume).diskSets.length > 0;
     if (isInTrash && purge) {
       const request = { item: id, operationId: operationId && `${operationId}-purge` };
       await (await node.client(TrashService)).purgeFromTrash(request, { signal });
     }
     const undoing = isInTrash && !purge ? `. To undo this within a day: blixard trash restore ${deleted}` : "";
-    await printer.message(VolumeSchema, volume, () => [printable(`volume ${deleted} is deleted${undoing}`)]);
+    await printer.outcome(VolumeSchema, volume, `volume ${deleted} is deleted${undoing}`);
   },
 });

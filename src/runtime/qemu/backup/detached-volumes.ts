@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { constants, copyFile, mkdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
-import type { VolumeVersion } from "#model/vm/vm-volumes.ts";
+import type { VolumeFile } from "#model/vm/vm-volumes.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { DiskRestore, VolumeRestoreRequest } from "../../disk-backups.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
@@ -17,8 +17,8 @@ import {
 } from "../disks/vm-disks.ts";
 import { findVolumeFile, moveToVolumeFile } from "../disks/volume-files.ts";
 import { vmDirectoryOf } from "../host/vm-directory.ts";
-import { serveDisks } from "./storage-daemon.ts";
 import { requireRoom } from "./restore-disks.ts";
+import { serveDisks } from "./storage-daemon.ts";
 
 interface Place {
   readonly vmsDir: string;
@@ -29,7 +29,7 @@ const FOLDER = ".volume-jobs";
 const DISK = "volume";
 
 /** It reads a copy, because a guest that gets the volume writes to the file itself. */
-export async function readVolume(place: Place, file: VolumeVersion, name: string) {
+export async function readVolume(place: Place, file: VolumeFile, name: string) {
   const source = await findVolumeFile(place.vmsDir, file);
   const before = await stat(source);
   await requireRoom(`a backup of volume ${name}`, before.size, place.vmsDir);

@@ -34,7 +34,7 @@ export interface CopyServer {
   /** As `Runtime.openCopy`. */
   open(vmId: string): Promise<Duplex>;
   /** As `Runtime.checkCopy`. */
-  check(vmId: string, when: "idle" | "start"): Promise<string | undefined>;
+  check(vmId: string, when: "idle" | "start", onlyDisk?: string): Promise<string | undefined>;
   /** Nobody writes to the copy any more. Its disks remain. */
   end(vmId: string): Promise<void>;
   /** As `Runtime.closeCopy`. */
@@ -123,13 +123,13 @@ export function createCopyServer(vmsDir: string, host: VmFiles["host"], ports: C
       ).catch(() => near.destroy());
       return far;
     },
-    async check(vmId, when) {
+    async check(vmId, when, onlyDisk) {
       const files = filesOf(vmId);
       // A request may be about to make a file smaller.
-      const damage = await inOrder(vmId, () => checkCopy(files.directory));
+      const damage = await inOrder(vmId, () => checkCopy(files.directory, onlyDisk));
       if (damage === undefined && when === "idle") return undefined;
       await end(vmId);
-      return damage ?? checkTables(files);
+      return damage ?? checkTables(files, onlyDisk);
     },
     end,
     async close(vmId) {

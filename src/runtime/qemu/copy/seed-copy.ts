@@ -3,7 +3,7 @@
  * changed: until the new copy is complete, they may be the only good ones. Whatever a clone contains, the comparison
  * makes it right (`compare-disks.ts`).
  */
-import { chmod, chown, link, readdir, rename, rm } from "node:fs/promises";
+import { chmod, chown, link, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { succeeds } from "#base/waiting.ts";
 import { syncDirectory, syncFile } from "#process/durable-file.ts";
@@ -22,10 +22,9 @@ const USABLE: ReadonlySet<number | undefined> = new Set([0, 3]);
 /** A disk for which this fails stays missing, and is created empty. */
 export async function seedCopy(files: VmFiles, request: CopyRequest, signal: AbortSignal): Promise<void> {
   const { directory } = files;
-  const epochs = (await readdir(directory.older).catch(() => [])).filter((name) => /^\d+$/.test(name));
   const names = [...(request.image.disk ? [OVERLAY_NAME] : []), ...request.spec.disks.map(({ name }) => name)];
-  for (const epoch of epochs.toSorted((left, right) => Number(right) - Number(left))) {
-    const older = vmDirectoryOf(directory.older, epoch);
+  for (const setId of request.seedSetIds ?? []) {
+    const older = vmDirectoryOf(directory.older, setId);
     for (const name of names) {
       const fileName = diskFileName(name);
       if ((await exists(join(directory.guest, fileName))) || !(await exists(join(older.guest, fileName)))) continue;

@@ -10,7 +10,7 @@ import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile, syncFile } from "#process/durable-file.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { runQemuImg, type VmFiles } from "./confined-qemu-img.ts";
-import { QCOW2_MAGIC } from "./vm-disks.ts";
+import { diskFileName, QCOW2_MAGIC } from "./vm-disks.ts";
 
 interface CopyFile {
   readonly name: string;
@@ -43,14 +43,14 @@ export async function forgetSizes(directory: VmDirectory): Promise<void> {
 }
 
 /** What is wrong with the copy. Undefined: nothing. Without a record, only a directory that is gone is noticed. */
-export async function checkCopy(directory: VmDirectory): Promise<string | undefined> {
+export async function checkCopy(directory: VmDirectory, onlyDisk?: string): Promise<string | undefined> {
   const recorded = await readRecord(directory);
   if (recorded === undefined) {
     const isThere = await succeeds(open(directory.guest).then((handle) => handle.close()));
     return isThere ? undefined : `${directory.guest} is missing`;
   }
   const files: CopyFile[] = [];
-  for (const known of recorded) {
+  for (const known of select(recorded, onlyDisk)) {
     const file = await inspect(directory, known.name).catch((error: unknown) => systemCodeOf(error) ?? "unknown");
     // These say nothing about the file.
     if (file === "EMFILE" || file === "ENFILE" || file === "ENOMEM") return undefined;
@@ -62,7 +62,7 @@ export async function checkCopy(directory: VmDirectory): Promise<string | undefi
   }
   const hasGrown = files.some(({ sizeBytes }, index) => sizeBytes !== recorded[index]?.sizeBytes);
   // On a full disk, the earlier sizes still serve.
-  if (hasGrown) await succeeds(writeRecord(directory, files));
+  if (hasGrown && onlyDisk === undefined) await succeeds(writeRecord(directory, files));
   return undefined;
 }
 
@@ -71,14 +71,18 @@ export async function checkCopy(directory: VmDirectory): Promise<string | undefi
  * record. QEMU would open it and read zeros.
  * @throws as `runQemuImg`
  */
-export async function checkTables(files: VmFiles): Promise<string | undefined> {
-  for (const { name } of (await readRecord(files.directory)) ?? []) {
+export async function checkTables(files: VmFiles, onlyDisk?: string): Promise<string | undefined> {
+  for (const { name } of select((await readRecord(files.directory)) ?? [], onlyDisk)) {
     const { code, stderr } = await runQemuImg(files, ["check", "-q", "-U"], name);
     const path = join(files.directory.guest, name);
     if (code === CORRUPT) return `${path} is corrupt`;
     if (stderr.includes("Could not open")) return `${path} cannot be opened as a disk`;
   }
   return undefined;
+}
+
+function select(files: readonly CopyFile[], onlyDisk: string | undefined): readonly CopyFile[] {
+  return files.filter(({ name }) => onlyDisk === undefined || name === diskFileName(onlyDisk));
 }
 
 /** After a power failure, no file may be smaller than its record says. */

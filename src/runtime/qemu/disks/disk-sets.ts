@@ -1,65 +1,69 @@
 /**
- * The files of a VM's earlier lives on this node. To set them aside, the VM's whole directory is renamed to
- * `vms/<id>.older/<epoch>`, which takes no time and no space, and happens completely or not at all.
+ * The disk sets of a VM on this node. When one becomes idle, the VM's whole directory is renamed to
+ * `vms/<id>.older/<ID of the set>`, which takes no time and no space, and happens completely or not at all.
  */
-import { mkdir, readdir, readFile, rename, rm, rmdir } from "node:fs/promises";
+import { mkdir, readdir, readFile, rename, rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { systemCodeOf } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
-import type { SetAsideDisks } from "#model/vm/vm.ts";
+import { isDiskSetId } from "#model/disks/disk-set.ts";
 import { replaceDurableFile, syncDirectory } from "#process/durable-file.ts";
 import { removeTree } from "#process/foreign-folder.ts";
-import type { DiskSets } from "../../runtime.ts";
-import { MARK_FILE, type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
-import { diskNameOf, withStorageErrors } from "./vm-disks.ts";
+import type { DiskLabel, DiskSets } from "../../runtime.ts";
+import { LABEL_FILE, type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
+import { diskNameOf, exists, withStorageErrors } from "./vm-disks.ts";
 
 /** @param endWrites resolves when no process writes to a copy of the VM's disks any more */
 export function createDiskSets(vmsDir: string, endWrites: (vmId: string) => Promise<void>): DiskSets {
   const directoryOf = (vmId: string): VmDirectory => vmDirectoryOf(vmsDir, vmId);
   return {
-    readMark: (vmId) => readMark(directoryOf(vmId).root),
-    writeMark: (vmId, mark) =>
+    readLabel: (vmId) => readLabel(directoryOf(vmId).root),
+    writeLabel: (vmId, label) =>
       withStorageErrors(async () => {
         const { root } = directoryOf(vmId);
         await mkdir(root, { recursive: true, mode: 0o700 });
-        await replaceDurableFile(join(root, MARK_FILE), `${JSON.stringify(mark)}\n`);
+        await replaceDurableFile(join(root, LABEL_FILE), `${JSON.stringify(label)}\n`);
       }),
-    removeMark: (vmId) => rm(join(directoryOf(vmId).root, MARK_FILE), { force: true }),
-    hasDisks: async (vmId) => (await namesIn(directoryOf(vmId).guest)).some((name) => diskNameOf(name) !== undefined),
-    async setAside(vmId, epoch) {
+    hasDisks: async (vmId) => hasDisks(directoryOf(vmId)),
+    async deactivate(vmId, setId) {
       const { root, older } = directoryOf(vmId);
       await endWrites(vmId);
       await withStorageErrors(async () => {
         await mkdir(older, { recursive: true, mode: 0o700 });
-        await move(root, join(older, String(epoch)));
+        await move(root, vmDirectoryOf(older, setId).root);
       });
     },
-    async takeBack(vmId, epoch) {
+    async activate(vmId, setId) {
       const { root, older } = directoryOf(vmId);
       await withStorageErrors(async () => {
         await removeTree(root);
-        await move(join(older, String(epoch)), root);
+        await move(vmDirectoryOf(older, setId).root, root);
       });
       await succeeds(rmdir(older));
     },
-    async list(vmId) {
+    async listIdle(vmId) {
       const { older } = directoryOf(vmId);
-      const names = (await namesIn(older)).filter((name) => /^\d+$/.test(name));
-      const read = async (name: string): Promise<SetAsideDisks> => ({
-        epoch: Number(name),
-        hasRun: (await readMark(join(older, name)))?.hasRun ?? true,
-      });
-      return (await Promise.all(names.map(read))).toSorted((left, right) => left.epoch - right.epoch);
+      const ids = (await namesIn(older)).filter(isDiskSetId).toSorted();
+      const read = async (id: string): Promise<DiskLabel> => {
+        const directory = vmDirectoryOf(older, id);
+        return { id, hasRun: (await readLabel(directory.root))?.hasRun ?? (await hasDisks(directory)) };
+      };
+      return Promise.all(ids.map(read));
     },
-    async remove(vmId, epoch) {
+    async remove(vmId, setId) {
       const { older } = directoryOf(vmId);
-      const path = join(older, String(epoch));
-      // The mark goes last, so that what a crash leaves is still known.
+      const path = vmDirectoryOf(older, setId).root;
+      // The label goes last, so that what a crash leaves is still known.
       await removeTree(join(path, "guest"));
       await removeTree(path);
-      await succeeds(rmdir(older));
+      // The cluster forgets the set next. If a power loss brought it back, it would be listed as found.
+      await syncDirectory((await succeeds(rmdir(older))) || !(await exists(older)) ? vmsDir : older);
     },
   };
+}
+
+async function hasDisks({ guest }: VmDirectory): Promise<boolean> {
+  return (await namesIn(guest)).some((name) => diskNameOf(name) !== undefined);
 }
 
 async function move(from: string, to: string): Promise<void> {
@@ -77,10 +81,10 @@ async function namesIn(directory: string): Promise<readonly string[]> {
   }
 }
 
-async function readMark(root: string): Promise<SetAsideDisks | undefined> {
+async function readLabel(root: string): Promise<DiskLabel | undefined> {
   try {
-    const { epoch, hasRun } = JSON.parse(await readFile(join(root, MARK_FILE), "utf8")) as Record<string, unknown>;
-    return typeof epoch === "number" ? { epoch, hasRun: hasRun !== false } : undefined;
+    const { id, hasRun } = JSON.parse(await readFile(join(root, LABEL_FILE), "utf8")) as Record<string, unknown>;
+    return typeof id === "string" && isDiskSetId(id) ? { id, hasRun: hasRun !== false } : undefined;
   } catch (error) {
     if (error instanceof SyntaxError || systemCodeOf(error) === "ENOENT") return undefined;
     throw error;

@@ -59,7 +59,8 @@ export async function prepareFileSystem(files: VmFiles, disk: VmDisk, signal: Ab
 async function format({ vmId, directory, host }: VmFiles, { name, sizeBytes }: VmDisk, signal: AbortSignal) {
   const { tools, confinement } = host;
   const folder = join(directory.root, "formatting");
-  const [raw, config] = [join(folder, "disk.raw"), join(folder, "mke2fs.conf")];
+  const raw = join(folder, "disk.raw");
+  const config = join(folder, "mke2fs.conf");
   const user = confinement.userOf(vmId);
   const run = async (tool: string, args: readonly string[], writes: readonly string[] = []): Promise<void> => {
     const jailed = confinement.confine(vmId, findTool(tool, tools), { folder, writes });

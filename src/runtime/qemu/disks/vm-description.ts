@@ -31,7 +31,7 @@ export function withoutVolumes(spec: VmSpec): VmSpec {
   return { ...spec, disks, volumes: [], diskCopies: 1, onNodeLoss: "hold" };
 }
 
-/** For a volume that comes or goes between two launches. @param disk undefined: it has gone */
+/** Records a volume that comes or goes between two launches. @param disk undefined: it has gone */
 export async function describeDisk(directory: VmDirectory, name: string, disk: VmDisk | undefined): Promise<void> {
   const before = await readVmDescription(directory.description);
   if (before === undefined) return;
@@ -39,7 +39,7 @@ export async function describeDisk(directory: VmDirectory, name: string, disk: V
   await writeVmDescription(directory.description, { ...before, spec: withoutVolumes({ ...before.spec, disks }) });
 }
 
-/** Of the guest that last used the disks, here or on the node that they were copied from. */
+/** Describes the guest that last used the disks, here or on the node that they were copied from. */
 export async function readLastDescription(directory: VmDirectory): Promise<VmDescription | undefined> {
   return (await readVmDescription(directory.description)) ?? readVmDescription(directory.copyDescription);
 }

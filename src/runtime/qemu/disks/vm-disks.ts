@@ -30,7 +30,7 @@ export interface EnsureDisksOptions {
   readonly added?: readonly string[];
   /** Owner of the files. Undefined: the user of the node. */
   readonly user: GuestUser | undefined;
-  /** Only looked up if a disk is created. */
+  /** This is called only if a disk is created. */
   readonly findQemuImg: () => string;
   readonly signal: AbortSignal;
 }
@@ -38,7 +38,7 @@ export interface EnsureDisksOptions {
 const QEMU_IMG_TIMEOUT_MS = 60_000;
 export const OVERLAY_NAME = "root";
 
-/** Relative to the working directory. */
+/** The name is relative to the working directory. */
 export function diskFileName(name: string): string {
   return name === OVERLAY_NAME ? "root.qcow2" : `disk-${name}.qcow2`;
 }

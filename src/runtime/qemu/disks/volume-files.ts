@@ -1,14 +1,15 @@
 /**
- * Files of volumes. A detached one is `vms/.volumes/<id>-<version>.qcow2`, on the file system of the VMs' disks, so that
+ * Files of volumes. A detached one is `vms/.volumes/<id>-<ID of the disk set>.qcow2`, on the file system of the VMs' disks, so that
  * attaching and detaching it copies nothing.
  */
 import { createReadStream } from "node:fs";
 import { link, mkdir, open, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
+import { isDiskSetId } from "#model/disks/disk-set.ts";
 import { isObjectId } from "#model/names.ts";
 import { withDiskTags } from "#model/vm/vm-snapshot.ts";
-import type { VolumeDisk, VolumeVersion } from "#model/vm/vm-volumes.ts";
+import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { VolumeFiles } from "../../volumes.ts";
@@ -28,13 +29,13 @@ import {
 const PIECE_BYTES = 2 ** 20;
 const ZEROS = Buffer.alloc(PIECE_BYTES);
 
-function fileNameOf({ volumeId, version }: VolumeVersion): string {
-  if (isObjectId(volumeId)) return `${volumeId}-${version}.qcow2`;
-  throw new BlixardError("INVALID_ARGUMENT", "this is not the ID of a volume");
+function fileNameOf({ volumeId, diskSetId }: VolumeFile): string {
+  if (isObjectId(volumeId) && isDiskSetId(diskSetId)) return `${volumeId}-${diskSetId}.qcow2`;
+  throw new BlixardError("INVALID_ARGUMENT", "this is not the ID of a volume's file");
 }
 
 const folderOf = (vmsDir: string): string => join(vmsDir, ".volumes");
-const pathOf = (vmsDir: string, file: VolumeVersion): string => join(folderOf(vmsDir), fileNameOf(file));
+const pathOf = (vmsDir: string, file: VolumeFile): string => join(folderOf(vmsDir), fileNameOf(file));
 /** Not the name of a disk, so snapshots and guests leave it alone while the volume may still go to another VM. */
 const stagedName = ({ name }: VolumeDisk): string => `${diskFileName(name)}.arriving`;
 
@@ -48,12 +49,12 @@ async function requireFile(path: string): Promise<string> {
 }
 
 /** Nothing may write to the file. @throws BlixardError DISK_MISSING */
-export function findVolumeFile(vmsDir: string, file: VolumeVersion): Promise<string> {
+export function findVolumeFile(vmsDir: string, file: VolumeFile): Promise<string> {
   return requireFile(pathOf(vmsDir, file));
 }
 
 /** Makes a complete disk on the same file system the file of a volume. */
-export async function moveToVolumeFile(vmsDir: string, file: VolumeVersion, source: string): Promise<void> {
+export async function moveToVolumeFile(vmsDir: string, file: VolumeFile, source: string): Promise<void> {
   await makeFolder(vmsDir);
   await replaceFile({ dir: folderOf(vmsDir), user: undefined }, fileNameOf(file), (path) => rename(source, path));
 }
@@ -92,14 +93,14 @@ async function writeSparse(path: string, content: AsyncIterable<Uint8Array>): Pr
   await file.truncate(sizeBytes);
 }
 
-/** As `Volumes.stage`. If the VM has taken the volume already, the staged file may be its only one, so it stays if this fails. */
+/** If the VM has taken the volume already, the staged file may be its only one, so it stays if this fails. */
 export async function stageVolume({ vmId, directory, host }: VmFiles, disk: VolumeDisk, signal: AbortSignal) {
-  const { id: volumeId, version } = disk.volume;
+  const { id: volumeId, sourceSetId: diskSetId } = disk.volume;
   await makeDisksDirectory(directory.guest);
   await replaceFile({ dir: directory.guest, user: host.confinement.userOf(vmId) }, stagedName(disk), async (path) =>
-    version === 0
+    diskSetId === ""
       ? createDisk({ findQemuImg: () => findTool("qemu-img", host.tools), signal }, path, [], disk.sizeBytes)
-      : link(await requireFile(pathOf(dirname(directory.root), { volumeId, version })), path),
+      : link(await requireFile(pathOf(dirname(directory.root), { volumeId, diskSetId })), path),
   );
   // Renaming a link over the same file does nothing.
   await rm(join(directory.guest, `${stagedName(disk)}.partial`), { force: true });
@@ -107,11 +108,17 @@ export async function stageVolume({ vmId, directory, host }: VmFiles, disk: Volu
 }
 
 /** Makes a staged file the VM's disk. Call it only when the store says that the VM has the volume. */
-async function adoptStaged(files: VmFiles, disk: VolumeDisk): Promise<void> {
+export async function adoptStaged(files: VmFiles, disk: VolumeDisk): Promise<void> {
   const { guest } = files.directory;
-  const [staged, path] = [join(guest, stagedName(disk)), join(guest, diskFileName(disk.name))];
+  const staged = join(guest, stagedName(disk));
+  const path = join(guest, diskFileName(disk.name));
   if (!(await exists(staged))) return;
-  if (disk.volume.version !== 0) await adoptSnapshots(files, disk.name, stagedName(disk));
+  const { id: volumeId, sourceSetId: diskSetId } = disk.volume;
+  if (diskSetId !== "") {
+    await adoptSnapshots(files, disk.name, stagedName(disk));
+    // This is only the other name of the same file.
+    await createVolumeFiles(dirname(files.directory.root)).remove({ volumeId, diskSetId });
+  }
   // It is outdated, unless the store was restored from before the VM got it.
   if (await exists(path)) await rename(path, `${path}.replaced`);
   await rename(staged, path);
@@ -125,13 +132,13 @@ export async function requireVolume(files: VmFiles, disk: VolumeDisk): Promise<v
   if (!(await exists(path))) throw diskMissing(disk.name, path);
 }
 
-/** As `Volumes.release`. The file keeps its part of the VM's snapshots, in case it returns. */
+/** Implements `Volumes.release`. The file keeps its part of the VM's snapshots, in case it returns. */
 export async function releaseVolume(files: VmFiles, disk: VolumeDisk): Promise<boolean> {
   const { directory } = files;
   const { name, volume } = disk;
   const vmsDir = dirname(directory.root);
   const source = join(directory.guest, diskFileName(name));
-  const target = pathOf(vmsDir, { volumeId: volume.id, version: volume.timeMs });
+  const target = pathOf(vmsDir, { volumeId: volume.id, diskSetId: volume.nextSetId });
   await withStorageErrors(async () => {
     await adoptStaged(files, disk);
     await changeSnapshotRecord(directory, (record) => withDiskTags(record, name, []));

@@ -36,12 +36,12 @@ export interface VmDirectory {
   readonly copyDescription: string;
   /** Which files the copy consists of. */
   readonly copyFiles: string;
-  /** Beside `root`. Contains the directories of the VM's earlier lives here, by their epochs. */
+  /** It is beside `root`, and has a directory for each idle disk set of the VM. */
   readonly older: string;
 }
 
-/** In `root`. Says to which life of the VM the disks belong. */
-export const MARK_FILE = "life.json";
+/** This file in `root` says which disk set the directory contains. */
+export const LABEL_FILE = "disk-set.json";
 export const OLDER_SUFFIX = ".older";
 
 const VM_ID = /^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/;

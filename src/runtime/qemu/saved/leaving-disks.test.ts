@@ -9,6 +9,7 @@ import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
 import { findTool } from "#process/find-tool.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { diskSetId } from "#test/support/placement-fixtures.ts";
 import { launchRequest } from "#test/support/qemu-scene.ts";
 import { vmFilesIn } from "#test/support/vm-files.ts";
 import { changeSnapshots } from "../../change-snapshots.ts";
@@ -23,9 +24,10 @@ const MEBIBYTE = 2 ** 20;
 const volumeId = randomUUID();
 const { signal } = new AbortController();
 
-/** @param version with which it arrives @param timeMs the version with which it leaves */
-function data(version: number, timeMs = 0): VolumeDisk {
-  const volume = { id: volumeId, slot: 0, copies: 1, state: "attached", version, timeMs } as const;
+/** The volume arrives from the disk set with the first number, or empty if that is 0. It leaves as the second. */
+function data(source: number, next = 0): VolumeDisk {
+  const sets = { sourceSetId: source === 0 ? "" : diskSetId(source), nextSetId: diskSetId(next) };
+  const volume = { id: volumeId, slot: 0, copies: 1, state: "attached", timeMs: 0, ...sets } as const;
   return { name: "data", sizeBytes: MEBIBYTE, kind: "persistent", volume };
 }
 
@@ -63,11 +65,11 @@ async function createVm(vmsDir: string, vmId: string) {
         await createDisk({ findQemuImg: () => findTool("qemu-img", host.tools), signal }, root, [], MEBIBYTE);
       await writeVmDescription(directory.description, descriptionOf(request));
     },
-    async attach(version: number): Promise<void> {
-      await stageVolume(files, data(version), signal);
-      await requireVolume(files, data(version));
+    async attach(source: number): Promise<void> {
+      await stageVolume(files, data(source), signal);
+      await requireVolume(files, data(source));
     },
-    detach: (timeMs: number) => releaseVolume(files, data(0, timeMs)),
+    detach: (next: number) => releaseVolume(files, data(0, next)),
     write: (disk: string, content: number) => qemuImgOnDisk(files, ["resize", "-q"], disk, [`${content}M`]),
     read: async (disk: string) => (await inspectDisk(files, disk)).sizeBytes / MEBIBYTE,
     snapshot: (kind: SnapshotChange["kind"], name: string) =>
@@ -137,7 +139,7 @@ test("a node that repeats an attach after it has deleted the volume's earlier fi
   await vm.detach(10);
   for (const _ of [1, 2]) await stageVolume(vm.files, data(10), signal);
   // The store has said that the VM has the volume, but the VM's assignment is still the earlier one.
-  await createVolumeFiles(vmsDir).remove({ volumeId, version: 10 });
+  await createVolumeFiles(vmsDir).remove({ volumeId, diskSetId: diskSetId(10) });
   await assert.rejects(stageVolume(vm.files, data(10), signal), { code: "DISK_MISSING" });
   await requireVolume(vm.files, data(10));
   assert.equal(await vm.read("data"), 2);

@@ -17,7 +17,7 @@ interface Symptom {
 
 /** This is safe, because a node never deletes VMs that its store does not know. */
 export const REPAIR_HINT =
-  "Restore the folder etcd/ of the data directory from a backup. Or move it away and start again with an empty store: the node keeps its VMs and images, and `blixard orphan adopt --all` brings the VMs back.";
+  "Restore the folder etcd/ of the data directory from a backup. Or move it away and start again with an empty store: the node keeps its VMs and images, and `blixard trash restore --all-orphans` brings the VMs back.";
 
 /** Reasons for a failed start that are not problems with its data. */
 const SURROUNDINGS = /address already in use|listen|tls|certificate/i;

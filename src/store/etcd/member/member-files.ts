@@ -163,8 +163,7 @@ export async function readProcessFile(paths: MemberPaths): Promise<ProcessIdenti
   const text = await readOptional(paths.process);
   if (text === undefined) return undefined;
   const value = parseObject(text);
-  const { directory } = value;
-  return directory === undefined || directory === readDirectoryIdentity(paths.root) ? parseIdentity(value) : undefined;
+  return value["directory"] === readDirectoryIdentity(paths.root) ? parseIdentity(value) : undefined;
 }
 
 export async function writeProcessFile(paths: MemberPaths, identity: ProcessIdentity): Promise<void> {

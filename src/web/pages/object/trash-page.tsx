@@ -1,6 +1,7 @@
-/** Deleted VMs and volumes whose data still exists. */
+/** Everything that can be restored. */
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { canRestore, kindText, purgeLossText, restoreLossText } from "#view/trash-texts.ts";
 import { commandInProject } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
@@ -17,17 +18,19 @@ export function TrashPage() {
   );
   const changes = useChanges(list.reload);
   const columns: readonly Column<TrashItem>[] = [
-    { title: "Name", kind: "name", cell: ({ name }) => name },
-    { title: "Kind", cell: ({ kind }) => (kind === "vm" ? "VM" : kind) },
-    { title: "Size", kind: "number", shownFrom: "medium", cell: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
-    { title: "Deleted", shownFrom: "medium", cell: ({ deleteTime }) => <Time at={deleteTime} /> },
+    { title: "Name", kind: "name", cell: ({ name }) => name || "(unknown)" },
+    { title: "Kind", shownFrom: "medium", cell: kindText },
+    { title: "State", cell: ({ state }) => state },
+    { title: "Why", kind: "prose", shownFrom: "medium", cell: ({ reason }) => reason },
+    { title: "Size", kind: "number", shownFrom: "wide", cell: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
+    { title: "Since", shownFrom: "medium", cell: ({ time }) => <Time at={time} /> },
     { title: "Gone for good", shownFrom: "medium", cell: ({ purgeTime }) => <Time at={purgeTime} /> },
     {
       title: "Actions",
       kind: "controls",
       cell: (item) =>
-        [restoring(item), purging(item)].map((change) => (
-          <ChangeButton key={change.answer} changes={changes} change={change} subject={item.name} />
+        (canRestore(item) ? [restoring(item), purging(item)] : [purging(item)]).map((change) => (
+          <ChangeButton key={change.answer} changes={changes} change={change} subject={item.name || item.id} />
         )),
     },
   ];
@@ -35,8 +38,8 @@ export function TrashPage() {
     <>
       <PageHeader title="Trash">
         <p class="muted">
-          The deletion of these VMs and volumes can still be undone. A VM comes back stopped, with those of its volumes
-          that are free.
+          Deleted VMs and volumes, their older data, and what nodes have without a record. A deleted VM comes back
+          stopped. If a restore loses later writes, you are asked first.
         </p>
       </PageHeader>
       <Loaded of={list}>
@@ -45,7 +48,7 @@ export function TrashPage() {
             {items.length === 0 ? (
               <Empty>The trash is empty.</Empty>
             ) : (
-              <Table label="Deleted VMs and volumes" columns={columns} rows={items} keyOf={({ id }) => id} />
+              <Table label="Items in the trash" columns={columns} rows={items} keyOf={({ id }) => id} />
             )}
             {isComplete ? null : <Incomplete count={items.length} command={commandInProject("trash", "list")} />}
           </>
@@ -56,20 +59,24 @@ export function TrashPage() {
   );
 }
 
-function restoring({ id, name }: TrashItem): Change {
+function restoring(item: TrashItem): Change {
+  const { id, name } = item;
+  const consequence = restoreLossText(item);
   return {
-    title: `Restore ${name}`,
-    consequence: undefined,
+    title: `Restore ${name}${consequence === undefined ? "" : "?"}`,
+    consequence,
     command: () => commandInProject("trash", "restore", id),
     answer: "Restore",
+    isDangerous: consequence !== undefined,
     run: ({ trash }, { operationId }) => trash.restoreFromTrash({ item: id, operationId }),
   };
 }
 
-function purging({ id, name }: TrashItem): Change {
+function purging(item: TrashItem): Change {
+  const { id, name } = item;
   return {
-    title: `Purge ${name}?`,
-    consequence: "Its data is deleted for good. This cannot be undone.",
+    title: `Purge ${name || id}?`,
+    consequence: purgeLossText(item),
     command: () => commandInProject("trash", "purge", id),
     answer: "Purge",
     isDangerous: true,

@@ -1,20 +1,25 @@
 /** The data of a VM: its disks, its volumes, its snapshots and its backups. */
-import type { Disk, Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { Vm, VmVolume } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import { objectPath } from "#view/paths.ts";
-import { diskCopyText, olderDisksText } from "#view/vm-texts.ts";
+import { diskCopyText, olderDisksText, volumeStateText } from "#view/vm-texts.ts";
 import { VmBackups } from "../backup/backups.tsx";
 import { Properties, type Property, Section, StateMark } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { VmSnapshots } from "./snapshots.tsx";
 
 export function VmStorage({ vm }: { readonly vm: Vm }) {
-  const volumes = vm.spec?.disks.filter(({ volume }) => volume !== undefined) ?? [];
+  const { volumes } = vm;
   return (
     <>
       <Section title="Disks" aside={<p>They end with the VM.</p>}>
         <Properties of={diskProperties(vm)} />
+        {vm.olderDisks.length === 0 ? null : (
+          <p class="muted">
+            You can restore or purge older disks in the <a href="/trash">trash</a>.
+          </p>
+        )}
       </Section>
       <Section title="Volumes" aside={<p>They outlive the VM.</p>}>
         {volumes.length === 0 ? (
@@ -34,7 +39,7 @@ export function VmStorage({ vm }: { readonly vm: Vm }) {
 function diskProperties(vm: Vm): readonly Property[] {
   const { spec, imageDiskBytes } = vm;
   const rootBytes = Number(spec?.diskSizeBytes || imageDiskBytes);
-  const own = spec?.disks.filter(({ volume }) => volume === undefined) ?? [];
+  const own = spec?.disks ?? [];
   return [
     [
       "Root disk",
@@ -48,15 +53,14 @@ function diskProperties(vm: Vm): readonly Property[] {
   ];
 }
 
-const volumeColumns: readonly Column<Disk>[] = [
+const volumeColumns: readonly Column<VmVolume>[] = [
   { title: "Volume", kind: "name", cell: ({ name }) => <a href={objectPath(volumeKind, name)}>{name}</a> },
   {
     title: "State",
-    cell: ({ volume }) => (
-      <StateMark state={volume?.state ?? ""} kind={volume?.state === "attached" ? "running" : "pending"} />
+    cell: (volume) => (
+      <StateMark state={volumeStateText(volume)} kind={volume.state === "attached" ? "running" : "pending"} />
     ),
   },
   { title: "Size", kind: "number", cell: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
-  { title: "Copies", kind: "number", shownFrom: "medium", cell: ({ volume }) => volume?.copies },
   { title: "Mounted at", shownFrom: "medium", cell: ({ path }) => path },
 ];

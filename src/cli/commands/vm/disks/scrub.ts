@@ -4,7 +4,7 @@ import { changeVms, operationOptions, vmsArgument } from "../vm-operation.ts";
 
 export const vmScrub = defineCommand({
   description:
-    "The cluster does this by itself, by default once a week. The guest keeps running, and nothing is changed. With --wait, the command fails if the copies differ. A repair makes the second copy equal to the disks on which the guest runs. What it contained is kept as older disks until you delete them, because either copy may have been the right one.",
+    "The cluster does this by itself, by default once a week. The guest keeps running, and nothing is changed. With --wait, the command fails if the copies differ. A repair makes the second copy equal to the disks on which the guest runs. What it contained stays in the trash until you purge it, because either copy may have been the right one.",
   arguments: { vm: vmsArgument },
   options: {
     repair: flag("Replace a second copy that differs. The VM has no complete copy until that is done."),

@@ -13,62 +13,97 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/trash.proto.
  */
 export const file_blixard_v1_trash: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL3RyYXNoLnByb3RvEgpibGl4YXJkLnYxIuQBCglUcmFzaEl0ZW0SDAoEa2luZBgBIAEoCRIKCgJpZBgCIAEoCRIMCgRuYW1lGAMgASgJEg8KB3Byb2plY3QYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIQCghub2RlX2lkcxgGIAMoCRIvCgtkZWxldGVfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKcHVyZ2VfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFwoPbWlzc2luZ192b2x1bWVzGAkgAygJIkoKEExpc3RUcmFzaFJlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSDwoHcHJvamVjdBgPIAEoCSJSChFMaXN0VHJhc2hSZXNwb25zZRIkCgVpdGVtcxgBIAMoCzIVLmJsaXhhcmQudjEuVHJhc2hJdGVtEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJgChdSZXN0b3JlRnJvbVRyYXNoUmVxdWVzdBIMCgRpdGVtGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIQCghuZXdfbmFtZRgDIAEoCRIPCgdwcm9qZWN0GA8gASgJIj8KGFJlc3RvcmVGcm9tVHJhc2hSZXNwb25zZRIjCgRpdGVtGAEgASgLMhUuYmxpeGFyZC52MS5UcmFzaEl0ZW0iTAoVUHVyZ2VGcm9tVHJhc2hSZXF1ZXN0EgwKBGl0ZW0YASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEg8KB3Byb2plY3QYDyABKAkiPQoWUHVyZ2VGcm9tVHJhc2hSZXNwb25zZRIjCgRpdGVtGAEgASgLMhUuYmxpeGFyZC52MS5UcmFzaEl0ZW0yrAIKDFRyYXNoU2VydmljZRJQCglMaXN0VHJhc2gSHC5ibGl4YXJkLnYxLkxpc3RUcmFzaFJlcXVlc3QaHS5ibGl4YXJkLnYxLkxpc3RUcmFzaFJlc3BvbnNlIgb6yhgCCAISZwoQUmVzdG9yZUZyb21UcmFzaBIjLmJsaXhhcmQudjEuUmVzdG9yZUZyb21UcmFzaFJlcXVlc3QaJC5ibGl4YXJkLnYxLlJlc3RvcmVGcm9tVHJhc2hSZXNwb25zZSII+soYBAgDEAESYQoOUHVyZ2VGcm9tVHJhc2gSIS5ibGl4YXJkLnYxLlB1cmdlRnJvbVRyYXNoUmVxdWVzdBoiLmJsaXhhcmQudjEuUHVyZ2VGcm9tVHJhc2hSZXNwb25zZSII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL3RyYXNoLnByb3RvEgpibGl4YXJkLnYxIo4CCglUcmFzaEl0ZW0SDAoEa2luZBgBIAEoCRIKCgJpZBgCIAEoCRIMCgRuYW1lGAMgASgJEg8KB3Byb2plY3QYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIQCghub2RlX2lkcxgGIAMoCRIoCgR0aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpwdXJnZV90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIXCg9taXNzaW5nX3ZvbHVtZXMYCSADKAkSEAoIb3duZXJfaWQYCiABKAkSDQoFc3RhdGUYCyABKAkSDgoGcmVhc29uGAwgASgJImAKEExpc3RUcmFzaFJlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSFAoMYWxsX3Byb2plY3RzGA4gASgIEg8KB3Byb2plY3QYDyABKAkiUgoRTGlzdFRyYXNoUmVzcG9uc2USJAoFaXRlbXMYASADKAsyFS5ibGl4YXJkLnYxLlRyYXNoSXRlbRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiYAoXUmVzdG9yZUZyb21UcmFzaFJlcXVlc3QSDAoEaXRlbRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSEAoIbmV3X25hbWUYAyABKAkSDwoHcHJvamVjdBgPIAEoCSI/ChhSZXN0b3JlRnJvbVRyYXNoUmVzcG9uc2USIwoEaXRlbRgBIAEoCzIVLmJsaXhhcmQudjEuVHJhc2hJdGVtIkwKFVB1cmdlRnJvbVRyYXNoUmVxdWVzdBIMCgRpdGVtGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIPCgdwcm9qZWN0GA8gASgJIj0KFlB1cmdlRnJvbVRyYXNoUmVzcG9uc2USIwoEaXRlbRgBIAEoCzIVLmJsaXhhcmQudjEuVHJhc2hJdGVtMqwCCgxUcmFzaFNlcnZpY2USUAoJTGlzdFRyYXNoEhwuYmxpeGFyZC52MS5MaXN0VHJhc2hSZXF1ZXN0Gh0uYmxpeGFyZC52MS5MaXN0VHJhc2hSZXNwb25zZSIG+soYAggCEmcKEFJlc3RvcmVGcm9tVHJhc2gSIy5ibGl4YXJkLnYxLlJlc3RvcmVGcm9tVHJhc2hSZXF1ZXN0GiQuYmxpeGFyZC52MS5SZXN0b3JlRnJvbVRyYXNoUmVzcG9uc2UiCPrKGAQIAxABEmEKDlB1cmdlRnJvbVRyYXNoEiEuYmxpeGFyZC52MS5QdXJnZUZyb21UcmFzaFJlcXVlc3QaIi5ibGl4YXJkLnYxLlB1cmdlRnJvbVRyYXNoUmVzcG9uc2UiCPrKGAQIAxABYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.TrashItem
  */
 export type TrashItem = Message<"blixard.v1.TrashItem"> & {
   /**
-   * "vm" or "volume".
+   * The owner is a "vm" or a "volume".
    *
    * @generated from field: string kind = 1;
    */
   kind: string;
 
   /**
+   * It is the ID of the owner if that is deleted or orphaned, and otherwise that of a disk set.
+   *
    * @generated from field: string id = 2;
    */
   id: string;
 
   /**
+   * The owner has this name. It is empty if an orphan has no description, and then the item cannot be restored.
+   *
    * @generated from field: string name = 3;
    */
   name: string;
 
   /**
+   * It is empty if nobody knows whose item this is. Only callers with a role in the whole cluster see such an item.
+   *
    * @generated from field: string project = 4;
    */
   project: string;
 
   /**
-   * Of its disks, as the guest saw them.
+   * The guest saw disks of this size. For an orphan, it is the space that they take.
    *
    * @generated from field: uint64 size_bytes = 5;
    */
   sizeBytes: bigint;
 
   /**
+   * A VM is restored on the first one.
+   *
    * @generated from field: repeated string node_ids = 6;
    */
   nodeIds: string[];
 
   /**
-   * @generated from field: google.protobuf.Timestamp delete_time = 7;
+   * The data lacks what was written after this time. An item that is found or orphaned was noticed then.
+   *
+   * @generated from field: google.protobuf.Timestamp time = 7;
    */
-  deleteTime?: Timestamp | undefined;
+  time?: Timestamp | undefined;
 
   /**
+   * Only a deleted item expires.
+   *
    * @generated from field: google.protobuf.Timestamp purge_time = 8;
    */
   purgeTime?: Timestamp | undefined;
 
   /**
-   * Of a restored VM: volumes that it had, as in `VmSpec.volumes`, but that are deleted, lost, or with another VM.
+   * A restored VM had these volumes, as in `VmSpec.volumes`, but they are deleted, lost, or with another VM.
    *
    * @generated from field: repeated string missing_volumes = 9;
    */
   missingVolumes: string[];
+
+  /**
+   * @generated from field: string owner_id = 10;
+   */
+  ownerId: string;
+
+  /**
+   * "deleted": a user has deleted the owner.
+   * "older": the owner has newer data. The item ends when that has proved good.
+   * "differing": a scrub has found that it differs from the owner's data.
+   * "found": the store has no record of these disks of a VM, so they may be newer than its present ones.
+   * "orphaned": the store has no record of the whole VM, whose guest may still run.
+   *
+   * @generated from field: string state = 11;
+   */
+  state: string;
+
+  /**
+   * Says why it is in the trash. It is empty for a deleted item that has all its data.
+   *
+   * @generated from field: string reason = 12;
+   */
+  reason: string;
 };
 
 /**
@@ -93,6 +128,13 @@ export type ListTrashRequest = Message<"blixard.v1.ListTrashRequest"> & {
    * @generated from field: string page_token = 2;
    */
   pageToken: string;
+
+  /**
+   * Lists all projects that the caller may see.
+   *
+   * @generated from field: bool all_projects = 14;
+   */
+  allProjects: boolean;
 
   /**
    * See MethodScope.
@@ -136,7 +178,7 @@ export const ListTrashResponseSchema: GenMessage<ListTrashResponse> = /*@__PURE_
  */
 export type RestoreFromTrashRequest = Message<"blixard.v1.RestoreFromTrashRequest"> & {
   /**
-   * ID, or a name that only one item has.
+   * This is an ID, or a name that only one deleted or orphaned item has.
    *
    * @generated from field: string item = 1;
    */
@@ -193,7 +235,7 @@ export const RestoreFromTrashResponseSchema: GenMessage<RestoreFromTrashResponse
  */
 export type PurgeFromTrashRequest = Message<"blixard.v1.PurgeFromTrashRequest"> & {
   /**
-   * ID, or a name that only one item has.
+   * This is an ID, or a name that only one deleted or orphaned item has.
    *
    * @generated from field: string item = 1;
    */
@@ -237,8 +279,8 @@ export const PurgeFromTrashResponseSchema: GenMessage<PurgeFromTrashResponse> = 
   messageDesc(file_blixard_v1_trash, 6);
 
 /**
- * Deleted volumes, and the persistent disks of deleted VMs, stay on their nodes for a day. Their names are free at once,
- * and they count only towards `max_kept_bytes`. A project gets no more disk space while it is above that quota.
+ * The trash is the one list of what can be restored. It counts only towards `max_kept_bytes`. A project gets no more disk
+ * space while it is above that quota.
  *
  * @generated from service blixard.v1.TrashService
  */
@@ -254,7 +296,8 @@ export const TrashService: GenService<{
     output: typeof ListTrashResponseSchema;
   },
   /**
-   * Undoes a deletion. A VM is stopped afterwards, and has those of its volumes again that are free.
+   * A deleted VM comes back stopped, with those of its own volumes that are free. An orphan keeps its guest.
+   * With any other item, its owner loses what was written later. A VM must be stopped or lost for that, and a volume lost.
    *
    * @generated from rpc blixard.v1.TrashService.RestoreFromTrash
    */
@@ -264,7 +307,7 @@ export const TrashService: GenService<{
     output: typeof RestoreFromTrashResponseSchema;
   },
   /**
-   * Deletes the data for good.
+   * Deletes the data for good. Older data of an owner that does not work is refused.
    *
    * @generated from rpc blixard.v1.TrashService.PurgeFromTrash
    */

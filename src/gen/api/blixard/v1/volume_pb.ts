@@ -4,6 +4,8 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { DiskSet } from "./disk_set_pb.ts";
+import { file_blixard_v1_disk_set } from "./disk_set_pb.ts";
 import { file_blixard_v1_method_rules } from "./method_rules_pb.ts";
 import type { DeleteObjectRequestSchema, GetObjectRequestSchema, ListObjectsRequestSchema, Metadata, WatchObjectsRequestSchema } from "./object_pb.ts";
 import { file_blixard_v1_object } from "./object_pb.ts";
@@ -15,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/volume.proto.
  */
 export const file_blixard_v1_volume: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL3ZvbHVtZS5wcm90bxIKYmxpeGFyZC52MSKuAQoGVm9sdW1lEiYKCG1ldGFkYXRhGAEgASgLMhQuYmxpeGFyZC52MS5NZXRhZGF0YRIkCgRzcGVjGAIgASgLMhYuYmxpeGFyZC52MS5Wb2x1bWVTcGVjEiwKCGFzc2lnbmVkGAMgASgLMhouYmxpeGFyZC52MS5Wb2x1bWVBc3NpZ25lZBIoCgZzdGF0dXMYBCABKAsyGC5ibGl4YXJkLnYxLlZvbHVtZVN0YXR1cyJBCgpWb2x1bWVTcGVjEhIKCnNpemVfYnl0ZXMYASABKAQSDgoGY29waWVzGAIgASgNEg8KB3Byb3RlY3QYAyABKAgihQEKDlZvbHVtZUFzc2lnbmVkEg8KB3ZlcnNpb24YASABKAQSDQoFdm1faWQYAiABKAkSJQoFZmlsZXMYAyADKAsyFi5ibGl4YXJkLnYxLlZvbHVtZUZpbGUSLAoIZGVsZXRpb24YBCABKAsyGi5ibGl4YXJkLnYxLlZvbHVtZURlbGV0aW9uIk4KClZvbHVtZUZpbGUSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEg8KB3ZlcnNpb24YAyABKAQSDQoFc3RhdGUYBCABKAkiaQoOVm9sdW1lRGVsZXRpb24SDwoHcHJvamVjdBgBIAEoCRIMCgRuYW1lGAIgASgJEigKBHRpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnB1cmdlZBgEIAEoCCKLAQoMVm9sdW1lU3RhdHVzEg0KBXN0YXRlGAEgASgJEgoKAnZtGAIgASgJEgwKBHBhdGgYAyABKAkSEAoIbm9kZV9pZHMYBCADKAkSFgoOaGFzX2FsbF9jb3BpZXMYBSABKAgSDwoHbWVzc2FnZRgGIAEoCRIXCg9lYXJsaWVyX3ZlcnNpb24YByABKAQi3AEKE0NyZWF0ZVZvbHVtZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI7CgZsYWJlbHMYBCADKAsyKy5ibGl4YXJkLnYxLkNyZWF0ZVZvbHVtZVJlcXVlc3QuTGFiZWxzRW50cnkSJAoEc3BlYxgFIAEoCzIWLmJsaXhhcmQudjEuVm9sdW1lU3BlYxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIp4CChNVcGRhdGVWb2x1bWVSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSOwoGbGFiZWxzGAQgAygLMisuYmxpeGFyZC52MS5VcGRhdGVWb2x1bWVSZXF1ZXN0LkxhYmVsc0VudHJ5EiQKBHNwZWMYBSABKAsyFi5ibGl4YXJkLnYxLlZvbHVtZVNwZWMSFAoMcmVzZXRfZmllbGRzGAYgAygJEhYKDnJlbW92ZWRfbGFiZWxzGAcgAygJEhIKCmdlbmVyYXRpb24YCCABKA0aLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJbChNSZXZlcnRWb2x1bWVSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSDwoHdmVyc2lvbhgEIAEoBCJRChNMaXN0Vm9sdW1lc1Jlc3BvbnNlEiEKBWl0ZW1zGAEgAygLMhIuYmxpeGFyZC52MS5Wb2x1bWUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJImsKFFdhdGNoVm9sdW1lc1Jlc3BvbnNlEiUKB2NoYW5nZWQYASABKAsyEi5ibGl4YXJkLnYxLlZvbHVtZUgAEhEKB2RlbGV0ZWQYAiABKAlIABIQCgZzeW5jZWQYAyABKAhIAEIHCgVldmVudDLHBAoNVm9sdW1lU2VydmljZRJNCgxDcmVhdGVWb2x1bWUSHy5ibGl4YXJkLnYxLkNyZWF0ZVZvbHVtZVJlcXVlc3QaEi5ibGl4YXJkLnYxLlZvbHVtZSII+soYBAgDEAESRQoJR2V0Vm9sdW1lEhwuYmxpeGFyZC52MS5HZXRPYmplY3RSZXF1ZXN0GhIuYmxpeGFyZC52MS5Wb2x1bWUiBvrKGAIIAhJWCgtMaXN0Vm9sdW1lcxIeLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0Gh8uYmxpeGFyZC52MS5MaXN0Vm9sdW1lc1Jlc3BvbnNlIgb6yhgCCAISWwoMV2F0Y2hWb2x1bWVzEh8uYmxpeGFyZC52MS5XYXRjaE9iamVjdHNSZXF1ZXN0GiAuYmxpeGFyZC52MS5XYXRjaFZvbHVtZXNSZXNwb25zZSIG+soYAggCMAESTQoMVXBkYXRlVm9sdW1lEh8uYmxpeGFyZC52MS5VcGRhdGVWb2x1bWVSZXF1ZXN0GhIuYmxpeGFyZC52MS5Wb2x1bWUiCPrKGAQIAxABEk0KDERlbGV0ZVZvbHVtZRIfLmJsaXhhcmQudjEuRGVsZXRlT2JqZWN0UmVxdWVzdBoSLmJsaXhhcmQudjEuVm9sdW1lIgj6yhgECAMQARJNCgxSZXZlcnRWb2x1bWUSHy5ibGl4YXJkLnYxLlJldmVydFZvbHVtZVJlcXVlc3QaEi5ibGl4YXJkLnYxLlZvbHVtZSII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_object, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL3ZvbHVtZS5wcm90bxIKYmxpeGFyZC52MSKuAQoGVm9sdW1lEiYKCG1ldGFkYXRhGAEgASgLMhQuYmxpeGFyZC52MS5NZXRhZGF0YRIkCgRzcGVjGAIgASgLMhYuYmxpeGFyZC52MS5Wb2x1bWVTcGVjEiwKCGFzc2lnbmVkGAMgASgLMhouYmxpeGFyZC52MS5Wb2x1bWVBc3NpZ25lZBIoCgZzdGF0dXMYBCABKAsyGC5ibGl4YXJkLnYxLlZvbHVtZVN0YXR1cyJBCgpWb2x1bWVTcGVjEhIKCnNpemVfYnl0ZXMYASABKAQSDgoGY29waWVzGAIgASgNEg8KB3Byb3RlY3QYAyABKAgihAIKDlZvbHVtZUFzc2lnbmVkEhAKCGhhc19kYXRhGAEgASgIEg0KBXZtX2lkGAIgASgJEiYKCWRpc2tfc2V0cxgDIAMoCzITLmJsaXhhcmQudjEuRGlza1NldBIsCghkZWxldGlvbhgEIAEoCzIaLmJsaXhhcmQudjEuVm9sdW1lRGVsZXRpb24SRQoObm9kZV9hZGRyZXNzZXMYBSADKAsyLS5ibGl4YXJkLnYxLlZvbHVtZUFzc2lnbmVkLk5vZGVBZGRyZXNzZXNFbnRyeRo0ChJOb2RlQWRkcmVzc2VzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJZCg5Wb2x1bWVEZWxldGlvbhIPCgdwcm9qZWN0GAEgASgJEgwKBG5hbWUYAiABKAkSKAoEdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAihgEKDFZvbHVtZVN0YXR1cxINCgVzdGF0ZRgBIAEoCRIKCgJ2bRgCIAEoCRIMCgRwYXRoGAMgASgJEhAKCG5vZGVfaWRzGAQgAygJEhYKDmhhc19hbGxfY29waWVzGAUgASgIEg8KB21lc3NhZ2UYBiABKAkSEgoKaGFzX2ZhaWxlZBgHIAEoCCLcAQoTQ3JlYXRlVm9sdW1lUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjsKBmxhYmVscxgEIAMoCzIrLmJsaXhhcmQudjEuQ3JlYXRlVm9sdW1lUmVxdWVzdC5MYWJlbHNFbnRyeRIkCgRzcGVjGAUgASgLMhYuYmxpeGFyZC52MS5Wb2x1bWVTcGVjGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEingIKE1VwZGF0ZVZvbHVtZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI7CgZsYWJlbHMYBCADKAsyKy5ibGl4YXJkLnYxLlVwZGF0ZVZvbHVtZVJlcXVlc3QuTGFiZWxzRW50cnkSJAoEc3BlYxgFIAEoCzIWLmJsaXhhcmQudjEuVm9sdW1lU3BlYxIUCgxyZXNldF9maWVsZHMYBiADKAkSFgoOcmVtb3ZlZF9sYWJlbHMYByADKAkSEgoKZ2VuZXJhdGlvbhgIIAEoDRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlEKE0xpc3RWb2x1bWVzUmVzcG9uc2USIQoFaXRlbXMYASADKAsyEi5ibGl4YXJkLnYxLlZvbHVtZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiawoUV2F0Y2hWb2x1bWVzUmVzcG9uc2USJQoHY2hhbmdlZBgBIAEoCzISLmJsaXhhcmQudjEuVm9sdW1lSAASEQoHZGVsZXRlZBgCIAEoCUgAEhAKBnN5bmNlZBgDIAEoCEgAQgcKBWV2ZW50MvgDCg1Wb2x1bWVTZXJ2aWNlEk0KDENyZWF0ZVZvbHVtZRIfLmJsaXhhcmQudjEuQ3JlYXRlVm9sdW1lUmVxdWVzdBoSLmJsaXhhcmQudjEuVm9sdW1lIgj6yhgECAMQARJFCglHZXRWb2x1bWUSHC5ibGl4YXJkLnYxLkdldE9iamVjdFJlcXVlc3QaEi5ibGl4YXJkLnYxLlZvbHVtZSIG+soYAggCElYKC0xpc3RWb2x1bWVzEh4uYmxpeGFyZC52MS5MaXN0T2JqZWN0c1JlcXVlc3QaHy5ibGl4YXJkLnYxLkxpc3RWb2x1bWVzUmVzcG9uc2UiBvrKGAIIAhJbCgxXYXRjaFZvbHVtZXMSHy5ibGl4YXJkLnYxLldhdGNoT2JqZWN0c1JlcXVlc3QaIC5ibGl4YXJkLnYxLldhdGNoVm9sdW1lc1Jlc3BvbnNlIgb6yhgCCAIwARJNCgxVcGRhdGVWb2x1bWUSHy5ibGl4YXJkLnYxLlVwZGF0ZVZvbHVtZVJlcXVlc3QaEi5ibGl4YXJkLnYxLlZvbHVtZSII+soYBAgDEAESTQoMRGVsZXRlVm9sdW1lEh8uYmxpeGFyZC52MS5EZWxldGVPYmplY3RSZXF1ZXN0GhIuYmxpeGFyZC52MS5Wb2x1bWUiCPrKGAQIAxABYgZwcm90bzM", [file_blixard_v1_disk_set, file_blixard_v1_method_rules, file_blixard_v1_object, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Volume
@@ -85,36 +87,45 @@ export const VolumeSpecSchema: GenMessage<VolumeSpec> = /*@__PURE__*/
   messageDesc(file_blixard_v1_volume, 1);
 
 /**
- * Where the data is. src/model/vm/vm-volumes.ts has the rules.
+ * Says where the data is. src/model/vm/vm-volumes.ts has the rules.
  *
  * @generated from message blixard.v1.VolumeAssigned
  */
 export type VolumeAssigned = Message<"blixard.v1.VolumeAssigned"> & {
   /**
-   * Names the content with which it was last detached. 0: it has never been detached.
+   * A VM has had it. Only a volume without data may be created as an empty disk.
    *
-   * @generated from field: uint64 version = 1;
+   * @generated from field: bool has_data = 1;
    */
-  version: bigint;
+  hasData: boolean;
 
   /**
-   * The data is among the disks of this VM, and all files are outdated. Empty: it is in the files of `version`.
+   * This VM has taken the data, and has not given the volume up yet.
    *
    * @generated from field: string vm_id = 2;
    */
   vmId: string;
 
   /**
-   * @generated from field: repeated blixard.v1.VolumeFile files = 3;
+   * Each is a file that never changes.
+   *
+   * @generated from field: repeated blixard.v1.DiskSet disk_sets = 3;
    */
-  files: VolumeFile[];
+  diskSets: DiskSet[];
 
   /**
-   * Present in the trash.
+   * It is present in the trash.
    *
    * @generated from field: blixard.v1.VolumeDeletion deletion = 4;
    */
   deletion?: VolumeDeletion | undefined;
+
+  /**
+   * Nodes copy the files from these addresses. The keys are node IDs.
+   *
+   * @generated from field: map<string, string> node_addresses = 5;
+   */
+  nodeAddresses: { [key: string]: string };
 };
 
 /**
@@ -123,44 +134,6 @@ export type VolumeAssigned = Message<"blixard.v1.VolumeAssigned"> & {
  */
 export const VolumeAssignedSchema: GenMessage<VolumeAssigned> = /*@__PURE__*/
   messageDesc(file_blixard_v1_volume, 2);
-
-/**
- * The content of a detached volume on one node. It never changes.
- *
- * @generated from message blixard.v1.VolumeFile
- */
-export type VolumeFile = Message<"blixard.v1.VolumeFile"> & {
-  /**
-   * @generated from field: string node_id = 1;
-   */
-  nodeId: string;
-
-  /**
-   * "host:port" of the node's API.
-   *
-   * @generated from field: string address = 2;
-   */
-  address: string;
-
-  /**
-   * @generated from field: uint64 version = 3;
-   */
-  version: bigint;
-
-  /**
-   * "wanted": the node copies it from another one. "complete". "obsolete": the node deletes it.
-   *
-   * @generated from field: string state = 4;
-   */
-  state: string;
-};
-
-/**
- * Describes the message blixard.v1.VolumeFile.
- * Use `create(VolumeFileSchema)` to create a new message.
- */
-export const VolumeFileSchema: GenMessage<VolumeFile> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_volume, 3);
 
 /**
  * @generated from message blixard.v1.VolumeDeletion
@@ -180,13 +153,6 @@ export type VolumeDeletion = Message<"blixard.v1.VolumeDeletion"> & {
    * @generated from field: google.protobuf.Timestamp time = 3;
    */
   time?: Timestamp | undefined;
-
-  /**
-   * It cannot be restored any more, and its nodes delete their files.
-   *
-   * @generated from field: bool purged = 4;
-   */
-  purged: boolean;
 };
 
 /**
@@ -194,7 +160,7 @@ export type VolumeDeletion = Message<"blixard.v1.VolumeDeletion"> & {
  * Use `create(VolumeDeletionSchema)` to create a new message.
  */
 export const VolumeDeletionSchema: GenMessage<VolumeDeletion> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_volume, 4);
+  messageDesc(file_blixard_v1_volume, 3);
 
 /**
  * @generated from message blixard.v1.VolumeStatus
@@ -243,11 +209,11 @@ export type VolumeStatus = Message<"blixard.v1.VolumeStatus"> & {
   message: string;
 
   /**
-   * It is lost, but a node still has the data with which it was detached at this time, in milliseconds since 1970.
+   * Its attach or detach has failed, and `message` says why. The node tries again, but a user may have to act.
    *
-   * @generated from field: uint64 earlier_version = 7;
+   * @generated from field: bool has_failed = 7;
    */
-  earlierVersion: bigint;
+  hasFailed: boolean;
 };
 
 /**
@@ -255,7 +221,7 @@ export type VolumeStatus = Message<"blixard.v1.VolumeStatus"> & {
  * Use `create(VolumeStatusSchema)` to create a new message.
  */
 export const VolumeStatusSchema: GenMessage<VolumeStatus> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_volume, 5);
+  messageDesc(file_blixard_v1_volume, 4);
 
 /**
  * @generated from message blixard.v1.CreateVolumeRequest
@@ -296,7 +262,7 @@ export type CreateVolumeRequest = Message<"blixard.v1.CreateVolumeRequest"> & {
  * Use `create(CreateVolumeRequestSchema)` to create a new message.
  */
 export const CreateVolumeRequestSchema: GenMessage<CreateVolumeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_volume, 6);
+  messageDesc(file_blixard_v1_volume, 5);
 
 /**
  * Its fields work as in UpdateProjectRequest.
@@ -350,43 +316,7 @@ export type UpdateVolumeRequest = Message<"blixard.v1.UpdateVolumeRequest"> & {
  * Use `create(UpdateVolumeRequestSchema)` to create a new message.
  */
 export const UpdateVolumeRequestSchema: GenMessage<UpdateVolumeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_volume, 7);
-
-/**
- * @generated from message blixard.v1.RevertVolumeRequest
- */
-export type RevertVolumeRequest = Message<"blixard.v1.RevertVolumeRequest"> & {
-  /**
-   * Name or ID.
-   *
-   * @generated from field: string name = 1;
-   */
-  name: string;
-
-  /**
-   * @generated from field: string project = 2;
-   */
-  project: string;
-
-  /**
-   * @generated from field: string operation_id = 3;
-   */
-  operationId: string;
-
-  /**
-   * `earlier_version` of its status.
-   *
-   * @generated from field: uint64 version = 4;
-   */
-  version: bigint;
-};
-
-/**
- * Describes the message blixard.v1.RevertVolumeRequest.
- * Use `create(RevertVolumeRequestSchema)` to create a new message.
- */
-export const RevertVolumeRequestSchema: GenMessage<RevertVolumeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_volume, 8);
+  messageDesc(file_blixard_v1_volume, 6);
 
 /**
  * @generated from message blixard.v1.ListVolumesResponse
@@ -408,7 +338,7 @@ export type ListVolumesResponse = Message<"blixard.v1.ListVolumesResponse"> & {
  * Use `create(ListVolumesResponseSchema)` to create a new message.
  */
 export const ListVolumesResponseSchema: GenMessage<ListVolumesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_volume, 9);
+  messageDesc(file_blixard_v1_volume, 7);
 
 /**
  * Its events are those of WatchProjectsResponse.
@@ -445,7 +375,7 @@ export type WatchVolumesResponse = Message<"blixard.v1.WatchVolumesResponse"> & 
  * Use `create(WatchVolumesResponseSchema)` to create a new message.
  */
 export const WatchVolumesResponseSchema: GenMessage<WatchVolumesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_volume, 10);
+  messageDesc(file_blixard_v1_volume, 8);
 
 /**
  * A volume is a disk that outlives its VM. To attach or detach one, update `volumes` in the VM's spec.
@@ -503,16 +433,6 @@ export const VolumeService: GenService<{
   deleteVolume: {
     methodKind: "unary";
     input: typeof DeleteObjectRequestSchema;
-    output: typeof VolumeSchema;
-  },
-  /**
-   * A lost volume continues from the data with which it was last detached. What guests wrote later is lost for good.
-   *
-   * @generated from rpc blixard.v1.VolumeService.RevertVolume
-   */
-  revertVolume: {
-    methodKind: "unary";
-    input: typeof RevertVolumeRequestSchema;
     output: typeof VolumeSchema;
   },
 }> = /*@__PURE__*/

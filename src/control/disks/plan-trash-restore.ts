@@ -1,0 +1,190 @@
+/** Decides how an item of the trash comes back. Pure. */
+import { BlixardError } from "#base/errors.ts";
+import { objectNameTaken } from "#kinds/object-errors.ts";
+import { continueVolumeFrom, requireLostVolume } from "#kinds/volume-changes.ts";
+import { dataOf, statusOfVolume, userOf, volumeKind, withData } from "#kinds/volume.ts";
+import { requireHostAccess } from "#model/access/host-access.ts";
+import type { Principal } from "#model/access/principal.ts";
+import { type DiskSet, expireWithOwner } from "#model/disks/disk-set.ts";
+import type { ImageManifest } from "#model/image/image.ts";
+import { newIntent } from "#model/image/vm-from-image.ts";
+import { invalid, parseObjectName, parseVmName } from "#model/names.ts";
+import { SHARED } from "#model/project.ts";
+import { moveVm, newPlacement } from "#model/vm/move-vm.ts";
+import { followDiskReports } from "#model/vm/vm-disk-sets.ts";
+import { parseDiskName } from "#model/vm/vm-disk.ts";
+import { nextEpoch } from "#model/vm/vm-placement.ts";
+import type { VmDescription, VmIntent } from "#model/vm/vm.ts";
+import { findVm, lookUpImage } from "#store/cache/find.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { OrphanEntry, TrashEntry, VmEntry, VolumeEntry } from "#store/cache/trash-content.ts";
+import type { TrashWrite } from "#store/repositories/trash-repository.ts";
+import { newRecords, recordsOf } from "#store/writes/placement-write.ts";
+import { type AdmittedOperation, vmOperationOf } from "../admission.ts";
+import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
+import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
+import { checkGoingBack, planGoingBack } from "./go-back.ts";
+
+export interface TrashRestore extends AdmittedOperation {
+  readonly principal: Principal | undefined;
+  readonly newName: string | undefined;
+  /** For this long, guests may run on nodes whose daemons were stopped before this server started. */
+  readonly graceLeftMs: number;
+}
+
+const OTHER_NAME = "Restore it under another name, with --as NAME.";
+
+/** @throws BlixardError INVALID_ARGUMENT, OBJECT_NAME_TAKEN, VM_NAME_TAKEN, IMAGE_NOT_FOUND, VM_STATE_CONFLICT */
+export function planTrashRestore(view: StoreView, entry: TrashEntry, restore: TrashRestore): TrashWrite {
+  if (entry.kind === "orphan") return adoptOrphan(view, entry, restore);
+  const { item: answer, sets } = entry;
+  const set = sets.at(-1);
+  if (set === undefined) throw new BlixardError("INTERNAL", "an item of the trash has no disk set");
+  if (entry.kind === "vm" && entry.intent.isDeletionComplete === true) return restoreVm(view, entry, set, restore);
+  if (entry.kind === "volume" && answer.state === "deleted") return restoreVolume(view, entry, set, restore);
+  if (restore.newName !== undefined) {
+    throw invalid("newName", `${answer.name} still exists, and keeps its name`, "Leave out --as.");
+  }
+  if (entry.kind === "volume") {
+    requireLostVolume(view, entry.volume);
+    return {
+      kind: "volume",
+      answer,
+      before: entry.volume,
+      after: continueVolumeFrom(entry.volume, set.id, restore.timeMs),
+    };
+  }
+  const vm = findVm(view, entry.intent.id, entry.intent.project);
+  checkGoingBack(view, vm, set, restore.graceLeftMs);
+  return { kind: "vm", answer, write: planGoingBack(view, entry.placement, set, restore) };
+}
+
+function restoreVolume(
+  view: StoreView,
+  { item, volume }: VolumeEntry,
+  set: DiskSet,
+  restore: TrashRestore,
+): TrashWrite {
+  const { project, newName = item.name, timeMs } = restore;
+  const name = parseDiskName(parseObjectName(volumeKind.name, newName, "newName"), "newName");
+  if (view.object(volumeKind, project, name) !== undefined) {
+    const { code, message } = objectNameTaken({ kind: volumeKind.name, project, name });
+    throw new BlixardError(code, message, { field: "newName", hint: OTHER_NAME });
+  }
+  const kept = withData(volume, { deletion: undefined, diskSets: expireWithOwner(dataOf(volume).diskSets, undefined) });
+  const after = { ...continueVolumeFrom(kept, set.id, timeMs), metadata: { ...volume.metadata, project, name } };
+  return { kind: "volume", answer: { ...item, name }, before: volume, after };
+}
+
+function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: TrashRestore): TrashWrite {
+  const { intent: deleted, item } = entry;
+  const { timeMs } = restore;
+  const { free, missing } = findOwnVolumes(view, deleted, restore.project);
+  const spec = { ...deleted.spec, volumes: free };
+  const intent = {
+    ...intentFrom(view, deleted.id, { ...deleted, vmName: deleted.name, spec }, restore),
+    isNodeLossDefault: deleted.isNodeLossDefault,
+    generation: deleted.generation + 1,
+    origin: deleted.origin,
+  };
+  requireRoomOn(view, intent, set.nodeId);
+  const diskSets = expireWithOwner(entry.placement.diskSets, undefined);
+  const disks = diskSets.find(({ id, nodeId }) => id === set.id && nodeId === set.nodeId);
+  const destination = { nodeId: set.nodeId, disks, epoch: nextEpoch(entry.placement), timeMs, move: undefined };
+  const placement = moveVm({ ...newPlacement(intent.id, timeMs), diskSets }, destination, undefined);
+  const answer = { ...item, name: intent.name, missingVolumes: missing };
+  return { kind: "vm", answer, intent, write: { records: recordsOf(view, intent.id), placement, timeMs } };
+}
+
+/** It looks for them by ID, because another volume may have the name by now. The results are as in `spec.volumes`. */
+function findOwnVolumes(view: StoreView, { volumes = [] }: VmIntent, project: string) {
+  const free: string[] = [];
+  const missing: string[] = [];
+  for (const { id, name, path } of volumes) {
+    const at = path === undefined ? "" : `:${path}`;
+    const volume = view.objectById(volumeKind, id);
+    const isFree = volume?.metadata.project === project && userOf(view, volume) === undefined;
+    if (isFree && statusOfVolume(view, volume).state !== "lost") free.push(`${volume.metadata.name}${at}`);
+    else missing.push(`${name}${at}`);
+  }
+  return { free: free.toSorted(), missing };
+}
+
+/** The VM keeps its guest and its state, because nobody knows whether a stopped guest should run. */
+function adoptOrphan(view: StoreView, { item, orphan }: OrphanEntry, restore: TrashRestore): TrashWrite {
+  const { vmId, nodeId, state } = orphan;
+  const { timeMs } = restore;
+  const { description } = orphan.orphan ?? {};
+  if (description === undefined) {
+    throw new BlixardError(
+      "VM_STATE_CONFLICT",
+      `the specification of VM ${vmId} is missing, so it cannot be restored`,
+      {
+        hint: `Its disks are on node ${nodeId}, in vms/${vmId}/guest or vms/${vmId}.older below the data directory. They may be the only ones with this data, so copy them before you purge the item.`,
+      },
+    );
+  }
+  const isDown = state === "stopped" || state === "failed";
+  const desiredState = isDown ? "stopped" : state === "paused" ? "paused" : "running";
+  const intent = { ...intentFrom(view, vmId, description, restore), desiredState } as const;
+  const found = followDiskReports(newPlacement(vmId, timeMs), orphan, { isDeleted: false, timeMs });
+  const active = orphan.diskSets?.find((report) => report.state === "active");
+  const disks = found.diskSets.find(({ id }) => id === active?.id);
+  const placement = moveVm(found, { nodeId, disks, timeMs, move: undefined }, undefined);
+  const write = { records: newRecords(intent), placement, timeMs };
+  return { kind: "vm", answer: { ...item, name: intent.name }, intent, write };
+}
+
+/** The VM is like a new one, but has its old ID, by which its node finds the disks. */
+function intentFrom(view: StoreView, vmId: string, description: VmDescription, restore: TrashRestore): VmIntent {
+  const { project, principal } = restore;
+  const name = parseVmName(restore.newName ?? description.vmName, "newName");
+  if (view.findVm(name, project) !== undefined) {
+    throw new BlixardError("VM_NAME_TAKEN", `a VM named ${name} already exists`, {
+      field: "newName",
+      hint: OTHER_NAME,
+    });
+  }
+  requireHostAccess({ principal, view }, description.spec);
+  const image = findImage(view, { ...description, project });
+  const spec = { ...description.spec, image: image.name };
+  // Its user has not chosen to wait for the node: that follows from the copies.
+  const values = spec.diskCopies > 1 || spec.volumes.length > 0 ? { ...spec, onNodeLoss: undefined } : spec;
+  // A template decides only the first settings of a VM, which may have changed since.
+  const { guest: _guest, ...plainImage } = image;
+  return {
+    ...newIntent(vmId, { ...restore, name, spec: values, desiredState: "stopped" }, plainImage),
+    rootResetTimeMs: description.rootResetTimeMs,
+    operations: [vmOperationOf(restore, "adopt")],
+  };
+}
+
+/** Finds the image from which the disks were made. It may have another name now, but no other project. */
+function findImage(view: StoreView, { project, vmName, spec, imageDigest }: VmDescription): ImageManifest {
+  const fits = (image: ImageManifest): boolean =>
+    image.digest === imageDigest && [project, SHARED].includes(image.project);
+  const named = lookUpImage(view, { project, name: spec.image })?.value;
+  const image =
+    named !== undefined && fits(named) ? named : view.images.values().find(({ value }) => fits(value))?.value;
+  if (image !== undefined) return image;
+  throw new BlixardError(
+    "IMAGE_NOT_FOUND",
+    `VM ${vmName} needs image ${spec.image} (${imageDigest}), which does not exist`,
+    {
+      hint: "Import the same files again, under any name.",
+    },
+  );
+}
+
+function requireRoomOn(view: StoreView, intent: VmIntent, nodeId: string): void {
+  const snapshot = placementSnapshot(view, [], Number.POSITIVE_INFINITY);
+  const nodes = snapshot.nodes.filter(({ id }) => id === nodeId).map((node) => ({ ...node, cordoned: false }));
+  const pending = { ...pendingOf(view, intent), leavingNodeIds: [] };
+  const { refusals } = createPlacementPlanner({ ...snapshot, nodes }).place(pending);
+  if (refusals.length === 0) return;
+  const reasons = nodes.length === 0 ? "it was removed" : refusals.map(({ message }) => message).join("; ");
+  const message = `VM ${intent.name} cannot be restored on ${nodeId}, where its disks are: ${reasons}`;
+  throw new BlixardError("VM_STATE_CONFLICT", message, {
+    hint: "`blixard node list` shows the nodes and what they have left.",
+  });
+}

@@ -1,0 +1,29 @@
+/** Turns a user's last request into one for the VM's node. Pure. */
+import type { TraceContext } from "#base/trace-context.ts";
+import { planRequest } from "#model/vm/vm-assignments.ts";
+import type { VmPlacement } from "#model/vm/vm-placement.ts";
+import type { VmCompletion, VmIntent, VmRequest } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { commonCpuOf } from "./common-cpu.ts";
+
+/** @param placement is the one that the VM is about to get */
+export function freshRequest(
+  view: StoreView,
+  intent: VmIntent,
+  placement: VmPlacement,
+  cause: TraceContext | undefined,
+): VmRequest {
+  return {
+    ...planRequest({ intent, placement }, cause),
+    ...commonCpuOf(view, intent.spec, placement.nodeId ?? ""),
+    completion: completionOf(view, intent),
+  };
+}
+
+/** A VM takes its completion from node to node, also if one of them is lost before it has reported anything. */
+function completionOf(view: StoreView, { id, desiredState, generation }: VmIntent): VmCompletion | undefined {
+  if (desiredState === "stopped" || desiredState === "deleted") return undefined;
+  const nodeId = view.placements.get(id)?.value.nodeId ?? "";
+  const known = [view.status(nodeId, id)?.value.completion, view.assignment(nodeId, id)?.value.completion];
+  return known.find((completion) => completion?.generation === generation);
+}

@@ -1,0 +1,172 @@
+/**
+ * The record of a disk set, and the one rule that says when its files are deleted. Pure.
+ *
+ * A disk set is all disks of one VM on one node, or the file of one detached volume on one node. A node deletes a set only
+ * if its record says `obsolete`, and only `planDeletions` says that. So a lost, late or forgotten record can only keep
+ * data for longer. A set is deleted in these cases, and in no other:
+ *
+ * 1. It never became complete, and nobody writes to it any more.
+ * 2. It is older, and its successor has proved good.
+ * 3. It has expired: its owner was deleted a day ago, or a user has purged it.
+ * 4. Its owner has more than eight older sets, and it is neither among the first four nor the last four.
+ *
+ * The rule has these limits:
+ *
+ * - A VM without persistent disks has no sets. Its files end when it leaves its node.
+ * - If volumes were the only persistent disks of a deleted VM, its sets expire as soon as the volumes have left them.
+ * - An attach moves the volume's file into the VM's set on the same node, so it is no longer a set of its own.
+ * - A node keeps an obsolete set if a guest has run on it without the store's knowledge. The set becomes `found`.
+ */
+import { BlixardError } from "#base/errors.ts";
+
+/** Lists the states that can follow each state. */
+const TRANSITIONS = {
+  /** Another node fills it, for a copy or for a move. */
+  receiving: ["current", "abandoned"],
+  /** It has the present data of its owner. The file of a volume goes back to `receiving` if it vanishes. */
+  current: ["older", "differing", "receiving", "found", "obsolete"],
+  /** It was complete, and gets no more writes. */
+  older: ["current", "found", "obsolete"],
+  /** It is older, but a scrub has found that it differs from its successor. Either may be the right one. */
+  differing: ["current", "found", "obsolete"],
+  /** The store had no record of it, or none of a guest that ran on it. It may be newer than the current set. */
+  found: ["current", "obsolete"],
+  /** Its transfer has ended before it was complete. */
+  abandoned: ["found", "obsolete"],
+  /** Its node deletes it. The record ends when the node reports that. */
+  obsolete: ["found"],
+} as const;
+
+export type DiskSetState = keyof typeof TRANSITIONS;
+export const diskSetStates = Object.keys(TRANSITIONS) as readonly DiskSetState[];
+
+/** The records are stored with their owner, so they change in the same transaction. The last one has changed last. */
+export interface DiskSet {
+  /** It is unique on its node. The files of a detached volume have the same ID if they have the same content. */
+  readonly id: string;
+  readonly nodeId: string;
+  /** The ID of a VM or a volume. */
+  readonly ownerId: string;
+  readonly state: DiskSetState;
+  /** Says why it has this state. */
+  readonly reason: string;
+  /** It has had this state since then. An older set lacks what was written later. */
+  readonly timeMs: number;
+  readonly expiryTimeMs?: number | undefined;
+  /** Its files must exist. Otherwise, its node creates them. */
+  readonly hasData: boolean;
+  /** The store knows that a guest may have run on it. */
+  readonly hasRun: boolean;
+  /** A set of a VM that is not in use contains these of the VM's present volumes. */
+  readonly volumeIds: readonly string[];
+}
+
+/** The rule needs to know this about the owner's present data. */
+export interface Successor {
+  /** This many nodes have it completely, and have not found it damaged. */
+  readonly goodCopies: number;
+  readonly wantedCopies: number;
+  /** A guest has booted from it. The file of a volume needs no such test. */
+  readonly isUsable: boolean;
+}
+
+/** The deletion of a VM or a volume can be undone for this long. */
+export const TRASH_MS = 24 * 3_600_000;
+/** The first older sets have proved good, and the last ones have the newest data. */
+const KEPT_AT_EACH_END = 4;
+
+/** Marks the sets that their nodes may delete now. */
+export function planDeletions(sets: readonly DiskSet[], successor: Successor, nowMs: number): readonly DiskSet[] {
+  const hasProvedGood = successor.isUsable && successor.goodCopies >= successor.wantedCopies;
+  const surplus = sets.filter(({ state }) => state === "older").slice(KEPT_AT_EACH_END, -KEPT_AT_EACH_END);
+
+  function whyDeleted(set: DiskSet): string | undefined {
+    if (set.state === "obsolete" || set.state === "receiving") return undefined;
+    if (set.state === "abandoned") return "it never became complete";
+    if (set.state === "older" && hasProvedGood) return "its successor has proved good";
+    if (hasExpired(set, nowMs)) return "it has expired";
+    return surplus.includes(set) ? "its owner has too many older sets" : undefined;
+  }
+
+  return changeDiskSets(sets, (set) => {
+    const reason = whyDeleted(set);
+    return reason === undefined ? set : enter(set, "obsolete", { reason, timeMs: nowMs });
+  });
+}
+
+export function hasExpired({ expiryTimeMs = Infinity }: DiskSet, nowMs: number): boolean {
+  return expiryTimeMs <= nowMs;
+}
+
+/**
+ * Gives the sets the expiry of their deleted owner. Found sets get none, because the user may not have known of them.
+ * @param expiryTimeMs is undefined if the owner is restored
+ */
+export function expireWithOwner(sets: readonly DiskSet[], expiryTimeMs: number | undefined): readonly DiskSet[] {
+  return sets.map((set) => (set.state === "found" || set.expiryTimeMs === PURGED ? set : { ...set, expiryTimeMs }));
+}
+
+/** This expiry has passed on every clock. */
+export const PURGED = 1;
+
+/** A user gives the set up, whatever has run on it. */
+export function purgeDiskSet(set: DiskSet): DiskSet {
+  return { ...set, expiryTimeMs: PURGED, hasRun: true };
+}
+
+export type Cause = Pick<DiskSet, "reason" | "timeMs">;
+
+/** @throws BlixardError INTERNAL if the table does not allow the change */
+export function enterDiskState(set: DiskSet, state: Exclude<DiskSetState, "obsolete">, cause: Cause): DiskSet {
+  return enter(set, state, cause);
+}
+
+function enter(set: DiskSet, state: DiskSetState, { reason, timeMs }: Cause): DiskSet {
+  const allowed: readonly DiskSetState[] = TRANSITIONS[set.state];
+  if (allowed.includes(state)) return { ...set, state, reason, timeMs, hasData: set.hasData || state === "current" };
+  throw new BlixardError("INTERNAL", `disk set ${set.id} cannot change from ${set.state} to ${state}`);
+}
+
+/** The set gets no more writes. */
+export function retireDiskSet(set: DiskSet, cause: Cause): DiskSet {
+  return isLive(set) ? enter(set, set.state === "current" ? "older" : "abandoned", cause) : set;
+}
+
+/** Applies a change to each set, and moves those with a new state to the end. */
+export function changeDiskSets(sets: readonly DiskSet[], change: (set: DiskSet) => DiskSet): readonly DiskSet[] {
+  const next = sets.map(change);
+  const isNew = (set: DiskSet, index: number): boolean => set.state !== sets[index]?.state;
+  return [...next.filter((set, index) => !isNew(set, index)), ...next.filter(isNew)];
+}
+
+/** It has the present data, or is getting it. An owner has at most one such set on each node. */
+export function isLive({ state }: DiskSet): boolean {
+  return state === "current" || state === "receiving";
+}
+
+/** A user can go back to it. */
+export function isRestorable({ state, expiryTimeMs }: DiskSet): boolean {
+  return (state === "older" || state === "differing" || state === "found") && expiryTimeMs !== PURGED;
+}
+
+export function newDiskSet(
+  fields: Cause & Pick<DiskSet, "id" | "nodeId" | "ownerId"> & { readonly state: "receiving" | "current" | "found" },
+): DiskSet {
+  return { ...fields, hasData: false, hasRun: fields.state === "current", volumeIds: [] };
+}
+
+/** One of the parts must be the time, because a store that was recovered repeats its counters. */
+export function newDiskSetId(...parts: readonly (string | number)[]): string {
+  // This is FNV-1a. The model also runs in browsers, which have no synchronous hash.
+  let hash = 0xcbf29ce484222325n;
+  for (const byte of new TextEncoder().encode(parts.join(" "))) {
+    hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
+  }
+  return BigInt.asUintN(48, hash ^ (hash >> 16n))
+    .toString(16)
+    .padStart(12, "0");
+}
+
+export function isDiskSetId(text: string): boolean {
+  return /^[0-9a-f]{12}$/.test(text);
+}

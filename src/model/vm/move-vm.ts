@@ -1,0 +1,80 @@
+/** Gives a VM a node. Every first placement, failover, migration and restore ends here. Pure. */
+import { changeDiskSets, type DiskSet, isLive } from "../disks/disk-set.ts";
+import { currentDiskCopy } from "./disk-copy.ts";
+import { retireDisksOn, useDiskSet } from "./vm-disk-sets.ts";
+import { addCounts, addExits, addPlacement, exitsOf } from "./vm-history.ts";
+import { nextEpoch, type PlacementEvent, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
+import type { VmStatus } from "./vm.ts";
+
+export function newPlacement(vmId: string, timeMs: number): VmPlacement {
+  return {
+    vmId,
+    nodeId: undefined,
+    refusals: [],
+    timeMs,
+    attempts: 0,
+    epoch: 0,
+    move: undefined,
+    history: [],
+    exits: [],
+    diskSets: [],
+    volumes: [],
+    isLeaving: false,
+  };
+}
+
+export interface Destination extends Pick<PlacementEvent, "timeMs" | "move"> {
+  readonly nodeId: string;
+  /** Default: a new one. */
+  readonly epoch?: number | undefined;
+  /** The VM continues from this set on that node. Without one, it gets new disks. */
+  readonly disks?: DiskSet | undefined;
+  /** The disks that the VM leaves become this copy, unless it has ended. */
+  readonly diskCopy?: VmDiskCopy | undefined;
+  /** Says how the scheduler has chosen the node. */
+  readonly choice?: Pick<PlacementEvent, "choiceCount" | "refusals"> | undefined;
+}
+
+/** @param status is the last report of the node that the VM leaves */
+export function moveVm(placement: VmPlacement, to: Destination, status: VmStatus | undefined): VmPlacement {
+  const { nodeId, timeMs, move, disks, diskCopy, epoch = nextEpoch(placement) } = to;
+  const { choiceCount = 0, refusals = [] } = to.choice ?? {};
+  const cause = { reason: describeMove(to), timeMs };
+  const { diskSets } = placement.diskSets
+    .filter((set) => isLive(set) && set !== disks && set.nodeId !== currentDiskCopy(to)?.toNodeId)
+    .reduce((next, set) => retireDisksOn(next, set.nodeId, cause), placement);
+  return {
+    ...placement,
+    nodeId,
+    epoch,
+    timeMs,
+    move,
+    refusals: [],
+    isLeaving: false,
+    migration: undefined,
+    diskCopy,
+    diskSets: changeDiskSets(diskSets, (set) => (set === disks ? useDiskSet(set, cause) : set)),
+    history: addPlacement(placement.history, { timeMs, nodeId, epoch, choiceCount, refusals, move }),
+    exits: addExits(placement.exits, exitsOf(status)),
+    counts: addCounts(placement.counts, status),
+  };
+}
+
+export function liveDisksOn({ diskSets }: VmPlacement, nodeId: string | undefined): DiskSet | undefined {
+  return diskSets.find((set) => set.nodeId === nodeId && isLive(set));
+}
+
+function describeMove({ move, nodeId }: Destination): string {
+  switch (move?.reason) {
+    case "node_lost":
+      return `${move.fromNodeId} was lost`;
+    case "drained":
+      return `${move.fromNodeId} was drained`;
+    case "requested":
+      return `the VM moved to ${nodeId}`;
+    case "older_disks":
+      return "the VM went back to older disks";
+    case undefined:
+      return `the VM was restored on ${nodeId}`;
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * Derives what each node has to do for a VM. An assignment is the user's last request, together with that node's part of
+ * the placement. Every change of a placement passes through here, so the two always agree. Pure.
+ */
+import { hasSameContent } from "#base/same-content.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import { type DiskSet, newDiskSet, newDiskSetId } from "../disks/disk-set.ts";
+import { currentDiskCopy, endDiskCopy } from "./disk-copy.ts";
+import { liveDisksOn } from "./move-vm.ts";
+import { hasLastingData } from "./vm-disk-sets.ts";
+import { creationOf } from "./vm-history.ts";
+import { haveSameLimits, limitsOf } from "./vm-limits.ts";
+import { callOffMigration, currentMigration, whyCopyIsUseless } from "./vm-migration.ts";
+import { nextEpoch, type VmPlacement } from "./vm-placement.ts";
+import { parseVmSpec } from "./vm-spec.ts";
+import { effectiveSpecOf, ownDisksOf, volumeDisksOf } from "./vm-volumes.ts";
+import type { NodePart, NodeRole, Vm, VmAssignment, VmIntent, VmOperation, VmRequest } from "./vm.ts";
+
+/** Stands in for settings that the cluster does not have, or must not send. */
+export const unknownSpec = parseVmSpec({ image: "unknown" });
+
+/** The keys are node IDs. */
+export type Assignments = ReadonlyMap<string, VmAssignment>;
+
+export function roleOf(placement: VmPlacement, nodeId: string): NodeRole {
+  if (nodeId === placement.nodeId) return placement.isLeaving ? "former" : "primary";
+  if (nodeId === currentMigration(placement)?.toNodeId) return "receiver";
+  return nodeId === currentDiskCopy(placement)?.toNodeId ? "copy" : "former";
+}
+
+/** Returns the nodes on which the VM uses resources, its own one first. It must be able to start on the second one. */
+export function activeNodesOf(placement: VmPlacement | undefined): readonly string[] {
+  const second = currentMigration(placement) ?? currentDiskCopy(placement);
+  return [placement?.nodeId, second?.toNodeId].filter((nodeId) => nodeId !== undefined);
+}
+
+/** Adds what follows from any change: it ends what has lost its purpose, and gives each node with a role its disk set. */
+export function completePlacement(intent: VmIntent, planned: VmPlacement, timeMs: number): VmPlacement {
+  const spec = effectiveSpecOf({ intent, placement: planned });
+  let placement = planned;
+  // A VM with one copy does not tell the store before it writes without the other.
+  if (spec.diskCopies === 1) placement = endDiskCopy(placement, { reason: "the VM needs no copy any more", timeMs });
+  const failure = whyCopyIsUseless(placement);
+  if (failure !== undefined) placement = callOffMigration(placement, failure, timeMs);
+  if (placement.nodeId === undefined || placement.isLeaving || !hasLastingData(spec)) return placement;
+  if (volumeDisksOf(spec).length > 0 && spec.diskCopies === 1) placement = { ...placement, isUnfenced: true };
+  const added = activeNodesOf(placement)
+    .filter((nodeId) => liveDisksOn(placement, nodeId) === undefined)
+    .map((nodeId) => firstDiskSetOn(placement, nodeId, timeMs));
+  return { ...placement, diskSets: [...placement.diskSets, ...added] };
+}
+
+function firstDiskSetOn(placement: VmPlacement, nodeId: string, timeMs: number): DiskSet {
+  const { vmId: ownerId } = placement;
+  const known = { id: newDiskSetId(ownerId, nodeId, nextEpoch(placement), timeMs), nodeId, ownerId, timeMs };
+  return nodeId === placement.nodeId
+    ? newDiskSet({ ...known, state: "current", reason: "the VM was placed there" })
+    : newDiskSet({ ...known, state: "receiving", reason: `${placement.nodeId} sends them` });
+}
+
+/**
+ * Returns the assignments of the nodes that have a role, and of those that had an assignment before.
+ * @param request is for the VM's own node. Default: the one that it has
+ */
+export function planAssignments(
+  intent: VmIntent,
+  placement: VmPlacement,
+  previous: Assignments,
+  request: VmRequest | undefined = previous.get(placement.nodeId ?? ""),
+): Assignments {
+  const assignments = new Map<string, VmAssignment>();
+  for (const [nodeId, earlier] of previous) {
+    const isOwn = nodeId === placement.nodeId && request !== undefined;
+    // The guest may belong to another node already, so this one must not wait for its shutdown.
+    const last = isOwn ? request : { ...earlier, force: true };
+    assignments.set(nodeId, { ...last, ...partOf(placement, nodeId, earlier.epoch) });
+  }
+  if (request === undefined || placement.isLeaving) return assignments;
+  for (const nodeId of activeNodesOf(placement)) {
+    const part = partOf(placement, nodeId, placement.epoch);
+    const earlier = previous.get(nodeId);
+    if (part.role === "primary") {
+      const own = part.migration === undefined ? withLiveSettings(request, intent, placement) : request;
+      assignments.set(nodeId, { ...own, ...part });
+    } else if (earlier?.role === part.role && earlier.epoch === part.epoch) {
+      assignments.set(nodeId, { ...earlier, ...part });
+    } else {
+      const cause = part.migration?.trace;
+      assignments.set(nodeId, { ...request, ...part, cause, placedTimeMs: undefined, arrival: undefined });
+    }
+  }
+  return assignments;
+}
+
+/** @param formerEpoch is the one with which a node that has no role any more was last assigned */
+function partOf(placement: VmPlacement, nodeId: string, formerEpoch: number): NodePart {
+  const role = roleOf(placement, nodeId);
+  const diskSets = placement.diskSets.filter((set) => set.nodeId === nodeId);
+  if (role === "former") return { role, diskSets, epoch: formerEpoch, migration: undefined, diskCopy: undefined };
+  const migration = currentMigration(placement);
+  const second = role === "primary" ? undefined : (currentDiskCopy(placement) ?? migration);
+  return { role, diskSets, epoch: (second ?? placement).epoch, migration, diskCopy: placement.diskCopy };
+}
+
+/** Limits and volumes change without a new generation. The rest stays, so that the node completes its operation. */
+function withLiveSettings(request: VmRequest, intent: VmIntent, placement: VmPlacement): VmRequest {
+  const { spec } = request;
+  const wanted = effectiveSpecOf({ intent, placement });
+  const hasSameVolumes = hasSameContent(volumeDisksOf(spec), volumeDisksOf(wanted));
+  if (hasSameVolumes && haveSameLimits(spec, wanted)) return request;
+  const { volumes, diskCopies, onNodeLoss } = wanted;
+  const disks = [...ownDisksOf(spec), ...volumeDisksOf(wanted)];
+  return {
+    ...request,
+    spec: { ...spec, ...limitsOf(wanted), ...(!hasSameVolumes && { volumes, disks, diskCopies, onNodeLoss }) },
+    updateCause: intent.operations.find(({ kind }) => kind === "update")?.trace,
+  };
+}
+
+/** @param cause is the context of the span that has caused it */
+export function planRequest(vm: Pick<Vm, "intent" | "placement">, cause: TraceContext | undefined): VmRequest {
+  const { intent } = vm;
+  const operation = newestOperation(intent);
+  return {
+    vmId: intent.id,
+    project: intent.project,
+    vmName: intent.name,
+    spec: effectiveSpecOf(vm),
+    desiredState: intent.desiredState,
+    generation: intent.generation,
+    restartGeneration: intent.restartGeneration,
+    force: intent.force,
+    cause,
+    origin: intent.origin,
+    operationId: operation.operationId,
+    operationKind: operation.kind,
+    operationTimeMs: operation.timeMs,
+    imageDigest: intent.imageDigest,
+    isImageShared: intent.isImageShared,
+    imageDiskBytes: intent.imageDiskBytes,
+    rootResetTimeMs: intent.rootResetTimeMs,
+  };
+}
+
+/** Tells a node to give up a VM that it has reported as an orphan. A node can report any ID, so it gets no settings. */
+export function planRecall(intent: VmIntent, placement: VmPlacement, nodeId: string): VmAssignment {
+  const request = planRequest({ intent, placement }, newestOperation(intent).trace);
+  return { ...request, ...partOf(placement, nodeId, placement.epoch), spec: unknownSpec, imageDigest: "", force: true };
+}
+
+/** A node ends its present role with this before it takes another one. */
+export function asFormer(assignment: VmAssignment): VmAssignment {
+  return { ...assignment, role: "former", force: true, migration: undefined, diskCopy: undefined };
+}
+
+/** Returns the operation that decided the desired state. Every intent has at least the creation. */
+export function newestOperation(intent: VmIntent): VmOperation {
+  return intent.operations.find(({ kind }) => kind !== "update") ?? creationOf(intent);
+}

@@ -1,0 +1,54 @@
+/** What people read about the trash, in the terminal and in the browser. */
+import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
+import { timestampText } from "./time.ts";
+
+/** An orphan whose description is missing has no name, and cannot be restored. */
+export function canRestore({ name }: TrashItem): boolean {
+  return name !== "";
+}
+
+export function kindText({ kind }: TrashItem): string {
+  return kind === "vm" ? "VM" : kind;
+}
+
+/** `VM db` */
+export function ownerText(item: TrashItem): string {
+  return `${kindText(item)} ${item.name || item.ownerId}`;
+}
+
+/** `older, on node-1, with the data until 2026-01-01T12:00:00.000Z (node-1 was lost)` */
+export function keptDataText(data: Pick<TrashItem, "state" | "nodeIds" | "time" | "reason">): string {
+  const { state, nodeIds, time, reason } = data;
+  const when = state === "found" || state === "orphaned" ? "noticed" : "with the data until";
+  return `${state}, on ${nodeIds.join(" and ")}, ${when} ${timestampText(time)}${reason && ` (${reason})`}`;
+}
+
+/** Says what a user gives up with a restore. It is undefined if nothing is lost. */
+export function restoreLossText(item: TrashItem): string | undefined {
+  const { kind, state, reason, time, nodeIds } = item;
+  if (state === "orphaned" || (state === "deleted" && reason === "")) return undefined;
+  const sentences = [
+    `This restores ${ownerText(item)} from its data on ${nodeIds[0]} (${reason}).`,
+    state === "found"
+      ? "What only its present disks contain is lost."
+      : `Everything that was written after ${timestampText(time)} is lost. Earlier writes that were not synced may be lost, too.`,
+  ];
+  if (kind === "vm" && state !== "deleted") {
+    sentences.push(
+      "If it has volumes, they go back with it.",
+      "Its present disks are deleted when it has booted and has all its copies.",
+    );
+  }
+  return sentences.join(" ");
+}
+
+const purgeRisks: Readonly<Record<string, string>> = {
+  differing: "It differs from the present data, and either may be the right one.",
+  found: "It may be newer than the present data.",
+  orphaned: "If its guest runs, it is stopped.",
+};
+
+export function purgeLossText(item: TrashItem): string {
+  const loss = `This deletes data of ${ownerText(item)} for good: ${keptDataText(item)}.`;
+  return [loss, purgeRisks[item.state], "That cannot be undone."].filter(Boolean).join(" ");
+}

@@ -1,0 +1,96 @@
+/** The records of disk sets are outdated, or meet reports from another moment. No data may be lost through that. */
+import assert from "node:assert/strict";
+import { describe } from "node:test";
+import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
+import { TRASH_MS } from "#model/disks/disk-set.ts";
+import { MEBIBYTE } from "../workload/operation.ts";
+import { listOlderDisks, restoreFromTrash, saveStore } from "./recovery.ts";
+import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
+
+const ONE = { nodes: 1 };
+const TWO = { nodes: 2 };
+
+const itemsOf = async (scene: Scene) => (await scene.client(TrashService).listTrash({ allProjects: true })).items;
+
+async function recoverNextDay(scene: Scene, restoreStore: () => Promise<void>): Promise<void> {
+  await restoreStore();
+  await scene.pass(TRASH_MS);
+  for (const machine of scene.machines) machine.start();
+  await scene.pass(80_000);
+}
+
+describe("a store that has forgotten a restore from the trash", () => {
+  scenario("does not let the VM's disks expire", ONE, async (scene) => {
+    await scene.createVm("db", WITH_DISK);
+    await scene.change("delete", "db");
+    const restoreStore = await saveStore(scene);
+    await restoreFromTrash(scene, "db");
+    await scene.change("start", "db");
+    await scene.change("stop", "db");
+    const latest = scene.machines.flatMap(contentsOn);
+    await recoverNextDay(scene, restoreStore);
+    assert.deepEqual(scene.machines.flatMap(contentsOn), latest);
+    await restoreFromTrash(scene, (await itemsOf(scene))[0]?.id ?? "");
+    await scene.change("start", "db");
+    assert.deepEqual([scene.foundOn("own")], latest);
+  });
+
+  scenario("does not let the volume expire", ONE, async (scene) => {
+    await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+    await scene.createVm("db", { volumes: ["data"] });
+    await scene.purge("db");
+    await scene.settle(scene.volumes.deleteVolume({ name: "data" }));
+    const restoreStore = await saveStore(scene);
+    await restoreFromTrash(scene, "data");
+    const latest = scene.machines.flatMap(contentsOn);
+    await recoverNextDay(scene, restoreStore);
+    assert.deepEqual(scene.machines.flatMap(contentsOn), latest);
+    await restoreFromTrash(scene, "data");
+    await scene.createVm("next", { volumes: ["data"] });
+    assert.deepEqual([scene.foundOn("data")], latest);
+  });
+});
+
+scenario("a VM keeps its disks if a drain ends while its guest shuts down", TWO, async (scene) => {
+  const { nodeId } = await scene.createVm("db", {
+    ...WITH_DISK,
+    onNodeLoss: NodeLossPolicy.RESTART,
+    acceptDiskLoss: true,
+  });
+  scene.quirks.hiddenSnapshots = true;
+  await scene.nodes.drainNode({ node: nodeId });
+  await scene.until("the shutdown", async () => (await scene.vm("db")).state === "stopping", { stepMs: 20 });
+  const [written = Infinity] = contentsOn(scene.machine(nodeId));
+  await scene.settle(scene.nodes.uncordonNode({ node: nodeId }));
+  await scene.expectVm("db", { state: "running", nodeId });
+  assert.deepEqual(await listOlderDisks(scene, "db"), []);
+  assert.ok((scene.foundOn("own") ?? 0) >= written);
+});
+
+scenario(
+  "a VM from a template comes back from the trash with the settings that it has got since",
+  ONE,
+  async (scene) => {
+    await scene.createVm("model", { guestAgent: true });
+    await scene.settle(scene.client(TemplateService).createTemplate({ name: "ready", vm: "model" }));
+    await scene.settle(scene.vms.createVm({ name: "db", template: "ready" }));
+    await scene.change("stop", "db");
+    await scene.vms.updateVm({ vm: "db", spec: { ...WITH_DISK, vcpus: 2 } });
+    await scene.change("start", "db");
+    await scene.change("delete", "db");
+    await restoreFromTrash(scene, "db");
+    await scene.change("start", "db");
+    await scene.expectVm("db", { state: "running", spec: { vcpus: 2 } });
+  },
+);
+
+scenario("a deleted VM whose node was removed says why it cannot come back", TWO, async (scene) => {
+  const { nodeId } = await scene.createVm("db", WITH_DISK);
+  await scene.change("delete", "db");
+  scene.machine(nodeId).powerOff();
+  await scene.pass(60_000);
+  await scene.settle(scene.nodes.removeNode({ node: nodeId, force: true }));
+  await assert.rejects(restoreFromTrash(scene, "db"), /where its disks are: it was removed/);
+});
