@@ -36,9 +36,11 @@ export function timeFromMessage(message: Timestamp | undefined): number {
   return message === undefined ? 0 : timestampMs(message);
 }
 
-/** Times have millisecond precision. */
+const LAST_TIME_MS = Date.UTC(9999, 11, 31);
+
+/** Times have millisecond precision. A node can report any time, but JSON has no form for one after the year 9999. */
 export function timeToMessage(timeMs: number): Timestamp {
-  return timestampFromMs(Math.round(timeMs));
+  return timestampFromMs(Math.min(Math.max(0, Math.round(timeMs)), LAST_TIME_MS));
 }
 
 /** Rounds to microseconds, because smaller fractions are not exact. Both parts of a negative duration are negative. */

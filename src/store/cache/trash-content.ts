@@ -1,6 +1,6 @@
 /** Lists the data that nodes keep although no VM or volume uses it (`control/disks/trash.ts`). Pure. */
 import { create } from "@bufbuild/protobuf";
-import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { type TrashItem, TrashItemSchema } from "#gen/api/blixard/v1/trash_pb.ts";
 import { projectKind } from "#kinds/project.ts";
 import { dataOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
@@ -11,6 +11,7 @@ import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
+import { timeToMessage } from "#wire/common-codec.ts";
 import type { Orphan, StoreView } from "./store-view.ts";
 
 interface Listed {
@@ -107,9 +108,9 @@ function toListed(
     state,
     reason,
     nodeIds,
-    time: timestampFromMs(Math.round(timeMs)),
+    time: timeToMessage(timeMs),
   });
-  if (expiryTimeMs !== undefined) item.purgeTime = timestampFromMs(Math.round(expiryTimeMs));
+  if (expiryTimeMs !== undefined) item.purgeTime = timeToMessage(expiryTimeMs);
   return { item, sets };
 }
 
@@ -136,7 +137,7 @@ export function* listOrphans(view: StoreView): Generator<OrphanEntry> {
       reason: `the cluster has no record of this VM, which is ${orphan.state}`,
       sizeBytes: BigInt(diskBytes),
       nodeIds: [orphan.nodeId],
-      time: timestampFromMs(Math.round(orphan.stateTimeMs)),
+      time: timeToMessage(orphan.stateTimeMs),
     });
     yield { kind: "orphan", item, orphan };
   }

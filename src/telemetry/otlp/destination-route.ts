@@ -40,11 +40,16 @@ export interface DestinationRouteOptions extends Omit<ExporterSignalsOptions, "n
   readonly transport: Transport;
   /** Absent: nothing is stored on disk. */
   readonly spool?: SpoolPlace | undefined;
+  /** New requests wait for the stored ones. */
+  readonly keepsOrder?: boolean;
   readonly clock: Clock;
   readonly tasks: Tasks;
   readonly random: () => number;
   readonly timing?: SignalSenderTiming | undefined;
 }
+
+/** A stored request that always fails delays new ones for at most this long. */
+const KEEP_ORDER_MS = 3_600_000;
 
 export function createDestinationRoute(options: DestinationRouteOptions): DestinationRoute {
   const { destination, signal, clock, random, tasks } = options;
@@ -53,7 +58,9 @@ export function createDestinationRoute(options: DestinationRouteOptions): Destin
   const { spool, metrics } = options;
   const spoolSignals = spool === undefined ? undefined : createSpoolSignals(metrics, where);
   const folder = spool === undefined ? undefined : createFolder(spool, spoolSignals);
-  const sender = createSignalSender({ ...options, signals, keep: folder?.append });
+  const mustFollowStored = (): boolean =>
+    options.keepsOrder === true && (folder?.usage().oldestMs ?? -Infinity) > clock.now() - KEEP_ORDER_MS;
+  const sender = createSignalSender({ ...options, signals, keep: folder?.append, mustFollowStored });
   let replay: Replay | undefined;
 
   function createFolder(place: SpoolPlace, own: SpoolSignals | undefined): SpoolFolder {

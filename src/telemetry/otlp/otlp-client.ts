@@ -179,6 +179,8 @@ export function createRoutes(
       random: Math.random,
       metrics: options.selfMetrics,
       spool: spool?.placeOf(destination),
+      // Many backends refuse points that are older than their newest. Guests can send more than a replay delivers.
+      keepsOrder: signal === "metrics" && options.owner === undefined,
     });
     return { route, destination, otlp, index };
   });

@@ -182,7 +182,7 @@ for (const transport of ["grpc", "http"] as const) {
   });
 }
 
-test("metrics are sent later if configured, with the times at which they were read", async (t) => {
+test("metrics are sent later if configured, in order, and with the times at which they were read", async (t) => {
   const receiver = await startReceiver(t);
   const clock = createManualClock();
   const destinations = [{ endpoint: receiver.grpcEndpoint }];
@@ -196,11 +196,17 @@ test("metrics are sent later if configured, with the times at which they were re
   // Only now: on a busy machine the first points are read later than the clock was turned above.
   const downUntilMs = clock.now();
   receiver.misbehave(undefined);
+  // New points are read before the stored ones can all have arrived.
+  await clock.advance(60_000);
   await turnUntil(clock, "the old points", () =>
     receiver.points.some(
       (point) => point.name === vmRestarts.name && Number(point.timeUnixNano / 1_000_000n) <= downUntilMs,
     ),
   );
+  await turnUntil(clock, "the new points", () =>
+    receiver.points.some((point) => Number(point.timeUnixNano / 1_000_000n) > downUntilMs + 60_000),
+  );
+  assert.deepEqual(receiver.problems, []);
 });
 
 test("what a node cannot deliver before it stops is stored, and the next process delivers it to the same destination only", async (t) => {

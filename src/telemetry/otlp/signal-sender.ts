@@ -72,6 +72,8 @@ export interface SignalSenderOptions {
   readonly random: () => number;
   /** Stores a request until the destination works again. False if this is not possible. */
   readonly keep?: ((request: EncodedRequest) => Promise<boolean>) | undefined;
+  /** Says whether a new request must be stored too, so that it arrives after the stored ones. */
+  readonly mustFollowStored?: () => boolean;
   readonly timing?: SignalSenderTiming | undefined;
 }
 
@@ -165,7 +167,7 @@ function createAttempts(
 }
 
 export function createSignalSender(options: SignalSenderOptions): SignalSender {
-  const { transport, signals, clock, timing = defaultSenderTiming } = options;
+  const { transport, signals, clock, timing = defaultSenderTiming, mustFollowStored = () => false } = options;
   const aborted = new AbortController();
   const hurried = new AbortController();
   /** The node is stopping, and the last request failed: others fail at once. */
@@ -223,7 +225,7 @@ export function createSignalSender(options: SignalSenderOptions): SignalSender {
     async deliver(request, retryForMs) {
       if (isSuspended()) return "unsupported";
       const isOver = givenUp || aborted.signal.aborted;
-      const isEarly = clock.monotonicMs() < nextAttemptMs || expectedRefusal() !== undefined;
+      const isEarly = clock.monotonicMs() < nextAttemptMs || expectedRefusal() !== undefined || mustFollowStored();
       if ((isOver || isEarly) && options.keep !== undefined && (await options.keep(request))) return "delivered";
       if (isOver) {
         signals.exported(request.items, "shutdown");
@@ -236,7 +238,8 @@ export function createSignalSender(options: SignalSenderOptions): SignalSender {
       if (outcome.kind === "accepted" || outcome.kind === "partial") return { kind: "delivered" };
       if (outcome.kind === "refused") return { kind: "refused", errorType: outcome.errorType };
       // A single stored request that fails says little about a destination that accepts new ones.
-      if (outcome.kind === "retry" && !aborted.signal.aborted && (failures > 0 || takenRequests === 0)) {
+      const acceptsNew = failures === 0 && takenRequests > 0 && !mustFollowStored();
+      if (outcome.kind === "retry" && !aborted.signal.aborted && !acceptsNew) {
         signals.state("failing", failureOf(outcome));
       }
       const afterMs = outcome.kind === "retry" ? outcome.afterMs : undefined;
