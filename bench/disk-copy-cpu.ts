@@ -27,7 +27,7 @@ export async function benchDiskCopyCpu(): Promise<BenchmarkRow[]> {
     await hosts[1].keep(2);
   }
   await ours.hosts[0].mirror.begin(ours.hosts[1].route, {}, never);
-  await mirrorDirectly(...direct.hosts);
+  await mirrorDirectly(direct.hosts[0], direct.hosts[1]);
 
   const rows: BenchmarkRow[] = [];
   for (const depth of [1, 16]) {
@@ -49,7 +49,7 @@ export async function benchDiskCopyCpu(): Promise<BenchmarkRow[]> {
   return rows;
 }
 
-async function cpuPerWriteUs([owner, keeper]: readonly [CopyHost, CopyHost], depth: number): Promise<number> {
+async function cpuPerWriteUs([owner, keeper]: readonly [CopyHost, CopyHost, CopyHost], depth: number): Promise<number> {
   const helpers = await Promise.all([owner.helperProcess(), keeper.helperProcess()]);
   const pids = [owner.qemu.process.pid, ...helpers.flatMap((identity) => identity?.pid ?? [])];
   const readTicks = (): number => pids.reduce((sum, pid) => sum + cpuTicksOf(pid), 0);

@@ -79,6 +79,8 @@ export interface ControlPlane {
 
 /** Other nodes, which receive guests of this one and copies of their disks. */
 export interface PeerNodes {
+  /** Rejects if the node at this address cannot be reached. */
+  ping(address: string, signal: AbortSignal): Promise<void>;
   /** Resolves when the node has a machine for the guest. @throws BlixardError VM_NOT_ON_NODE if it does not expect it yet */
   prepareMigration(vmId: string, migration: VmMigration, state: GuestState, signal: AbortSignal): Promise<void>;
   /** Connections to that machine, or to a copy of the VM's disks. */

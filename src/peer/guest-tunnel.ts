@@ -1,5 +1,5 @@
 /**
- * Carries the memory and the disks of a guest that moves to another node, and writes to copies of disks there. Each
+ * Carries the memory of a guest that moves to another node, and the requests that fill copies of disks there. Each
  * connection of the hypervisor has its own TLS connection to the API's port there, as with published ports:
  *
  *   hypervisor ─► socket of the runtime ═══ TLS ═══► the agent ─► the waiting hypervisor, or a copy of a disk
@@ -9,6 +9,7 @@ import type { PeerNodes } from "#agent/control-plane.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
+import { verifyChecksum } from "#wire/checked-pieces.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import { savedMachineMapping } from "#wire/template-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
@@ -25,6 +26,9 @@ const MAXIMUM_CONNECTIONS = 4_096;
 
 export function createPeerNodes(peers: PeerConnections): PeerNodes {
   return {
+    async ping(address, signal) {
+      await translateRpcErrors(() => peers.transferClient(MachineService, address).ping({}, { signal }));
+    },
     async prepareMigration(vmId, { toAddress, epoch }, { machine, bootMs }, signal) {
       const request = {
         vmId,
@@ -38,7 +42,7 @@ export function createPeerNodes(peers: PeerConnections): PeerNodes {
     async *readVolume(address, { volumeId, diskSetId }, signal) {
       const { readVolume } = peers.transferClient(MachineService, address);
       try {
-        for await (const { data } of readVolume({ volumeId, diskSetId }, { signal })) yield data;
+        yield* verifyChecksum(readVolume({ volumeId, diskSetId }, { signal }));
       } catch (error) {
         throw fromRpcError(error);
       }

@@ -67,10 +67,10 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
       }),
     changeDiskCopy: (vmId, change) =>
       translateRpcErrors(async () => {
-        const endReason = change.kind === "ended" ? change.reason : "";
-        const failed = change.kind === "ended" && change.hasFailed === true;
+        const onlyNext = change.kind === "abandoned";
+        const end = "reason" in change && { endReason: change.reason, failed: change.hasFailed === true, onlyNext };
         const scrub = change.kind === "scrubbed" ? scrubToMessage(change) : undefined;
-        return (await client.changeDiskCopy({ vmId, epoch: BigInt(change.epoch), endReason, failed, scrub })).accepted;
+        return (await client.changeDiskCopy({ vmId, epoch: BigInt(change.epoch), ...end, scrub })).accepted;
       }),
     changeVolume: (change) =>
       translateRpcErrors(async () => {

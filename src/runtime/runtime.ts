@@ -60,7 +60,7 @@ export interface LaunchRequest {
   readonly hasDisks: boolean;
   /** A root disk from before this time is replaced, if it does not fit the spec. */
   readonly rootResetTimeMs?: number | undefined;
-  /** The machine waits for this guest, which another host sends. It runs only after `arrive`. With `hasDisks`, it uses the copy here. */
+  /** The machine waits for this guest, which another host sends. It runs only after `arrive`. It uses the copy here. */
   readonly arriving?: GuestState | undefined;
   /** This copy still counts as complete. The guest's writes wait until `MachineDiskCopy.begin` or `end`. */
   readonly copy?: CopyAtRest | undefined;
@@ -87,11 +87,14 @@ export interface CopyRequest extends Pick<
 /** What a guest needs to continue on another host. */
 export type GuestState = Pick<SavedGuest, "machine" | "bootMs">;
 
-/** Opens a connection to another host: 0 for the memory of a guest that moves, then one for each disk. */
+/** Opens a connection to another host, on one of the channels below. */
 export type ConnectChannel = (channel: number) => Promise<Duplex>;
 
 /** The channel of requests about a copy of disks. */
 export const COPY_CHANNEL = 1000;
+/** These carry the memory of a guest that moves, and its connections in a private network. */
+export const MEMORY_CHANNEL = 0;
+export const CONNECTIONS_CHANNEL = 1;
 
 /** How to reach a copy of a VM's disks. */
 export interface CopyRoute {
@@ -255,23 +258,16 @@ export interface Machine {
 }
 
 /** Moves the guest of a machine to another host, or from there to this one. */
-/** Does one part of a transfer, so that the caller can measure it. */
-export type InSendPhase = <T>(phase: "disks" | "memory", work: () => Promise<T>) => Promise<T>;
-
-interface SendOptions {
-  /** The other host has a complete copy of the disks, so only the memory is sent. */
-  readonly hasCopy?: boolean;
-  readonly inPhase?: InSendPhase;
-}
-
 export interface MachineMigration {
   readonly state: GuestState;
+  /** If so, the other host must have a complete copy of them, or `send` fails and leaves the guest halted. */
+  hasDisks(): boolean;
   /**
    * Sends the guest to a machine on another host that waits for it. Then it is complete there, and is halted here
    * until `resume`. If this fails, it runs on. Resolves with the time since when it is halted.
    * @throws BlixardError HYPERVISOR_FAILED, HYPERVISOR_UNRESPONSIVE; the signal's reason
    */
-  send(connect: ConnectChannel, signal: AbortSignal, options?: SendOptions): Promise<number>;
+  send(connect: ConnectChannel, signal: AbortSignal): Promise<number>;
   /** The other end of these connections. @throws if the machine waits for no guest */
   openArrival(channel: number): Promise<Duplex>;
   /** Runs the guest that has arrived. */
@@ -287,15 +283,23 @@ export interface MachineDiskCopy {
    * other host has it. An earlier daemon may have begun this copy.
    * @param isComplete others rely on it, so it must only be continued
    * @param isRepair the snapshots that the other host has may be damaged
+   * @param nextEpoch names the next copy that the store has. Any other ends, unless `route` makes it the copy
    * @returns the bytes that were exchanged to compare and to send
    * @throws BlixardError HYPERVISOR_FAILED, NODE_UNREACHABLE; VM_STATE_CONFLICT if the disks changed while no guest
    * ran; the signal's reason. Writes may wait until `end`
    */
   begin(
     route: CopyRoute,
-    options: { readonly isComplete?: boolean; readonly isRepair?: boolean },
+    options: { readonly isComplete?: boolean; readonly isRepair?: boolean; readonly nextEpoch?: number | undefined },
     signal: AbortSignal,
   ): Promise<number>;
+  /**
+   * As `begin`, for a copy that is to replace the complete one. Both get every write, also after a failure, until `begin`
+   * says which one stays. The snapshots must not change meanwhile.
+   */
+  beginNext(route: CopyRoute, options: { readonly isRepair?: boolean }, signal: AbortSignal): Promise<number>;
+  /** As `keep`, for that copy. */
+  keepNext(route: CopyRoute, signal: AbortSignal): Promise<never>;
   /** Makes `takeOver` faster. */
   prepare(): Promise<void>;
   /** The guest has arrived, and the disks that it has left are its complete copy. Its writes wait until `begin`. */

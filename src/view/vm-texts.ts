@@ -87,14 +87,15 @@ export function migrationText({ migration }: Vm): string {
 }
 
 /** `complete on node-2 since 2026-01-01T12:00:00.000Z` */
-export function diskCopyText({ diskCopy, effectiveDiskCopies }: Vm): string {
+export function diskCopyText({ diskCopy, nextDiskCopy, effectiveDiskCopies }: Vm): string {
   if (diskCopy === undefined) return effectiveDiskCopies > 1 ? "none yet" : "";
   const { state, nodeId, time, reason, retryTime } = diskCopy;
   const pause =
     retryTime === undefined ? "" : `. Copies keep failing, so the next one waits until ${timestampText(retryTime)}`;
   if (state === "ended") return `none since ${timestampText(time)}: ${reason}${pause}`;
   const scrub = scrubText(diskCopy);
-  return `${state === "complete" ? "complete" : "incomplete"} on ${nodeId} since ${timestampText(time)}${scrub && `; ${scrub}`}`;
+  const next = nextDiskCopy === undefined ? "" : `; it is being replaced by one on ${nextDiskCopy.nodeId}`;
+  return `${state === "complete" ? "complete" : "incomplete"} on ${nodeId} since ${timestampText(time)}${scrub && `; ${scrub}`}${next}`;
 }
 
 /** `compared 2026-01-01T12:00:00.000Z: 8 KiB of disk data differ`. Empty: there was no scrub. */

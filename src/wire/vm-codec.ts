@@ -127,6 +127,7 @@ export const placementMapping = mapModel<VmPlacement>().to(PlacementRecordSchema
   exits: exitMapping,
   migration: migrationMapping,
   diskCopy: diskCopyMapping,
+  nextDiskCopy: diskCopyMapping,
   diskSets: diskSetMapping,
   volumes: volumeDiskMapping,
 });
@@ -141,6 +142,7 @@ export const assignmentMapping = mapModel<VmAssignment>().to(AssignmentRecordSch
   updateCause: traceCodec,
   migration: migrationMapping,
   diskCopy: diskCopyMapping,
+  nextDiskCopy: diskCopyMapping,
   // In a role of a newer version, the node runs no guest, and keeps its disk sets.
   role: orElse(oneOf(["primary", "copy", "receiver", "former"]), "former"),
   diskSets: diskSetMapping,

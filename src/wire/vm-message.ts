@@ -45,7 +45,7 @@ export function vmToMessage(vm: Vm): VmMessage {
 export function listedVmToMessage(vm: Vm): VmMessage {
   const { intent, placement, status } = vm;
   const effective = effectiveSpecOf(vm);
-  const { move, migration, diskCopy } = placement ?? {};
+  const { move, migration, diskCopy, nextDiskCopy } = placement ?? {};
   const current = statusWithHistory({ intent, placement, status });
   const isWaiting = status.state === "pending" && placement !== undefined;
   const shown = vmStatusToMessage(isWaiting ? { ...current, refusals: placement.refusals } : current);
@@ -66,6 +66,7 @@ export function listedVmToMessage(vm: Vm): VmMessage {
     migration: migration && migrationToMessage(migration),
     address: intent.networkAddress?.address ?? "",
     diskCopy: diskCopy && diskCopyToMessage(diskCopy),
+    nextDiskCopy: nextDiskCopy?.state === "copying" ? diskCopyToMessage(nextDiskCopy) : undefined,
     olderDisks: olderDisksOf(placement).map(diskSetMapping.toWire),
     volumes: volumeDisksOf(effective).map(({ volume, ...disk }) => volumeToMessage({ ...disk, ...volume })),
     effectiveDiskCopies: effective.diskCopies,

@@ -73,6 +73,8 @@ test("snapshots survive moves and a failover, and a move to the copy leaves the 
     const holders = [first.status?.nodeId, first.diskCopy?.nodeId];
     const third = cluster.machines.find(({ id }) => !holders.includes(id)) ?? assert.fail("there are three nodes");
     await node.json(["vm", "migrate", "db", "--to", third.id, "--wait"]);
+    const [moved] = await third.vms();
+    assert.deepEqual([moved?.diskCopy?.nodeId, moved?.diskCopy?.state], [swapped?.status?.nodeId, "complete"]);
     const keeper = cluster.machineOf((await copied(third, third.id)).diskCopy?.nodeId ?? "");
     await third.crash();
     await copied(keeper, keeper.id);

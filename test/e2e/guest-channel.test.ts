@@ -3,7 +3,7 @@
  * what needs a guest's kernel, QEMU or the guardian.
  */
 import assert from "node:assert/strict";
-import { randomBytes, randomUUID } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { type Duplex, Readable } from "node:stream";
@@ -30,6 +30,7 @@ import {
   saveTemplate,
   testImage,
 } from "#test/support/qemu-scene.ts";
+import { moveGuest } from "#test/support/move-guest.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 let scene: QemuScene;
@@ -203,9 +204,7 @@ test("a move ends the streams of a busy guest with an error, repeats no byte, an
     const count = followCount(output.stdout);
     Readable.from(endless()).pipe(input.stdin);
     await waitFor("output", () => count.last > 0);
-    const next = await to.launch({ ...request, instanceId: randomUUID(), arriving: machine.migration.state }, never);
-    await machine.migration.send((channel) => next.migration.openArrival(channel), never);
-    await next.migration.arrive();
+    const next = await moveGuest(to, request, machine);
     await machine.shutdown({ timeoutMs: 0, force: true });
     await from.remove(request.vmId);
     await Promise.all([

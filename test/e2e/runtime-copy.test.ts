@@ -79,7 +79,7 @@ async function swap(from: Runtime, machine: Machine, to: Runtime, epoch: number)
   const channels = new Set<number>();
   async function send(target: Machine): Promise<void> {
     const connect = (channel: number) => (channels.add(channel), target.migration.openArrival(channel));
-    await machine.migration.send(connect, never, { hasCopy: true });
+    await machine.migration.send(connect, never);
   }
   const calledOff = await to.launch({ ...arriving, instanceId: randomUUID() }, never);
   await send(calledOff);

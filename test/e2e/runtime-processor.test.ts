@@ -18,6 +18,7 @@ import {
   saveTemplate,
   testImage,
 } from "#test/support/qemu-scene.ts";
+import { moveGuest } from "#test/support/move-guest.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 const BOOT_MS = 300_000;
@@ -122,10 +123,7 @@ describe("a guest on a microvm", () => {
     const clone = await start(cloned);
 
     const { runtime: other } = await scenes[1].startRuntime(undefined, "tcg");
-    const arriving = clone.migration.state;
-    const moved = await other.launch({ ...cloned, instanceId: randomUUID(), arriving }, never);
-    await clone.migration.send((channel) => moved.migration.openArrival(channel), never);
-    await moved.migration.arrive();
+    const moved = await moveGuest(other, cloned, clone);
     await end(clone);
     assert.deepEqual(
       [second, clone, moved].map(({ hardware }) => hardware?.cpu),

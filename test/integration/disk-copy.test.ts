@@ -261,6 +261,68 @@ test("wherever a daemon ends while the guest is halted for a snapshot, the guest
   assert.deepEqual(await scrub(first), []);
 });
 
+for (const survivor of ["complete", "next", "promoted"] as const) {
+  test(`while a copy is replaced, the ${survivor} one misses no write, also if the relay and the daemon crash`, async () => {
+    await using scene = await createCopyScene(SIZE_BYTES);
+    const [first, second, third] = scene.hosts;
+    const guest = await first.startGuest();
+    await write(guest, SIZE_BYTES / 2, randomBytes(SIZE_BYTES / 2));
+    const writer = new Writer(createSeededRandom(SEED), SIZE_BYTES / BLOCK_BYTES);
+    async function writeMore(): Promise<void> {
+      const count = writer.count + 20;
+      await waitFor("more writes", () => writer.count > count);
+    }
+    writer.start(guest);
+    await Promise.all([second.keep(2), third.keep(3)]);
+    await first.mirror.begin(second.route, {}, never);
+    assert.ok((await first.mirror.beginNext(third.route, {}, never)) > SIZE_BYTES / 4);
+    first.stopDaemon();
+    await writeMore();
+    await killRelay(first);
+    await first.startDaemon();
+    if (survivor === "promoted") {
+      await second.crash();
+      assert.equal(await first.mirror.begin(third.route, { isComplete: true }, never), 0);
+      assert.deepEqual(await scrub(first), []);
+    } else {
+      await first.mirror.begin(second.route, { isComplete: true, nextEpoch: 3 }, never);
+      assert.equal(await first.mirror.beginNext(third.route, {}, never), 0);
+      void succeeds(first.mirror.keepNext(third.route, first.lifetime));
+    }
+    await writeMore();
+    await first.crash();
+    await writer.stop();
+    await writer.check(await (survivor === "complete" ? second : third).startGuest());
+  });
+}
+
+test("a next copy that hangs ends alone, and a later one replaces the copy for snapshots and restarts", async () => {
+  await using scene = await createCopyScene(SIZE_BYTES);
+  const [first, second, third] = scene.hosts;
+  const guest = await first.startGuest();
+  await Promise.all([second.keep(2), third.keep(3)]);
+  await first.mirror.begin(second.route, {}, never);
+  await first.mirror.beginNext(third.route, {}, never);
+  await signalHelper(third, "SIGSTOP");
+  const waiting = write(guest, 0, randomBytes(BLOCK_BYTES));
+  const failing = Promise.race([waiting, first.mirror.keep(first.lifetime), first.mirror.keepNext(third.route, never)]);
+  await assert.rejects(failing, /not confirmed within 10 s/);
+  await first.mirror.begin(second.route, { isComplete: true }, never);
+  await waiting;
+  assert.deepEqual(await scrub(first), []);
+  await assert.rejects(first.mirror.begin(third.route, { isComplete: true }, never), /cannot be continued/);
+
+  await signalHelper(third, "SIGKILL");
+  await third.keep(4);
+  await first.mirror.beginNext(third.route, {}, never);
+  await first.mirror.begin(third.route, { isComplete: true }, never);
+  await second.crash();
+  await first.mirror.whileDetached(async () => {});
+  await write(guest, BLOCK_BYTES, randomBytes(BLOCK_BYTES));
+  assert.deepEqual(await scrub(first), []);
+  assert.equal((await first.shutDownGuest())?.epoch, 4);
+});
+
 /** Writes numbered blocks, four at a time, and remembers which are acknowledged. */
 class Writer {
   readonly #random: SeededRandom;

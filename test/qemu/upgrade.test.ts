@@ -21,6 +21,7 @@ import {
   testImage,
   testTools,
 } from "#test/support/qemu-scene.ts";
+import { moveGuest } from "#test/support/move-guest.ts";
 
 const installed = process.env["BLIXARD_TEST_INSTALLED_QEMU"] ?? "";
 const newer = findTool("qemu-system-x86_64", testTools);
@@ -108,10 +109,7 @@ describe("a guest of an older QEMU", () => {
     const vm = { vmId: randomUUID() };
     const first = await startReady(from, vm);
     await runInGuest(from, first, "kept=in-memory; echo on-disk >/dev/vda");
-    const arriving = first.migration.state;
-    const second = await to.launch({ ...request, ...vm, instanceId: randomUUID(), arriving }, never);
-    await first.migration.send((channel) => second.migration.openArrival(channel), never);
-    await second.migration.arrive();
+    const second = await moveGuest(to, request, first);
     await end(first);
     assert.match(await runInGuest(to, second, "echo; echo $kept; head -n 1 /dev/vda"), /^in-memory\r\non-disk/m);
     await end(second);

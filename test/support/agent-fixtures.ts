@@ -189,6 +189,7 @@ export function aMachine(script: MachineScript): Machine {
     events: stream.events,
     migration: {
       state: { machine: aSavedMachine(), bootMs: 0 },
+      hasDisks: () => false,
       send: () => Promise.reject(new Error("not asked for here")),
       openArrival: () => Promise.reject(new Error("not asked for here")),
       arrive: async () => {},
@@ -201,6 +202,8 @@ export function aMachine(script: MachineScript): Machine {
       atRest: async () => undefined,
       wasBegun: async () => false,
       begin: () => Promise.reject(new Error("not asked for here")),
+      beginNext: () => Promise.reject(new Error("not asked for here")),
+      keepNext: () => Promise.reject(new Error("not asked for here")),
       keep: () => Promise.reject(new Error("not asked for here")),
       end: async () => {},
     },
@@ -226,6 +229,7 @@ export const noPeerNodes: PeerNodes = {
   prepareMigration: () => Promise.reject(new BlixardError("NODE_UNREACHABLE", "there is no other node")),
   appendLog: () => Promise.reject(new BlixardError("NODE_UNREACHABLE", "there is no other node")),
   connect: () => () => Promise.reject(new Error("not asked for here")),
+  ping: async () => {},
   readVolume() {
     throw new BlixardError("NODE_UNREACHABLE", "there is no other node");
   },

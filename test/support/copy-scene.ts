@@ -1,5 +1,5 @@
 /**
- * Two hosts with real copies of one disk, but without a boot: QEMU has no machine, and an NBD client plays the guest. The
+ * Three hosts with real copies of one disk, but without a boot: QEMU has no machine, and an NBD client plays the guest. The
  * daemons are objects in this process, which can end at any moment.
  */
 import assert from "node:assert/strict";
@@ -29,7 +29,7 @@ import { strictTasks } from "./strict-tasks.ts";
 import { diskSetId } from "./placement-fixtures.ts";
 
 interface CopyScene extends AsyncDisposable {
-  readonly hosts: readonly [CopyHost, CopyHost];
+  readonly hosts: readonly [CopyHost, CopyHost, CopyHost];
 }
 
 const clock = createSystemClock({ keepsAlive: true });
@@ -50,7 +50,8 @@ export async function createCopyScene(sizeBytes: number): Promise<CopyScene> {
     guestAgent: false,
   };
   const request = launchRequest(image, { diskCopies: 2, disks: [{ name: DISK.name, sizeBytes, kind: "persistent" }] });
-  const hosts = [new CopyHost(join(root, "a"), request), new CopyHost(join(root, "b"), request)] as const;
+  const hostIn = (folder: string): CopyHost => new CopyHost(join(root, folder), request);
+  const hosts = [hostIn("a"), hostIn("b"), hostIn("c")] as const;
   // That is the shortest way to an empty disk.
   await hosts[0].keep(1);
   return {

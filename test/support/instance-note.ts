@@ -43,7 +43,6 @@ export function anInstanceNote(changes: Partial<InstanceNote> = {}, plan: Partia
     disks: [],
     diskNodes: [],
     basePath: undefined,
-    arrivesOnCopy: false,
     tapName: undefined,
     bridge: undefined,
     isInPrivateNetwork: false,

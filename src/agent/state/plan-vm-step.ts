@@ -18,7 +18,7 @@ import { hasSameContent } from "#base/same-content.ts";
 import { COPY_DAMAGED } from "#model/vm/vm-disk-sets.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { haveSameLimits } from "#model/vm/vm-limits.ts";
-import { isSender, movesToCopy } from "#model/vm/vm-migration.ts";
+import { isSender } from "#model/vm/vm-migration.ts";
 import type { StopPurpose } from "./machine-observation.ts";
 import { isKept, type VmObservation } from "./vm-observation.ts";
 import { findAwaitedVolume } from "#model/vm/vm-volumes.ts";
@@ -99,7 +99,7 @@ function wantsGuest({ role, desiredState }: VmAssignment): boolean {
 
 /** Another node writes to the disks here. */
 export function keepsCopy(assignment: VmAssignment): boolean {
-  return assignment.role === "copy" || (assignment.role === "receiver" && movesToCopy(assignment.migration));
+  return assignment.role === "copy" || assignment.role === "receiver";
 }
 
 function planOrphan(observed: VmObservation): VmStep {
@@ -140,10 +140,7 @@ function needsLimits({ spec }: VmAssignment, { machine }: VmObservation): boolea
 function planAssignment(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
   if (assignment.role === "former") return planLeaving(assignment, observed);
   if (isCalledOff(assignment, observed)) return { kind: "drop_arrival" };
-  const isOffered = observed.isOffered && observed.copyCheckAtMs !== undefined;
-  const receives =
-    assignment.role === "receiver" && (!keepsCopy(assignment) || isOffered || observed.machine !== undefined);
-  if (receives) return planReceiver(observed);
+  if (assignment.role === "receiver") return planReceiver(observed, nowMs);
   if (keepsCopy(assignment)) return planCopy(observed, nowMs);
   // This holds even if the guest is halted or has ended: only the control plane knows whether it has left already.
   const isMoving = isSender(assignment) && assignment.migration?.epoch !== observed.failedMigration;
@@ -176,9 +173,9 @@ function planCopy({ reason, copyCheckAtMs = 0, machine }: VmObservation, nowMs: 
 }
 
 /** The other node still has the VM. */
-function planReceiver({ machine, isOffered }: VmObservation): VmStep {
-  if (machine === undefined && isOffered) return { kind: "receive" };
-  return { kind: "none", reason: machine === undefined ? "the other node has not begun" : "the guest is arriving" };
+function planReceiver(observed: VmObservation, nowMs: number): VmStep {
+  if (observed.machine !== undefined) return { kind: "none", reason: "the guest is arriving" };
+  return observed.isOffered && observed.copyCheckAtMs !== undefined ? { kind: "receive" } : planCopy(observed, nowMs);
 }
 
 function planLeaving(assignment: VmAssignment, observed: VmObservation): VmStep {

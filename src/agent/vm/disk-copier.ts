@@ -6,19 +6,20 @@
  * A guest that has shut down or rebooted cleanly continues its copy. Before a guest writes without a copy, the store must
  * have confirmed that none counts as complete. Until then, its writes wait, or it does not start.
  * If the node cannot reach the store, the guardian ends the guest at its deadline.
+ *
+ * The same holds for a next copy: it gets every write and every snapshot until the store has said that it has ended.
  */
-import { vmDiskCopyComplete, vmDiskCopyEnded } from "#gen/telemetry/events.ts";
-import { vmCopy } from "#gen/telemetry/spans.ts";
-import { type DiskCopyChange, outgoingCopyOf } from "#model/vm/disk-copy.ts";
+import { outgoingCopyOf } from "#model/vm/disk-copy.ts";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { hasDifferences } from "#model/vm/vm-disk-sets.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import { succeeds } from "#base/waiting.ts";
+import { succeeds, unlessAborted } from "#base/waiting.ts";
+import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyAtRest, CopyRoute, Machine } from "#runtime/runtime.ts";
+import { createCopyKeeper, routeTo } from "./copy-keeper.ts";
 import { type CopiedMachine, createDiskScrubber } from "./disk-scrubber.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
-import { ownTrace } from "./vm-operation.ts";
 
 export interface DiskCopier {
   /** Call this after each change of the assignment or the machine. */
@@ -33,20 +34,22 @@ export interface DiskCopier {
   without<T>(reason: string, work: () => Promise<T>): Promise<T>;
   /** Ends the present copy. Another one begins afterwards. */
   end(reason: string): Promise<void>;
-  /** Undefined: no copy is known to be complete. */
-  readonly completeCopy: CopyRoute | undefined;
+  /**
+   * Does `work`, which changes the snapshots here and on the complete copy. A next copy begins again afterwards.
+   * @returns undefined if no copy is known to be complete
+   */
+  withCompleteCopy<T>(work: (copy: CopyRoute) => Promise<T>): Promise<T | undefined>;
+  /** Resolves when this next copy has become the copy. @throws BlixardError VM_STATE_CONFLICT; the reason of `signal` */
+  awaitReplacement(next: VmDiskCopy, signal: AbortSignal): Promise<void>;
 }
 
-const RETRY = { initialMs: 50, maximumMs: 2_000 };
+interface CopyTask extends CopiedMachine {
+  readonly next: VmDiskCopy | undefined;
+}
 
-/** How this node reaches the copy on another one. */
-export function routeTo(
-  { peerNodes }: Pick<VmEnvironment, "peerNodes">,
-  vmId: string,
-  copy: Pick<VmDiskCopy, "epoch" | "toNodeId" | "toAddress">,
-): CopyRoute {
-  const host = copy.toAddress.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
-  return { epoch: copy.epoch, nodeId: copy.toNodeId, host, connect: peerNodes.connect(vmId, copy) };
+interface Why {
+  readonly reason: string;
+  readonly hasFailed?: boolean;
 }
 
 /** @param stopped aborted when the daemon stops. The copy continues with the next one */
@@ -55,26 +58,35 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   const { telemetry } = vmTelemetry;
   let assignment: VmAssignment | undefined;
   let machine: Machine | undefined;
-  let task: CopiedMachine | undefined;
+  let task: CopyTask | undefined;
   let over = new AbortController();
   /** All work on the machine's copies, one after the other. */
   let last: Promise<void> = Promise.resolve();
   /** Copies up to this epoch have ended, although an assignment may still contain them. */
   let endedEpoch = 0;
-  /** The machine that has last written to a copy, unless that has failed. */
+  /** The same for next copies. */
+  let abandonedEpoch = 0;
+  let failedEpoch = 0;
+  let snapshotChanges: Promise<unknown> = Promise.resolve();
+  const changed = createWakeSignal(clock);
+  /** The machine that has last written to a copy. */
   let writer: Machine | undefined;
   let pauses = 0;
-  const scrubber = createDiskScrubber(environment, ask);
+  const keeper = createCopyKeeper(environment);
+  const scrubber = createDiskScrubber(environment, keeper.ask);
 
-  function plan(): CopiedMachine | undefined {
+  function plan(): CopyTask | undefined {
     const copy = assignment === undefined ? undefined : outgoingCopyOf(assignment);
     if (assignment === undefined || machine === undefined || copy === undefined) return undefined;
-    return copy.epoch > endedEpoch && pauses === 0 ? { assignment, copy, machine } : undefined;
+    return copy.epoch > endedEpoch && pauses === 0 ? { assignment, copy, next: nextCopy(), machine } : undefined;
   }
 
   function update(isNewMachine = false): void {
     const wanted = plan();
-    const isSame = wanted?.copy.epoch === task?.copy.epoch && wanted?.machine === task?.machine;
+    const isSame =
+      wanted?.copy.epoch === task?.copy.epoch &&
+      wanted?.next?.epoch === task?.next?.epoch &&
+      wanted?.machine === task?.machine;
     if (isSame && (wanted !== undefined || !isNewMachine)) return;
     over.abort(new BlixardError("CANCELLED", "the copy is not needed any more"));
     over = new AbortController();
@@ -85,7 +97,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     last = telemetry.tasks.run({ name: "disk_copy", vmId: assignment?.vmId, signal }, work).ended;
   }
 
-  async function keepAfter(previous: Promise<void>, wanted: CopiedMachine, signal: AbortSignal): Promise<void> {
+  async function keepAfter(previous: Promise<void>, wanted: CopyTask, signal: AbortSignal): Promise<void> {
     await previous;
     if (!signal.aborted) await keep(wanted, signal);
   }
@@ -112,41 +124,57 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     }
   }
 
-  async function keep(current: CopiedMachine, signal: AbortSignal): Promise<void> {
-    const { copy, machine: target } = current;
-    const attributes = { ...vmTelemetry.identify(current.assignment), "blixard.vm.target_node": copy.toNodeId };
-    const name = current.assignment.vmName;
-    async function reportComplete(sentBytes: number, until: AbortSignal): Promise<void> {
-      if (!(await ask(target.vmId, { kind: "complete", epoch: copy.epoch }, until))) {
-        throw new BlixardError("VM_STATE_CONFLICT", "the copy is not needed any more");
-      }
-      const message = `${copy.toNodeId} has a complete copy of the disks of VM ${name}`;
-      telemetry.logger.event(vmDiskCopyComplete, message, { ...attributes, "blixard.vm.sent_size": sentBytes });
-      await scrubber.run(current, until);
-    }
+  async function keep(current: CopyTask, signal: AbortSignal): Promise<void> {
+    const { copy, next, machine: target } = current;
     writer = target;
     try {
-      const known = { isComplete: copy.state === "complete", isRepair: copy.isRepair === true };
-      const sentBytes = await telemetry.tracing.span(vmCopy, { attributes, ...ownTrace(current.assignment) }, (own) =>
-        target.diskCopy.begin({ ...routeTo(environment, target.vmId, copy), trace: own.context }, known, signal),
-      );
-      // The limit for waiting writes also holds while the store does not accept the copy.
-      const failed = new AbortController();
-      const either = AbortSignal.any([signal, failed.signal]);
-      await Promise.all([target.diskCopy.keep(either), reportComplete(sentBytes, either)]).finally(() =>
-        failed.abort(),
+      await keeper.keep(current, next?.epoch, signal, (sentBytes, until) =>
+        // A copy that is being replaced needs no report, and would be refused as soon as it has been.
+        next === undefined
+          ? keeper.reportComplete(current, sentBytes, until).then(() => scrubber.run(current, until))
+          : keepNext({ ...current, copy: next }, until),
       );
     } catch (error) {
       // What follows decides about the jobs.
       if (signal.aborted) return;
-      writer = undefined;
+      failedEpoch = copy.epoch;
       const reason = causeChain(error).join(": ");
       const hasFailed = toBlixardError(error).code !== "VM_STATE_CONFLICT";
       if (!(await succeeds(forgetCopies(current.assignment, reason, signal, hasFailed)))) return;
       await endJobs(target);
-      const message = `the copy of the disks of VM ${name} on ${copy.toNodeId} has ended: ${reason}`;
-      telemetry.logger.event(vmDiskCopyEnded, message, attributes);
+      keeper.logEnd(current, reason);
     }
+  }
+
+  /** Its failure ends nothing else. Its success is followed by an assignment in which it is the copy. */
+  async function keepNext(next: CopiedMachine, signal: AbortSignal): Promise<void> {
+    try {
+      await unlessAborted(snapshotChanges, signal);
+      await keeper.keepNext(next, signal);
+    } catch (error) {
+      signal.throwIfAborted();
+      const reason = causeChain(error).join(": ");
+      if (await abandon(next.machine.vmId, next.copy, { reason, hasFailed: true }, signal)) keeper.logEnd(next, reason);
+    }
+  }
+
+  /** @returns false if it is too late, because it has become the copy */
+  async function abandon(vmId: string, { epoch }: VmDiskCopy, why: Why, signal: AbortSignal): Promise<boolean> {
+    if (!(await keeper.ask(vmId, { kind: "abandoned", epoch, ...why }, signal))) return false;
+    abandonedEpoch = Math.max(abandonedEpoch, epoch);
+    update();
+    return true;
+  }
+
+  /** Returns the complete copy, after making sure that no request which is under way replaces it. */
+  async function settleCopy(vmId: string, reason: string, signal: AbortSignal): Promise<VmDiskCopy | undefined> {
+    const next = nextCopy();
+    return next === undefined || (await abandon(vmId, next, { reason }, signal)) ? completeCopy() : next;
+  }
+
+  function nextCopy(): VmDiskCopy | undefined {
+    const next = assignment?.nextDiskCopy;
+    return next !== undefined && next.epoch > Math.max(abandonedEpoch, endedEpoch) ? next : undefined;
   }
 
   async function forgetCopies(
@@ -156,8 +184,8 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     hasFailed = false,
   ): Promise<void> {
     if (from.spec.diskCopies === 1) return;
-    const known = assignment?.diskCopy?.epoch ?? 0;
-    if (!(await ask(from.vmId, { kind: "ended", epoch: from.epoch, reason, hasFailed }, signal))) {
+    const known = (assignment?.nextDiskCopy ?? assignment?.diskCopy)?.epoch ?? 0;
+    if (!(await keeper.ask(from.vmId, { kind: "ended", epoch: from.epoch, reason, hasFailed }, signal))) {
       throw new BlixardError("VM_NOT_ON_NODE", `VM ${from.vmName} has another node now`);
     }
     endedEpoch = Math.max(endedEpoch, known);
@@ -168,15 +196,6 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     return copy?.state === "complete" && copy.epoch > endedEpoch ? copy : undefined;
   }
 
-  /** Repeats the request until there is an answer. */
-  function ask(vmId: string, change: DiskCopyChange, signal: AbortSignal): Promise<boolean> {
-    const warning = "cannot store the state of a disk copy; writes of the guest may wait";
-    return telemetry.tasks.retry(
-      { name: "disk_copy", vmId, warning, toleratedFailures: 3, clock, backoff: RETRY, signal },
-      () => environment.changeDiskCopy(vmId, change),
-    );
-  }
-
   return {
     follow(nextAssignment, nextMachine) {
       if (nextAssignment === assignment && nextMachine === machine) return;
@@ -185,18 +204,33 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       machine = nextMachine;
       scrubber.follow(assignment?.diskCopy);
       update(isNewMachine);
+      changed.wake();
     },
-    get completeCopy() {
-      const copy = completeCopy();
-      return assignment && copy && routeTo(environment, assignment.vmId, copy);
+    async withCompleteCopy(work) {
+      if (assignment === undefined) return undefined;
+      const { vmId } = assignment;
+      const settled = settleCopy(vmId, "the snapshots changed", stopped);
+      const result = settled.then((copy) => copy && work(routeTo(environment, vmId, copy)));
+      snapshotChanges = succeeds(Promise.allSettled([snapshotChanges, result]));
+      return result;
+    },
+    async awaitReplacement({ epoch, toNodeId }, signal) {
+      const isUnderWay = (): boolean => machine !== undefined && assignment?.nextDiskCopy?.epoch === epoch;
+      const either = AbortSignal.any([signal, stopped]);
+      while (isUnderWay() && !either.aborted) await changed.wait(either);
+      either.throwIfAborted();
+      if (completeCopy()?.epoch === epoch) return;
+      throw new BlixardError("VM_STATE_CONFLICT", `the copy of its disks on ${toNodeId} has ended`);
     },
     async prepareLaunch(from, signal) {
       const atRest = await writer?.diskCopy.atRest();
       // Whatever this launch does to the disks, the next one must not rely on the same guest.
       writer = undefined;
-      const copy = completeCopy();
-      if (atRest !== undefined && atRest.epoch === copy?.epoch && !hasDifferences(copy)) return atRest;
-      await forgetCopies(from, "the guest was started again", signal);
+      const reason = "the guest was started again";
+      const copy = await settleCopy(from.vmId, reason, signal);
+      const isEqual = copy !== undefined && copy.epoch !== failedEpoch && !hasDifferences(copy);
+      if (isEqual && atRest?.epoch === copy.epoch) return atRest;
+      await forgetCopies(from, reason, signal);
       return undefined;
     },
     async end(reason) {

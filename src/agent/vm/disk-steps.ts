@@ -1,7 +1,7 @@
 /** Steps that keep a copy of a VM's disks, choose the disks from which it starts, and delete those that nobody needs. */
 import { isDeepStrictEqual } from "node:util";
 import { momentOf } from "#base/clock.ts";
-import { toBlixardError } from "#base/errors.ts";
+import { causeChain, toBlixardError } from "#base/errors.ts";
 import { succeeds, unlessAborted } from "#base/waiting.ts";
 import { isLive, newDiskSetId } from "#model/disks/disk-set.ts";
 import { hasLastingData } from "#model/vm/vm-disk-sets.ts";
@@ -27,7 +27,14 @@ export async function keepCopy(context: StepContext, order: StepOrder, signal: A
   const { vmId, vmName } = assignment;
   const { hasDisks, copyCheckAtMs } = vm.life.observed;
   let damage = hasDisks ? await runtime.checkCopy(vmId, "idle") : undefined;
-  if (damage === undefined && copyCheckAtMs === undefined) damage = await prepareCopy(context, order, signal);
+  try {
+    if (damage === undefined && copyCheckAtMs === undefined) damage = await prepareCopy(context, order, signal);
+  } catch (error) {
+    if (assignment.role !== "receiver" || hasDisks || assignedDiskSet(assignment)?.hasData || signal.aborted)
+      throw error;
+    // Somebody waits for the move, so it fails instead of waiting for the image or for space.
+    return vm.observe(copyDamaged(vm.life.observed, assignment, causeChain(error).join(": "), clock.now()));
+  }
   if (damage === undefined) return vm.observe(copyKept(vm.life.observed, assignment, momentOf(clock)));
   const message = `the copy of the disks of VM ${vmName} is damaged: ${damage}. The cluster makes a new one`;
   vmTelemetry.telemetry.logger.warn(message, { "blixard.vm.id": vmId });

@@ -1,6 +1,7 @@
 /** Steps by which guests move between nodes. */
 import { momentOf } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError, withContext } from "#base/errors.ts";
+import { hasSameContent } from "#base/same-content.ts";
 import { NOT_NEEDED, retryWhile, succeeds, unlessAborted } from "#base/waiting.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { exitMeanings } from "#model/vm/vm-exit.ts";
@@ -8,8 +9,8 @@ import { vmOperationDuration } from "#gen/telemetry/metrics.ts";
 import { vmMigrate, vmMigrateDisks, vmMigrateMemory } from "#gen/telemetry/spans.ts";
 import type { VmMigration } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import { type MigrationEnd, movesToCopy } from "#model/vm/vm-migration.ts";
-import type { CopyRoute, GuestState, InSendPhase, Machine } from "#runtime/runtime.ts";
+import type { MigrationEnd } from "#model/vm/vm-migration.ts";
+import type { GuestState, Machine } from "#runtime/runtime.ts";
 import { reasonOfMove } from "../guest/guest-history.ts";
 import {
   arrivalFailed,
@@ -23,7 +24,7 @@ import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
 import { continueMachine, publishPorts, receiveMachine, type StepOrder } from "./step-effects.ts";
 import { claimForTransfer, markDisksAsRun } from "./claim-disks.ts";
 import { readDiskSets, readSnapshots } from "./disk-steps.ts";
-import { routeTo } from "./disk-copier.ts";
+import { routeTo } from "./copy-keeper.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { errorType } from "./vm-telemetry.ts";
 import { doneReportOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
@@ -46,7 +47,13 @@ export async function migrate(context: StepContext, order: StepOrder, signal: Ab
   let phase: "ready" | "paused" = "paused";
   try {
     if (target === undefined || vm.machine !== target) return;
-    if (assignment.migration?.sendsSnapshots === true) await unlessStopped(vm, target.diskCopy.end());
+    if (needsOwnCopy(assignment.migration, target)) {
+      // The cluster may have begun another copy already.
+      await unlessStopped(
+        vm,
+        vm.copier.without("a move was called off", () => target.diskCopy.end()),
+      );
+    }
     await unlessStopped(vm, target.resume());
     phase = "ready";
   } finally {
@@ -65,7 +72,7 @@ async function transferGuest(
   if (target === undefined) return { kind: "called_off", failure: "its guest has ended" };
   const mayMove = vm.life.observed.machine?.phase === "ready";
   vm.observe(mayMove ? migrationBegan(vm.life.observed, assignment, environment.clock.now()) : vm.life.observed);
-  const send = (): Promise<MigrationEnd> => sendGuest(environment, order, target, mayMove, signal);
+  const send = (): Promise<MigrationEnd> => sendGuest({ vm, environment }, order, target, mayMove, signal);
   const sent = await (assignment.migration?.swap ? send() : vm.copier.without("a migration began", send));
   const exit = vm.machine === target ? undefined : vm.life.observed.lastExit;
   // Whatever failed first was only a consequence.
@@ -83,7 +90,7 @@ export async function receive(context: StepContext, order: StepOrder, signal: Ab
   try {
     if (offer.epoch !== migration?.epoch) throw new BlixardError("VM_STATE_CONFLICT", "the migration was called off");
     await claimForTransfer(environment.runtime.diskSets, order.assignment);
-    const damage = migration.swap && (await environment.runtime.checkCopy(vm.life.vmId, "idle"));
+    const damage = await environment.runtime.checkCopy(vm.life.vmId, "idle");
     if (damage !== undefined) throw new BlixardError("DISK_MISSING", `its copy of the disks is damaged: ${damage}`);
     const arriving = await receiveMachine(environment, order, image, offer.state, signal);
     const bootTimeoutMs = bootTimeoutOf(order.assignment, environment.capabilities.accelerator);
@@ -142,36 +149,42 @@ const RETRY = { initialMs: 50, maximumMs: 2_000 };
 
 /** A failure calls the move off. @param mayMove the guest runs */
 async function sendGuest(
-  environment: VmEnvironment,
+  { vm, environment }: Pick<StepContext, "vm" | "environment">,
   { assignment, trace }: StepOrder,
   machine: Machine,
   mayMove: boolean,
   signal: AbortSignal,
 ): Promise<MigrationEnd> {
   const { peerNodes, vmTelemetry } = environment;
-  const { vmId, migration } = assignment;
+  const { vmId, migration, nextDiskCopy } = assignment;
   if (migration === undefined) return calledOff(new BlixardError("INTERNAL", "the VM has no other node"));
   const { telemetry } = vmTelemetry;
   const attributes = { ...vmTelemetry.identify(assignment), "blixard.vm.target_node": migration.toNodeId };
   const parent = migration.trace ?? trace.parent;
-  const inPhase: InSendPhase = (phase, work) =>
+  const inPhase = <T>(phase: keyof typeof phaseSpans, work: () => Promise<T>): Promise<T> =>
     telemetry.tracing.span(phaseSpans[phase], { attributes: vmTelemetry.identify(assignment) }, work);
   try {
     const haltTimeMs = await telemetry.tracing.span(vmMigrate, { attributes, parent, links: trace.links }, async () => {
       const { state } = machine.migration;
       if (!mayMove) throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
+      // A copy would wait for hours, because it cannot tell this from a node that downloads the image.
+      await peerNodes.ping(migration.toAddress, signal).catch((error: unknown) => {
+        signal.throwIfAborted();
+        throw withContext(error, `${migration.toNodeId} could not take the guest`);
+      });
+      const snapshots = await environment.runtime.listSnapshots(vmId);
       const send = async (until: AbortSignal): Promise<number> => {
         await prepareReceiver(environment, vmId, migration, state, until);
-        return machine.migration.send(peerNodes.connect(vmId, migration), until, {
-          hasCopy: movesToCopy(migration),
-          inPhase,
-        });
+        // A change that was under way when the move began does not reach the move's own copy.
+        if (migration.swap === undefined && !hasSameContent(snapshots, await environment.runtime.listSnapshots(vmId))) {
+          throw new BlixardError("VM_STATE_CONFLICT", "its snapshots changed when the move began. Try again");
+        }
+        return inPhase("memory", () => machine.migration.send(peerNodes.connect(vmId, migration), until));
       };
-      if (migration.sendsSnapshots === true)
-        return whileCopied(machine, routeTo(environment, vmId, migration), signal, inPhase, send);
-      if (migration.swap === undefined && (await environment.runtime.listSnapshots(vmId)).length > 0) {
-        throw new BlixardError("VM_STATE_CONFLICT", "it got its first snapshot when the move began. Try again");
-      }
+      const fill = (until: AbortSignal): Promise<number> =>
+        inPhase("disks", () => machine.diskCopy.begin(routeTo(environment, vmId, migration), {}, until));
+      if (needsOwnCopy(migration, machine)) return whileCopied(machine, signal, fill, send);
+      if (nextDiskCopy !== undefined) await inPhase("disks", () => vm.copier.awaitReplacement(nextDiskCopy, signal));
       return send(signal);
     });
     return { kind: "arrived", haltTimeMs };
@@ -184,19 +197,23 @@ async function sendGuest(
   }
 }
 
-/** Does `send` while the other node has a complete copy of the disks. Only such a copy can bring their snapshots along. */
+/** The disks go as a copy that lasts only for this move. */
+function needsOwnCopy(migration: VmMigration | undefined, machine: Machine): boolean {
+  return migration?.swap === undefined && machine.migration.hasDisks();
+}
+
+/** Does `send` while the other node has a complete copy of the disks. */
 async function whileCopied(
   { diskCopy }: Machine,
-  route: CopyRoute,
   signal: AbortSignal,
-  inPhase: InSendPhase,
+  fill: (signal: AbortSignal) => Promise<number>,
   send: (signal: AbortSignal) => Promise<number>,
 ): Promise<number> {
   const over = new AbortController();
   const until = AbortSignal.any([signal, over.signal]);
   let sending: Promise<number> | undefined;
   try {
-    await inPhase("disks", () => diskCopy.begin(route, {}, until));
+    await fill(until);
     sending = send(until);
     return await Promise.race([sending, diskCopy.keep(until)]);
   } catch (error) {

@@ -15,7 +15,7 @@ import {
 } from "#gen/telemetry/spans.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
-import { isSender, movesToCopy } from "#model/vm/vm-migration.ts";
+import { isSender } from "#model/vm/vm-migration.ts";
 import { outgoingCopyOf } from "#model/vm/disk-copy.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmState } from "#model/vm/vm.ts";
@@ -72,13 +72,7 @@ export async function receiveMachine(
 ): Promise<Machine> {
   const { tracing } = environment.vmTelemetry.telemetry;
   return tracing.span(vmReceive, migrationSpanOf(environment, order), async (span) =>
-    launchMachine(
-      environment,
-      order,
-      { image, hasDisks: movesToCopy(order.assignment.migration) },
-      { boot: span.context, arriving },
-      signal,
-    ),
+    launchMachine(environment, order, { image, hasDisks: true }, { boot: span.context, arriving }, signal),
   );
 }
 

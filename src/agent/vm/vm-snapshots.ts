@@ -18,7 +18,7 @@ const COPY_FAILURES: ReadonlySet<ErrorCode> = new Set([
 /** @throws BlixardError SNAPSHOT_UNSUPPORTED, VM_STATE_CONFLICT; errors of `Runtime.changeSnapshots` */
 export async function changeVmSnapshots(
   { runtime, vmTelemetry }: Pick<VmEnvironment, "runtime" | "vmTelemetry">,
-  copier: Pick<DiskCopier, "completeCopy" | "without">,
+  copier: Pick<DiskCopier, "withCompleteCopy" | "without">,
   assignment: VmAssignment,
   change: SnapshotChange,
 ): Promise<VmSnapshot> {
@@ -31,9 +31,9 @@ export async function changeVmSnapshots(
   return vmTelemetry.telemetry.tracing.span(vmSnapshot, { attributes }, async () => {
     checkSnapshotChange(assignment, change.kind);
     for (const disk of volumeDisksOf(guestSpecOf(assignment.spec))) await runtime.volumes.adopt(assignment.vmId, disk);
-    const { completeCopy } = copier;
     try {
-      if (completeCopy !== undefined) return await runtime.changeSnapshots(assignment.vmId, change, completeCopy);
+      const snapshot = await copier.withCompleteCopy((copy) => runtime.changeSnapshots(assignment.vmId, change, copy));
+      if (snapshot !== undefined) return snapshot;
     } catch (error) {
       if (!COPY_FAILURES.has(toBlixardError(error).code)) throw error;
     }

@@ -103,11 +103,12 @@ export function createControlPlaneHandler(
           : ({ kind: "called_off", failure } as const);
       return { stays: await portOf(context).endMigration(vmId, Number(epoch), end) };
     },
-    async changeDiskCopy({ vmId, epoch, endReason: reason, failed: hasFailed, scrub }, context) {
+    async changeDiskCopy({ vmId, epoch, endReason: reason, failed: hasFailed, scrub, onlyNext }, context) {
       const requestTimeMs = scrub?.time && timeFromMessage(scrub.time);
       const scrubbed =
         scrub && ({ kind: "scrubbed", differences: differencesFromMessage(scrub), requestTimeMs } as const);
-      const change = reason === "" ? ({ kind: "complete" } as const) : ({ kind: "ended", reason, hasFailed } as const);
+      const end = { kind: onlyNext ? "abandoned" : "ended", reason, hasFailed } as const;
+      const change = reason === "" ? ({ kind: "complete" } as const) : end;
       return {
         accepted: await portOf(context).changeDiskCopy(vmId, { ...(scrubbed ?? change), epoch: Number(epoch) }),
       };

@@ -7,6 +7,7 @@ import { parseSavedMachine, savedMachineMapping } from "#wire/template-codec.ts"
 import { projectsFromMessage, spanToMessage, traceSummaryMapping } from "#wire/span-message.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { withChecksum } from "#wire/checked-pieces.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import type { TraceQuery } from "#model/telemetry/trace-search.ts";
@@ -100,7 +101,7 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
       if (!peerRights.needsVolume(caller, file)) {
         throw new BlixardError("PERMISSION_DENIED", `node ${caller} is not to keep this volume`);
       }
-      for await (const data of machines.readVolume(file)) yield { data };
+      yield* withChecksum(machines.readVolume(file));
     },
     listKeptImages: async () => ({ digests: (await images.keptManifests()).map(({ digest }) => digest) }),
     readTrace: ({ traceId, guests }) => readTrace(options, traceId, projectsFromMessage(guests)),

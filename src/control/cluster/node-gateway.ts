@@ -9,7 +9,7 @@ import { endMigration } from "#model/vm/vm-migration.ts";
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import type { Clock } from "#base/clock.ts";
 import { toleratedLosses } from "#model/cluster/consensus.ts";
-import { acceptsDiskCopyChange, changeDiskCopy, currentDiskCopy } from "#model/vm/disk-copy.ts";
+import { acceptsDiskCopyChange, changeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
@@ -84,8 +84,9 @@ function isIndispensable({ serverParts, node }: Pick<StoreView, "serverParts" | 
 
 /** If the second node lost its disks before it has reported them, it would create empty ones. */
 function requireReportedDisks(view: StoreView, vmId: string, epoch: number): void {
-  const copy = currentDiskCopy(view.placements.get(vmId)?.value);
-  if (copy?.epoch !== epoch) return;
+  const placement = view.placements.get(vmId)?.value;
+  const copy = [currentDiskCopy(placement), nextDiskCopyOf(placement)].find((each) => each?.epoch === epoch);
+  if (copy === undefined) return;
   const status = view.status(copy.toNodeId, vmId)?.value;
   if (status?.epoch === epoch && status.hasDisks) return;
   throw new BlixardError("VM_STATE_CONFLICT", `${copy.toNodeId} has not reported its copy of the disks yet`);

@@ -1,6 +1,7 @@
 /**
- * Gives VMs with two disk copies a second node. It begins a copy when the guest runs and has none. It ends copies that
- * are damaged, or on nodes that leave the cluster. If a second node is lost, the first one ends the copy, and this loop begins another.
+ * Gives VMs with two disk copies a second node. It begins a copy when the guest runs and has none. It replaces copies on
+ * drained nodes, and ends those that are damaged or whose nodes have left.
+ * If a second node is lost, the first one ends the copy, and this loop begins another.
  */
 import { vmDiskCopyDiffering, vmDiskCopyMissing, vmOlderDisks } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
@@ -10,7 +11,7 @@ import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
 import { recordsOf, toPlacementWrite } from "#store/writes/placement-write.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { createDiskCopyPlanner, wantsDiskCopy } from "./plan-disk-copies.ts";
+import { createDiskCopyPlanner, needsNextCopy, wantsDiskCopy } from "./plan-disk-copies.ts";
 import { joinOutcomes, outcomeOfBatch, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
 import { createVmGauge } from "./vm-gauge.ts";
 
@@ -36,18 +37,22 @@ export function createDiskCopyReconciler(options: DiskCopyReconcilerOptions): Re
     ({ placement }) => olderDisksOf(placement).length,
   );
   const gauges = [missing, differing, older];
+  const drainedVmIds = new Set<string>();
 
   return {
     name: "disk_copy",
-    waitingVmIds: () => missing.vmIds(),
+    waitingVmIds: () => [...missing.vmIds(), ...drainedVmIds],
     termEnded() {
       for (const gauge of gauges) gauge.clear();
+      drainedVmIds.clear();
     },
     async reconcile({ term, view, vmIds, turns }) {
       for (const gauge of gauges) gauge.forgetDeleted(view());
       const plan = createDiskCopyPlanner(maximumVmsPerNode);
       const plans = await flatMapInTurns(vmIds ?? [...view().intents.keys()], turns, (vmId) => {
         for (const gauge of gauges) gauge.follow(view(), vmId);
+        if (needsNextCopy(view(), view().vm(vmId)?.placement)) drainedVmIds.add(vmId);
+        else drainedVmIds.delete(vmId);
         const timeMs = clock.now();
         const planned = plan(view(), vmId, timeMs);
         if (planned === undefined) return [];

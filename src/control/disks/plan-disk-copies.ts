@@ -1,9 +1,17 @@
-/** Decides which VMs get a copy of their disks, on which node, and which copies end. Pure. */
-import { currentDiskCopy, endDiskCopy, refusedDiskCopy } from "#model/vm/disk-copy.ts";
-import type { Node } from "#model/cluster/node.ts";
+/** Decides which VMs get a copy of their disks, on which node, and which copies are replaced or end. Pure. */
+import {
+  beginDiskCopy,
+  completeDiskCopy,
+  currentDiskCopy,
+  endDiskCopy,
+  endNextDiskCopy,
+  nextDiskCopyOf,
+  refusedDiskCopy,
+} from "#model/vm/disk-copy.ts";
+import { hasStopped, type Node } from "#model/cluster/node.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
-import { nextEpoch, type PlacementRefusal, type VmDiskCopy, type VmPlacement } from "#model/vm/vm-placement.ts";
+import type { PlacementRefusal, VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -44,7 +52,9 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     if (vm?.placement === undefined || !wantsDiskCopy(vm)) return undefined;
     const { intent, placement, status } = vm;
     const current = currentDiskCopy(placement);
-    if (current !== undefined) return planEnd(view, placement, current, timeMs);
+    const ended = planEnd(view, placement, timeMs);
+    if (ended !== undefined) return { kind: "ended", placement: ended };
+    if (current !== undefined && !needsNextCopy(view, placement)) return undefined;
     const from = view.node(placement.nodeId ?? "");
     if (from === undefined || placement.isLeaving) return undefined;
     // Its copy would end again when the guest starts or moves.
@@ -61,20 +71,31 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
     if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(one, from))) return undefined;
     const to = view.node(decision.nodeId ?? "");
-    if (to === undefined) return refuse(placement, decision.refusals, timeMs);
-    const { failures, retryTimeMs = 0 } = placement.diskCopy ?? {};
-    if (timeMs < retryTimeMs) return undefined;
-    const isRepair = olderDisksOf(placement).some(({ nodeId, state }) => nodeId === to.id && state === "differing");
-    const epoch = nextEpoch(placement);
+    if (to === undefined) {
+      if (current === undefined) return refuse(placement, decision.refusals, timeMs);
+      // A failure of the next copy's node must not cost the complete copy.
+      const tried = view.node(placement.nextDiskCopy?.toNodeId ?? "");
+      if (tried !== undefined && !tried.removed && !tried.cordoned && (!tried.alive || hasStopped(tried)))
+        return undefined;
+      const reason = `${current.toNodeId} was drained, and no other node is suitable`;
+      return { kind: "ended", placement: endDiskCopy(placement, { reason, timeMs }) };
+    }
+    const last = current === undefined ? placement.diskCopy : placement.nextDiskCopy;
+    if (timeMs < (last?.retryTimeMs ?? 0)) return undefined;
     const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
-    const diskCopy = { ...route, epoch, state: "copying", timeMs, reason: "", failures, isRepair } as const;
-    return { kind: "begun", placement: { ...placement, diskCopy } };
+    return { kind: "begun", placement: beginDiskCopy(placement, route, timeMs) };
   };
+}
+
+/** The complete copy is on a drained node, and nothing replaces it yet. */
+export function needsNextCopy(view: StoreView, placement: VmPlacement | undefined): boolean {
+  const node = view.node(completeDiskCopy(placement)?.toNodeId ?? "");
+  return node?.draining === true && node.alive && nextDiskCopyOf(placement) === undefined;
 }
 
 /** A copy there begins from older disks, so only differences are sent. Undefined also if copies keep failing. */
 function nodeWithMostData(view: StoreView, placement: VmPlacement): string | undefined {
-  if ((placement.diskCopy?.failures ?? 0) > 1) return undefined;
+  if (((placement.nextDiskCopy ?? placement.diskCopy)?.failures ?? 0) > 1) return undefined;
   const isUsable = (nodeId: string): boolean => {
     const node = view.node(nodeId);
     return nodeId !== placement.nodeId && node?.alive === true && !node.cordoned;
@@ -90,22 +111,38 @@ export function wantsDiskCopy(vm: Vm): boolean {
   return effectiveSpecOf(vm).diskCopies > 1 && !isEnding(vm);
 }
 
-function planEnd(view: StoreView, placement: VmPlacement, copy: VmDiskCopy, timeMs: number): DiskCopyPlan | undefined {
-  const damage = damageOf(view, placement.vmId, copy);
+function planEnd(view: StoreView, placement: VmPlacement, timeMs: number): VmPlacement | undefined {
+  const copy = currentDiskCopy(placement);
+  if (copy === undefined) return undefined;
+  const fault = findFault(view, placement.vmId, copy);
+  if (fault !== undefined) return endDiskCopy(placement, { ...fault, timeMs });
+  const next = nextDiskCopyOf(placement);
+  if (next === undefined) return undefined;
+  const end = findFault(view, placement.vmId, next) ?? whyNotReplaced(view, placement, copy);
+  return end && endNextDiskCopy(placement, { ...end, timeMs });
+}
+
+function findFault(view: StoreView, vmId: string, copy: VmDiskCopy) {
+  const damage = damageOf(view, vmId, copy);
   const why = damage === undefined ? whyUseless(view, copy) : `reports that ${damage}`;
-  if (why === undefined) return undefined;
-  const end = { reason: `${copy.toNodeId} ${why}`, hasFailed: damage !== undefined, timeMs };
-  return { kind: "ended", placement: endDiskCopy(placement, end) };
+  return why === undefined ? undefined : { reason: `${copy.toNodeId} ${why}`, hasFailed: damage !== undefined };
 }
 
 function whyUseless(view: StoreView, { state, fromNodeId, toNodeId }: VmDiskCopy): string | undefined {
   const node = view.node(toNodeId);
   if (node === undefined || node.removed) return "was removed";
-  // While the VM's node is lost, only this copy may have the data.
-  const isLast = state === "complete" && view.node(fromNodeId)?.alive !== true;
-  if (node.draining && !isLast) return "was drained";
-  // A complete copy is still worth something: its node may return when the other one is lost.
-  return state === "copying" && !node.alive ? "does not answer" : undefined;
+  if (state === "copying") return node.draining ? "was drained" : node.alive ? undefined : "does not answer";
+  // A complete copy is worth something while its node may return, and above all while the VM's node is lost.
+  const isSwitchedOff = node.draining && !node.alive && view.node(fromNodeId)?.alive === true;
+  return isSwitchedOff ? "was drained and switched off" : undefined;
+}
+
+function whyNotReplaced(view: StoreView, placement: VmPlacement, { toNodeId }: VmDiskCopy) {
+  const node = view.node(toNodeId);
+  if (node?.alive !== true) return { reason: `${toNodeId} does not answer` };
+  if (view.vm(placement.vmId)?.status.state === "stopped") return { reason: "the VM has stopped" };
+  const isWanted = node.draining || currentMigration(placement) !== undefined;
+  return isWanted ? undefined : { reason: `the drain of ${toNodeId} has ended` };
 }
 
 /** Without figures, which change all the time. */

@@ -7,7 +7,7 @@
  */
 import { quorumOf } from "#model/cluster/consensus.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
-import { currentDiskCopy } from "#model/vm/disk-copy.ts";
+import { currentDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
@@ -232,7 +232,8 @@ function findInDiskCopies(view: StoreView, nodeId: string): readonly Finding[] {
   for (const [vmId, { value: placement }] of view.placements) {
     const { diskCopy } = placement;
     if (diskCopy === undefined || placement.nodeId === nodeId) continue;
-    const vm = diskCopy.timeMs >= sinceMs || diskCopy.toNodeId === nodeId ? view.vm(vmId) : undefined;
+    const isHere = diskCopy.toNodeId === nodeId || nextDiskCopyOf(placement)?.toNodeId === nodeId;
+    const vm = diskCopy.timeMs >= sinceMs || isHere ? view.vm(vmId) : undefined;
     const finding = vm === undefined ? undefined : judgeDiskCopy(vm, diskCopy, nodeId);
     if (finding !== undefined) findings.push(finding);
   }
@@ -243,8 +244,16 @@ function judgeDiskCopy({ intent, placement, status }: Vm, last: VmDiskCopy, node
   const { name } = intent;
   if (isEnding({ intent, placement })) return undefined;
   const current = currentDiskCopy(placement);
+  const next = placement?.nextDiskCopy;
+  const writes = `${name} still writes to its disk copy on ${nodeId}`;
+  if (nextDiskCopyOf(placement)?.toNodeId === nodeId) return temporary("disk_copy", writes);
   if (current?.toNodeId === nodeId) {
-    if (status.state !== "lost") return temporary("disk_copy", `${name} still writes to its disk copy on ${nodeId}`);
+    if (["stopped", "failed", "paused"].includes(status.state)) {
+      return `${name} does not run, so its disk copy on ${nodeId} is replaced only when it runs again`;
+    }
+    const progress = next?.state === "ended" ? `has ended: ${next.reason}` : "is not complete yet";
+    const detail = next === undefined ? "" : `; the next one on ${next.toNodeId} ${progress}`;
+    if (status.state !== "lost") return temporary("disk_copy", `${writes}${detail}`);
     const message = `${current.fromNodeId} is lost, so the only reachable copy of the disks of ${name} is on ${nodeId}`;
     return lasting(
       "disk_copy",

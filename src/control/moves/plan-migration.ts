@@ -1,5 +1,5 @@
 /** Decides whether a running VM can move to another node without a stop, and to which one. Pure. */
-import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { beginDiskCopy, completeDiskCopy, endNextDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
@@ -30,7 +30,7 @@ export interface MigrationRequest {
 }
 
 export interface PlannedMigration {
-  /** The VM has this placement before the migration begins. */
+  /** The VM has this placement before the migration begins. It contains the copy to which the guest moves. */
   readonly placement: VmPlacement;
   readonly migration: VmMigration;
 }
@@ -46,23 +46,27 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
     });
   }
   const to = chooseNode(view, vm, from, request);
-  const { placement } = vm;
-  if (placement === undefined || placement.isLeaving) throw notReady(vm);
+  if (vm.placement === undefined || vm.placement.isLeaving) throw notReady(vm);
   const { reason, timeMs, trace, caller } = request;
-  const epoch = nextEpoch(placement);
-  const swap = planSwap(placement, from, to);
-  const disks = swap === undefined ? vm.status.snapshots.length > 0 && { sendsSnapshots: true } : { swap };
   const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
+  const swap = planSwap(view, vm.placement, from, to);
+  let { placement } = vm;
+  if (swap !== undefined && nextDiskCopyOf(placement)?.toNodeId !== to.id) {
+    placement = endNextDiskCopy(placement, { reason: `a migration to ${to.id} began`, timeMs });
+    if (placement.diskCopy?.toNodeId !== to.id) placement = beginDiskCopy(placement, route, timeMs);
+  }
+  const epoch = nextEpoch(placement);
   return {
     placement,
-    migration: { ...route, ...disks, epoch, reason, timeMs, trace, failure: "", ...(caller && { caller }) },
+    migration: { ...route, swap, epoch, reason, timeMs, trace, failure: "", ...(caller && { caller }) },
   };
 }
 
 /** Only the same release certainly swaps in the same way. On a copy that differs, the guest's disks would change under it. */
-function planSwap(placement: VmPlacement, from: Node, to: Node): VmMigration["swap"] {
+function planSwap(view: StoreView, placement: VmPlacement, from: Node, to: Node): VmMigration["swap"] {
   const copy = completeDiskCopy(placement);
-  if (copy?.toNodeId !== to.id || from.version !== to.version || hasDifferences(copy)) return undefined;
+  if (copy === undefined || view.node(copy.toNodeId)?.alive !== true || from.version !== to.version) return undefined;
+  if (copy.toNodeId === to.id && hasDifferences(copy)) return undefined;
   return from.apiAddress === undefined ? undefined : { fromAddress: from.apiAddress };
 }
 

@@ -1,5 +1,5 @@
 /** Creates the scheduler's input from the store's view. Pure. */
-import { completeDiskCopy, currentDiskCopy } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
 import { networkKind } from "#kinds/network.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { hasStopped } from "#model/cluster/node.ts";
@@ -93,8 +93,8 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
   const placement = view.placements.get(intent.id)?.value;
   // Only a VM that had a node before can have left a copy on one.
   const isFirst = (placement?.epoch ?? 0) === 0;
-  const copy = completeDiskCopy(placement);
-  const reservedNodeId = currentDiskCopy(placement)?.toNodeId;
+  const copy = nextDiskCopyOf(placement) ?? completeDiskCopy(placement);
+  const reservedNodeId = (copy ?? currentDiskCopy(placement))?.toNodeId;
   // Older disks have a directory of their own, so their node can get the VM or a copy. Otherwise, two nodes would wait for each other.
   const isLeaving = (nodeId: string): boolean =>
     nodeId !== reservedNodeId && (nodeId === placement?.nodeId || !view.hasRemoved(nodeId, intent.id));

@@ -49,7 +49,11 @@ function reasonToMove(view: StoreView, node: Node, vmId: string): VmMoveReason |
 }
 
 /** Says what the second node has found wrong with this copy. */
-export function damageOf(view: StoreView, vmId: string, { toNodeId, epoch }: VmDiskCopy): string | undefined {
+export function damageOf(
+  view: StoreView,
+  vmId: string,
+  { toNodeId, epoch }: Pick<VmDiskCopy, "toNodeId" | "epoch">,
+): string | undefined {
   const status = view.status(toNodeId, vmId)?.value;
   return status?.epoch === epoch && status.reason === COPY_DAMAGED ? status.message : undefined;
 }

@@ -7,7 +7,8 @@
  * Automatic restarts and moves keep the settings, so a failure never replaces a root disk.
  */
 import { isDeepStrictEqual } from "node:util";
-import { currentDiskCopy, mayStartWithoutDisks } from "#model/vm/disk-copy.ts";
+import { mayStartWithoutDisks } from "#model/vm/disk-copy.ts";
+import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { NodeResources } from "#model/cluster/node.ts";
 import { parseVmNetwork } from "#model/vm/vm-network.ts";
@@ -144,11 +145,10 @@ function requirePossibleOnNode(view: StoreView, vm: Vm, next: VmSettings): void 
   // If only its volumes have kept it on its node, its own disks were never meant to last.
   const givesUpDisks = mayStartWithoutDisks(next.spec) && !mayStartWithoutDisks(intent.spec);
   if (status.snapshots.length > 0 && givesUpDisks) throw wouldLoseSnapshots(vm);
-  const nodeIds = [placement?.nodeId, currentDiskCopy(placement)?.toNodeId].filter((id) => id !== undefined);
   // An apply asks before it has created the volumes that it declares.
   const volumes = next.spec.volumes.filter((text) => view.object(volumeKind, intent.project, splitVolume(text).name));
   const wanted = withVolumes(view, intent, { ...intent, ...next, spec: { ...next.spec, volumes }, pending: undefined });
-  for (const nodeId of nodeIds) requireRoom(view, view.vm(intent.id) ?? vm, wanted, nodeId);
+  for (const nodeId of activeNodesOf(placement)) requireRoom(view, view.vm(intent.id) ?? vm, wanted, nodeId);
 }
 
 /** The update would otherwise undo a change that its caller has not seen. */

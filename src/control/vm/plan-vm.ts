@@ -59,6 +59,8 @@ function whyMigrationEnds(view: StoreView, intent: VmIntent, placement: VmPlacem
   if (migration === undefined) return undefined;
   const lostNodeId = [migration.fromNodeId, migration.toNodeId].find((nodeId) => view.node(nodeId)?.alive !== true);
   if (lostNodeId !== undefined) return `${lostNodeId} was lost`;
+  const damage = damageOf(view, intent.id, migration);
+  if (damage !== undefined) return `${migration.toNodeId} could not take the guest: ${damage}`;
   if (view.assignment(migration.fromNodeId, intent.id)?.value.generation === intent.generation) return undefined;
   return `a request to ${newestOperation(intent).kind} the VM ended the migration`;
 }

@@ -109,7 +109,7 @@ async function askGuardian({ node }: Config): Promise<HelloReply | undefined> {
 
 const optionalTools = {
   "qemu-img": "VMs with disks",
-  "qemu-nbd": "disk copies, and moves with snapshots",
+  "qemu-nbd": "disk copies, and moves with disks",
   nft: "guests with egress, and private networks",
   ip: "bridges and private networks",
   nsenter: "private networks",

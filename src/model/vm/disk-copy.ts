@@ -10,11 +10,14 @@
  * its own epoch, and an ended one never continues, so late requests have no effect on others. A complete copy that ends is
  * kept until the next one is complete (`disk-set.ts`), which begins as a clone of it. When the guest moves to its copy,
  * the disks that it leaves are the complete copy at once (`vm-migration.ts`).
+ *
+ * A complete copy is replaced without a gap. A next copy on a third node is filled while both get every write, and the
+ * transaction that calls it complete makes it the copy. It can end alone, and it ends whenever the complete copy does.
  */
 import { backoffMs } from "#base/waiting.ts";
 import { type Cause, type DiskSet, enterDiskState, isRestorable, PURGED } from "../disks/disk-set.ts";
-import { changeDisksOn, retireDisksOn } from "./vm-disk-sets.ts";
-import type { DiskDifference, VmDiskCopy, VmPlacement } from "./vm-placement.ts";
+import { changeDisksOn, olderDisksOf, retireDisksOn } from "./vm-disk-sets.ts";
+import { type DiskDifference, nextEpoch, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
 import type { VmAssignment, VmSpec } from "./vm.ts";
 
 /** What the first node reports. */
@@ -23,6 +26,8 @@ export type DiskCopyChange =
   | { readonly kind: "complete"; readonly epoch: number }
   /** The guest is about to write without any copy. The epoch is that of the VM's placement. */
   | { readonly kind: "ended"; readonly epoch: number; readonly reason: string; readonly hasFailed?: boolean }
+  /** This next copy is about to miss a change. That is refused if it has become the copy. */
+  | { readonly kind: "abandoned"; readonly epoch: number; readonly reason: string; readonly hasFailed?: boolean }
   /** This copy was compared with the disks. `requestTimeMs`: of the request that was known when that began. */
   | {
       readonly kind: "scrubbed";
@@ -30,6 +35,9 @@ export type DiskCopyChange =
       readonly differences: readonly DiskDifference[];
       readonly requestTimeMs?: number | undefined;
     };
+
+type CopyEnd = Cause & { readonly hasFailed?: boolean };
+type Route = Pick<VmDiskCopy, "fromNodeId" | "toNodeId" | "toAddress">;
 
 /** Reason why a copy ends on request, so that the next one makes both equal again. */
 export const REPAIR_REQUESTED = "a repair was requested";
@@ -53,12 +61,36 @@ export function completeDiskCopy(placement: VmPlacement | undefined): VmDiskCopy
   return copy?.state === "complete" ? copy : undefined;
 }
 
+/** Returns the copy that is being filled to replace the complete one. */
+export function nextDiskCopyOf(placement: Pick<VmPlacement, "nextDiskCopy"> | undefined): VmDiskCopy | undefined {
+  return placement?.nextDiskCopy?.state === "copying" ? placement.nextDiskCopy : undefined;
+}
+
+/** If the VM has a complete copy, the new one is its next copy. No other may be under way. */
+export function beginDiskCopy(placement: VmPlacement, route: Route, timeMs: number): VmPlacement {
+  const isRepair = olderDisksOf(placement).some(
+    ({ nodeId, state }) => nodeId === route.toNodeId && state === "differing",
+  );
+  const copy = { ...route, epoch: nextEpoch(placement), state: "copying", timeMs, reason: "", isRepair } as const;
+  return completeDiskCopy(placement) === undefined
+    ? { ...placement, diskCopy: { ...copy, failures: placement.diskCopy?.failures }, nextDiskCopy: undefined }
+    : { ...placement, nextDiskCopy: { ...copy, failures: placement.nextDiskCopy?.failures } };
+}
+
 /** Applies a report of the VM's node. A late one has no effect. */
 export function changeDiskCopy(placement: VmPlacement, change: DiskCopyChange, timeMs: number): VmPlacement {
   if (change.kind === "ended") {
     return placement.epoch === change.epoch ? endDiskCopy(placement, { ...change, timeMs }) : placement;
   }
+  const next = nextDiskCopyOf(placement);
+  if (change.kind === "abandoned") {
+    return next?.epoch === change.epoch ? endNextDiskCopy(placement, { ...change, timeMs }) : placement;
+  }
   const copy = currentDiskCopy(placement);
+  if (change.kind === "complete" && next?.epoch === change.epoch) {
+    const cause = { reason: `the copy on ${next.toNodeId} replaced them`, timeMs };
+    return withCompleteCopy(retireDisksOn(placement, copy?.toNodeId, cause), next, timeMs);
+  }
   if (copy?.epoch !== change.epoch) return placement;
   if (change.kind === "scrubbed") {
     if (copy.state !== "complete") return placement;
@@ -68,21 +100,34 @@ export function changeDiskCopy(placement: VmPlacement, change: DiskCopyChange, t
   }
   // The guest has left these disks for their copy, and their node has now made them a copy itself.
   if (copy.state === "complete") return changeDisksOn(placement, copy.toNodeId, (set) => ({ ...set, hasRun: false }));
+  return withCompleteCopy(placement, copy, timeMs);
+}
+
+function withCompleteCopy(placement: VmPlacement, copy: VmDiskCopy, timeMs: number): VmPlacement {
   const cause = { reason: "they are a complete copy", timeMs };
   const next = changeDisksOn(placement, copy.toNodeId, (set) => enterDiskState(set, "current", cause));
-  return { ...next, diskCopy: { ...copy, state: "complete", timeMs } };
+  return { ...next, diskCopy: { ...copy, state: "complete", timeMs }, nextDiskCopy: undefined };
 }
 
 /** It has no effect if the VM has no copy. */
-export function endDiskCopy(placement: VmPlacement, end: Cause & { readonly hasFailed?: boolean }): VmPlacement {
-  const copy = currentDiskCopy(placement);
-  if (copy === undefined) return placement;
+export function endDiskCopy(placement: VmPlacement, end: CopyEnd): VmPlacement {
+  return endCopy(endNextDiskCopy(placement, { ...end, hasFailed: false }), "diskCopy", end);
+}
+
+/** The complete copy stays. It has no effect if the VM has no next copy. */
+export function endNextDiskCopy(placement: VmPlacement, end: CopyEnd): VmPlacement {
+  return endCopy(placement, "nextDiskCopy", end);
+}
+
+function endCopy(placement: VmPlacement, which: "diskCopy" | "nextDiskCopy", end: CopyEnd): VmPlacement {
+  const copy = placement[which];
+  if (copy === undefined || copy.state === "ended") return placement;
   const { timeMs, hasFailed = false } = end;
   const reason = end.reason.slice(0, MAXIMUM_REASON_LENGTH);
   const failures = countFailures(copy, hasFailed, timeMs);
   return {
     ...retireDisksOn(placement, copy.toNodeId, { reason: `the copy ended: ${reason}`, timeMs }),
-    diskCopy: { ...copy, ...failures, state: "ended", timeMs, reason, scrubRequestTimeMs: undefined },
+    [which]: { ...copy, ...failures, state: "ended", timeMs, reason, scrubRequestTimeMs: undefined },
   };
 }
 
@@ -108,8 +153,15 @@ function countFailures(
  */
 export function distrustRecovered(placement: VmPlacement, { reason, timeMs }: Cause): VmPlacement {
   const copy = currentDiskCopy(placement);
-  const why = copy?.state === "complete" ? reason : `${reason}, and the copy may be incomplete`;
-  const complete = changeDiskCopy(placement, { kind: "complete", epoch: copy?.epoch ?? 0 }, timeMs);
+  const doubt = { reason: `${reason}, and the copy may be incomplete`, timeMs };
+  const why = copy?.state === "complete" ? reason : doubt.reason;
+  const nextNodeId = nextDiskCopyOf(placement)?.toNodeId;
+  const filled = changeDisksOn(placement, nextNodeId, (set) => enterDiskState(set, "current", doubt));
+  const complete = changeDiskCopy(
+    endNextDiskCopy(filled, doubt),
+    { kind: "complete", epoch: copy?.epoch ?? 0 },
+    timeMs,
+  );
   const ended = endDiskCopy(complete, { reason: why, timeMs });
   const isUncertain = (set: DiskSet): boolean => isRestorable(set) || (set.expiryTimeMs ?? PURGED) !== PURGED;
   return { ...ended, diskSets: ended.diskSets.map((set) => (isUncertain(set) ? { ...set, hasRun: false } : set)) };
@@ -128,6 +180,9 @@ export function acceptsDiskCopyChange(
   change: DiskCopyChange,
 ): boolean {
   if (placement?.nodeId !== nodeId) return false;
+  if (change.kind === "abandoned") {
+    return [currentDiskCopy(placement), nextDiskCopyOf(placement)].every((copy) => copy?.epoch !== change.epoch);
+  }
   return change.kind === "ended"
     ? placement.epoch === change.epoch && currentDiskCopy(placement) === undefined
     : completeDiskCopy(placement)?.epoch === change.epoch;

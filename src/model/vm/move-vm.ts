@@ -1,6 +1,6 @@
 /** Gives a VM a node. Every first placement, failover, migration and restore ends here. Pure. */
 import { changeDiskSets, type DiskSet, isLive } from "../disks/disk-set.ts";
-import { currentDiskCopy } from "./disk-copy.ts";
+import { currentDiskCopy, endNextDiskCopy } from "./disk-copy.ts";
 import { retireDisksOn, useDiskSet } from "./vm-disk-sets.ts";
 import { addCounts, addExits, addPlacement, exitsOf } from "./vm-history.ts";
 import { nextEpoch, type PlacementEvent, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
@@ -53,6 +53,7 @@ export function moveVm(placement: VmPlacement, to: Destination, status: VmStatus
     isLeaving: false,
     migration: undefined,
     diskCopy,
+    nextDiskCopy: endNextDiskCopy(placement, cause).nextDiskCopy,
     diskSets: changeDiskSets(diskSets, (set) => (set === disks ? useDiskSet(set, cause) : set)),
     history: addPlacement(placement.history, { timeMs, nodeId, epoch, choiceCount, refusals, move }),
     exits: addExits(placement.exits, exitsOf(status)),

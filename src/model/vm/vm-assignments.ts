@@ -5,13 +5,13 @@
 import { hasSameContent } from "#base/same-content.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { type DiskSet, newDiskSet, newDiskSetId } from "../disks/disk-set.ts";
-import { currentDiskCopy, endDiskCopy } from "./disk-copy.ts";
+import { currentDiskCopy, endDiskCopy, nextDiskCopyOf } from "./disk-copy.ts";
 import { liveDisksOn } from "./move-vm.ts";
 import { hasLastingData } from "./vm-disk-sets.ts";
 import { creationOf } from "./vm-history.ts";
 import { haveSameLimits, limitsOf } from "./vm-limits.ts";
 import { callOffMigration, currentMigration, whyCopyIsUseless } from "./vm-migration.ts";
-import { nextEpoch, type VmPlacement } from "./vm-placement.ts";
+import { nextEpoch, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
 import { parseVmSpec } from "./vm-spec.ts";
 import { effectiveSpecOf, ownDisksOf, volumeDisksOf } from "./vm-volumes.ts";
 import type { NodePart, NodeRole, Vm, VmAssignment, VmIntent, VmOperation, VmRequest } from "./vm.ts";
@@ -19,19 +19,27 @@ import type { NodePart, NodeRole, Vm, VmAssignment, VmIntent, VmOperation, VmReq
 /** Stands in for settings that the cluster does not have, or must not send. */
 export const unknownSpec = parseVmSpec({ image: "unknown" });
 
+const NO_TRANSFERS = { migration: undefined, diskCopy: undefined, nextDiskCopy: undefined };
+
 /** The keys are node IDs. */
 export type Assignments = ReadonlyMap<string, VmAssignment>;
 
 export function roleOf(placement: VmPlacement, nodeId: string): NodeRole {
   if (nodeId === placement.nodeId) return placement.isLeaving ? "former" : "primary";
   if (nodeId === currentMigration(placement)?.toNodeId) return "receiver";
-  return nodeId === currentDiskCopy(placement)?.toNodeId ? "copy" : "former";
+  return copyOn(placement, nodeId) === undefined ? "former" : "copy";
 }
 
-/** Returns the nodes on which the VM uses resources, its own one first. It must be able to start on the second one. */
+function copyOn(placement: VmPlacement, nodeId: string): VmDiskCopy | undefined {
+  return [currentDiskCopy(placement), nextDiskCopyOf(placement)].find((copy) => copy?.toNodeId === nodeId);
+}
+
+/** Returns the nodes on which the VM uses resources, its own one first. It must be able to start on the others. */
 export function activeNodesOf(placement: VmPlacement | undefined): readonly string[] {
-  const second = currentMigration(placement) ?? currentDiskCopy(placement);
-  return [placement?.nodeId, second?.toNodeId].filter((nodeId) => nodeId !== undefined);
+  const second = currentDiskCopy(placement) ?? currentMigration(placement);
+  return [placement?.nodeId, second?.toNodeId, nextDiskCopyOf(placement)?.toNodeId].filter(
+    (nodeId) => nodeId !== undefined,
+  );
 }
 
 /** Adds what follows from any change: it ends what has lost its purpose, and gives each node with a role its disk set. */
@@ -96,10 +104,13 @@ export function planAssignments(
 function partOf(placement: VmPlacement, nodeId: string, formerEpoch: number): NodePart {
   const role = roleOf(placement, nodeId);
   const diskSets = placement.diskSets.filter((set) => set.nodeId === nodeId);
-  if (role === "former") return { role, diskSets, epoch: formerEpoch, migration: undefined, diskCopy: undefined };
-  const migration = currentMigration(placement);
-  const second = role === "primary" ? undefined : (currentDiskCopy(placement) ?? migration);
-  return { role, diskSets, epoch: (second ?? placement).epoch, migration, diskCopy: placement.diskCopy };
+  if (role === "former") return { ...NO_TRANSFERS, role, diskSets, epoch: formerEpoch };
+  const migration = role === "copy" ? undefined : currentMigration(placement);
+  const { epoch, diskCopy } = placement;
+  if (role === "primary")
+    return { role, diskSets, epoch, migration, diskCopy, nextDiskCopy: nextDiskCopyOf(placement) };
+  const copy = copyOn(placement, nodeId);
+  return { ...NO_TRANSFERS, role, diskSets, epoch: (copy ?? migration ?? placement).epoch, migration, diskCopy: copy };
 }
 
 /** Limits and volumes change without a new generation. The rest stays, so that the node completes its operation. */
@@ -150,7 +161,7 @@ export function planRecall(intent: VmIntent, placement: VmPlacement, nodeId: str
 
 /** A node ends its present role with this before it takes another one. */
 export function asFormer(assignment: VmAssignment): VmAssignment {
-  return { ...assignment, role: "former", force: true, migration: undefined, diskCopy: undefined };
+  return { ...assignment, ...NO_TRANSFERS, role: "former", force: true };
 }
 
 /** Returns the operation that decided the desired state. Every intent has at least the creation. */

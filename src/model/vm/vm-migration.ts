@@ -9,10 +9,12 @@
  * and never runs on B. After A has asked for that transaction, it runs the guest again only when the store has said
  * that the VM stays: the answer may be lost, or the request may still be on its way.
  *
+ * B gets the disks as a copy before it gets the memory. The store needs no record of a copy that only serves the move.
  * If B has the complete copy of the disks, only the memory is sent, and the two nodes swap their roles in that transaction.
  * A's disks are equal to B's then, and the guest's writes on B wait until A has them. So there is always a complete copy.
+ * If a third node has the complete copy, a copy on B replaces it first (`disk-copy.ts`).
  */
-import { completeDiskCopy, endDiskCopy } from "./disk-copy.ts";
+import { completeDiskCopy, endDiskCopy, endNextDiskCopy, nextDiskCopyOf } from "./disk-copy.ts";
 import { liveDisksOn, moveVm } from "./move-vm.ts";
 import { retireDisksOn } from "./vm-disk-sets.ts";
 import type { VmMigration, VmPlacement } from "./vm-placement.ts";
@@ -41,16 +43,14 @@ export function currentMigration(placement: Pick<VmPlacement, "migration"> | und
   return placement?.migration?.failure === "" ? placement.migration : undefined;
 }
 
-/** The new node has the disks before it gets the guest. */
-export function movesToCopy(migration: VmMigration | undefined): boolean {
-  return migration?.swap !== undefined || migration?.sendsSnapshots === true;
-}
-
 /** Says why the guest must not continue on the new node: it may have written without the copy there. */
 export function whyCopyIsUseless(placement: VmPlacement): string | undefined {
   const migration = currentMigration(placement);
-  if (migration?.swap === undefined || completeDiskCopy(placement) !== undefined) return undefined;
-  return `the copy of its disks on ${migration.toNodeId} has ended`;
+  if (migration?.swap === undefined) return undefined;
+  const { toNodeId } = migration;
+  if ((nextDiskCopyOf(placement) ?? completeDiskCopy(placement))?.toNodeId === toNodeId) return undefined;
+  const ended = [placement.diskCopy, placement.nextDiskCopy].find((copy) => copy?.state === "ended");
+  return `the copy of its disks on ${ended?.toNodeId ?? toNodeId} has ended${ended ? `: ${ended.reason}` : ""}`;
 }
 
 /** The copy of the disks ends, unless the guest moves to it. */
@@ -64,7 +64,8 @@ export function callOffMigration(placement: VmPlacement, why: string, timeMs: nu
   const migration = currentMigration(placement);
   if (migration === undefined) return placement;
   const failure = why.slice(0, MAXIMUM_FAILURE_LENGTH) || "it was called off";
-  const next = migration.swap ? placement : retireDisksOn(placement, migration.toNodeId, { reason: failure, timeMs });
+  const cause = { reason: failure, timeMs };
+  const next = migration.swap ? endNextDiskCopy(placement, cause) : retireDisksOn(placement, migration.toNodeId, cause);
   return { ...next, migration: { ...migration, failure, failureTimeMs: timeMs } };
 }
 
@@ -82,6 +83,7 @@ export function endMigration(
   if (migration?.epoch !== epoch) return placement;
   const why = end.kind === "called_off" ? end.failure : whyCopyIsUseless(placement);
   if (why !== undefined) return callOffMigration(placement, why, timeMs);
+  if (nextDiskCopyOf(placement) !== undefined) return callOffMigration(placement, "its disks have not arrived", timeMs);
   const { fromNodeId, toNodeId: nodeId, reason, trace, caller, swap } = migration;
   const copy = completeDiskCopy(placement);
   const back = swap && { fromNodeId: nodeId, toNodeId: fromNodeId, toAddress: swap.fromAddress };

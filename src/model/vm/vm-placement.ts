@@ -26,6 +26,8 @@ export interface VmPlacement {
   readonly migration?: VmMigration | undefined;
   /** On a second node, or ended. See `disk-copy.ts`. */
   readonly diskCopy?: VmDiskCopy | undefined;
+  /** It is being filled on a third node to replace the complete copy, or has ended. */
+  readonly nextDiskCopy?: VmDiskCopy | undefined;
   /** Every node that has disks of the VM has a record here. See `disk-set.ts`. */
   readonly diskSets: readonly DiskSet[];
   /** These volumes are arriving, attached or leaving. See `vm-volumes.ts`. */
@@ -83,10 +85,8 @@ export interface VmMigration {
   readonly toAddress: string;
   /** Identifies this attempt. The VM gets it with its new node. In a swap, the copy on its old node gets it. */
   readonly epoch: number;
-  /** The new node has the complete copy, whose epoch the VM gets. The old node then has the copy, at this address. */
+  /** The new node has or gets the complete copy, whose epoch the VM gets. The old node then has the copy, at this address. */
   readonly swap?: { readonly fromAddress: string } | undefined;
-  /** The new node needs a copy of the disks with their snapshots before the guest is sent. */
-  readonly sendsSnapshots?: boolean | undefined;
   readonly reason: VmMoveReason;
   readonly timeMs: number;
   /** Trace of the move. */
@@ -160,7 +160,9 @@ export function isOutdated(report: { readonly epoch: number }, epoch: number): b
 }
 
 /** No placement, migration or copy of the VM has had it. */
-export function nextEpoch(placement: Pick<VmPlacement, "epoch" | "migration" | "diskCopy"> | undefined): number {
-  const { epoch = 0, migration, diskCopy } = placement ?? {};
-  return Math.max(epoch, migration?.epoch ?? 0, diskCopy?.epoch ?? 0) + 1;
+export function nextEpoch(
+  placement: Pick<VmPlacement, "epoch" | "migration" | "diskCopy" | "nextDiskCopy"> | undefined,
+): number {
+  const { epoch = 0, migration, diskCopy, nextDiskCopy } = placement ?? {};
+  return Math.max(epoch, migration?.epoch ?? 0, diskCopy?.epoch ?? 0, nextDiskCopy?.epoch ?? 0) + 1;
 }

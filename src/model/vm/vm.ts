@@ -146,7 +146,10 @@ export interface NodePart {
   /** The VM has this epoch, or gets it if it continues on this node. Older ones are outdated. */
   readonly epoch: number;
   readonly migration?: VmMigration | undefined;
+  /** The node of the next copy finds that one here. */
   readonly diskCopy?: VmDiskCopy | undefined;
+  /** Only the VM's own node gets it. */
+  readonly nextDiskCopy?: VmDiskCopy | undefined;
   readonly diskSets: readonly DiskSet[];
 }
 

@@ -299,7 +299,7 @@ async function launch(parts: RuntimeParts, request: LaunchRequest, signal: Abort
   const { logger } = host.telemetry;
   await ended.tapsRemoved(vmId);
   // The guest that arrives still writes to the copy.
-  if (request.arriving === undefined || !request.hasDisks) {
+  if (request.arriving === undefined) {
     await copies.close(vmId);
     await finishSnapshots(snapshotDisksOf(parts, vmId));
   }

@@ -123,7 +123,7 @@ async function launch(parts: Parts, request: LaunchRequest, signal: AbortSignal)
     throw new BlixardError("HYPERVISOR_FAILED", `a simulated machine of ${vmName} runs already`);
   }
   // The guest that arrives still writes to the copy.
-  if (request.arriving === undefined || !request.hasDisks) {
+  if (request.arriving === undefined) {
     await copies.closeCopy(vmId);
     await finishSnapshots(openSnapshotDisks(daemon, vmId));
   }

@@ -11,6 +11,7 @@ import { openSession, readContent, sendContent } from "./sessions.ts";
 import { GARBAGE } from "./simulated-host.ts";
 
 const MAXIMUM_WAIT_MS = 20_000;
+const NEXT_WAIT_MS = 10_000;
 const START_WAIT_MS = 5_000;
 const TICKET_TIMEOUT_MS = 10_000;
 /** The other host may first have to download the image. */
@@ -24,6 +25,8 @@ interface Copying {
   readonly guest: Guest;
   readonly route: CopyRoute;
   readonly signal: AbortSignal;
+  /** The copy is to replace the complete one. */
+  readonly isNext?: boolean;
 }
 
 export function createDiskCopy(daemon: Daemon, guest: Guest): MachineDiskCopy {
@@ -37,14 +40,16 @@ export function createDiskCopy(daemon: Daemon, guest: Guest): MachineDiskCopy {
   async function end(): Promise<void> {
     current = undefined;
     await daemon.wait("call");
-    guest.mirror = undefined;
+    const { mirrors } = guest;
+    guest.mirror = guest.nextMirror = undefined;
     guest.deliver();
-    guest.onCopyTrouble?.();
+    for (const mirror of mirrors) mirror.onTrouble?.();
   }
 
   return {
-    async begin(route, { isComplete = false, isRepair = false }, signal) {
+    async begin(route, { isComplete = false, isRepair = false, nextEpoch }, signal) {
       await daemon.wait("call", signal);
+      settleNext(guest, route.epoch, nextEpoch);
       const { mirror } = guest;
       const isKnown = mirror?.epoch === route.epoch && mirror.isComplete;
       if (!isKnown && isComplete) throw new BlixardError("HYPERVISOR_FAILED", "the copy cannot be continued");
@@ -52,16 +57,13 @@ export function createDiskCopy(daemon: Daemon, guest: Guest): MachineDiskCopy {
       current = route;
       return isKnown ? resume(copyingFor(signal), mirror) : catchUp(copyingFor(signal), isRepair);
     },
-    async keep(signal) {
-      const copying = copyingFor(signal);
-      const { mirror } = guest;
-      for (;;) {
-        if (mirror === undefined || guest.mirror !== mirror) throw hasEnded();
-        if (guest.waitingSinceMs !== undefined) await feed(copying, mirror, () => guest.waitingSinceMs === undefined);
-        else await unlessAborted(new Promise<void>((wake) => (guest.onCopyTrouble = wake)), signal);
-        await daemon.clock.delay(0, signal);
-      }
+    keep: async (signal) => keep(copyingFor(signal), guest.mirror),
+    async beginNext(route, { isRepair = false }, signal) {
+      await daemon.wait("call", signal);
+      if (guest.nextMirror?.epoch === route.epoch && guest.nextMirror.isComplete) return 0;
+      return catchUp({ daemon, guest, route, signal, isNext: true }, isRepair);
     },
+    keepNext: (route, signal) => keep({ daemon, guest, route, signal, isNext: true }, guest.nextMirror),
     async scrub(_options, signal) {
       using session = openSession(daemon, copyingFor(signal).route, signal);
       const found = [];
@@ -88,6 +90,24 @@ export function createDiskCopy(daemon: Daemon, guest: Guest): MachineDiskCopy {
     wasBegun: async () => guest.mirror !== undefined,
     end,
   };
+}
+
+function settleNext(guest: Guest, epoch: number, nextEpoch: number | undefined): void {
+  const next = guest.nextMirror;
+  if (next === undefined || (next.isComplete && next.epoch === nextEpoch)) return;
+  if (next.isComplete && next.epoch === epoch) guest.mirror = next;
+  guest.nextMirror = undefined;
+  guest.deliver();
+}
+
+async function keep(copying: Copying, mirror: Mirror | undefined): Promise<never> {
+  const { daemon, guest, signal } = copying;
+  for (;;) {
+    if (mirror === undefined || !guest.mirrors.includes(mirror)) throw hasEnded();
+    if (mirror.waiting !== undefined) await feed(copying, mirror, () => mirror.waiting === undefined);
+    else await unlessAborted(new Promise<void>((wake) => (mirror.onTrouble = wake)), signal);
+    await daemon.clock.delay(0, signal);
+  }
 }
 
 function isUsable(mirror: Mirror | undefined): mirror is Mirror {
@@ -130,11 +150,12 @@ async function catchUp(copying: Copying, isRepair: boolean): Promise<number> {
   const mirror: Mirror = { epoch: route.epoch, isComplete: false };
   const sinceMs = daemon.host.clock.monotonicMs();
   await feed(copying, mirror, () => mirror.ticket !== undefined, sinceMs);
-  await daemon.withoutReading(guest.vmId, "a change of the copy", async () => {
+  async function attach(): Promise<void> {
     await daemon.callHypervisor(guest);
     signal.throwIfAborted();
-    guest.mirror = mirror;
-  });
+    guest[copying.isNext ? "nextMirror" : "mirror"] = mirror;
+  }
+  await (copying.isNext ? attach() : daemon.withoutReading(guest.vmId, "a change of the copy", attach));
   const { writeCount } = guest;
   await daemon.wait("transfer", signal);
   for (const [name, { file }] of guest.openDisks) {
@@ -142,10 +163,10 @@ async function catchUp(copying: Copying, isRepair: boolean): Promise<number> {
   }
   await daemon.wait("call", signal);
   // A request may have overtaken a write. The real relay locks the range instead.
-  if (guest.writeCount !== writeCount && guest.mirror === mirror && !guest.hasEnded) guest.sendDisks();
-  await feed(copying, mirror, () => guest.waitingSinceMs === undefined);
+  if (guest.writeCount !== writeCount && guest.mirrors.includes(mirror) && !guest.hasEnded) guest.sendDisks(mirror);
+  await feed(copying, mirror, () => mirror.waiting === undefined);
   guest.refuseWhenGone();
-  if (guest.mirror !== mirror) throw hasEnded();
+  if (!guest.mirrors.includes(mirror)) throw hasEnded();
   mirror.isComplete = true;
   return session.transferredBytes;
 }
@@ -202,12 +223,13 @@ async function sendSnapshots(
  */
 async function feed(copying: Copying, mirror: Mirror, isDone: () => boolean, sinceMs?: number): Promise<void> {
   const { daemon, guest, route, signal } = copying;
+  const limitMs = copying.isNext ? NEXT_WAIT_MS : MAXIMUM_WAIT_MS;
   for (let failures = 0; !isDone(); failures++) {
     if (failures > 0) await daemon.clock.delay(backoffMs(failures - 1, RETRY), signal);
     const nowMs = daemon.host.clock.monotonicMs();
-    const leftMs = (sinceMs ?? guest.waitingSinceMs ?? nowMs) + MAXIMUM_WAIT_MS - nowMs;
+    const leftMs = (sinceMs ?? mirror.waiting?.sinceMs ?? nowMs) + limitMs - nowMs;
     if (leftMs <= 0) {
-      throw new BlixardError("NODE_UNREACHABLE", `writes were not confirmed within ${MAXIMUM_WAIT_MS / 1000} s`);
+      throw new BlixardError("NODE_UNREACHABLE", `writes were not confirmed within ${limitMs / 1000} s`);
     }
     if (mirror.ticket !== undefined) continue;
     using session = openSession(daemon, route, signal);

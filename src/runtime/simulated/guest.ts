@@ -22,6 +22,10 @@ export interface Mirror {
   start?: "same_disks" | "other_disks" | undefined;
   /** This permission lets the guest write to the copy. Only a daemon can get a new one. */
   ticket?: { readonly nodeId: string; readonly key: string } | undefined;
+  /** The copy has not confirmed these writes yet. */
+  waiting?: { readonly sinceMs: number; readonly writes: readonly DiskWrite[] } | undefined;
+  /** This is called when a write begins to wait, and when the copy ends. */
+  onTrouble?: () => void;
 }
 
 /** The daemon that has the guest's machine. */
@@ -45,6 +49,8 @@ export class Guest implements SimulatedGuest {
   readonly #lifetime = new AbortController();
   readonly #exit = Promise.withResolvers<VmExit>();
   mirror: Mirror | undefined;
+  /** It is to replace `mirror`. */
+  nextMirror: Mirror | undefined;
   /** This is set if the guest has ended cleanly. */
   fingerprint: string | undefined;
   hasBegun = false;
@@ -52,14 +58,12 @@ export class Guest implements SimulatedGuest {
   /** All its memory has come from the other host. */
   hasArrived = false;
   writeCount = 0;
-  /** The guest calls this when a write begins to wait, and when its copy ends. */
-  onCopyTrouble: (() => void) | undefined;
   #isHalted = false;
   #isPaused = false;
   #fault: DiskFault | undefined;
   #ready: MachineEvent | undefined;
   #observer: Observer | undefined;
-  #waiting: { readonly sinceMs: number; writes: readonly DiskWrite[]; readonly sync: boolean } | undefined;
+  #waiting: { readonly sinceMs: number; readonly sync: boolean } | undefined;
   #isResending = false;
   /** The guest does this as soon as it can run. */
   #postponed: (() => void)[] = [];
@@ -98,6 +102,10 @@ export class Guest implements SimulatedGuest {
 
   get isPaused(): boolean {
     return this.#isPaused;
+  }
+
+  get mirrors(): readonly Mirror[] {
+    return [this.mirror, this.nextMirror].filter((mirror) => mirror !== undefined);
   }
 
   get waitingSinceMs(): number | undefined {
@@ -217,33 +225,43 @@ export class Guest implements SimulatedGuest {
       return write;
     });
     this.writeCount++;
-    this.#waiting = { sinceMs: this.#host.clock.monotonicMs(), writes, sync };
+    const sinceMs = this.#host.clock.monotonicMs();
+    this.#waiting = { sinceMs, sync };
+    for (const mirror of this.mirrors) mirror.waiting = { sinceMs, writes };
     this.#host.onEvent({ kind: "written", vmId: this.vmId, disks: this.disks });
     this.deliver();
   }
 
   /** Sends the whole content of the disks to the copy. Writes wait for that. */
-  sendDisks(): void {
+  sendDisks(mirror: Mirror): void {
     const writes = [...this.openDisks].map(([name, { file }]) => ({ name, before: undefined, after: file.content }));
-    this.#waiting = { sinceMs: this.#host.clock.monotonicMs(), sync: false, ...this.#waiting, writes };
+    this.#waiting = { sinceMs: this.#host.clock.monotonicMs(), sync: false, ...this.#waiting };
+    mirror.waiting = { sinceMs: this.#waiting.sinceMs, writes };
     this.deliver();
   }
 
-  /** Completes the write that waits, if the copy takes it or has ended. */
+  /** Completes the write that waits, if each copy takes it or has ended. */
   deliver(): void {
     const waiting = this.#waiting;
     if (waiting === undefined) return;
-    const { clock } = this.#host;
-    if (this.mirror !== undefined && !this.#send(this.mirror, waiting.writes)) return this.onCopyTrouble?.();
+    for (const mirror of this.mirrors) this.#deliverTo(mirror);
+    if (this.mirrors.some((mirror) => mirror.waiting !== undefined)) return;
     this.#waiting = undefined;
-    const copy = this.mirror?.ticket;
+    if (waiting.sync) this.sync();
+    this.#proceed();
+  }
+
+  #deliverTo(mirror: Mirror): void {
+    const { clock } = this.#host;
+    const { waiting, ticket: copy } = mirror;
+    if (waiting === undefined) return;
+    if (!this.#send(mirror, waiting.writes)) return mirror.onTrouble?.();
+    mirror.waiting = undefined;
     const waitedMs = clock.monotonicMs() - waiting.sinceMs;
     if (copy !== undefined && waitedMs >= RESEND_MS) {
       const timeMs = clock.now();
       this.#observer?.report({ kind: "copy_waited", startTimeMs: timeMs - waitedMs, timeMs, copy });
     }
-    if (waiting.sync) this.sync();
-    this.#proceed();
   }
 
   #send(mirror: Mirror, writes: readonly DiskWrite[]): boolean {
@@ -277,6 +295,7 @@ export class Guest implements SimulatedGuest {
     const isClean = CLEAN_CAUSES.has(cause) && isRunning && this.#waiting === undefined;
     const exit = { cause, exitCode: undefined, signal: undefined, timeMs: host.clock.now(), detail: "" };
     this.#waiting = undefined;
+    for (const mirror of this.mirrors) mirror.waiting = undefined;
     this.#lifetime.abort(NOT_NEEDED);
     host.guests.delete(vmId);
     host.exits.set(vmId, { instanceId: this.request.instanceId, exit });

@@ -77,7 +77,9 @@ interface CommandContext {
 }
 
 function startCommand(command: GuestCommand, { clock, files, lifetime, signal }: CommandContext): GuestProcess {
-  const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
+  const stdin = new PassThrough();
+  const stdout = new PassThrough();
+  const stderr = new PassThrough();
   const stop = new AbortController();
   const ended = AbortSignal.any([stop.signal, lifetime, signal]);
   let size: TerminalSize | undefined = command.terminal;

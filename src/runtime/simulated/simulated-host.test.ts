@@ -204,13 +204,15 @@ test("a copy has the snapshots from before and after its beginning", async () =>
 });
 
 test("a guest arrives with its last write, and not before it was sent", async () => {
-  const { here, there } = createPair();
-  const { migration } = await here.launch();
+  const { here, there, beginCopy } = createPair();
+  const machine = await here.launch();
+  const { migration } = machine;
+  here.write(1, false);
+  await beginCopy(machine);
   const arriving = await there.launch({ arriving: migration.state });
   await assert.rejects(arriving.migration.arrive(), /not arrived completely/);
-  await migration.send(arriving.migration.openArrival, never, {
-    inPhase: (phase, work) => (here.write(phase === "disks" ? 1 : 2, false), work()),
-  });
+  here.write(2, false);
+  await migration.send(arriving.migration.openArrival, never);
   here.write(3);
   await arriving.migration.arrive();
   assert.partialDeepStrictEqual(there.host.guests.get("vm")?.disks, [{ content: 2 }]);

@@ -42,7 +42,7 @@ export async function settle(scene: Scene, { quietMs = 0 } = {}): Promise<void> 
 export function isHurt(scene: Scene, id: string): boolean {
   const { cluster, ledger, data } = scene;
   const vm = cluster.view().vm(id);
-  if (vm !== undefined && isOnDestroyedMachine(scene, vm)) return true;
+  if (vm !== undefined && (isOnDestroyedMachine(scene, vm) || hasItsDisksElsewhere(scene, vm))) return true;
   // The snapshot of the store may have VMs and volumes whose data was deleted or has moved since.
   const isOutdated = (disk: LedgerDisk): boolean => cluster.wasRecovered && (isVolume(disk) || !isWanted(disk));
   const disks = vm === undefined ? [ledger.disks.get(id) ?? []].flat() : allDisksOf(scene, vm);
@@ -50,6 +50,17 @@ export function isHurt(scene: Scene, id: string): boolean {
   const mayBeDestroyed = (disk: LedgerDisk): boolean =>
     isVolume(disk) && disk.expected.has(EMPTY) && cluster.machines.some(({ power }) => power === "destroyed");
   return disks.some((disk) => data.isDamaged(disk) || disk.hasRotted || isOutdated(disk) || mayBeDestroyed(disk));
+}
+
+/** The VM cannot boot from the disks on its node, and the cluster cannot go to the others by itself. */
+function hasItsDisksElsewhere({ cluster }: Scene, { placement, status }: Vm): boolean {
+  const isDestroyed = (nodeId: string) =>
+    cluster.machines.some(({ id, power }) => id === nodeId && power === "destroyed");
+  return (placement?.diskSets ?? []).some(({ state, nodeId }) =>
+    state === "found"
+      ? cluster.wasRecovered && status.reason === "start_failed"
+      : isDestroyed(nodeId) && status.reason === "copy_unusable",
+  );
 }
 
 export function isOnDestroyedMachine({ cluster }: Scene, { placement }: Vm): boolean {

@@ -59,7 +59,7 @@ scenario("a VM keeps its disks if a drain ends while its guest shuts down", TWO,
     onNodeLoss: NodeLossPolicy.RESTART,
     acceptDiskLoss: true,
   });
-  scene.quirks.hiddenSnapshots = true;
+  scene.quirks.refusedCopies = true;
   await scene.nodes.drainNode({ node: nodeId });
   await scene.until("the shutdown", async () => (await scene.vm("db")).state === "stopping", { stepMs: 20 });
   const [written = Infinity] = contentsOn(scene.machine(nodeId));

@@ -63,7 +63,7 @@ scenario("a drain tries again after a failed migration, on another node, and say
 
 scenario("a machine cannot be switched off when every migration has failed, until the VM is stopped", async (scene) => {
   const home = await createDb(scene, WITH_DISK);
-  scene.quirks.hiddenSnapshots = true;
+  scene.quirks.refusedCopies = true;
   const startMs = scene.cluster.clock.now();
   const verdict = await drain(scene, home);
   assert.deepEqual([reasonsOf(verdict), countAttempts(scene)], [["migration_failed"], 4]);
@@ -80,7 +80,7 @@ scenario(
   "a VM that may start elsewhere is stopped for a drain only after the last attempt to move it",
   async (scene) => {
     const home = await createDb(scene);
-    scene.quirks.hiddenSnapshots = true;
+    scene.quirks.refusedCopies = true;
     assert.deepEqual([(await drain(scene, home)).safe, countAttempts(scene)], [true, 4]);
     assert.notEqual((await scene.vm("db")).nodeId, home.id);
   },

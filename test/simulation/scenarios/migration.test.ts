@@ -98,26 +98,32 @@ describe("a running VM", () => {
     assert.equal(scene.boots, 1);
   });
 
-  scenario(
-    "stays, rather than lose a snapshot that the cluster does not know of, also if the node is drained",
-    async (scene) => {
-      const { from } = await createWeb(scene, WITH_DISK);
-      scene.quirks.hiddenSnapshots = true;
-      await migrate(scene, "web");
-      assert.match(await failureOf(scene, "web"), /first snapshot/);
-      // The attempts end, also if the clock of the server was wrong when it got the request.
-      const before = countAttempts(scene);
-      for (const machine of scene.machines) machine.stepClock(3_600_000);
-      const drained = scene.nodes.drainNode({ node: from.id });
-      await scene.until("the drain", () => scene.cluster.view().node(from.id)?.cordoned, { stepMs: 0.01 });
-      for (const machine of scene.machines) machine.stepClock(-3_600_000);
-      await drained;
-      await scene.pass(90_000);
-      await scene.expectVm("web", { state: "running", nodeId: from.id });
-      assert.match(await failureOf(scene, "web"), /first snapshot/);
-      assert.equal(countAttempts(scene) - before, 4);
-    },
-  );
+  scenario("stays if the other node cannot make its disks, also if the node is drained", async (scene) => {
+    const { from } = await createWeb(scene, WITH_DISK);
+    scene.quirks.refusedCopies = true;
+    await migrate(scene, "web");
+    assert.match(await failureOf(scene, "web"), /could not take the guest: its disk is full/);
+    // The attempts end, also if the clock of the server was wrong when it got the request.
+    const before = countAttempts(scene);
+    for (const machine of scene.machines) machine.stepClock(3_600_000);
+    const drained = scene.nodes.drainNode({ node: from.id });
+    await scene.until("the drain", () => scene.cluster.view().node(from.id)?.cordoned, { stepMs: 0.01 });
+    for (const machine of scene.machines) machine.stepClock(-3_600_000);
+    await drained;
+    await scene.pass(90_000);
+    await scene.expectVm("web", { state: "running", nodeId: from.id });
+    assert.match(await failureOf(scene, "web"), /could not take the guest: its disk is full/);
+    assert.equal(countAttempts(scene) - before, 4);
+  });
+
+  scenario("stays, and says so soon, if its disks cannot reach a node that is alive", async (scene) => {
+    const { from } = await createWeb(scene, WITH_DISK);
+    const to = scene.otherThan(from);
+    scene.cluster.network.cut([from.id], [to.id]);
+    await scene.vms.migrateVm({ vm: "web", node: to.id });
+    await scene.pass(120_000);
+    assert.match(await failureOf(scene, "web"), /could not take the guest/);
+  });
 
   scenario("leaves a drained node without a stop, although its persistent disk is there", async (scene) => {
     const { from } = await createWeb(scene, WITH_DISK);

@@ -183,7 +183,7 @@ describe("the last good disks", () => {
     await scene.nodes.drainNode({ node: first.id });
     await scene.pass(40_000);
     await scene.expectVm("db", { state: "running", nodeId: second.id });
-    const reason = `the copy ended: ${first.id} was drained`;
+    const reason = `the copy ended: ${first.id} was drained, and no other node is suitable`;
     assert.deepEqual(await listOlderDisks(scene, "db"), [{ nodeId: first.id, reason, unknown: false }]);
     assert.deepEqual([contentsOn(first).length, contentsOn(second).length], [1, 1]);
     await scene.nodes.uncordonNode({ node: first.id });

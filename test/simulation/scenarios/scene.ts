@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Client, createClient, type Transport } from "@connectrpc/connect";
 import type { DescService } from "@bufbuild/protobuf";
+import { BlixardError } from "#base/errors.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { RestartPolicy, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -45,8 +46,8 @@ interface Quirks {
   silentGuests?: boolean;
   /** Suspended guests cannot continue. */
   unusableMemory?: boolean;
-  /** Disks have a snapshot that the cluster does not know of, so their guests cannot move. */
-  hiddenSnapshots?: boolean;
+  /** Hosts cannot make the files of a copy, so no guest can move. */
+  refusedCopies?: boolean;
   /** Backups wait for this before they hold the disks. */
   beforeBackup?: Promise<void>;
 }
@@ -271,10 +272,10 @@ async function createScene({
 }
 
 function withQuirks(runtime: Runtime, quirks: Quirks): Runtime {
-  const hidden = { name: "hidden", timeMs: 0, disks: ["own"], guest: "running" } as const;
+  const refuse = () => Promise.reject(new BlixardError("DISK_FULL", "its disk is full"));
   return {
     ...runtime,
-    listSnapshots: async (vmId) => (quirks.hiddenSnapshots === true ? [hidden] : runtime.listSnapshots(vmId)),
+    keepCopy: (...request) => (quirks.refusedCopies === true ? refuse() : runtime.keepCopy(...request)),
     backups: {
       ...runtime.backups,
       async read(...request) {

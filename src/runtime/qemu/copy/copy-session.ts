@@ -122,7 +122,8 @@ function writeMessage(stream: Duplex, value: unknown, data: Buffer): number {
 
 async function readMessage(reader: ByteReader): Promise<{ readonly text: string; readonly data: Buffer }> {
   const lengths = await reader.read(8);
-  const [textBytes, dataBytes] = [lengths.readUInt32BE(), lengths.readUInt32BE(4)];
+  const textBytes = lengths.readUInt32BE();
+  const dataBytes = lengths.readUInt32BE(4);
   if (Math.max(textBytes, dataBytes) > MAXIMUM_PART_BYTES) throw unreadable("it is too long");
   return { text: (await reader.read(textBytes)).toString(), data: await reader.read(dataBytes) };
 }

@@ -141,7 +141,8 @@ function baseNode(format: DiskFormat): unknown {
 
 /** @returns its directory */
 async function writeKey({ vmId, directory, host }: VmFiles, disk: string, key: string): Promise<string> {
-  const [folder, user] = [join(directory.root, `key-${disk}`), host.confinement.userOf(vmId)];
+  const folder = join(directory.root, `key-${disk}`);
+  const user = host.confinement.userOf(vmId);
   await mkdir(folder, { recursive: true });
   await chmod(folder, 0o711);
   await writeFile(join(folder, "keys.psk"), `${KEY_IDENTITY}:${key}\n`, { mode: 0o600 });

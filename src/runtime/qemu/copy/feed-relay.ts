@@ -53,7 +53,7 @@ export function feedRelay(options: RelayFeedOptions, signal: AbortSignal): Relay
     try {
       for (const disk of disks) {
         const { ticket } = await session.ask({ kind: "ticket", disk }, { timeoutMs: TICKET_TIMEOUT_MS });
-        if (ticket !== undefined) await relay.connect(disk, { ...ticket, host: route.host });
+        if (ticket !== undefined) await relay.connect(route.epoch, disk, { ...ticket, host: route.host });
       }
       problem = "";
     } catch (error) {
@@ -68,7 +68,7 @@ export function feedRelay(options: RelayFeedOptions, signal: AbortSignal): Relay
   async function follow(): Promise<void> {
     const mayAsk = !isAsking && clock.monotonicMs() >= retryAtMs;
     const relay = await openRelay();
-    status = await relay.status();
+    status = await relay.status(route.epoch);
     statusAtMs = clock.monotonicMs();
     for (const wait of status.waits) onWait(wait);
     // A program may give up, and send its span, before the write completes.

@@ -4,6 +4,8 @@
  *   begin ─► the copy gets the snapshots ─► the guest's writes go to both hosts ─► the copy gets what else differs
  *         ─► complete ─► end: the guest writes here alone
  *
+ * A next copy is filled in the same way beside a complete one, through the same jobs, and then takes its place.
+ *
  * QEMU's jobs and the relay outlive this daemon, so the guest's writes do not wait for it. Once the copy is
  * complete, the guest never runs without the jobs until `end`, whatever crashes (`mirror-state.ts`). A QEMU that ends
  * cleanly has finished every write on both hosts, so the next one continues the copy.
@@ -11,7 +13,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
-import { atMost, NOT_NEEDED, pause, succeeds, unlessAborted } from "#base/waiting.ts";
+import { atMost, NOT_NEEDED, pause, succeeds } from "#base/waiting.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import type { CopyRoute, MachineDiskCopy, MachineEvent } from "../../runtime.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
@@ -19,13 +21,15 @@ import { readSnapshotRecord } from "../disks/snapshot-record.ts";
 import { query } from "../monitor/qmp-query.ts";
 import { awaitCopy } from "./await-copy.ts";
 import { sendRecord, sendSnapshots, type SourceDisk } from "./catch-up.ts";
-import { type ComparedDisk, countDifferences, sendDifferences } from "./compare-disks.ts";
+import { sendDifferences } from "./compare-disks.ts";
 import { type CopySession, openCopySession } from "./copy-session.ts";
 import type { RunningCopy } from "./copy-snapshots.ts";
 import type { ServedDisk } from "./disk-server.ts";
-import { feedRelay, type RelayFeed } from "./feed-relay.ts";
+import type { RelayFeed } from "./feed-relay.ts";
+import { awaitConnections, awaitReturn, limitWaits } from "./limit-waits.ts";
 import * as jobs from "./mirror-jobs.ts";
-import { fingerprintOf, type MirrorState, openMirrorState } from "./mirror-state.ts";
+import { fingerprintOf, type MirrorState, openMirrorState, settleNext } from "./mirror-state.ts";
+import { createMirrorTargets } from "./mirror-targets.ts";
 import { connectRelay, endRelay, hasRelay, readRelaySettings, type RelayLink, startRelay } from "./relay-link.ts";
 
 export interface DiskMirror extends MachineDiskCopy, RunningCopy {
@@ -33,8 +37,8 @@ export interface DiskMirror extends MachineDiskCopy, RunningCopy {
   beforeRunning(): Promise<void>;
   /** Call this at once when QEMU has ended by itself, with all writes finished. */
   onCleanExit(): void;
-  /** @returns its epoch @throws BlixardError HYPERVISOR_FAILED unless the copy has had every write until now */
-  requireComplete(): Promise<number>;
+  /** @throws BlixardError HYPERVISOR_FAILED unless the copy has had every write until now */
+  requireComplete(): Promise<void>;
 }
 
 export interface DiskMirrorOptions extends jobs.MirrorHost {
@@ -53,19 +57,15 @@ export interface DiskMirrorOptions extends jobs.MirrorHost {
 
 const POLL_MS = 200;
 const KEEP_POLL_MS = 1_000;
-/** The other host needs a few seconds to restart a server. */
-const MAXIMUM_WAIT_MS = 20_000;
 /** A guest that boots does not wait for long, because the other host may have failed while it was stopped. */
 const START_WAIT_MS = 5_000;
-const SETTLE_MS = 1_000;
-/** A scrub in the background rests this many times as long as it works. */
-const SCRUB_REST = 4;
 
 export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
-  const { files, disks, clock, tasks, lifetime } = options;
+  const { files, disks, clock, lifetime } = options;
   const { root } = files.directory;
   const state = openMirrorState(files.directory, options.instanceId);
   const relay = keepRelay(options);
+  const targets = createMirrorTargets({ ...options, vmId: files.vmId, state, relay });
   /** Changes of the jobs, and checks of them. */
   const turns = createSlots(1);
   const inTurn = <T>(work: () => Promise<T>): Promise<T> => turns.run(lifetime, work);
@@ -75,14 +75,7 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
   function startFeed(route: CopyRoute): RelayFeed {
     current?.over.abort(NOT_NEEDED);
     const over = new AbortController();
-    const signal = AbortSignal.any([over.signal, lifetime]);
-    const onWait = (wait: { startTimeMs: number; timeMs: number }): void =>
-      options.report({ kind: "copy_waited", ...wait, copy: route });
-    current = {
-      route,
-      over,
-      feed: feedRelay({ route, openRelay: () => relay.open(signal), onWait, clock, tasks, vmId: files.vmId }, signal),
-    };
+    current = { route, over, feed: targets.feedUntil(route, over.signal) };
     return current.feed;
   }
 
@@ -91,23 +84,10 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     return current;
   }
 
-  /** Calls `work` for one disk after the other. */
-  async function compareDisks(session: CopySession, work: (disk: ComparedDisk) => Promise<void>): Promise<void> {
-    const link = await relay.open(requireCurrent().over.signal);
-    for (const disk of disks()) {
-      const { name } = disk;
-      await using read = await jobs.readDisk(options, disk);
-      await work({ name, source: read.source, session, whileLocked: (...lock) => link.whileLocked(name, ...lock) });
-    }
-  }
-
   async function catchUp(route: CopyRoute, isRepair: boolean, signal: AbortSignal): Promise<number> {
     const { epoch } = route;
     await end();
-    const { session, copied } = await awaitCopy(route, { vmId: files.vmId, clock, tasks }, signal);
-    using _ = session;
-    const record = await readSnapshotRecord(files.directory);
-    await sendSnapshots({ files, session, disks: await inspectDisks(options), copied, record, isRepair });
+    using session = await prepareCopy(options, route, isRepair, signal);
     await inTurn(async () => (signal.throwIfAborted(), state.write({ epoch, phase: "copying" })));
     const feed = startFeed(route);
     await awaitConnections(feed, options, signal);
@@ -116,12 +96,32 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
         either.throwIfAborted();
         await options.exclusively(() => jobs.startJobs(options, disks(), epoch));
       });
-      await compareDisks(session, sendDifferences);
-      while (!(await jobs.checkJobs(options, disks().length, epoch))) await clock.delay(POLL_MS, either);
+      await targets.compareDisks(route, session, either, sendDifferences);
+      while (!(await jobs.checkJobs(options, disks().length))) await clock.delay(POLL_MS, either);
       await inTurn(async () => {
         either.throwIfAborted();
         await state.write({ epoch, phase: "complete" });
       });
+    });
+    return session.transferredBytes;
+  }
+
+  async function fillNext(route: CopyRoute, isRepair: boolean, signal: AbortSignal): Promise<number> {
+    const { epoch } = route;
+    const { next } = (await state.read()) ?? {};
+    if (next?.epoch === epoch && next.isComplete) return 0;
+    using session = await prepareCopy(options, route, isRepair, signal);
+    await targets.whileFed(route, signal, async (either, feed) => {
+      const note = (isComplete: boolean): Promise<void> =>
+        state.change(() => (either.throwIfAborted(), { next: { epoch, isComplete } }));
+      // No write waits for a host that cannot be reached at all.
+      await awaitConnections(feed, options, either);
+      await note(false);
+      // What is equal stays so only after the relay has heard of this copy.
+      await targets.openRelay(either);
+      await targets.compareDisks(route, session, either, sendDifferences);
+      await requireComplete();
+      await note(true);
     });
     return session.transferredBytes;
   }
@@ -133,8 +133,8 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     // An earlier daemon may have stopped while it ended one.
     await jobs.endJobs(options);
     await jobs.startJobs(options, disks(), known.epoch);
-    await jobs.awaitJobs(options, disks().length, known.epoch);
-    await state.write({ ...known, phase: "complete" });
+    await jobs.awaitJobs(options, disks().length);
+    await state.change(() => ({ phase: "complete" }));
   }
 
   async function resume(route: CopyRoute, { start }: MirrorState, signal: AbortSignal): Promise<void> {
@@ -149,11 +149,10 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     await inTurn(async () => (signal.throwIfAborted(), state.write({ epoch: route.epoch, phase: "complete" })));
   }
 
-  async function requireComplete(): Promise<number> {
+  async function requireComplete(): Promise<void> {
     const known = await state.read();
     if (known?.phase !== "complete" || known.start === "other_disks") throw hasEnded();
-    await jobs.checkJobs(options, disks().length, known.epoch);
-    return known.epoch;
+    await jobs.checkJobs(options, disks().length);
   }
 
   async function end(): Promise<void> {
@@ -177,7 +176,12 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
   }
 
   return {
-    async begin(route, { isComplete = false, isRepair = false }, signal) {
+    async begin(route, { isComplete = false, isRepair = false, nextEpoch }, signal) {
+      if ((await state.read())?.next !== undefined) {
+        // This takes no turn, because QEMU's monitor may wait for a write to the copy that has ended.
+        await state.change((known) => settleNext(known, route.epoch, nextEpoch));
+        await succeeds(targets.openRelay(signal));
+      }
       const known = await state.read();
       if (known?.epoch === route.epoch && known.phase !== "copying") {
         await resume(route, known, signal);
@@ -190,11 +194,11 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
       return catchUp(route, isRepair, signal);
     },
     async keep(signal) {
-      const { route, feed } = requireCurrent();
+      const { feed } = requireCurrent();
       return limitWaits(feed, options, signal, async (either) => {
         for (;;) {
           either.throwIfAborted();
-          await inTurn(() => jobs.checkJobs(options, disks().length, route.epoch)).catch((error: unknown) => {
+          await inTurn(() => jobs.checkJobs(options, disks().length)).catch((error: unknown) => {
             // The copy of a guest that has ended stays complete.
             if (!lifetime.aborted) throw error;
           });
@@ -202,20 +206,9 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
         }
       });
     },
-    async scrub({ isUrgent }, signal) {
-      using session = openCopySession(requireCurrent().route, clock, signal);
-      let restedAtMs = clock.monotonicMs();
-      async function rest(): Promise<void> {
-        if (!isUrgent) await clock.delay(SCRUB_REST * (clock.monotonicMs() - restedAtMs), signal);
-        restedAtMs = clock.monotonicMs();
-      }
-      const found: { disk: string; bytes: number }[] = [];
-      await compareDisks(session, async (disk) => {
-        const bytes = await countDifferences(disk, rest, () => clock.delay(SETTLE_MS, signal));
-        if (bytes > 0) found.push({ disk: disk.name, bytes });
-      });
-      return found;
-    },
+    beginNext: (route, { isRepair = false }, signal) => fillNext(route, isRepair, signal),
+    keepNext: (route, signal) => targets.whileFed(route, signal, () => new Promise<never>(() => {})),
+    scrub: async ({ isUrgent }, signal) => targets.scrub(requireCurrent().route, isUrgent, signal),
     prepare: async () => void (await relay.open(lifetime)),
     async takeOver(epoch) {
       await state.write({ epoch, phase: "detached" });
@@ -227,7 +220,8 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
       const { feed } = requireCurrent();
       const detached = async (): Promise<void> => {
         // Otherwise, new jobs would hide that writes have been left out.
-        await state.write({ epoch: await requireComplete(), phase: "detached" });
+        await requireComplete();
+        await state.change(() => ({ phase: "detached" }));
         try {
           await jobs.endJobs(options);
           await work();
@@ -298,6 +292,25 @@ function keepRelay(options: DiskMirrorOptions) {
   };
 }
 
+/** Resolves when the other host has files of the right sizes, with all snapshots. */
+async function prepareCopy(
+  options: DiskMirrorOptions,
+  route: CopyRoute,
+  isRepair: boolean,
+  signal: AbortSignal,
+): Promise<CopySession> {
+  const { files, clock, tasks } = options;
+  const { session, copied } = await awaitCopy(route, { vmId: files.vmId, clock, tasks }, signal);
+  try {
+    const record = await readSnapshotRecord(files.directory);
+    await sendSnapshots({ files, session, disks: await inspectDisks(options), copied, record, isRepair });
+    return session;
+  } catch (error) {
+    session[Symbol.dispose]();
+    throw error;
+  }
+}
+
 async function inspectDisks({ execute, disks }: DiskMirrorOptions): Promise<readonly SourceDisk[]> {
   const nodes = await query(execute, "query-named-block-nodes", { flat: true });
   return disks().map((disk) => {
@@ -306,49 +319,6 @@ async function inspectDisks({ execute, disks }: DiskMirrorOptions): Promise<read
     if (sizeBytes === undefined) throw new BlixardError("HYPERVISOR_FAILED", `the guest has no disk ${disk.name}`);
     return { ...disk, sizeBytes, tags: snapshots.map(({ name }) => name) };
   });
-}
-
-/** A firewall may block the ports. */
-async function awaitConnections(feed: RelayFeed, { clock }: DiskMirrorOptions, signal: AbortSignal): Promise<void> {
-  const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
-  while (!feed.isConnected) {
-    if (clock.monotonicMs() > untilMs) throw unreachable("the other node cannot be reached", feed);
-    await clock.delay(POLL_MS / 10, signal);
-  }
-}
-
-/** A complete copy is worth keeping while its host is away, as long as no write waits for it. */
-function awaitReturn(feed: RelayFeed, options: DiskMirrorOptions, signal: AbortSignal): Promise<void> {
-  return limitWaits(feed, options, signal, async (either) => {
-    while (!feed.isConnected) await options.clock.delay(POLL_MS, either);
-  });
-}
-
-/** Rejects when a write has waited too long, whatever `work` waits for: the other host, or a monitor that is blocked. */
-async function limitWaits<T>(
-  feed: RelayFeed,
-  { clock }: DiskMirrorOptions,
-  signal: AbortSignal,
-  work: (signal: AbortSignal) => Promise<T>,
-): Promise<T> {
-  const over = new AbortController();
-  const either = AbortSignal.any([signal, over.signal]);
-  async function watch(): Promise<void> {
-    while (await pause(clock, POLL_MS, either)) {
-      if (feed.waitingMs < MAXIMUM_WAIT_MS) continue;
-      over.abort(unreachable(`writes were not confirmed within ${MAXIMUM_WAIT_MS / 1000} s`, feed));
-    }
-  }
-  watch().catch((error: unknown) => over.abort(error));
-  try {
-    return await unlessAborted(work(either), either);
-  } finally {
-    over.abort(NOT_NEEDED);
-  }
-}
-
-function unreachable(message: string, { problem }: RelayFeed): BlixardError {
-  return new BlixardError("NODE_UNREACHABLE", problem === "" ? message : `${message}: ${problem}`);
 }
 
 function hasEnded(): BlixardError {

@@ -34,7 +34,7 @@ const MAXIMUM_WAIT_MS = 20_000;
 /** Never: after that, QEMU would continue without the copy although others rely on it. */
 const RECONNECT_SECONDS = 2 ** 31 - 1;
 
-/** Job and block node of one disk. */
+/** Job and block node of one disk. They keep their name when another copy replaces this one. */
 const jobOf = (index: number, epoch: number): string => `copy${index}-${epoch}`;
 
 /** The monitor may be away for a moment, above all after a restart of the daemon. */
@@ -81,17 +81,17 @@ export async function startJobs(host: MirrorHost, disks: readonly MirroredDisk[]
 }
 
 /** Whether they have nothing left to copy. @throws BlixardError HYPERVISOR_FAILED if QEMU has ended one */
-export async function checkJobs(host: MirrorHost, diskCount: number, epoch: number): Promise<boolean> {
-  const own = (await listJobs(host)).filter(({ id }) => id.endsWith(`-${epoch}`));
+export async function checkJobs(host: MirrorHost, diskCount: number): Promise<boolean> {
+  const own = await listJobs(host);
   const broken = own.find(({ status }) => status === "concluded" || status === "aborting");
   if (broken === undefined && own.length === diskCount) return own.every(({ status }) => status === "ready");
   throw new BlixardError("HYPERVISOR_FAILED", `a disk could not be copied: ${broken?.error ?? "the copy ended"}`);
 }
 
 /** Newer versions of QEMU pass a write on at once only after the job has set itself up. */
-export async function awaitJobs(host: MirrorHost, diskCount: number, epoch: number): Promise<void> {
+export async function awaitJobs(host: MirrorHost, diskCount: number): Promise<void> {
   const untilMs = host.clock.monotonicMs() + MAXIMUM_WAIT_MS;
-  while (!(await checkJobs(host, diskCount, epoch))) {
+  while (!(await checkJobs(host, diskCount))) {
     if (host.clock.monotonicMs() > untilMs)
       throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the copy does not begin");
     await pause(host.clock, JOB_POLL_MS);

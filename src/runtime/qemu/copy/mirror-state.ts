@@ -4,6 +4,7 @@ import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
+import { succeeds } from "#base/waiting.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import type { CopyAtRest } from "../../runtime.ts";
 import { diskFileName } from "../disks/vm-disks.ts";
@@ -17,6 +18,8 @@ const stateSchema = z.object({
   phase: z.enum(["copying", "complete", "detached"]),
   /** The guest has just booted, and its writes wait. With other disks than the copy has, they wait until it has ended. */
   start: z.optional(z.enum(["same_disks", "other_disks"])),
+  /** This copy gets every write, too. Once it is complete, the store may make it the copy at any time. */
+  next: z.optional(z.object({ epoch: z.int(), isComplete: z.boolean() })),
 });
 export type MirrorState = Omit<z.output<typeof stateSchema>, "instanceId">;
 
@@ -24,6 +27,8 @@ export interface MirrorStateFile {
   /** Undefined: this guest has no copy. */
   read(): Promise<MirrorState | undefined>;
   write(next: MirrorState | undefined): Promise<void>;
+  /** Nothing comes between reading and writing. It has no effect if the guest has no copy. */
+  change(plan: (known: MirrorState) => Partial<MirrorState>): Promise<void>;
 }
 
 const STATE_FILE = "mirror.json";
@@ -36,14 +41,37 @@ export function openMirrorState(directory: VmDirectory, instanceId: string): Mir
     const found = matchJson(stateSchema, await readFile(path, "utf8").catch(ifMissing));
     return found?.instanceId === instanceId ? found : undefined;
   };
+  const read = (): Promise<MirrorState | undefined> => known ?? load();
+  let last: Promise<unknown> = Promise.resolve();
+
+  function inOrder<T>(work: () => Promise<T>): Promise<T> {
+    const result = last.then(work);
+    last = succeeds(result);
+    return result;
+  }
+
+  async function write(next: MirrorState | undefined): Promise<void> {
+    const value = next && { ...next, instanceId };
+    await (value === undefined ? rm(path, { force: true }) : replaceVolatileFile(path, JSON.stringify(value)));
+    known = Promise.resolve(value);
+  }
+
   return {
-    read: () => known ?? load(),
-    async write(next) {
-      const value = next && { ...next, instanceId };
-      await (value === undefined ? rm(path, { force: true }) : replaceVolatileFile(path, JSON.stringify(value)));
-      known = Promise.resolve(value);
-    },
+    read: () => inOrder(read),
+    write: (next) => inOrder(() => write(next)),
+    change: (plan) =>
+      inOrder(async () => {
+        const before = await read();
+        if (before !== undefined) await write({ ...before, ...plan(before) });
+      }),
   };
+}
+
+/** Follows what the store has decided about the next copy. One that is incomplete begins again. */
+export function settleNext({ next }: MirrorState, epoch: number, nextEpoch: number | undefined): Partial<MirrorState> {
+  if (next?.isComplete !== true) return { next: undefined };
+  if (next.epoch === epoch) return { epoch, next: undefined };
+  return next.epoch === nextEpoch ? {} : { next: undefined };
 }
 
 /** A file that cannot be read may say that the guest must not run yet. */

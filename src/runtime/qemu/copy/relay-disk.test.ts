@@ -4,6 +4,8 @@ import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { createRelayDisk } from "./relay-disk.ts";
 
+const COPY = 2;
+const NEXT = 3;
 const NO_SPACE = 28;
 const TRIM = 4;
 const FORCE_UNIT_ACCESS = 1;
@@ -45,12 +47,13 @@ function connectTo(accept: (stream: Duplex) => void) {
   };
 }
 
-function createScene() {
+function createScene(targets = [COPY]) {
   const time = { nowMs: 0 };
   const problems: string[] = [];
   const clock = { monotonicMs: () => time.nowMs };
-  const relay = createRelayDisk({ clock, onConfirmed() {}, onProblem: (problem) => problems.push(problem) });
-  const connectServer = () => connectTo((stream) => relay.connect(stream));
+  const relay = createRelayDisk({ clock, onConfirmed() {}, onProblem: (_epoch, problem) => problems.push(problem) });
+  relay.setTargets(targets);
+  const connectServer = (epoch = COPY) => connectTo((stream) => relay.connect(epoch, stream));
   const connectQemu = () => connectTo((stream) => relay.serve(stream));
   return { relay, time, problems, connectServer, connectQemu, qemu: connectQemu(), server: connectServer() };
 }
@@ -64,16 +67,20 @@ test("QEMU never hears of a write that the copy refuses: it waits, and the next 
   assert.deepEqual([await qemu.received(), server.isClosed(), problems], [aReply(2), true, ["its disk is full"]]);
   time.nowMs = 5000;
   const next = connectServer();
-  assert.deepEqual([await next.received(), relay.waitingMs], [aWrite(1, 0), 5000], "a new connection ends no wait");
+  assert.deepEqual(
+    [await next.received(), relay.waitingMs(COPY)],
+    [aWrite(1, 0), 5000],
+    "a new connection ends no wait",
+  );
   await next.send(aReply(1));
-  assert.deepEqual([await qemu.received(), relay.waitingMs], [aReply(1), 0]);
+  assert.deepEqual([await qemu.received(), relay.waitingMs(COPY)], [aReply(1), 0]);
 });
 
 test("a write to a locked range reaches the copy only afterwards, and others pass", async () => {
   const { relay, qemu, server } = createScene();
   await qemu.send(aWrite(1, 4096));
   await server.received();
-  const unlock = relay.lock({ offset: 4096, length: 4096 });
+  const unlock = relay.lock(COPY, { offset: 4096, length: 4096 });
   await qemu.send(aWrite(2, 7680), aWrite(3, 8192));
   assert.deepEqual(await server.received(), aWrite(3, 8192));
   assert.deepEqual(
@@ -112,4 +119,47 @@ test("a connection ends if it asks to read, or has too many writes under way", a
     await qemu.send(...requests);
     assert.equal(qemu.isClosed(), true);
   }
+});
+
+test("a write succeeds when both copies have it, and only the slow one is blamed or gets it again", async () => {
+  const { relay, time, qemu, server, connectServer } = createScene([COPY, NEXT]);
+  await qemu.send(aWrite(1, 0));
+  await server.send(aReply(1));
+  await connectServer(NEXT).send(aReply(1, NO_SPACE));
+  time.nowMs = 5000;
+  assert.deepEqual([relay.waitingMs(COPY), relay.waitingMs(NEXT), server.isClosed()], [0, 5000, false]);
+  assert.deepEqual([await qemu.received(), await connectServer(COPY).received()], [undefined, undefined]);
+  const next = connectServer(NEXT);
+  assert.deepEqual(await next.received(), aWrite(1, 0));
+  await next.send(aReply(1));
+  assert.deepEqual(await qemu.received(), aReply(1));
+});
+
+test("when one of two copies ends, writes still wait for the other", async () => {
+  const { relay, qemu, server } = createScene([COPY, NEXT]);
+  await qemu.send(aWrite(1, 0), aWrite(2, 512));
+  await server.send(aReply(1));
+  relay.setTargets([COPY]);
+  assert.deepEqual(await qemu.received(), aReply(1));
+  relay.setTargets([]);
+  assert.equal(await qemu.received(), undefined);
+});
+
+test("a new relay sends and confirms nothing until it knows its copies", async () => {
+  const { relay, qemu, server } = createScene([]);
+  await qemu.send(aWrite(1, 0));
+  assert.deepEqual([await qemu.received(), await server.received()], [undefined, undefined]);
+  relay.setTargets([COPY]);
+  assert.deepEqual(await server.received(), aWrite(1, 0));
+});
+
+test("a lock for the next copy keeps nothing from the complete one, which cannot confirm for both", async () => {
+  const { relay, qemu, server, connectServer } = createScene([COPY, NEXT]);
+  const next = connectServer(NEXT);
+  const unlock = relay.lock(NEXT, { offset: 0, length: 4096 });
+  await qemu.send(aWrite(1, 0));
+  assert.deepEqual([await server.received(), await next.received()], [aWrite(1, 0), undefined]);
+  unlock();
+  await server.send(aReply(1), aReply(1));
+  assert.deepEqual([await qemu.received(), await next.received()], [undefined, aWrite(1, 0)]);
 });

@@ -1,24 +1,28 @@
 /**
- * Carries QEMU's writes to the copy of one disk. To QEMU, it is an NBD server that never fails.
+ * Carries QEMU's writes to the copies of one disk. To QEMU, it is an NBD server that never fails.
  *
  * QEMU completes a write of the guest even if the copy refuses it (`findings/qemu-mirror-loses-confirmed-writes.sh`). So
  * only a success is passed on. After a refusal or a broken connection, the request waits here, and is sent again to the
  * next server. Source of the format: `doc/proto.md` of the NBD project.
+ *
+ * Copies are named by their epochs. There are two while one replaces the other, because QEMU allows one job for each disk.
  */
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 
 export interface RelayDisk {
-  /** After the handshake. The previous connection of QEMU ends, and with it that to the server. */
+  /** After the handshake. The previous connection of QEMU ends, and with it those to the servers. */
   serve(qemu: Duplex): void;
-  /** After the handshake. Sends everything that waits. */
-  connect(server: Duplex): void;
-  readonly isConnected: boolean;
-  /** For how long the oldest request has been waiting. 0: none waits. */
-  readonly waitingMs: number;
-  /** Keeps new writes to this range back. The function sends them, and returns all writes that were under way meanwhile. */
-  lock(range: ByteRange): () => readonly ByteRange[];
+  /** A request succeeds when all these copies have confirmed it. While there is none, it waits. */
+  setTargets(epochs: readonly number[]): void;
+  /** After the handshake. Sends everything that waits for this copy. It need not be a target yet. */
+  connect(epoch: number, server: Duplex): void;
+  isConnected(epoch: number): boolean;
+  /** For how long the oldest request has been waiting for this copy. 0: none waits. */
+  waitingMs(epoch: number): number;
+  /** Keeps new writes to this range from one copy. The function sends them, and returns all that were under way meanwhile. */
+  lock(epoch: number, range: ByteRange): () => readonly ByteRange[];
   /** The copy has ended. From now on, every request succeeds without it. */
   release(): void;
 }
@@ -26,14 +30,15 @@ export interface RelayDisk {
 export interface RelayDiskOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
   /** A request is confirmed. */
-  readonly onConfirmed: (waitedMs: number) => void;
-  readonly onProblem: (problem: string) => void;
+  readonly onConfirmed: (epoch: number, waitedMs: number) => void;
+  readonly onProblem: (epoch: number, problem: string) => void;
 }
 
 interface Request extends ByteRange {
   readonly message: Buffer;
   readonly sinceMs: number;
-  isHeld: boolean;
+  /** These targets have not confirmed it yet. */
+  readonly open: Map<number, "held" | "sent">;
 }
 
 const REQUEST = { magic: 0x25609513, bytes: 28 };
@@ -51,12 +56,15 @@ export function createRelayDisk({ clock, onConfirmed, onProblem }: RelayDiskOpti
   /** By cookie, oldest first. */
   const requests = new Map<bigint, Request>();
   let qemu: Duplex | undefined;
-  let server: Duplex | undefined;
-  let lock: { readonly range: ByteRange; touched: ByteRange[] } | undefined;
+  let targets: ReadonlySet<number> = new Set();
+  const servers = new Map<number, Duplex>();
+  let lock: { readonly epoch: number; readonly range: ByteRange; touched: ByteRange[] } | undefined;
   let isReleased = false;
 
-  function send({ message }: Request): void {
-    server?.write(message);
+  function send(request: Request, epoch: number): void {
+    const isHeld = lock?.epoch === epoch && touchesLock(request);
+    request.open.set(epoch, isHeld ? "held" : "sent");
+    if (!isHeld) servers.get(epoch)?.write(request.message);
   }
 
   function onRequest(message: Buffer): boolean {
@@ -65,11 +73,11 @@ export function createRelayDisk({ clock, onConfirmed, onProblem }: RelayDiskOpti
     if (isReleased) return (confirm(cookie), true);
     // The server syncs writes by itself, but would keep a trim in its memory.
     if (message.readUInt16BE(6) === COMMAND.trim) message.writeUInt16BE(FORCE_UNIT_ACCESS, 4);
-    const [offset, length] = [Number(message.readBigUInt64BE(16)), message.readUInt32BE(24)];
-    const request = { offset, length, message, sinceMs: clock.monotonicMs(), isHeld: false };
+    const offset = Number(message.readBigUInt64BE(16));
+    const length = message.readUInt32BE(24);
+    const request: Request = { offset, length, message, sinceMs: clock.monotonicMs(), open: new Map() };
     requests.set(cookie, request);
-    request.isHeld = touchesLock(request);
-    if (!request.isHeld) send(request);
+    for (const epoch of targets) send(request, epoch);
     return true;
   }
 
@@ -80,34 +88,37 @@ export function createRelayDisk({ clock, onConfirmed, onProblem }: RelayDiskOpti
     return true;
   }
 
-  function onReply(reply: Buffer): boolean {
-    const [error, cookie] = [reply.readUInt32BE(4), reply.readBigUInt64BE(8)];
+  function onReply(epoch: number, reply: Buffer): boolean {
+    const error = reply.readUInt32BE(4);
+    const cookie = reply.readBigUInt64BE(8);
     const request = requests.get(cookie);
-    if (error !== 0) onProblem(error === NO_SPACE ? "its disk is full" : `it refuses writes with error ${error}`);
-    if (error !== 0 || request?.isHeld !== false) return false;
-    requests.delete(cookie);
-    qemu?.write(reply);
-    onConfirmed(clock.monotonicMs() - request.sinceMs);
+    if (error !== 0)
+      onProblem(epoch, error === NO_SPACE ? "its disk is full" : `it refuses writes with error ${error}`);
+    if (error !== 0 || request?.open.get(epoch) !== "sent") return false;
+    request.open.delete(epoch);
+    if (request.open.size === 0) confirm(cookie);
+    onConfirmed(epoch, clock.monotonicMs() - request.sinceMs);
     return true;
   }
 
   function confirm(cookie: bigint): void {
+    requests.delete(cookie);
     const reply = Buffer.alloc(REPLY.bytes);
     reply.writeUInt32BE(REPLY.magic);
     reply.writeBigUInt64BE(cookie, 8);
     qemu?.write(reply);
   }
 
-  function disconnect(): void {
-    server?.destroy();
-    server = undefined;
+  function disconnect(epoch: number): void {
+    servers.get(epoch)?.destroy();
+    servers.delete(epoch);
   }
 
   function forgetQemu(): void {
     qemu?.destroy();
     qemu = undefined;
     // QEMU repeats them with other cookies. The old ones must not be written after newer data.
-    if (requests.size > 0) disconnect();
+    if (requests.size > 0) for (const epoch of targets) disconnect(epoch);
     requests.clear();
   }
 
@@ -118,40 +129,49 @@ export function createRelayDisk({ clock, onConfirmed, onProblem }: RelayDiskOpti
       next.once("close", () => qemu === next && forgetQemu());
       readMessages(next, REQUEST.bytes, lengthOfRequest, onRequest);
     },
-    connect(next) {
-      disconnect();
-      if (isReleased || next.destroyed) return void next.destroy();
-      server = next;
-      next.once("close", () => server === next && disconnect());
-      readMessages(next, REPLY.bytes, (reply) => (reply.readUInt32BE() === REPLY.magic ? REPLY.bytes : 0), onReply);
-      for (const request of requests.values()) if (!request.isHeld) send(request);
+    setTargets(epochs) {
+      const before = targets;
+      targets = new Set(epochs);
+      const ended = before.difference(targets);
+      for (const epoch of ended) disconnect(epoch);
+      for (const [cookie, request] of requests) {
+        for (const epoch of ended) request.open.delete(epoch);
+        for (const epoch of targets.difference(before)) send(request, epoch);
+        if (request.open.size === 0 && targets.size > 0) confirm(cookie);
+      }
     },
-    get isConnected() {
-      return server !== undefined;
+    connect(epoch, server) {
+      disconnect(epoch);
+      if (isReleased || server.destroyed) return void server.destroy();
+      servers.set(epoch, server);
+      server.once("close", () => servers.get(epoch) === server && disconnect(epoch));
+      readMessages(server, REPLY.bytes, lengthOfReply, (reply) => onReply(epoch, reply));
+      for (const { open, message } of requests.values()) if (open.get(epoch) === "sent") server.write(message);
     },
-    get waitingMs() {
-      const oldest = requests.values().next().value;
+    isConnected: (epoch) => servers.has(epoch),
+    waitingMs(epoch) {
+      const oldest = requests.values().find(({ open }) => open.has(epoch));
       return oldest === undefined ? 0 : clock.monotonicMs() - oldest.sinceMs;
     },
-    lock(range) {
-      const own = (lock = { range, touched: [] as ByteRange[] });
+    lock(epoch, range) {
+      const own = (lock = { epoch, range, touched: [] as ByteRange[] });
       for (const request of requests.values()) touchesLock(request);
       return () => {
         lock = undefined;
-        for (const request of requests.values().filter(({ isHeld }) => isHeld)) {
-          request.isHeld = false;
-          send(request);
-        }
+        for (const request of requests.values()) if (request.open.get(epoch) === "held") send(request, epoch);
         return own.touched;
       };
     },
     release() {
       isReleased = true;
-      disconnect();
+      for (const epoch of servers.keys()) disconnect(epoch);
       for (const cookie of requests.keys()) confirm(cookie);
-      requests.clear();
     },
   };
+}
+
+function lengthOfReply(header: Buffer): number {
+  return header.readUInt32BE() === REPLY.magic ? REPLY.bytes : 0;
 }
 
 function lengthOfRequest(header: Buffer): number {

@@ -25,13 +25,14 @@ import type { Ticket } from "./secure-nbd.ts";
 /** Methods reject with BlixardError HYPERVISOR_FAILED if the relay has ended or hangs. Disposing of it leaves the relay running. */
 export interface RelayLink extends Disposable {
   readonly isOpen: boolean;
-  status(): Promise<RelayStatus>;
-  connect(disk: string, ticket: Ticket): Promise<void>;
+  setTargets(epochs: readonly number[]): Promise<void>;
+  status(epoch: number): Promise<RelayStatus>;
+  connect(epoch: number, disk: string, ticket: Ticket): Promise<void>;
   /**
    * No new write of the guest to this range reaches the copy during `work`.
    * @returns the writes that were under way or held back meanwhile
    */
-  whileLocked(disk: string, range: ByteRange, work: () => Promise<void>): Promise<readonly ByteRange[]>;
+  whileLocked(epoch: number, disk: string, range: ByteRange, work: () => Promise<void>): Promise<readonly ByteRange[]>;
   /** The guest's writes no longer wait for the copy. */
   release(): Promise<void>;
 }
@@ -149,10 +150,11 @@ async function openLink(root: string, clock: Clock): Promise<RelayLink> {
     get isOpen() {
       return !socket.destroyed;
     },
-    status: () => ask({ kind: "status" }, statusSchema),
-    connect: async (disk, ticket) => void (await ask({ kind: "connect", disk, ticket }, z.null())),
-    async whileLocked(disk, range, work) {
-      await ask({ kind: "lock", disk, range }, z.null());
+    setTargets: async (epochs) => void (await ask({ kind: "targets", epochs }, z.null())),
+    status: (epoch) => ask({ kind: "status", epoch }, statusSchema),
+    connect: async (epoch, disk, ticket) => void (await ask({ kind: "connect", epoch, disk, ticket }, z.null())),
+    async whileLocked(epoch, disk, range, work) {
+      await ask({ kind: "lock", epoch, disk, range }, z.null());
       const outcome = await Promise.allSettled([work()]);
       // The answer also proves that this relay has held the lock all the time.
       const touched = await ask({ kind: "unlock" }, rangesSchema);

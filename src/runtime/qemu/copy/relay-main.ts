@@ -19,7 +19,13 @@ import { connectSecurely, NBD_GREETING, nbdOption, readExactly, type Ticket } fr
 interface Disk {
   readonly relay: RelayDisk;
   readonly sizeBytes: number;
-  isConnecting: boolean;
+}
+
+/** The daemon is told this about one copy. */
+interface Target {
+  problem: string;
+  readonly waits: { startTimeMs: number; timeMs: number }[];
+  readonly connecting: Set<Disk>;
 }
 
 const OPTION = { exportName: 1, go: 7 };
@@ -34,15 +40,15 @@ const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 const [, settingsText = ""] = process.argv.slice(2);
 const settings = JSON.parse(settingsText) as RelaySettings;
-let problem = "";
-let waits: { startTimeMs: number; timeMs: number }[] = [];
+const targets = new Map<number, Target>();
 const relayOptions = {
   clock: { monotonicMs: () => performance.now() },
-  onProblem: (text: string) => void (problem = text),
-  onConfirmed(waitedMs: number): void {
-    problem = "";
+  onProblem: (epoch: number, text: string) => void (targetOf(epoch).problem = text),
+  onConfirmed(epoch: number, waitedMs: number): void {
+    targetOf(epoch).problem = "";
     if (waitedMs < REPORTED_WAIT_MS) return;
     const wait = { startTimeMs: Math.round(Date.now() - waitedMs), timeMs: Date.now() };
+    const { waits } = targetOf(epoch);
     const last = waits.at(-1);
     // Without a daemon, the last one grows.
     const isSame = last !== undefined && (wait.startTimeMs <= last.timeMs || waits.length === MAXIMUM_WAITS);
@@ -51,11 +57,12 @@ const relayOptions = {
   },
 };
 const disks = new Map<string, Disk>(
-  settings.disks.map(({ name, sizeBytes }) => [
-    name,
-    { relay: createRelayDisk(relayOptions), sizeBytes, isConnecting: false },
-  ]),
+  settings.disks.map(({ name, sizeBytes }) => [name, { relay: createRelayDisk(relayOptions), sizeBytes }]),
 );
+
+function targetOf(epoch: number): Target {
+  return targets.getOrInsertComputed(epoch, () => ({ problem: "", waits: [], connecting: new Set() }));
+}
 
 /** The relay answers the handshake itself, so QEMU's monitor never waits for the other node. */
 async function greetQemu(socket: Socket): Promise<void> {
@@ -63,7 +70,8 @@ async function greetQemu(socket: Socket): Promise<void> {
   await readExactly(socket, 4);
   for (;;) {
     const header = await readExactly(socket, 16);
-    const [option, length] = [header.readUInt32BE(8), header.readUInt32BE(12)];
+    const option = header.readUInt32BE(8);
+    const length = header.readUInt32BE(12);
     if (length > MAXIMUM_OPTION_BYTES) throw new Error("an option is too long");
     const data = await readExactly(socket, length);
     const disk = option === OPTION.go ? disks.get(data.toString("utf8", 4, 4 + data.readUInt32BE())) : undefined;
@@ -88,20 +96,21 @@ function optionReply(option: number, type: number, data = Buffer.alloc(0)): Buff
   return Buffer.concat([header, data]);
 }
 
-async function connect(disk: Disk, ticket: Ticket): Promise<void> {
-  disk.isConnecting = true;
+async function connect(epoch: number, disk: Disk, ticket: Ticket): Promise<void> {
+  const target = targetOf(epoch);
+  target.connecting.add(disk);
   let server: Socket | undefined;
   try {
     server = await connectSecurely(ticket);
     server.setTimeout(HANDSHAKE_TIMEOUT_MS, () => server?.destroy()).write(nbdOption(OPTION.exportName));
     const sizeBytes = Number((await readExactly(server, 10)).readBigUInt64BE());
     if (sizeBytes !== disk.sizeBytes) throw new Error("its disk has another size");
-    disk.relay.connect(server.setTimeout(0));
+    disk.relay.connect(epoch, server.setTimeout(0));
   } catch (error) {
     server?.destroy();
-    problem = `its TCP port ${ticket.port} cannot be used: ${error instanceof Error ? error.message : "unknown error"}`;
+    target.problem = `its TCP port ${ticket.port} cannot be used: ${error instanceof Error ? error.message : "unknown error"}`;
   } finally {
-    disk.isConnecting = false;
+    target.connecting.delete(disk);
   }
 }
 
@@ -111,12 +120,15 @@ function serveDaemon(socket: Socket): void {
   function answer(command: RelayCommand): unknown {
     const disk = "disk" in command ? disks.get(command.disk) : undefined;
     switch (command.kind) {
+      case "targets":
+        for (const { relay } of disks.values()) relay.setTargets(command.epochs);
+        return undefined;
       case "status":
-        return takeStatus();
+        return takeStatus(command.epoch);
       case "connect":
-        return void (disk && connect(disk, command.ticket));
+        return void (disk && connect(command.epoch, disk, command.ticket));
       case "lock":
-        return void (unlock = disk?.relay.lock(command.range));
+        return void (unlock = disk?.relay.lock(command.epoch, command.range));
       case "unlock": {
         const touched = unlock?.();
         unlock = undefined;
@@ -135,17 +147,16 @@ function serveDaemon(socket: Socket): void {
   socket.on("data", (chunk: Buffer) => lines.push(chunk)).once("close", () => unlock?.());
 }
 
-function takeStatus(): unknown {
-  const all = [...disks];
-  const status = {
-    waitingMs: Math.max(0, ...all.map(([, { relay }]) => relay.waitingMs)),
-    isConnected: all.every(([, { relay }]) => relay.isConnected),
-    needTickets: all.filter(([, disk]) => !disk.relay.isConnected && !disk.isConnecting).map(([name]) => name),
+function takeStatus(epoch: number): unknown {
+  const { problem, waits, connecting } = targetOf(epoch);
+  const unconnected = [...disks].filter(([, { relay }]) => !relay.isConnected(epoch));
+  return {
+    waitingMs: Math.max(0, ...disks.values().map(({ relay }) => relay.waitingMs(epoch))),
+    isConnected: unconnected.length === 0,
+    needTickets: unconnected.filter(([, disk]) => !connecting.has(disk)).map(([name]) => name),
     problem,
-    waits,
+    waits: waits.splice(0),
   };
-  waits = [];
-  return status;
 }
 
 function listen(fd: number, onConnection: (socket: Socket) => void): void {

@@ -8,10 +8,12 @@ export interface RelaySettings {
 }
 
 export type RelayCommand =
-  | { readonly kind: "status" }
-  | { readonly kind: "connect"; readonly disk: string; readonly ticket: Ticket }
+  /** These copies must confirm each write. A new relay confirms none until it is told. */
+  | { readonly kind: "targets"; readonly epochs: readonly number[] }
+  | { readonly kind: "status"; readonly epoch: number }
+  | { readonly kind: "connect"; readonly epoch: number; readonly disk: string; readonly ticket: Ticket }
   /** One lock at a time. It ends with the daemon's connection. */
-  | { readonly kind: "lock"; readonly disk: string; readonly range: ByteRange }
+  | { readonly kind: "lock"; readonly epoch: number; readonly disk: string; readonly range: ByteRange }
   | { readonly kind: "unlock" }
   | { readonly kind: "release" };
 

@@ -70,9 +70,8 @@ export async function deletePreviousRoots({ previousRoots }: Pick<VmDirectory, "
 
 /** The root disk of a VM that continued from a prepared guest is an overlay over that guest's disk. */
 export async function onOwnBase({ base }: VmDirectory, request: LaunchRequest): Promise<LaunchRequest> {
-  const { image, arriving } = request;
-  if ((arriving !== undefined && !request.hasDisks) || image.disk === undefined || image.disk.path === base)
-    return request;
+  const { image } = request;
+  if (image.disk === undefined || image.disk.path === base) return request;
   if (!(await exists(base))) return request;
   return { ...request, image: { ...image, disk: { ...image.disk, path: base, format: "raw" }, guest: undefined } };
 }

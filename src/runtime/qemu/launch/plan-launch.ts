@@ -152,7 +152,6 @@ function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): In
     disks: disks.map((disk) => disk.name),
     diskNodes: disks.map(nodeOfDisk),
     basePath: request.image.disk?.path,
-    arrivesOnCopy: request.arriving !== undefined && request.hasDisks,
     tapName: network.tapName,
     bridge: spec.network.kind === "bridge" ? spec.network.bridge : undefined,
     isInPrivateNetwork: spec.network.kind === "private",

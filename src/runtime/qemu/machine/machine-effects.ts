@@ -161,7 +161,7 @@ export async function assembleMachine({ note, link: { execute }, clock, lifetime
     if (size !== undefined) await execute("block_resize", { "node-name": note.diskNodes[index], size });
   }
   if (saved === undefined) return;
-  if (saved === "arriving") return awaitGuest(execute, note.diskNodes, note.arrivesOnCopy);
+  if (saved === "arriving") return awaitGuest(execute);
   const uri = stateAddress(machine.plan);
   await loadState({ execute, clock, signal: lifetime.signal, uri, hasMemoryFile: saved === "private" });
 }

@@ -215,11 +215,10 @@ function createTransfers(
   const { vmId, instanceId, note, directory, clock, pause, agent, openChannel, warn } = parts;
   const { execute } = parts.link;
   const lifetime = parts.lifetime.signal;
-  const place = { directory: directory.guest, user: options.user, basePath: directory.base };
+  const place = { directory: directory.guest, user: options.user };
   const shared = { note, place, execute, openChannel, clock, tasks: parts.tasks, lifetime };
   const network = note.isInPrivateNetwork ? options.privateNetworks : undefined;
-  const connections =
-    network && createConnectionTransfer({ vmId, network, channel: () => note.disks.length + 1, clock, warn });
+  const connections = network && createConnectionTransfer({ vmId, network, clock, warn });
 
   const files = { vmId, directory, host: options.host };
   const snapshots = createMachineSnapshots({ ...shared, guest: agent, isHalted: () => pause.isHalted });
@@ -259,10 +258,10 @@ function createTransfers(
       get state() {
         return migration.state;
       },
-      async send(connect, signal, disks) {
-        const haltTimeMs = await backups.without("a move", () => migration.send(connect, signal, disks));
+      async send(connect, signal) {
+        const haltTimeMs = await backups.without("a move", () => migration.send(connect, signal));
         // The store may not have heard yet that the copy has failed.
-        if (disks?.hasCopy === true) await diskCopy.requireComplete();
+        if (migration.hasDisks()) await diskCopy.requireComplete();
         return haltTimeMs;
       },
     },

@@ -15,29 +15,19 @@ export interface QemuDirectory {
   readonly user: GuestUser | undefined;
 }
 
-export interface GuestPlace extends QemuDirectory {
-  /** Exists if the first disk is an overlay over a file of this host alone. */
-  readonly basePath: string;
-}
-
-/**
- * Creates a socket for each name. QEMU can connect until the result is disposed of.
- * @param onConnection `index`: of the name
- */
+/** Creates a socket. QEMU can connect until the result is disposed of. */
 export async function listenToQemu(
   folder: QemuDirectory,
-  names: readonly string[],
-  onConnection: (socket: Socket, index: number) => void,
+  name: string,
+  onConnection: (socket: Socket) => void,
 ): Promise<AsyncDisposable> {
   await using opening = new AsyncDisposableStack();
-  for (const [index, name] of names.entries()) {
-    const server = createServer({ allowHalfOpen: true }, (socket) => onConnection(socket, index));
-    opening.defer(async () => {
-      server.close();
-      await rm(join(folder.directory, name), { force: true });
-    });
-    await listen(server, folder, name);
-  }
+  const server = createServer({ allowHalfOpen: true }, onConnection);
+  opening.defer(async () => {
+    server.close();
+    await rm(join(folder.directory, name), { force: true });
+  });
+  await listen(server, folder, name);
   return opening.move();
 }
 

@@ -112,7 +112,7 @@ async function receiveState(options: SaveStateOptions): Promise<Receiver> {
   const received = Promise.withResolvers<void>();
   // The file can fail before QEMU has answered the command, and so before anybody waits.
   received.promise.catch(() => undefined);
-  const listener = await listenToQemu(options, [SOCKET], (socket) => {
+  const listener = await listenToQemu(options, SOCKET, (socket) => {
     const target = createWriteStream(path, { mode: 0o600 });
     pipeline(socket, limitBytes(maximumBytes), target).then(received.resolve, received.reject);
   });

@@ -31,8 +31,6 @@ export interface InstanceNote {
   readonly diskNodes: readonly string[];
   /** File of the image below the first disk. Undefined: the image has no disk. */
   readonly basePath: string | undefined;
-  /** Its guest arrives, and its disks are here already. */
-  readonly arrivesOnCopy: boolean;
   readonly tapName: string | undefined;
   /** The tap interface is attached to this bridge. */
   readonly bridge: string | undefined;

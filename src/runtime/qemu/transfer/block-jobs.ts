@@ -1,9 +1,7 @@
 /** Copies of disks that QEMU makes while the guest runs. Each is a job of QEMU, with a block node as its target. */
-import { stat } from "node:fs/promises";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
-import type { GuestPlace } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
 
@@ -11,26 +9,16 @@ export interface BlockJobOptions {
   readonly execute: Execute;
   readonly clock: Clock;
   readonly signal?: AbortSignal;
-  /** Default: 50 ms. */
-  readonly pollMs?: number;
 }
 
 const POLL_MS = 50;
-
-/**
- * Decides what to copy of a disk. The other host has the image below an overlay, unless that is a file of this host
- * alone.
- */
-export async function syncModeOf(index: number, { basePath }: Pick<GuestPlace, "basePath">): Promise<"top" | "full"> {
-  return index === 0 && !(await succeeds(stat(basePath))) ? "top" : "full";
-}
 
 /**
  * @param wanted `ready`: the copy is equal, and stays so. `concluded`: it has ended
  * @throws BlixardError HYPERVISOR_FAILED if the copy failed; the signal's reason
  */
 export async function awaitBlockJob(
-  { execute, clock, signal, pollMs = POLL_MS }: BlockJobOptions,
+  { execute, clock, signal }: BlockJobOptions,
   id: string,
   wanted: "ready" | "concluded",
 ): Promise<void> {
@@ -43,7 +31,7 @@ export async function awaitBlockJob(
       throw new BlixardError("HYPERVISOR_FAILED", `${id} could not be copied: ${job?.error ?? "the copy ended"}`);
     }
     if (job.status === wanted) return;
-    await pause(clock, pollMs, signal);
+    await pause(clock, POLL_MS, signal);
   }
 }
 

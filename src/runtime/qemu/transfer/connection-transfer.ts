@@ -12,7 +12,7 @@ import type { Clock } from "#base/clock.ts";
 import { unlessAborted, withDeadline } from "#base/waiting.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
-import type { ConnectChannel } from "../../runtime.ts";
+import { type ConnectChannel, CONNECTIONS_CHANNEL } from "../../runtime.ts";
 
 export interface ConnectionTransfer {
   /** Opens the channel early, so that the halted guest does not wait for that. */
@@ -26,8 +26,6 @@ export interface ConnectionTransfer {
 export interface ConnectionTransferOptions {
   readonly vmId: string;
   readonly network: GuestInterfaces;
-  /** Returns a channel that neither the memory nor a disk uses. */
-  readonly channel: () => number;
   readonly clock: Clock;
   readonly warn: (message: string, error: unknown) => void;
 }
@@ -36,11 +34,11 @@ const TIMEOUT_MS = 5_000;
 const MAXIMUM_BYTES = 64 * 2 ** 20;
 
 export function createConnectionTransfer(options: ConnectionTransferOptions): ConnectionTransfer {
-  const { vmId, network, channel, clock, warn } = options;
+  const { vmId, network, clock, warn } = options;
   let received: string | undefined;
   return {
     open(connect) {
-      const opening = connect(channel()).then((stream) => stream.on("error", () => undefined));
+      const opening = connect(CONNECTIONS_CHANNEL).then((stream) => stream.on("error", () => undefined));
       opening.catch(() => undefined);
       async function send(signal: AbortSignal): Promise<void> {
         const [stream, line] = await unlessAborted(Promise.all([opening, network.saveConnections(vmId)]), signal);
@@ -58,7 +56,7 @@ export function createConnectionTransfer(options: ConnectionTransferOptions): Co
       };
     },
     receive(wanted) {
-      if (wanted !== channel()) return undefined;
+      if (wanted !== CONNECTIONS_CHANNEL) return undefined;
       const [far, near] = duplexPair();
       const lines = createLineSplitter({
         maximumBytes: MAXIMUM_BYTES,

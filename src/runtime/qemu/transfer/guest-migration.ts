@@ -2,9 +2,9 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause as wait, succeeds } from "#base/waiting.ts";
-import type { InSendPhase, MachineMigration } from "../../runtime.ts";
+import type { MachineMigration } from "../../runtime.ts";
 import type { GuestPause } from "../guest/guest-pause.ts";
-import type { GuestPlace } from "../monitor/qemu-socket.ts";
+import type { QemuDirectory } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import type { ConnectionTransfer } from "./connection-transfer.ts";
@@ -14,7 +14,7 @@ import { query } from "../monitor/qmp-query.ts";
 
 export interface GuestMigrationOptions {
   readonly note: InstanceNote;
-  readonly place: GuestPlace;
+  readonly place: QemuDirectory;
   readonly execute: Execute;
   readonly pause: Pick<GuestPause, "leave">;
   readonly readiness: { readonly isReady: boolean; readonly bootMs: number };
@@ -35,8 +35,6 @@ const EXIT_REPORT_MS = 2_000;
 /** QEMU's defaults, in ms. */
 const ANNOUNCEMENTS = { initial: 50, max: 550, rounds: 5, step: 100 };
 
-const unmeasured: InSendPhase = (_phase, work) => work();
-
 export function createGuestMigration(options: GuestMigrationOptions): MachineMigration {
   const { note, place, execute, pause, readiness, clock, lifetime, warn, connections } = options;
   const { machine, publishedPorts } = note;
@@ -44,7 +42,8 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
     get state() {
       return { machine: machine.saved, bootMs: readiness.bootMs };
     },
-    async send(connect, signal, { hasCopy = false, inPhase = unmeasured } = {}) {
+    hasDisks: () => note.disks.length > 0,
+    async send(connect, signal) {
       if (!readiness.isReady) throw new BlixardError("VM_STATE_CONFLICT", "the guest is still booting");
       using sender = connections?.open(connect);
       try {
@@ -54,8 +53,6 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
           whileLeaving: pause.leave,
           holdPort: options.holdPort,
           haltsFirst: await losesWrites(note, execute),
-          diskNodes: hasCopy ? [] : note.diskNodes,
-          inPhase,
           connect,
           clock,
           signal: AbortSignal.any([signal, lifetime]),
@@ -69,12 +66,9 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
         throw new BlixardError("HYPERVISOR_FAILED", "the connection to the hypervisor ended during the transfer");
       }
     },
-    openArrival: async (channel) => connections?.receive(channel) ?? openArrival(place.directory, channel),
+    openArrival: async (channel) => connections?.receive(channel) ?? openArrival(place.directory),
     async arrive() {
-      await Promise.all([
-        finishArrival(execute, place.directory, note.arrivesOnCopy ? 0 : note.disks.length),
-        connections?.arrive(),
-      ]);
+      await Promise.all([finishArrival(place.directory), connections?.arrive()]);
       await options.begin();
       if (note.bridge === undefined) return;
       // QEMU's own announcements were due while the guest was halted, and all go out at once. Switches may miss them.

@@ -13,6 +13,6 @@ test("a QEMU cannot lead the memory of an arriving guest to another socket of th
   await once(other, "listening");
   await makeArrivalDirectory(guest.path, undefined);
   await symlink("../other.sock", join(guest.path, "arrival", "memory.sock"));
-  const connected = openArrival(guest.path, 0).then((socket) => socket.destroy());
+  const connected = openArrival(guest.path).then((socket) => socket.destroy());
   await assert.rejects(connected, { code: "FILE_UNUSABLE" });
 });

@@ -1,4 +1,4 @@
-/** The other half of send-guest.ts: a QEMU that waits for the memory and the disks of a guest. */
+/** The other half of send-guest.ts: a QEMU that waits for the memory of a guest. */
 import { chown, mkdir } from "node:fs/promises";
 import type { Socket } from "node:net";
 import { join } from "node:path";
@@ -11,7 +11,6 @@ import { withStorageErrors } from "../disks/vm-disks.ts";
 /** Only here may QEMU create sockets. */
 const DIRECTORY = "arrival";
 const MEMORY = "memory.sock";
-const DISKS = "disks.sock";
 
 /** @param guestDirectory QEMU's working directory */
 export async function makeArrivalDirectory(guestDirectory: string, user: GuestUser | undefined): Promise<void> {
@@ -23,31 +22,21 @@ export async function makeArrivalDirectory(guestDirectory: string, user: GuestUs
   });
 }
 
-/**
- * The machine exists and has not run.
- * @param isOnCopy other processes write to its disks until the guest belongs to this host. QEMU takes them over only then
- */
-export async function awaitGuest(execute: Execute, diskNodes: readonly string[], isOnCopy: boolean): Promise<void> {
+/** The machine exists and has not run. */
+export async function awaitGuest(execute: Execute): Promise<void> {
   const capabilities = [
     { capability: "return-path", state: true },
-    ...(isOnCopy ? [{ capability: "late-block-activate", state: true }] : []),
+    // Other processes write to its disks until the guest belongs to this host. QEMU takes them over only then.
+    { capability: "late-block-activate", state: true },
   ];
   await execute("migrate-set-capabilities", { capabilities });
-  if (diskNodes.length > 0 && !isOnCopy) {
-    await execute("nbd-server-start", { addr: { type: "unix", data: { path: `${DIRECTORY}/${DISKS}` } } });
-    for (const disk of diskNodes) {
-      await execute("block-export-add", { type: "nbd", id: disk, "node-name": disk, name: disk, writable: true });
-    }
-  }
   await execute("migrate-incoming", { uri: `unix:${DIRECTORY}/${MEMORY}` });
 }
 
-/** The guest is complete, and its disks belong to this QEMU alone. */
-export async function finishArrival(execute: Execute, guestDirectory: string, diskCount: number): Promise<void> {
-  if (diskCount > 0) await execute("nbd-server-stop");
+export async function finishArrival(guestDirectory: string): Promise<void> {
   await removeTree(join(guestDirectory, DIRECTORY));
 }
 
-export async function openArrival(guestDirectory: string, channel: number): Promise<Socket> {
-  return connectToQemu(join(guestDirectory, DIRECTORY), channel === 0 ? MEMORY : DISKS);
+export async function openArrival(guestDirectory: string): Promise<Socket> {
+  return connectToQemu(join(guestDirectory, DIRECTORY), MEMORY);
 }

@@ -29,8 +29,11 @@ async function send({ enoughPercent = 0, haltsFirst = false, gibibytesPerPass = 
   const directory = await mkdtemp(join(tmpdir(), "blixard-send-"));
   const clock: Clock = { ...createManualClock(), delay: async () => undefined };
   const outcome = await sendGuest({
-    ...{ directory, user: undefined, basePath: "", diskNodes: [], execute, haltsFirst, clock },
-    inPhase: (_phase, work) => work(),
+    directory,
+    user: undefined,
+    execute,
+    haltsFirst,
+    clock,
     holdPort: async () => {},
     whileLeaving: (work) => work(execute),
     connect: () => assert.fail("this QEMU connects to nothing"),

@@ -1,24 +1,23 @@
 /**
- * Sends a running guest to a QEMU on another host, which waits for it (receive-guest.ts):
+ * Sends a running guest to a QEMU on another host, which waits for it on a copy of its disks (receive-guest.ts):
  *
- *   copy the disks and keep them equal ─► the memory follows ─► the guest is halted ─► the rest of both ─► complete
+ *   the memory is sent ─► the guest is halted ─► the rest follows ─► complete
  *
  * QEMU only connects to sockets of ours, so closing them frees it at any time if the other host falls silent.
  */
 import { finished } from "node:stream/promises";
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, withContext } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
-import type { ConnectChannel, InSendPhase } from "../../runtime.ts";
-import { type GuestPlace, listenToQemu } from "../monitor/qemu-socket.ts";
+import { type ConnectChannel, MEMORY_CHANNEL } from "../../runtime.ts";
+import { listenToQemu, type QemuDirectory } from "../monitor/qemu-socket.ts";
 import type { HaltedWork } from "../guest/guest-pause.ts";
-import { cancelBlockJob, syncModeOf, awaitBlockJob } from "./block-jobs.ts";
 import { convergenceParameters, firstPass, followConvergence } from "./convergence.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
 
-export interface SendGuestOptions extends GuestPlace {
+export interface SendGuestOptions extends QemuDirectory {
   readonly execute: Execute;
   /** Does `work` and leaves the guest halted. If it fails, the guest continues. */
   readonly whileLeaving: (work: HaltedWork) => Promise<void>;
@@ -26,34 +25,29 @@ export interface SendGuestOptions extends GuestPlace {
   readonly holdPort: () => Promise<void>;
   /** The guest must be halted before its memory is sent. */
   readonly haltsFirst: boolean;
-  readonly diskNodes: readonly string[];
-  readonly inPhase: InSendPhase;
   readonly connect: ConnectChannel;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
+const SOCKET = "send.sock";
 const POLL_MS = 5;
 /** Without any data for this long, the other host counts as lost. */
 const MAXIMUM_SILENCE_MS = 5_000;
 
 /** Resolves with the time at which the guest was halted. @throws BlixardError HYPERVISOR_FAILED; the signal's reason */
 export async function sendGuest(options: SendGuestOptions): Promise<number> {
-  const { diskNodes: disks, signal, whileLeaving, inPhase } = options;
-  // An earlier daemon may have ended while it sent the guest.
-  await discardCopies(options, disks);
+  const { signal, whileLeaving } = options;
   await using relay = await openRelay(options);
   try {
-    if (disks.length > 0) await inPhase("disks", () => copyDisks(options));
     let haltTimeMs = 0;
     await whileLeaving(async () => {
-      haltTimeMs = await inPhase("memory", () => sendMemory(options, relay, disks));
+      haltTimeMs = await sendMemory(options, relay);
     });
     return haltTimeMs;
   } catch (error) {
     const { trouble } = relay;
     relay.reset();
-    await discardCopies(options, disks);
     signal.throwIfAborted();
     // QEMU only knows that one of our sockets was closed.
     throw trouble ?? error;
@@ -71,9 +65,7 @@ interface Relay extends AsyncDisposable {
   reset(why?: string): void;
 }
 
-const socketName = (channel: number): string => `send-${channel}.sock`;
-
-async function openRelay({ connect, clock, diskNodes, ...place }: SendGuestOptions): Promise<Relay> {
+async function openRelay({ connect, clock, ...place }: SendGuestOptions): Promise<Relay> {
   const open = new Set<Duplex>();
   let lastDataMs = clock.monotonicMs();
 
@@ -83,7 +75,7 @@ async function openRelay({ connect, clock, diskNodes, ...place }: SendGuestOptio
     trouble ??= new BlixardError("NODE_UNREACHABLE", message, { cause });
   }
 
-  async function carry(near: Duplex, channel: number): Promise<void> {
+  async function carry(near: Duplex): Promise<void> {
     open.add(near);
     near.on("error", () => undefined).pause();
     let far: Duplex | undefined;
@@ -91,7 +83,7 @@ async function openRelay({ connect, clock, diskNodes, ...place }: SendGuestOptio
       if (!near.readableEnded && !near.destroyed) blame(message, cause);
     };
     try {
-      far = await connect(channel);
+      far = await connect(MEMORY_CHANNEL);
       open.add(far);
       far.once("end", () => blameFar("the other node closed the connection: it has failed, or refused the guest"));
       for (const end of [near, far]) end.on("data", () => (lastDataMs = clock.monotonicMs()));
@@ -105,9 +97,8 @@ async function openRelay({ connect, clock, diskNodes, ...place }: SendGuestOptio
     }
   }
 
-  const names = Array.from({ length: diskNodes.length + 1 }, (_, channel) => socketName(channel));
-  const listeners = await listenToQemu(place, names, (near, channel) => {
-    carry(near, channel).catch((error: Error) => near.destroy(error));
+  const listener = await listenToQemu(place, SOCKET, (near) => {
+    carry(near).catch((error: Error) => near.destroy(error));
   });
   const reset = (why?: string): void => {
     if (why !== undefined) blame(why);
@@ -123,43 +114,14 @@ async function openRelay({ connect, clock, diskNodes, ...place }: SendGuestOptio
     reset,
     async [Symbol.asyncDispose]() {
       reset();
-      await listeners[Symbol.asyncDispose]();
+      await listener[Symbol.asyncDispose]();
     },
   };
 }
 
-// --- Disks
-
-const targetOf = (disk: string): string => `${disk}-target`;
-
-async function copyDisks(options: SendGuestOptions): Promise<void> {
-  for (const [index, disk] of options.diskNodes.entries()) {
-    await mirrorDisk(options, disk, index).catch((error: unknown) => {
-      throw withContext(error, `${disk} could not be copied to the other host`);
-    });
-  }
-  for (const disk of options.diskNodes) await awaitBlockJob(options, disk, "ready");
-}
-
-async function mirrorDisk({ execute, ...place }: SendGuestOptions, disk: string, index: number): Promise<void> {
-  const server = { type: "unix", path: socketName(index + 1) };
-  await execute("blockdev-add", { driver: "nbd", "node-name": targetOf(disk), server, export: disk });
-  await execute("blockdev-mirror", {
-    "job-id": disk,
-    device: disk,
-    target: targetOf(disk),
-    sync: await syncModeOf(index, place),
-    "auto-dismiss": false,
-  });
-}
-
-async function discardCopies(options: SendGuestOptions, disks: readonly string[]): Promise<void> {
-  for (const disk of disks) await cancelBlockJob(options, disk, targetOf(disk));
-}
-
 // --- Memory
 
-async function sendMemory(options: SendGuestOptions, relay: Relay, disks: readonly string[]): Promise<number> {
+async function sendMemory(options: SendGuestOptions, relay: Relay): Promise<number> {
   const { execute, clock, haltsFirst, signal } = options;
   const capabilities = [
     { capability: "return-path", state: true },
@@ -171,7 +133,7 @@ async function sendMemory(options: SendGuestOptions, relay: Relay, disks: readon
   await execute("migrate-set-parameters", { "max-bandwidth": 0, ...convergenceParameters });
   let haltTimeMs = haltsFirst ? clock.now() : undefined;
   if (haltsFirst) await execute("stop");
-  await execute("migrate", { uri: `unix:${socketName(0)}` });
+  await execute("migrate", { uri: `unix:${SOCKET}` });
   const startMs = clock.monotonicMs();
   let isLeaving = false;
   let convergence = firstPass;
@@ -191,7 +153,7 @@ async function sendMemory(options: SendGuestOptions, relay: Relay, disks: readon
     }
     if (state.status === "pre-switchover" && !isLeaving) {
       haltTimeMs ??= clock.now();
-      await Promise.all([options.holdPort(), ...disks.map(async (disk) => finishDisk(options, disk))]);
+      await options.holdPort();
       isLeaving = true;
       await execute("migrate-continue", { state: "pre-switchover" });
     }
@@ -210,12 +172,4 @@ async function sendMemory(options: SendGuestOptions, relay: Relay, disks: readon
     }
     await pause(clock, POLL_MS);
   }
-}
-
-/** The guest is halted, so the copy becomes complete. */
-async function finishDisk(options: SendGuestOptions, disk: string): Promise<void> {
-  const { execute } = options;
-  await execute("block-job-cancel", { device: disk });
-  await awaitBlockJob({ ...options, pollMs: POLL_MS }, disk, "concluded");
-  await execute("blockdev-del", { "node-name": targetOf(disk) });
 }

@@ -1,0 +1,98 @@
+/** Fills and watches one copy, and tells the store and the log of it. `disk-copier.ts` decides which one, and when it ends. */
+import { vmDiskCopyComplete, vmDiskCopyEnded } from "#gen/telemetry/events.ts";
+import { vmCopy } from "#gen/telemetry/spans.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { DiskCopyChange } from "#model/vm/disk-copy.ts";
+import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
+import type { CopyRoute } from "#runtime/runtime.ts";
+import type { CopiedMachine } from "./disk-scrubber.ts";
+import type { VmEnvironment } from "./vm-environment.ts";
+import { ownTrace } from "./vm-operation.ts";
+
+const RETRY = { initialMs: 50, maximumMs: 2_000 };
+
+/** How this node reaches the copy on another one. */
+export function routeTo(
+  { peerNodes }: Pick<VmEnvironment, "peerNodes">,
+  vmId: string,
+  copy: Pick<VmDiskCopy, "epoch" | "toNodeId" | "toAddress">,
+): CopyRoute {
+  const host = copy.toAddress.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
+  return { epoch: copy.epoch, nodeId: copy.toNodeId, host, connect: peerNodes.connect(vmId, copy) };
+}
+
+export function createCopyKeeper(environment: VmEnvironment) {
+  const { clock, vmTelemetry } = environment;
+  const { telemetry } = vmTelemetry;
+  /** The log says already that this copy is complete. */
+  let reported: CopiedMachine | undefined;
+
+  /** It ends only with a failure or the signal. @param whenFilled runs while the copy is watched */
+  async function keep(
+    current: CopiedMachine,
+    nextEpoch: number | undefined,
+    signal: AbortSignal,
+    whenFilled: (sentBytes: number, until: AbortSignal) => Promise<void>,
+  ): Promise<void> {
+    const { copy, machine } = current;
+    const known = { isComplete: copy.state === "complete", isRepair: copy.isRepair === true, nextEpoch };
+    const sentBytes = await inSpan(current, (route) => machine.diskCopy.begin(route, known, signal));
+    await together(signal, (until) => [machine.diskCopy.keep(until), whenFilled(sentBytes, until)]);
+  }
+
+  async function keepNext(next: CopiedMachine, signal: AbortSignal): Promise<void> {
+    const { vmId, diskCopy } = next.machine;
+    const isRepair = next.copy.isRepair === true;
+    const sentBytes = await inSpan(next, (route) => diskCopy.beginNext(route, { isRepair }, signal));
+    await together(signal, (until) => [
+      diskCopy.keepNext(routeTo(environment, vmId, next.copy), until),
+      reportComplete(next, sentBytes, until),
+    ]);
+  }
+
+  function attributesOf(copied: CopiedMachine) {
+    return { ...vmTelemetry.identify(copied.assignment), "blixard.vm.target_node": copied.copy.toNodeId };
+  }
+
+  function inSpan(copied: CopiedMachine, begin: (route: CopyRoute) => Promise<number>): Promise<number> {
+    const route = routeTo(environment, copied.machine.vmId, copied.copy);
+    const span = { attributes: attributesOf(copied), ...ownTrace(copied.assignment) };
+    return telemetry.tracing.span(vmCopy, span, (own) => begin({ ...route, trace: own.context }));
+  }
+
+  async function reportComplete(copied: CopiedMachine, sentBytes: number, signal: AbortSignal): Promise<void> {
+    const { epoch, toNodeId } = copied.copy;
+    if (!(await ask(copied.machine.vmId, { kind: "complete", epoch }, signal))) {
+      throw new BlixardError("VM_STATE_CONFLICT", "the copy is not needed any more");
+    }
+    if (reported?.machine === copied.machine && reported.copy.epoch === epoch) return;
+    reported = copied;
+    const message = `${toNodeId} has a complete copy of the disks of VM ${copied.assignment.vmName}`;
+    telemetry.logger.event(vmDiskCopyComplete, message, { ...attributesOf(copied), "blixard.vm.sent_size": sentBytes });
+  }
+
+  function logEnd(copied: CopiedMachine, reason: string): void {
+    const message = `the copy of the disks of VM ${copied.assignment.vmName} on ${copied.copy.toNodeId} has ended: ${reason}`;
+    telemetry.logger.event(vmDiskCopyEnded, message, attributesOf(copied));
+  }
+
+  /** Repeats the request until there is an answer. */
+  function ask(vmId: string, change: DiskCopyChange, signal: AbortSignal): Promise<boolean> {
+    const warning = "cannot store the state of a disk copy; writes of the guest may wait";
+    return telemetry.tasks.retry(
+      { name: "disk_copy", vmId, warning, toleratedFailures: 3, clock, backoff: RETRY, signal },
+      () => environment.changeDiskCopy(vmId, change),
+    );
+  }
+
+  return { keep, keepNext, reportComplete, logEnd, ask };
+}
+
+/** The first failure ends the rest. So the limit for waiting writes also holds while the store does not answer. */
+async function together(
+  signal: AbortSignal,
+  start: (until: AbortSignal) => readonly Promise<unknown>[],
+): Promise<void> {
+  const failed = new AbortController();
+  await Promise.all(start(AbortSignal.any([signal, failed.signal]))).finally(() => failed.abort());
+}
