@@ -1,6 +1,6 @@
 /** Decides on a user's request to compare both copies of a VM's disks, or to make them equal again. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { completeDiskCopy, endDiskCopy, REPAIR_REQUESTED } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy, endDiskCopy } from "#model/vm/disk-copy.ts";
 import { hasDifferences } from "#model/vm/vm-disk-sets.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
@@ -23,7 +23,7 @@ export function planScrub(vm: Vm, repair: boolean, timeMs: number): VmPlacement 
   if (!hasDifferences(copy)) {
     throw conflict(`no differences are known for VM ${name}`, `Look for some: \`blixard vm scrub ${name} --wait\`.`);
   }
-  return endDiskCopy(placement, { reason: REPAIR_REQUESTED, timeMs });
+  return endDiskCopy(placement, { reason: "a repair was requested", timeMs });
 }
 
 function notRunning({ intent: { name }, status: { state } }: Vm): BlixardError {

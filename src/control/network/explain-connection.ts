@@ -53,11 +53,8 @@ function summarize(wanted: WantedConnection, steps: readonly Step[]): string {
   const target = wanted.protocol === "icmp" ? wanted.host : `${wanted.host}:${portText(wanted)}`;
   const obstacle = steps.find(isBlocked);
   const doubt = steps.find(isUnknown);
-  const firstSentence = ({ message }: Step): string => message.split(". ")[0] ?? message;
-  if (obstacle !== undefined) return `${source} cannot reach ${target}: ${firstSentence(obstacle)}`;
-  return doubt === undefined
-    ? `${source} can reach ${target}`
-    : `${source} may reach ${target}: ${firstSentence(doubt)}`;
+  if (obstacle !== undefined) return `${source} cannot reach ${target}: ${obstacle.summary ?? obstacle.message}`;
+  return doubt === undefined ? `${source} can reach ${target}` : `${source} may reach ${target}: ${doubt.message}`;
 }
 
 async function testTarget(

@@ -34,6 +34,8 @@ export interface Step {
   readonly stage: "source" | "name" | "service" | "target" | "rule" | "node" | "path" | "port";
   readonly result: "passed" | "blocked" | "unknown";
   readonly message: string;
+  /** This is a short form of a long message. */
+  readonly summary?: string;
   readonly hint?: string;
   readonly change?: Change | undefined;
 }
@@ -238,12 +240,13 @@ function targetOf(
     return { ...target, steps: [{ ...passed("rule", `rule ${texts} allows it`), change }] };
   const who = source === OUTSIDE ? "a client outside" : source.intent.name;
   const options = `${labelOption("from", from)}${labelOption("to", spec.labels)} --port ${portText(wanted)}`;
+  const summary = `no rule allows ${who} to reach ${name} at port ${portText(wanted)}`;
   const step = blocked(
     "rule",
-    `no rule allows ${who} to reach ${name} at port ${portText(wanted)}. It accepts only what these allow: ${texts}`,
+    `${summary}. It accepts only what these allow: ${texts}`,
     `To allow it: ${command(project, `network allow ${network.metadata.name}${options}`)}.`,
   );
-  return { ...target, steps: [{ ...step, change }] };
+  return { ...target, steps: [{ ...step, summary, change }] };
 }
 
 function labelOption(name: string, labels: Readonly<Record<string, string>> | typeof OUTSIDE): string {

@@ -39,9 +39,6 @@ export type DiskCopyChange =
 type CopyEnd = Cause & { readonly hasFailed?: boolean };
 type Route = Pick<VmDiskCopy, "fromNodeId" | "toNodeId" | "toAddress">;
 
-/** Reason why a copy ends on request, so that the next one makes both equal again. */
-export const REPAIR_REQUESTED = "a repair was requested";
-
 /** Longer messages of hypervisors are cut. */
 const MAXIMUM_REASON_LENGTH = 500;
 /** Each copy that fails can make the guest's writes wait. So from the second in a row, the next one begins later. */

@@ -59,10 +59,12 @@ export function callUnary(
     stream.on("response", (received) => (response = received));
     stream.on("trailers", (received) => (trailers = received));
     stream.on("data", (chunk: Buffer) => {
+      // The body of another kind of server is never used, and can have any size.
+      if (!isGrpc(response)) return;
       chunks.push(chunk);
       length += chunk.length;
       const announced = length < MESSAGE_HEAD_BYTES ? 0 : Buffer.concat(chunks, MESSAGE_HEAD_BYTES).readUInt32BE(1);
-      if (Math.max(announced, length - MESSAGE_HEAD_BYTES) <= MAXIMUM_RESPONSE_BYTES || !isGrpc(response)) return;
+      if (Math.max(announced, length - MESSAGE_HEAD_BYTES) <= MAXIMUM_RESPONSE_BYTES) return;
       const details = `Received message larger than max (${announced} vs ${MAXIMUM_RESPONSE_BYTES})`;
       resolve({ code: status.RESOURCE_EXHAUSTED, details, announcedBytes: announced, message: Buffer.alloc(0) });
       stream.close(constants.NGHTTP2_CANCEL);
