@@ -166,11 +166,14 @@ function contentsOf({ host }: SimulatedMachine): ReadonlySet<number> {
 }
 
 function countHolders({ machines }: SimulatedCluster, ledger: Ledger): Map<LedgerDisk, Holders> {
-  const stored = machines.filter(({ power }) => power !== "destroyed").map((machine) => [...contentsOf(machine)]);
-  const count = (matches: (content: number) => boolean): number => stored.filter((all) => all.some(matches)).length;
+  const stored = machines.filter(({ power }) => power !== "destroyed").map(({ host }) => host.storedDisks());
   const holders = new Map<LedgerDisk, Holders>();
   for (const disk of ledger.disks.values()) {
     const { expected, past, protectedSince = Infinity } = disk;
+    // A VM that was restored from a backup has the same content, but is no copy.
+    const folder = isVolume(disk) ? "" : `vms/${disk.vmId}`;
+    const count = (matches: (content: number) => boolean): number =>
+      stored.filter((files) => files.some(({ path, content }) => matches(content) && path.startsWith(folder))).length;
     holders.set(disk, {
       present: count((content) => expected.has(content)),
       protected: count((content) => content >= protectedSince && past.has(content)),
