@@ -18,6 +18,7 @@ import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { LogLevel, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { ServerReflection } from "#gen/grpc/grpc/reflection/v1/reflection_pb.ts";
 import { hasPrivateKey } from "#model/access/authority.ts";
+import { version } from "#cli/version.ts";
 import { joinCluster, type JoinedCluster } from "#peer/join-cluster.ts";
 import { createPeerConnections, type PeerConnections } from "#peer/peer-connections.ts";
 import { PORT_TUNNEL_PROTOCOL } from "#peer/port-target.ts";
@@ -67,7 +68,7 @@ after(() => resources.disposeAsync());
 /** A node without a daemon, so that the cluster keeps its only server. */
 async function joinAs(nodeId: string): Promise<JoinedCluster> {
   const invitation = await server.invite();
-  return joinCluster({ invitation, nodeId, version: "", addresses: [], now });
+  return joinCluster({ invitation, nodeId, version, addresses: [], now });
 }
 
 /** @returns a token for that user */

@@ -132,6 +132,14 @@ describe("a restarted daemon", () => {
     assert.equal(nextStep(status({}), machine(), { desiredState: "deleted", role: "former" }), "stop");
   });
 
+  test("removes a VM again that was restored and deleted since its last report", () => {
+    const removed = status({ state: "stopped", removed: true, epoch: 1 });
+    assert.equal(
+      nextStep(removed, { kind: "nothing" }, { desiredState: "deleted", role: "former", epoch: 2 }),
+      "remove",
+    );
+  });
+
   test("resumes a paused guest that should run", () => {
     assert.equal(nextStep(status({ state: "paused" }), machine()), "resume");
     assert.equal(nextStep(status({ state: "paused" }), machine(), { desiredState: "paused" }), "none");

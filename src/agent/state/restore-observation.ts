@@ -5,6 +5,7 @@
  */
 import type { Moment } from "#base/clock.ts";
 import { defaultRestartLimits } from "#model/vm/restart-policy.ts";
+import { isOutdated } from "#model/vm/vm-placement.ts";
 import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
@@ -63,8 +64,8 @@ export function observeOrphan(found: FoundOnHost, nowMs: number): VmObservation 
 }
 
 function fromStatus(status: VmStatus, assignment: VmAssignment, now: Moment): VmObservation {
-  // The status `removed` belongs to an earlier placement if the assignment requests the VM.
-  const removed = status.removed && assignment.role === "former";
+  // The VM may have come back since that report, and may even be leaving again.
+  const removed = status.removed && assignment.role === "former" && !isOutdated(status, assignment.epoch);
   const settled = isOutcome(status.state) || status.restarts > 0;
   return {
     ...newObservation(status.stateTimeMs),

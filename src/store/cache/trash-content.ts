@@ -86,7 +86,7 @@ function* listSets(
   else
     yield toListed(owner, sets, {
       ...deleted,
-      reason: `only older data is left (${best.reason})`,
+      reason: single.length > 0 ? "its found disks may have newer data" : `only older data is left (${best.reason})`,
       timeMs: best.timeMs,
     });
 }
