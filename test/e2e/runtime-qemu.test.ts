@@ -15,6 +15,7 @@ import { planQemuArguments } from "#runtime/qemu/plan/qemu-arguments.ts";
 import { planChannels } from "#runtime/qemu/plan/qemu-plan.ts";
 import type { Machine } from "#runtime/runtime.ts";
 import { hasRoot } from "#test/support/capability.ts";
+import { anInstanceNote } from "#test/support/instance-note.ts";
 import { aQemuPlan } from "#test/support/instance-note.ts";
 import {
   exitOf,
@@ -163,17 +164,15 @@ describe("the QEMU runtime", () => {
     const plan = aQemuPlan({ vmId, vmName, hostname: vmName, memoryBytes: 2 ** 27, kernel: { hasInitrd: true } });
     const guardian = await connectGuardian({ state, onExited: () => {} });
     await guardian.spawn({
-      ...{
-        vmId,
-        instanceId,
-        workingDir: vmDir,
-        logDir: vmDir,
-        channels: planChannels(plan),
-        fenced: false,
-      },
+      vmId,
+      instanceId,
+      workingDir: vmDir,
+      logDir: vmDir,
+      channels: planChannels(plan),
+      fenced: false,
       argv: [findTool("qemu-system-x86_64", testTools), ...planQemuArguments(plan)],
       files: [bench.image.kernelPath ?? "", bench.image.initrdPath ?? ""],
-      metadata: { vmName, expectsAgent: true, kernelCommandLine: bench.image.commandLine },
+      metadata: anInstanceNote({ vmName, expectsAgent: true, kernelCommandLine: bench.image.commandLine }),
     });
     guardian.close();
     const [recovered] = await runtime.recover();

@@ -60,7 +60,7 @@ export function createMachine(daemon: Daemon, guest: Guest, idle: () => Promise<
       ...port,
       hostPort: port.hostPort === 0 ? FIRST_PORT + (guest.number % PORT_COUNT) : port.hostPort,
     })),
-    mustReport: !guest.isSilent,
+    mustReport: guest.request.image.guestAgent && !guest.isSilent,
     readinessSoFar: "hypervisor",
     events: readEvents(),
     migration: createMigration(daemon, guest),
