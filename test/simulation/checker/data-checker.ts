@@ -100,6 +100,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
     for (const [disk, now] of holders) {
       const earlier = before.get(disk);
       if (earlier === undefined || !isWanted(disk) || mayHaveExpired(disk)) continue;
+      if (damaged.has(disk) && isUnfinishedCopy(cluster, disk, what)) continue;
       const last = `${describeContents(disk.expected)} to ${disk.key}`;
       if (earlier.present > 0 && now.present === 0)
         history.violate(`${machine.id} has erased the last copy of ${last}`, disk.key, disk.vmId);
@@ -159,6 +160,12 @@ function checkGuests({ machines, history, wasRecovered }: SimulatedCluster): voi
       }
     }
   }
+}
+
+/** A simulated disk is one number, so a copy that has got the last write looks complete before it is. */
+function isUnfinishedCopy(cluster: SimulatedCluster, { vmId }: LedgerDisk, path: string): boolean {
+  const sets = cluster.view().placements.get(vmId)?.value.diskSets ?? [];
+  return sets.some(({ id, hasData, hasRun }) => path.includes(id) && !hasData && !hasRun);
 }
 
 function contentsOf({ host }: SimulatedMachine): ReadonlySet<number> {
