@@ -1,6 +1,7 @@
 /** Everything that can go wrong in a run. Each fault ends by itself, or at the latest when `endFaults` is called. */
 import { TRASH_MS } from "#model/disks/disk-set.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import type { SimulatedFault } from "#runtime/simulated/simulated-host.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { isVolume } from "./checker/ledger.ts";
@@ -19,6 +20,8 @@ export interface Fault {
 
 interface BegunFault {
   readonly text: string;
+  /** Default: a random time. */
+  readonly durationMs?: number;
   /** Absent: it is over at once. */
   readonly end?: () => void;
 }
@@ -48,7 +51,9 @@ function destroy({ cluster }: Scene, machine: SimulatedMachine): BegunFault | un
 /** The copy of a VM's disks is damaged, and is needed before anybody can notice that. */
 function damageCopy(scene: Scene): BegunFault | undefined {
   const { cluster, random, moments } = scene;
-  const vm = pickVm(scene, ({ placement }) => completeDiskCopy(placement) !== undefined);
+  const hasCopy = ({ placement }: Vm): boolean => completeDiskCopy(placement) !== undefined;
+  // Few VMs are stopped, and no boot tests their copies.
+  const vm = pickVm(scene, (each) => hasCopy(each) && each.status.state === "stopped") ?? pickVm(scene, hasCopy);
   const own = cluster.machines.find(({ id }) => id === vm?.placement?.nodeId);
   const copy = cluster.machines.find(({ id }) => id === completeDiskCopy(vm?.placement)?.toNodeId);
   const disk =
@@ -72,7 +77,8 @@ function damageCopy(scene: Scene): BegunFault | undefined {
   const text = `${file.path} on ${copy?.id} is damaged (${damage})`;
   if (random.chance(0.3)) return { text };
   const loss = powerOff(own);
-  return { ...loss, text: `${text}, and ${loss.text}` };
+  // The node stays away until the VM has moved to the damaged copy.
+  return { ...loss, text: `${text}, and ${loss.text}`, durationMs: random.pick([25_000, 45_000]) };
 }
 
 /** The trash may then be emptied of everything that is in it, or gets there while a clock is wrong. */
@@ -176,7 +182,7 @@ export const faults: Readonly<Record<string, Fault>> = {
       return guest && { text: `guest ${guest.vmId} ends by itself: ${cause}` };
     },
   },
-  damage: { weight: 3, begin: damageCopy },
+  damage: { weight: 6, begin: damageCopy },
   target: {
     weight: 1,
     begin({ cluster: { targets } }) {

@@ -149,7 +149,7 @@ function beginFault(scene: Scene, fault: (typeof faults)[string], ends: Set<() =
     begun.end();
   }
   ends.add(end);
-  cluster.scheduler.after(random.pick(FAULT_DURATIONS_MS), end);
+  cluster.scheduler.after(begun.durationMs ?? random.pick(FAULT_DURATIONS_MS), end);
 }
 
 interface Weighted {

@@ -41,7 +41,9 @@ function aboutJob(rpc: DescMethod, weight: number): Operation {
 
 export const backupOperations: readonly Operation[] = [
   operation(method.createBackup, 6, (scene) => {
-    const vm = pickVm(scene);
+    // A VM that has moved while it was stopped is on disks that no boot has tested.
+    const moved = pickVm(scene, ({ status, placement }) => status.state === "stopped" && (placement?.epoch ?? 0) > 1);
+    const vm = moved ?? pickVm(scene);
     return vm && aboutVm(vm, {});
   }),
   operation(method.createBackup, 3, (scene) => {
