@@ -102,7 +102,7 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
   const assignment = requireAssignment(environment, transfer.vmId);
   const { vmId, vmName, project } = assignment;
   const { manifest, image } = await provideImage(environment, assignment, call.signal);
-  if (manifest.digest !== transfer.imageDigest) throw hasNewImage(vmName);
+  if (manifest.digest !== transfer.imageDigest) throw hasNewImage(assignment);
   await refuseDamagedCopy(environment, assignment);
   const tracking = { series: job.targetId, backupId: job.backupId };
   await using reading = await telemetry.tracing.span(backupHold, { attributes: vmAttributes(assignment) }, () =>
@@ -280,7 +280,7 @@ function requireAssignment({ findVm, nodeId }: TransferEnvironment, vmId: string
 async function provideImage(environment: TransferEnvironment, assignment: VmAssignment, signal: AbortSignal) {
   const manifest = await environment.resolveImage(imageOfVm(assignment));
   const { imageDigest = manifest.digest } = (await environment.runtime.describe(assignment.vmId))?.description ?? {};
-  if (imageDigest !== manifest.digest) throw hasNewImage(assignment.vmName);
+  if (imageDigest !== manifest.digest) throw hasNewImage(assignment);
   return { manifest, image: await environment.images.materialize(manifest, signal) };
 }
 
@@ -309,8 +309,10 @@ function lacksVolume(vmName: string, name: string): BlixardError {
   });
 }
 
-function hasNewImage(vmName: string): BlixardError {
-  return new BlixardError("VM_STATE_CONFLICT", `VM ${vmName} has a new image, and has not started with it yet`, {
+function hasNewImage({ vmName, desiredState }: VmAssignment): BlixardError {
+  // A job waits for a conflict to pass, but a stopped VM gets its new disk only when a user starts it.
+  const code = desiredState === "stopped" ? "DISK_MISSING" : "VM_STATE_CONFLICT";
+  return new BlixardError(code, `VM ${vmName} has a new image, and has not started with it yet`, {
     hint: `Start it once: \`blixard vm start ${vmName}\`.`,
   });
 }

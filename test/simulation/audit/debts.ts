@@ -69,7 +69,10 @@ function debtOfVm(cluster: SimulatedCluster, vm: Vm, isHurt: boolean): string | 
   const guest = cluster.machines.find(({ id }) => id === placement?.nodeId)?.host.guests.get(intent.id);
   const guestStates = { running: "ready", paused: "halted", stopped: undefined, failed: undefined } as const;
   if (!Object.hasOwn(guestStates, status.state) || status.nextRestartTimeMs !== undefined) return is("has not settled");
-  if (guest?.state !== guestStates[status.state as "running"]) return is(`has a guest that is ${guest?.state}`);
+  // Without an agent, nobody can know that a boot hangs.
+  const hangsUnseen = guest?.state === "booting" && status.state === "running" && status.readiness === "hypervisor";
+  if (!hangsUnseen && guest?.state !== guestStates[status.state as "running"])
+    return is(`has a guest that is ${guest?.state}`);
   if (guest === undefined && intent.desiredState !== "stopped" && intent.spec.restartPolicy === "always")
     return is("should always run");
   // A guest may shut down by itself, and a restart policy may give up.

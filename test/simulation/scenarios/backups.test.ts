@@ -3,9 +3,11 @@ import assert from "node:assert/strict";
 import { type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { backupAge, backupFailed, backupOverdue } from "#gen/telemetry/metrics.ts";
 import { backupsText } from "#view/backup-texts.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
+import { importRequests } from "../workload/object-operations.ts";
 import { addTarget, MINUTE_MS, TRANSFER_MS } from "./backup-steps.ts";
 import { listTrash, saveStore } from "./recovery.ts";
 import { type Scene, scenario, WITH_DISK } from "./scene.ts";
@@ -90,6 +92,17 @@ scenario("a backup that waits for its turn on its node has the volume that is at
   await scene.vms.updateVm({ vm: "db", spec: { volumes: ["pgdata"] } });
   assert.equal(await backups.result(job), "succeeded");
   assert.match(backups.stored.get(job.backupId)?.settings ?? "", /pgdata/);
+});
+
+scenario("the backup of a stopped VM with a new image fails at once, and works after a start", async (scene) => {
+  const backups = await addTarget(scene);
+  await scene.createVm("db", WITH_DISK);
+  await scene.change("stop", "db");
+  await scene.client(ImageService).importImage(ReadableStream.from(importRequests("disk", "default")));
+  await scene.vms.updateVm({ vm: "db", spec: { image: "disk" }, replaceRootDisk: true });
+  assert.equal(await backups.result(await backups.begin("db")), "DISK_MISSING");
+  await scene.change("start", "db");
+  await backups.make("db");
 });
 
 scenario("a stopped VM that has lost its node is backed up from its copy, unless that is damaged", async (scene) => {
