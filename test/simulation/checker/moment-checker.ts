@@ -150,6 +150,11 @@ function learnOrigin(
 ): void {
   const job = cluster.view().backups.jobs.get(intent.restoreJobId ?? "");
   const backup = backups.get(job?.backupId ?? "");
+  if (job !== undefined && intent.desiredState === "deleted") {
+    // The restore has failed, and another VM may take a volume that it has not filled.
+    for (const disk of (intent.volumes ?? []).flatMap(({ id }) => ledger.disks.get(id) ?? []))
+      disk.expected = new Set([...disk.expected, EMPTY]);
+  }
   for (const named of persistentDisksOf(intent)) {
     const disk = ledger.diskOf(intent.id, named);
     if (named.volumeId === undefined && intent.spec.acceptDiskLoss) disk.permits.add(REPLACEABLE);
