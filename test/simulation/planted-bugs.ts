@@ -24,11 +24,11 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     right: "hasStarted && !isSilent",
     wrong: "hasStarted",
   },
-  "unchecked-backup": {
-    commit: "099c0021",
-    file: "agent/backup/transfer-disks.ts",
-    right: "if (damage === undefined) return;",
-    wrong: "return;",
+  "single-file": {
+    commit: "02f727d5",
+    file: "control/disks/plan-attachments.ts",
+    right: ".length >= volume.spec.copies) return undefined",
+    wrong: ".length > 0) return undefined",
   },
   "early-detach": {
     commit: "1904a4a0",
