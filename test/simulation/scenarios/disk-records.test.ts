@@ -5,6 +5,7 @@ import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import { TRASH_MS } from "#model/disks/disk-set.ts";
+import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { listOlderDisks, restoreFromTrash, saveStore } from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
@@ -94,3 +95,25 @@ scenario("a deleted VM whose node was removed says why it cannot come back", TWO
   await scene.settle(scene.nodes.removeNode({ node: nodeId, force: true }));
   await assert.rejects(restoreFromTrash(scene, "db"), /where its disks are: it was removed/);
 });
+
+scenario(
+  "a VM gets a copy again after the store has forgotten that earlier copies have ended",
+  { nodes: 3, servers: 1 },
+  async (scene) => {
+    // The daemon of the VM's node is not restarted, so it remembers them.
+    const server = scene.machine("node-1");
+    await scene.nodes.cordonNode({ node: server.id });
+    await scene.createCopiedVm();
+    const copyOf = () => completeDiskCopy(scene.cluster.view().findVm("db", "default")?.placement);
+    const recover = await saveStore(scene, [server]);
+    for (let restarts = 0; restarts < 3; restarts++) {
+      const { epoch = 0 } = copyOf() ?? {};
+      await scene.vms.restartVm({ vm: "db", force: true });
+      await scene.until("a new copy", async () => (copyOf()?.epoch ?? 0) > epoch);
+    }
+    await recover();
+    server.start();
+    assert.equal(copyOf(), undefined);
+    await scene.until("a copy after the recovery", async () => copyOf() !== undefined);
+  },
+);

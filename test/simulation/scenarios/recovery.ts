@@ -54,11 +54,11 @@ export async function deleteOrphan(scene: Scene, vm: string): Promise<void> {
   await scene.client(TrashService).purgeFromTrash({ item: vm });
 }
 
-/** Saves a snapshot of the store. The result stops all daemons and goes back to it, like `cluster recover`. */
-export async function saveStore(scene: Scene): Promise<() => Promise<void>> {
+/** Saves a snapshot of the store. The result stops these daemons and goes back to it, like `cluster recover`. */
+export async function saveStore(scene: Scene, machines = scene.machines): Promise<() => Promise<void>> {
   const pieces = await Array.fromAsync(scene.client(ClusterService).saveSnapshot({}), ({ data }) => data);
   return async () => {
-    await Promise.all(scene.machines.map((machine) => machine.stopDaemon()));
+    await Promise.all(machines.map((machine) => machine.stopDaemon()));
     await scene.cluster.recoverStore(pieces);
   };
 }
