@@ -12,8 +12,8 @@ import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Tracing } from "#telemetry/port.ts";
-import { scrubToMessage } from "#wire/disk-copy-codec.ts";
-import { timeToMessage, traceContextToMessage } from "#wire/common-codec.ts";
+import { diskCopyChangeMapping, migrationEndMapping, volumeChangeMapping } from "#wire/report-codec.ts";
+import { traceContextToMessage } from "#wire/common-codec.ts";
 import { translateRpcErrors, translateStreamErrors } from "#wire/rpc-error.ts";
 import type { DeliveredObject, ObjectUpdate } from "#kinds/delivered-object.ts";
 import { assignmentMapping } from "#wire/vm-codec.ts";
@@ -60,23 +60,17 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
         if (error === undefined) return;
         throw new ConnectError(errorMessage, Code.Unknown, undefined, [{ desc: ErrorDetailSchema, value: error }]);
       }),
-    endMigration: (vmId, epoch, end) =>
-      translateRpcErrors(async () => {
-        const how = end.kind === "arrived" ? { haltTime: timeToMessage(end.haltTimeMs) } : { failure: end.failure };
-        return (await client.endMigration({ vmId, epoch: BigInt(epoch), ...how })).stays;
-      }),
-    changeDiskCopy: (vmId, change) =>
-      translateRpcErrors(async () => {
-        const onlyNext = change.kind === "abandoned";
-        const end = "reason" in change && { endReason: change.reason, failed: change.hasFailed === true, onlyNext };
-        const scrub = change.kind === "scrubbed" ? scrubToMessage(change) : undefined;
-        return (await client.changeDiskCopy({ vmId, epoch: BigInt(change.epoch), ...end, scrub })).accepted;
-      }),
-    changeVolume: (change) =>
-      translateRpcErrors(async () => {
-        const epoch = BigInt("epoch" in change ? change.epoch : 0);
-        return (await client.changeVolume({ ...change, epoch })).accepted;
-      }),
+    async endMigration(vmId, epoch, end) {
+      const request = { vmId, epoch: BigInt(epoch), end: migrationEndMapping.toWire(end) };
+      return (await translateRpcErrors(() => client.endMigration(request))).stays;
+    },
+    async changeDiskCopy(vmId, change) {
+      const request = { vmId, change: diskCopyChangeMapping.toWire(change) };
+      return (await translateRpcErrors(() => client.changeDiskCopy(request))).accepted;
+    },
+    async changeVolume(change) {
+      return (await translateRpcErrors(() => client.changeVolume(volumeChangeMapping.toWire(change)))).accepted;
+    },
     async findLogDestination(vmId) {
       const { kind, address } = await translateRpcErrors(() => client.findLogDestination({ vmId }));
       if (kind === "owner" || kind === "relay") return { kind, address };

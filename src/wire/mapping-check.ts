@@ -14,6 +14,11 @@ export type MatchingSchema<Model, D extends DescMessage, Rules> = Accept<D, Diff
 /** Accepts the schema if the model has a value for each of its fields. */
 export type WritableSchema<Model, D extends DescMessage, Rules> = Accept<D, Unwritable<Model, MessageShape<D>, Rules>>;
 
+/** Has the properties of all kinds of a union. Parameters of a union of functions are inferred as an intersection. */
+export type Merged<Union> = Pick<Union, "kind" & keyof Union> &
+  (TakesEachKind<Union> extends (fields: infer All) => void ? All : never);
+type TakesEachKind<Union> = Union extends object ? (fields: Omit<Union, "kind">) => void : never;
+
 /** Without the template, the error would show the name of the type that computes the fields. */
 type Accept<D, Names> = [Names] extends [never] ? D : DescMessage & { fieldsThatDiffer: `field ${Names & string}` };
 

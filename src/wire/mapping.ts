@@ -24,7 +24,7 @@ import {
 import { durationMs, DurationSchema, TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { BlixardError } from "#base/errors.ts";
 import { type Codec, type FieldRule, type Presence, unchanged } from "./field-rules.ts";
-import type { FieldName, MatchingSchema, WritableSchema } from "./mapping-check.ts";
+import type { FieldName, MatchingSchema, Merged, WritableSchema } from "./mapping-check.ts";
 import { durationToMessage, timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 
@@ -40,6 +40,13 @@ export function mapModel<Model extends object>() {
     to<D extends DescMessage, const Rules extends RulesFor<D> = object>(
       schema: MatchingSchema<Model, D, Rules>,
       rules?: Rules,
+    ): Mapping<Model, MessageShape<D>> {
+      return compileMessage(schema, rules);
+    },
+    /** The message has the fields of all kinds of a union, and all are read. So test `kind`, and never use `in`. */
+    unionTo<D extends DescMessage, const Rules extends RulesFor<D>>(
+      schema: MatchingSchema<Merged<Model>, D, Rules>,
+      rules: Rules,
     ): Mapping<Model, MessageShape<D>> {
       return compileMessage(schema, rules);
     },

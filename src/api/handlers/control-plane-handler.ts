@@ -19,12 +19,10 @@ import { BlixardError } from "#base/errors.ts";
 import { invalid, parseVmReference } from "#model/names.ts";
 import { createTurnQueue } from "#base/turns.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { differencesFromMessage } from "#wire/disk-copy-codec.ts";
-import { timeFromMessage, traceContextFromMessage } from "#wire/common-codec.ts";
+import { diskCopyChangeMapping, migrationEndMapping, volumeChangeMapping } from "#wire/report-codec.ts";
+import { traceContextFromMessage } from "#wire/common-codec.ts";
 import { requireValidTunnel } from "#model/network/tunnel-endpoint.ts";
 import type { DeliveredObject } from "#kinds/delivered-object.ts";
-import { parseChoice } from "#model/vm/vm-field-kinds.ts";
-import { volumeChangeKinds } from "#model/vm/vm-volumes.ts";
 import { assignmentMapping } from "#wire/vm-codec.ts";
 import { deletedImageMapping, imageMapping } from "#wire/image-codec.ts";
 import { leaseGrantMapping, portRouteMapping, registrationMapping } from "#wire/node-codec.ts";
@@ -44,6 +42,9 @@ const RECORDS_PER_MESSAGE = 500;
 const BYTES_PER_MESSAGE = 2 ** 20;
 /** This many reports of one node are stored at the same time. */
 const CONCURRENT_REPORTS = 8;
+/** No VM has this many disks. */
+const MAXIMUM_DIFFERENCES = 64;
+const MAXIMUM_DISK_NAME_LENGTH = 64;
 const INSTANCE_ID = /^[\w-]{1,64}$/;
 
 export function createControlPlaneHandler(
@@ -96,30 +97,19 @@ export function createControlPlaneHandler(
         concurrency: CONCURRENT_REPORTS,
       });
     },
-    async endMigration({ vmId, epoch, failure, haltTime }, context) {
-      const end =
-        failure === ""
-          ? ({ kind: "arrived", haltTimeMs: timeFromMessage(haltTime) } as const)
-          : ({ kind: "called_off", failure } as const);
-      return { stays: await portOf(context).endMigration(vmId, Number(epoch), end) };
+    async endMigration({ vmId, epoch, end }, context) {
+      if (end === undefined) throw invalid("end", "there is no result", "Send one.");
+      return { stays: await portOf(context).endMigration(vmId, Number(epoch), migrationEndMapping.fromWire(end)) };
     },
-    async changeDiskCopy({ vmId, epoch, endReason: reason, failed: hasFailed, scrub, onlyNext }, context) {
-      const requestTimeMs = scrub?.time && timeFromMessage(scrub.time);
-      const scrubbed =
-        scrub && ({ kind: "scrubbed", differences: differencesFromMessage(scrub), requestTimeMs } as const);
-      const end = { kind: onlyNext ? "abandoned" : "ended", reason, hasFailed } as const;
-      const change = reason === "" ? ({ kind: "complete" } as const) : end;
-      return {
-        accepted: await portOf(context).changeDiskCopy(vmId, { ...(scrubbed ?? change), epoch: Number(epoch) }),
-      };
+    async changeDiskCopy({ vmId, change }, context) {
+      if (change === undefined) throw invalid("change", "there is no change", "Send one.");
+      change.differences.splice(MAXIMUM_DIFFERENCES);
+      for (const difference of change.differences) difference.disk = difference.disk.slice(0, MAXIMUM_DISK_NAME_LENGTH);
+      return { accepted: await portOf(context).changeDiskCopy(vmId, diskCopyChangeMapping.fromWire(change)) };
     },
-    async changeVolume({ volumeId, vmId, ...request }, context) {
-      const kind = parseChoice(request.kind, volumeChangeKinds, "kind") ?? "absent";
-      const file = { volumeId, diskSetId: request.diskSetId };
-      const isAboutVm = kind === "taken" || kind === "unplugged";
-      const change = isAboutVm
-        ? { ...file, kind, vmId: parseVmReference(vmId), epoch: Number(request.epoch) }
-        : { ...file, kind };
+    async changeVolume(request, context) {
+      const change = volumeChangeMapping.fromWire(request);
+      if (change.kind === "taken" || change.kind === "unplugged") parseVmReference(change.vmId);
       return { accepted: await portOf(context).changeVolume(change) };
     },
     findLogDestination: ({ vmId }, context) => portOf(context).findLogDestination(vmId),

@@ -27,7 +27,7 @@ export function createVolumeRepository(store: KeyValueStore): VolumeRepository {
 
   return {
     async change(name, change, reporter) {
-      if ("vmId" in change) {
+      if (change.kind === "taken" || change.kind === "unplugged") {
         const changed = await placements.change(change.vmId, async (placement, { vm }) => {
           const before = await read(name, change);
           const next =

@@ -9,7 +9,7 @@ import { file_blixard_store_v1_records } from "../../../../store/blixard/store/v
 import type { ErrorDetail, TraceContext } from "../../v1/common_pb.ts";
 import { file_blixard_v1_common } from "../../v1/common_pb.ts";
 import { file_blixard_v1_method_rules } from "../../v1/method_rules_pb.ts";
-import type { DiskScrub } from "../../v1/vm_pb.ts";
+import type { DiskDifference } from "../../v1/vm_pb.ts";
 import { file_blixard_v1_vm } from "../../v1/vm_pb.ts";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
@@ -19,7 +19,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/control_plane.proto.
  */
 export const file_blixard_node_v1_control_plane: GenFile = /*@__PURE__*/
-  fileDesc("CiNibGl4YXJkL25vZGUvdjEvY29udHJvbF9wbGFuZS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxInIKE1JlZ2lzdGVyTm9kZVJlcXVlc3QSEwoLaW5zdGFuY2VfaWQYASABKAkSMgoMcmVnaXN0cmF0aW9uGAIgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Ob2RlUmVjb3JkEhIKCmFic2VuY2VfbXMYAyABKAQiQgoUUmVnaXN0ZXJOb2RlUmVzcG9uc2USKgoFZ3JhbnQYASABKAsyGy5ibGl4YXJkLm5vZGUudjEuTGVhc2VHcmFudCIlChFSZW5ld0xlYXNlUmVxdWVzdBIQCghsZWFzZV9pZBgBIAEoCSJAChJSZW5ld0xlYXNlUmVzcG9uc2USKgoFZ3JhbnQYASABKAsyGy5ibGl4YXJkLm5vZGUudjEuTGVhc2VHcmFudCKlAgoKTGVhc2VHcmFudBIQCghsZWFzZV9pZBgBIAEoCRIOCgZ0dGxfbXMYAiABKAQSEgoKbXVzdF9mZW5jZRgDIAEoCBIPCgdzZXJ2ZXJzGAQgAygJEjcKC3NlcnZlcl9wYXJ0GAUgASgLMiIuYmxpeGFyZC5zdG9yZS52MS5TZXJ2ZXJQYXJ0UmVjb3JkEhYKDnJlZ2lzdGVyX2FnYWluGAcgASgIEhcKD2FjY2Vzc19yZXZpc2lvbhgIIAEoBBIsCgV0cnVzdBgJIAEoCzIdLmJsaXhhcmQuc3RvcmUudjEuVHJ1c3RSZWNvcmQSIAoTYXdhaXRzX3RydXN0X3JlcG9ydBgKIAEoCEgAiAEBQhYKFF9hd2FpdHNfdHJ1c3RfcmVwb3J0IhkKF1dhdGNoQXNzaWdubWVudHNSZXF1ZXN0IqkBChhXYXRjaEFzc2lnbm1lbnRzUmVzcG9uc2USNwoIc25hcHNob3QYASABKAsyIy5ibGl4YXJkLm5vZGUudjEuQXNzaWdubWVudFNuYXBzaG90SAASNgoIYXNzaWduZWQYAiABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLkFzc2lnbm1lbnRSZWNvcmRIABITCgl3aXRoZHJhd24YAyABKAlIAEIHCgVldmVudCKTAQoSQXNzaWdubWVudFNuYXBzaG90EjcKC2Fzc2lnbm1lbnRzGAEgAygLMiIuYmxpeGFyZC5zdG9yZS52MS5Bc3NpZ25tZW50UmVjb3JkEjIKCHN0YXR1c2VzGAIgAygLMiAuYmxpeGFyZC5zdG9yZS52MS5WbVN0YXR1c1JlY29yZBIQCghjb21wbGV0ZRgDIAEoCCJwChNSZXBvcnRTdGF0dXNSZXF1ZXN0EjAKBnN0YXR1cxgBIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQSJwoFdHJhY2UYAiABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dCJVChRSZXBvcnRTdGF0dXNSZXNwb25zZRImCgVlcnJvchgBIAEoCzIXLmJsaXhhcmQudjEuRXJyb3JEZXRhaWwSFQoNZXJyb3JfbWVzc2FnZRgCIAEoCSJzChNFbmRNaWdyYXRpb25SZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEg0KBWVwb2NoGAIgASgEEg8KB2ZhaWx1cmUYAyABKAkSLQoJaGFsdF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCIlChRFbmRNaWdyYXRpb25SZXNwb25zZRINCgVzdGF5cxgBIAEoCCKSAQoVQ2hhbmdlRGlza0NvcHlSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEg0KBWVwb2NoGAIgASgEEhIKCmVuZF9yZWFzb24YAyABKAkSDgoGZmFpbGVkGAQgASgIEiQKBXNjcnViGAUgASgLMhUuYmxpeGFyZC52MS5EaXNrU2NydWISEQoJb25seV9uZXh0GAYgASgIIioKFkNoYW5nZURpc2tDb3B5UmVzcG9uc2USEAoIYWNjZXB0ZWQYASABKAgiKgoZRmluZExvZ0Rlc3RpbmF0aW9uUmVxdWVzdBINCgV2bV9pZBgBIAEoCSI7ChpGaW5kTG9nRGVzdGluYXRpb25SZXNwb25zZRIMCgRraW5kGAEgASgJEg8KB2FkZHJlc3MYAiABKAkiIwoTUmVzb2x2ZUltYWdlUmVxdWVzdBIMCgRuYW1lGAEgASgJIhsKGUxpc3RJbWFnZURlbGV0aW9uc1JlcXVlc3QiSwoaTGlzdEltYWdlRGVsZXRpb25zUmVzcG9uc2USLQoGaW1hZ2VzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLkRlbGV0ZWRJbWFnZSI9CgxEZWxldGVkSW1hZ2USDAoEbmFtZRgBIAEoCRIOCgZkaWdlc3QYAiABKAkSDwoHcHJvamVjdBgDIAEoCSITChFMaXN0SW1hZ2VzUmVxdWVzdCJCChJMaXN0SW1hZ2VzUmVzcG9uc2USLAoFaW1hZ2UYASABKAsyHS5ibGl4YXJkLnN0b3JlLnYxLkltYWdlUmVjb3JkIkQKFFJlc29sdmVJbWFnZVJlc3BvbnNlEiwKBWltYWdlGAEgASgLMh0uYmxpeGFyZC5zdG9yZS52MS5JbWFnZVJlY29yZCIVChNXYXRjaE9iamVjdHNSZXF1ZXN0IlsKFFdhdGNoT2JqZWN0c1Jlc3BvbnNlEjEKB29iamVjdHMYASADKAsyIC5ibGl4YXJkLm5vZGUudjEuRGVsaXZlcmVkT2JqZWN0EhAKCGNvbXBsZXRlGAIgASgIIkkKD0RlbGl2ZXJlZE9iamVjdBIMCgRraW5kGAEgASgJEgoKAmlkGAIgASgJEhIKBXZhbHVlGAMgASgMSACIAQFCCAoGX3ZhbHVlIhgKFldhdGNoUG9ydFJvdXRlc1JlcXVlc3QiRQoXV2F0Y2hQb3J0Um91dGVzUmVzcG9uc2USKgoGcm91dGVzGAEgAygLMhouYmxpeGFyZC5ub2RlLnYxLlBvcnRSb3V0ZSKKAQoJUG9ydFJvdXRlEg0KBXZtX2lkGAEgASgJEg8KB3ZtX25hbWUYAiABKAkSDQoFZXBvY2gYAyABKAQSDwoHbm9kZV9pZBgEIAEoCRIUCgxub2RlX2FkZHJlc3MYBSABKAkSFAoMaG9zdF9hZGRyZXNzGAYgASgJEhEKCWhvc3RfcG9ydBgHIAEoDSJpChNDaGFuZ2VWb2x1bWVSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRIMCgRraW5kGAIgASgJEhMKC2Rpc2tfc2V0X2lkGAMgASgJEg0KBXZtX2lkGAQgASgJEg0KBWVwb2NoGAUgASgEIigKFENoYW5nZVZvbHVtZVJlc3BvbnNlEhAKCGFjY2VwdGVkGAEgASgIMoULChNDb250cm9sUGxhbmVTZXJ2aWNlEmMKDFJlZ2lzdGVyTm9kZRIkLmJsaXhhcmQubm9kZS52MS5SZWdpc3Rlck5vZGVSZXF1ZXN0GiUuYmxpeGFyZC5ub2RlLnYxLlJlZ2lzdGVyTm9kZVJlc3BvbnNlIgb6yhgCCAUSYwoKUmVuZXdMZWFzZRIiLmJsaXhhcmQubm9kZS52MS5SZW5ld0xlYXNlUmVxdWVzdBojLmJsaXhhcmQubm9kZS52MS5SZW5ld0xlYXNlUmVzcG9uc2UiCPrKGAQIBRgBKAEwARJzChBXYXRjaEFzc2lnbm1lbnRzEiguYmxpeGFyZC5ub2RlLnYxLldhdGNoQXNzaWdubWVudHNSZXF1ZXN0GikuYmxpeGFyZC5ub2RlLnYxLldhdGNoQXNzaWdubWVudHNSZXNwb25zZSII+soYBAgFGAEwARJpCgxSZXBvcnRTdGF0dXMSJC5ibGl4YXJkLm5vZGUudjEuUmVwb3J0U3RhdHVzUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5SZXBvcnRTdGF0dXNSZXNwb25zZSII+soYBAgFGAEoATABEmMKDEVuZE1pZ3JhdGlvbhIkLmJsaXhhcmQubm9kZS52MS5FbmRNaWdyYXRpb25SZXF1ZXN0GiUuYmxpeGFyZC5ub2RlLnYxLkVuZE1pZ3JhdGlvblJlc3BvbnNlIgb6yhgCCAUSaQoOQ2hhbmdlRGlza0NvcHkSJi5ibGl4YXJkLm5vZGUudjEuQ2hhbmdlRGlza0NvcHlSZXF1ZXN0GicuYmxpeGFyZC5ub2RlLnYxLkNoYW5nZURpc2tDb3B5UmVzcG9uc2UiBvrKGAIIBRJjCgxDaGFuZ2VWb2x1bWUSJC5ibGl4YXJkLm5vZGUudjEuQ2hhbmdlVm9sdW1lUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5DaGFuZ2VWb2x1bWVSZXNwb25zZSIG+soYAggFEncKEkZpbmRMb2dEZXN0aW5hdGlvbhIqLmJsaXhhcmQubm9kZS52MS5GaW5kTG9nRGVzdGluYXRpb25SZXF1ZXN0GisuYmxpeGFyZC5ub2RlLnYxLkZpbmRMb2dEZXN0aW5hdGlvblJlc3BvbnNlIgj6yhgECAUYARJjCgxSZXNvbHZlSW1hZ2USJC5ibGl4YXJkLm5vZGUudjEuUmVzb2x2ZUltYWdlUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5SZXNvbHZlSW1hZ2VSZXNwb25zZSIG+soYAggFEnUKEkxpc3RJbWFnZURlbGV0aW9ucxIqLmJsaXhhcmQubm9kZS52MS5MaXN0SW1hZ2VEZWxldGlvbnNSZXF1ZXN0GisuYmxpeGFyZC5ub2RlLnYxLkxpc3RJbWFnZURlbGV0aW9uc1Jlc3BvbnNlIgb6yhgCCAUSXwoKTGlzdEltYWdlcxIiLmJsaXhhcmQubm9kZS52MS5MaXN0SW1hZ2VzUmVxdWVzdBojLmJsaXhhcmQubm9kZS52MS5MaXN0SW1hZ2VzUmVzcG9uc2UiBvrKGAIIBTABEmcKDFdhdGNoT2JqZWN0cxIkLmJsaXhhcmQubm9kZS52MS5XYXRjaE9iamVjdHNSZXF1ZXN0GiUuYmxpeGFyZC5ub2RlLnYxLldhdGNoT2JqZWN0c1Jlc3BvbnNlIgj6yhgECAUYATABEnAKD1dhdGNoUG9ydFJvdXRlcxInLmJsaXhhcmQubm9kZS52MS5XYXRjaFBvcnRSb3V0ZXNSZXF1ZXN0GiguYmxpeGFyZC5ub2RlLnYxLldhdGNoUG9ydFJvdXRlc1Jlc3BvbnNlIgj6yhgECAUYATABYgZwcm90bzM", [file_blixard_store_v1_records, file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_timestamp]);
+  fileDesc("CiNibGl4YXJkL25vZGUvdjEvY29udHJvbF9wbGFuZS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxInIKE1JlZ2lzdGVyTm9kZVJlcXVlc3QSEwoLaW5zdGFuY2VfaWQYASABKAkSMgoMcmVnaXN0cmF0aW9uGAIgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Ob2RlUmVjb3JkEhIKCmFic2VuY2VfbXMYAyABKAQiQgoUUmVnaXN0ZXJOb2RlUmVzcG9uc2USKgoFZ3JhbnQYASABKAsyGy5ibGl4YXJkLm5vZGUudjEuTGVhc2VHcmFudCIlChFSZW5ld0xlYXNlUmVxdWVzdBIQCghsZWFzZV9pZBgBIAEoCSJAChJSZW5ld0xlYXNlUmVzcG9uc2USKgoFZ3JhbnQYASABKAsyGy5ibGl4YXJkLm5vZGUudjEuTGVhc2VHcmFudCKlAgoKTGVhc2VHcmFudBIQCghsZWFzZV9pZBgBIAEoCRIOCgZ0dGxfbXMYAiABKAQSEgoKbXVzdF9mZW5jZRgDIAEoCBIPCgdzZXJ2ZXJzGAQgAygJEjcKC3NlcnZlcl9wYXJ0GAUgASgLMiIuYmxpeGFyZC5zdG9yZS52MS5TZXJ2ZXJQYXJ0UmVjb3JkEhYKDnJlZ2lzdGVyX2FnYWluGAcgASgIEhcKD2FjY2Vzc19yZXZpc2lvbhgIIAEoBBIsCgV0cnVzdBgJIAEoCzIdLmJsaXhhcmQuc3RvcmUudjEuVHJ1c3RSZWNvcmQSIAoTYXdhaXRzX3RydXN0X3JlcG9ydBgKIAEoCEgAiAEBQhYKFF9hd2FpdHNfdHJ1c3RfcmVwb3J0IhkKF1dhdGNoQXNzaWdubWVudHNSZXF1ZXN0IqkBChhXYXRjaEFzc2lnbm1lbnRzUmVzcG9uc2USNwoIc25hcHNob3QYASABKAsyIy5ibGl4YXJkLm5vZGUudjEuQXNzaWdubWVudFNuYXBzaG90SAASNgoIYXNzaWduZWQYAiABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLkFzc2lnbm1lbnRSZWNvcmRIABITCgl3aXRoZHJhd24YAyABKAlIAEIHCgVldmVudCKTAQoSQXNzaWdubWVudFNuYXBzaG90EjcKC2Fzc2lnbm1lbnRzGAEgAygLMiIuYmxpeGFyZC5zdG9yZS52MS5Bc3NpZ25tZW50UmVjb3JkEjIKCHN0YXR1c2VzGAIgAygLMiAuYmxpeGFyZC5zdG9yZS52MS5WbVN0YXR1c1JlY29yZBIQCghjb21wbGV0ZRgDIAEoCCJwChNSZXBvcnRTdGF0dXNSZXF1ZXN0EjAKBnN0YXR1cxgBIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQSJwoFdHJhY2UYAiABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dCJVChRSZXBvcnRTdGF0dXNSZXNwb25zZRImCgVlcnJvchgBIAEoCzIXLmJsaXhhcmQudjEuRXJyb3JEZXRhaWwSFQoNZXJyb3JfbWVzc2FnZRgCIAEoCSJfChNFbmRNaWdyYXRpb25SZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEg0KBWVwb2NoGAIgASgEEioKA2VuZBgDIAEoCzIdLmJsaXhhcmQubm9kZS52MS5NaWdyYXRpb25FbmQiXAoMTWlncmF0aW9uRW5kEgwKBGtpbmQYASABKAkSLQoJaGFsdF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdmYWlsdXJlGAMgASgJIiUKFEVuZE1pZ3JhdGlvblJlc3BvbnNlEg0KBXN0YXlzGAEgASgIIlcKFUNoYW5nZURpc2tDb3B5UmVxdWVzdBINCgV2bV9pZBgBIAEoCRIvCgZjaGFuZ2UYAiABKAsyHy5ibGl4YXJkLm5vZGUudjEuRGlza0NvcHlDaGFuZ2UiyAEKDkRpc2tDb3B5Q2hhbmdlEgwKBGtpbmQYASABKAkSDQoFZXBvY2gYAiABKAQSDgoGcmVhc29uGAMgASgJEhcKCmhhc19mYWlsZWQYBCABKAhIAIgBARIvCgtkaWZmZXJlbmNlcxgFIAMoCzIaLmJsaXhhcmQudjEuRGlza0RpZmZlcmVuY2USHAoPcmVxdWVzdF90aW1lX21zGAYgASgDSAGIAQFCDQoLX2hhc19mYWlsZWRCEgoQX3JlcXVlc3RfdGltZV9tcyIqChZDaGFuZ2VEaXNrQ29weVJlc3BvbnNlEhAKCGFjY2VwdGVkGAEgASgIIioKGUZpbmRMb2dEZXN0aW5hdGlvblJlcXVlc3QSDQoFdm1faWQYASABKAkiOwoaRmluZExvZ0Rlc3RpbmF0aW9uUmVzcG9uc2USDAoEa2luZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJIiMKE1Jlc29sdmVJbWFnZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSIbChlMaXN0SW1hZ2VEZWxldGlvbnNSZXF1ZXN0IksKGkxpc3RJbWFnZURlbGV0aW9uc1Jlc3BvbnNlEi0KBmltYWdlcxgBIAMoCzIdLmJsaXhhcmQubm9kZS52MS5EZWxldGVkSW1hZ2UiPQoMRGVsZXRlZEltYWdlEgwKBG5hbWUYASABKAkSDgoGZGlnZXN0GAIgASgJEg8KB3Byb2plY3QYAyABKAkiEwoRTGlzdEltYWdlc1JlcXVlc3QiQgoSTGlzdEltYWdlc1Jlc3BvbnNlEiwKBWltYWdlGAEgASgLMh0uYmxpeGFyZC5zdG9yZS52MS5JbWFnZVJlY29yZCJEChRSZXNvbHZlSW1hZ2VSZXNwb25zZRIsCgVpbWFnZRgBIAEoCzIdLmJsaXhhcmQuc3RvcmUudjEuSW1hZ2VSZWNvcmQiFQoTV2F0Y2hPYmplY3RzUmVxdWVzdCJbChRXYXRjaE9iamVjdHNSZXNwb25zZRIxCgdvYmplY3RzGAEgAygLMiAuYmxpeGFyZC5ub2RlLnYxLkRlbGl2ZXJlZE9iamVjdBIQCghjb21wbGV0ZRgCIAEoCCJJCg9EZWxpdmVyZWRPYmplY3QSDAoEa2luZBgBIAEoCRIKCgJpZBgCIAEoCRISCgV2YWx1ZRgDIAEoDEgAiAEBQggKBl92YWx1ZSIYChZXYXRjaFBvcnRSb3V0ZXNSZXF1ZXN0IkUKF1dhdGNoUG9ydFJvdXRlc1Jlc3BvbnNlEioKBnJvdXRlcxgBIAMoCzIaLmJsaXhhcmQubm9kZS52MS5Qb3J0Um91dGUiigEKCVBvcnRSb3V0ZRINCgV2bV9pZBgBIAEoCRIPCgd2bV9uYW1lGAIgASgJEg0KBWVwb2NoGAMgASgEEg8KB25vZGVfaWQYBCABKAkSFAoMbm9kZV9hZGRyZXNzGAUgASgJEhQKDGhvc3RfYWRkcmVzcxgGIAEoCRIRCglob3N0X3BvcnQYByABKA0iaQoTQ2hhbmdlVm9sdW1lUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSDAoEa2luZBgCIAEoCRITCgtkaXNrX3NldF9pZBgDIAEoCRINCgV2bV9pZBgEIAEoCRINCgVlcG9jaBgFIAEoBCIoChRDaGFuZ2VWb2x1bWVSZXNwb25zZRIQCghhY2NlcHRlZBgBIAEoCDKFCwoTQ29udHJvbFBsYW5lU2VydmljZRJjCgxSZWdpc3Rlck5vZGUSJC5ibGl4YXJkLm5vZGUudjEuUmVnaXN0ZXJOb2RlUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5SZWdpc3Rlck5vZGVSZXNwb25zZSIG+soYAggFEmMKClJlbmV3TGVhc2USIi5ibGl4YXJkLm5vZGUudjEuUmVuZXdMZWFzZVJlcXVlc3QaIy5ibGl4YXJkLm5vZGUudjEuUmVuZXdMZWFzZVJlc3BvbnNlIgj6yhgECAUYASgBMAEScwoQV2F0Y2hBc3NpZ25tZW50cxIoLmJsaXhhcmQubm9kZS52MS5XYXRjaEFzc2lnbm1lbnRzUmVxdWVzdBopLmJsaXhhcmQubm9kZS52MS5XYXRjaEFzc2lnbm1lbnRzUmVzcG9uc2UiCPrKGAQIBRgBMAESaQoMUmVwb3J0U3RhdHVzEiQuYmxpeGFyZC5ub2RlLnYxLlJlcG9ydFN0YXR1c1JlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuUmVwb3J0U3RhdHVzUmVzcG9uc2UiCPrKGAQIBRgBKAEwARJjCgxFbmRNaWdyYXRpb24SJC5ibGl4YXJkLm5vZGUudjEuRW5kTWlncmF0aW9uUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5FbmRNaWdyYXRpb25SZXNwb25zZSIG+soYAggFEmkKDkNoYW5nZURpc2tDb3B5EiYuYmxpeGFyZC5ub2RlLnYxLkNoYW5nZURpc2tDb3B5UmVxdWVzdBonLmJsaXhhcmQubm9kZS52MS5DaGFuZ2VEaXNrQ29weVJlc3BvbnNlIgb6yhgCCAUSYwoMQ2hhbmdlVm9sdW1lEiQuYmxpeGFyZC5ub2RlLnYxLkNoYW5nZVZvbHVtZVJlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuQ2hhbmdlVm9sdW1lUmVzcG9uc2UiBvrKGAIIBRJ3ChJGaW5kTG9nRGVzdGluYXRpb24SKi5ibGl4YXJkLm5vZGUudjEuRmluZExvZ0Rlc3RpbmF0aW9uUmVxdWVzdBorLmJsaXhhcmQubm9kZS52MS5GaW5kTG9nRGVzdGluYXRpb25SZXNwb25zZSII+soYBAgFGAESYwoMUmVzb2x2ZUltYWdlEiQuYmxpeGFyZC5ub2RlLnYxLlJlc29sdmVJbWFnZVJlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuUmVzb2x2ZUltYWdlUmVzcG9uc2UiBvrKGAIIBRJ1ChJMaXN0SW1hZ2VEZWxldGlvbnMSKi5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlRGVsZXRpb25zUmVxdWVzdBorLmJsaXhhcmQubm9kZS52MS5MaXN0SW1hZ2VEZWxldGlvbnNSZXNwb25zZSIG+soYAggFEl8KCkxpc3RJbWFnZXMSIi5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlc1JlcXVlc3QaIy5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlc1Jlc3BvbnNlIgb6yhgCCAUwARJnCgxXYXRjaE9iamVjdHMSJC5ibGl4YXJkLm5vZGUudjEuV2F0Y2hPYmplY3RzUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5XYXRjaE9iamVjdHNSZXNwb25zZSII+soYBAgFGAEwARJwCg9XYXRjaFBvcnRSb3V0ZXMSJy5ibGl4YXJkLm5vZGUudjEuV2F0Y2hQb3J0Um91dGVzUmVxdWVzdBooLmJsaXhhcmQubm9kZS52MS5XYXRjaFBvcnRSb3V0ZXNSZXNwb25zZSII+soYBAgFGAEwAWIGcHJvdG8z", [file_blixard_store_v1_records, file_blixard_v1_common, file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.node.v1.RegisterNodeRequest
@@ -324,18 +324,9 @@ export type EndMigrationRequest = Message<"blixard.node.v1.EndMigrationRequest">
   epoch: bigint;
 
   /**
-   * Why it is called off. Empty: the guest is complete on the other node, and is halted on both.
-   *
-   * @generated from field: string failure = 3;
+   * @generated from field: blixard.node.v1.MigrationEnd end = 3;
    */
-  failure: string;
-
-  /**
-   * The guest has been halted since this time.
-   *
-   * @generated from field: google.protobuf.Timestamp halt_time = 4;
-   */
-  haltTime?: Timestamp | undefined;
+  end?: MigrationEnd | undefined;
 };
 
 /**
@@ -344,6 +335,39 @@ export type EndMigrationRequest = Message<"blixard.node.v1.EndMigrationRequest">
  */
 export const EndMigrationRequestSchema: GenMessage<EndMigrationRequest> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_control_plane, 10);
+
+/**
+ * @generated from message blixard.node.v1.MigrationEnd
+ */
+export type MigrationEnd = Message<"blixard.node.v1.MigrationEnd"> & {
+  /**
+   * "arrived": the guest is complete on the other node, and is halted on both. Otherwise "called_off".
+   *
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * The guest has been halted since this time.
+   *
+   * @generated from field: google.protobuf.Timestamp halt_time = 2;
+   */
+  haltTime?: Timestamp | undefined;
+
+  /**
+   * Says why the migration is called off.
+   *
+   * @generated from field: string failure = 3;
+   */
+  failure: string;
+};
+
+/**
+ * Describes the message blixard.node.v1.MigrationEnd.
+ * Use `create(MigrationEndSchema)` to create a new message.
+ */
+export const MigrationEndSchema: GenMessage<MigrationEnd> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_control_plane, 11);
 
 /**
  * @generated from message blixard.node.v1.EndMigrationResponse
@@ -362,7 +386,7 @@ export type EndMigrationResponse = Message<"blixard.node.v1.EndMigrationResponse
  * Use `create(EndMigrationResponseSchema)` to create a new message.
  */
 export const EndMigrationResponseSchema: GenMessage<EndMigrationResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 11);
+  messageDesc(file_blixard_node_v1_control_plane, 12);
 
 /**
  * @generated from message blixard.node.v1.ChangeDiskCopyRequest
@@ -374,39 +398,9 @@ export type ChangeDiskCopyRequest = Message<"blixard.node.v1.ChangeDiskCopyReque
   vmId: string;
 
   /**
-   * Of the copy that is complete. If it ends: of the VM's placement.
-   *
-   * @generated from field: uint64 epoch = 2;
+   * @generated from field: blixard.node.v1.DiskCopyChange change = 2;
    */
-  epoch: bigint;
-
-  /**
-   * Why no copy counts as complete from now on. Empty: it is complete.
-   *
-   * @generated from field: string end_reason = 3;
-   */
-  endReason: string;
-
-  /**
-   * It ends because it did not work.
-   *
-   * @generated from field: bool failed = 4;
-   */
-  failed: boolean;
-
-  /**
-   * Set: the copy was compared. Its time is that of the request that was known when that began, if any.
-   *
-   * @generated from field: blixard.v1.DiskScrub scrub = 5;
-   */
-  scrub?: DiskScrub | undefined;
-
-  /**
-   * Only the next copy with this epoch ends. That is refused if it has replaced the complete one.
-   *
-   * @generated from field: bool only_next = 6;
-   */
-  onlyNext: boolean;
+  change?: DiskCopyChange | undefined;
 };
 
 /**
@@ -414,7 +408,59 @@ export type ChangeDiskCopyRequest = Message<"blixard.node.v1.ChangeDiskCopyReque
  * Use `create(ChangeDiskCopyRequestSchema)` to create a new message.
  */
 export const ChangeDiskCopyRequestSchema: GenMessage<ChangeDiskCopyRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 12);
+  messageDesc(file_blixard_node_v1_control_plane, 13);
+
+/**
+ * @generated from message blixard.node.v1.DiskCopyChange
+ */
+export type DiskCopyChange = Message<"blixard.node.v1.DiskCopyChange"> & {
+  /**
+   * "complete", "ended", "abandoned" or "scrubbed". `src/model/vm/disk-copy.ts` explains them.
+   *
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * The epoch identifies the copy. For "ended", it is that of the VM's placement.
+   *
+   * @generated from field: uint64 epoch = 2;
+   */
+  epoch: bigint;
+
+  /**
+   * Says why the copy has ended or was abandoned.
+   *
+   * @generated from field: string reason = 3;
+   */
+  reason: string;
+
+  /**
+   * @generated from field: optional bool has_failed = 4;
+   */
+  hasFailed?: boolean | undefined;
+
+  /**
+   * A scrub has found these differences.
+   *
+   * @generated from field: repeated blixard.v1.DiskDifference differences = 5;
+   */
+  differences: DiskDifference[];
+
+  /**
+   * The request with this time was known when the scrub began.
+   *
+   * @generated from field: optional int64 request_time_ms = 6;
+   */
+  requestTimeMs?: bigint | undefined;
+};
+
+/**
+ * Describes the message blixard.node.v1.DiskCopyChange.
+ * Use `create(DiskCopyChangeSchema)` to create a new message.
+ */
+export const DiskCopyChangeSchema: GenMessage<DiskCopyChange> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_control_plane, 14);
 
 /**
  * @generated from message blixard.node.v1.ChangeDiskCopyResponse
@@ -433,7 +479,7 @@ export type ChangeDiskCopyResponse = Message<"blixard.node.v1.ChangeDiskCopyResp
  * Use `create(ChangeDiskCopyResponseSchema)` to create a new message.
  */
 export const ChangeDiskCopyResponseSchema: GenMessage<ChangeDiskCopyResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 13);
+  messageDesc(file_blixard_node_v1_control_plane, 15);
 
 /**
  * @generated from message blixard.node.v1.FindLogDestinationRequest
@@ -450,7 +496,7 @@ export type FindLogDestinationRequest = Message<"blixard.node.v1.FindLogDestinat
  * Use `create(FindLogDestinationRequestSchema)` to create a new message.
  */
 export const FindLogDestinationRequestSchema: GenMessage<FindLogDestinationRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 14);
+  messageDesc(file_blixard_node_v1_control_plane, 16);
 
 /**
  * @generated from message blixard.node.v1.FindLogDestinationResponse
@@ -477,7 +523,7 @@ export type FindLogDestinationResponse = Message<"blixard.node.v1.FindLogDestina
  * Use `create(FindLogDestinationResponseSchema)` to create a new message.
  */
 export const FindLogDestinationResponseSchema: GenMessage<FindLogDestinationResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 15);
+  messageDesc(file_blixard_node_v1_control_plane, 17);
 
 /**
  * @generated from message blixard.node.v1.ResolveImageRequest
@@ -496,7 +542,7 @@ export type ResolveImageRequest = Message<"blixard.node.v1.ResolveImageRequest">
  * Use `create(ResolveImageRequestSchema)` to create a new message.
  */
 export const ResolveImageRequestSchema: GenMessage<ResolveImageRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 16);
+  messageDesc(file_blixard_node_v1_control_plane, 18);
 
 /**
  * @generated from message blixard.node.v1.ListImageDeletionsRequest
@@ -509,7 +555,7 @@ export type ListImageDeletionsRequest = Message<"blixard.node.v1.ListImageDeleti
  * Use `create(ListImageDeletionsRequestSchema)` to create a new message.
  */
 export const ListImageDeletionsRequestSchema: GenMessage<ListImageDeletionsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 17);
+  messageDesc(file_blixard_node_v1_control_plane, 19);
 
 /**
  * @generated from message blixard.node.v1.ListImageDeletionsResponse
@@ -526,7 +572,7 @@ export type ListImageDeletionsResponse = Message<"blixard.node.v1.ListImageDelet
  * Use `create(ListImageDeletionsResponseSchema)` to create a new message.
  */
 export const ListImageDeletionsResponseSchema: GenMessage<ListImageDeletionsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 18);
+  messageDesc(file_blixard_node_v1_control_plane, 20);
 
 /**
  * @generated from message blixard.node.v1.DeletedImage
@@ -553,7 +599,7 @@ export type DeletedImage = Message<"blixard.node.v1.DeletedImage"> & {
  * Use `create(DeletedImageSchema)` to create a new message.
  */
 export const DeletedImageSchema: GenMessage<DeletedImage> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 19);
+  messageDesc(file_blixard_node_v1_control_plane, 21);
 
 /**
  * @generated from message blixard.node.v1.ListImagesRequest
@@ -566,7 +612,7 @@ export type ListImagesRequest = Message<"blixard.node.v1.ListImagesRequest"> & {
  * Use `create(ListImagesRequestSchema)` to create a new message.
  */
 export const ListImagesRequestSchema: GenMessage<ListImagesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 20);
+  messageDesc(file_blixard_node_v1_control_plane, 22);
 
 /**
  * @generated from message blixard.node.v1.ListImagesResponse
@@ -583,7 +629,7 @@ export type ListImagesResponse = Message<"blixard.node.v1.ListImagesResponse"> &
  * Use `create(ListImagesResponseSchema)` to create a new message.
  */
 export const ListImagesResponseSchema: GenMessage<ListImagesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 21);
+  messageDesc(file_blixard_node_v1_control_plane, 23);
 
 /**
  * @generated from message blixard.node.v1.ResolveImageResponse
@@ -600,7 +646,7 @@ export type ResolveImageResponse = Message<"blixard.node.v1.ResolveImageResponse
  * Use `create(ResolveImageResponseSchema)` to create a new message.
  */
 export const ResolveImageResponseSchema: GenMessage<ResolveImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 22);
+  messageDesc(file_blixard_node_v1_control_plane, 24);
 
 /**
  * @generated from message blixard.node.v1.WatchObjectsRequest
@@ -613,7 +659,7 @@ export type WatchObjectsRequest = Message<"blixard.node.v1.WatchObjectsRequest">
  * Use `create(WatchObjectsRequestSchema)` to create a new message.
  */
 export const WatchObjectsRequestSchema: GenMessage<WatchObjectsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 23);
+  messageDesc(file_blixard_node_v1_control_plane, 25);
 
 /**
  * A part of an update. The first update of a call is the snapshot.
@@ -639,7 +685,7 @@ export type WatchObjectsResponse = Message<"blixard.node.v1.WatchObjectsResponse
  * Use `create(WatchObjectsResponseSchema)` to create a new message.
  */
 export const WatchObjectsResponseSchema: GenMessage<WatchObjectsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 24);
+  messageDesc(file_blixard_node_v1_control_plane, 26);
 
 /**
  * @generated from message blixard.node.v1.DeliveredObject
@@ -668,7 +714,7 @@ export type DeliveredObject = Message<"blixard.node.v1.DeliveredObject"> & {
  * Use `create(DeliveredObjectSchema)` to create a new message.
  */
 export const DeliveredObjectSchema: GenMessage<DeliveredObject> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 25);
+  messageDesc(file_blixard_node_v1_control_plane, 27);
 
 /**
  * @generated from message blixard.node.v1.WatchPortRoutesRequest
@@ -681,7 +727,7 @@ export type WatchPortRoutesRequest = Message<"blixard.node.v1.WatchPortRoutesReq
  * Use `create(WatchPortRoutesRequestSchema)` to create a new message.
  */
 export const WatchPortRoutesRequestSchema: GenMessage<WatchPortRoutesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 26);
+  messageDesc(file_blixard_node_v1_control_plane, 28);
 
 /**
  * @generated from message blixard.node.v1.WatchPortRoutesResponse
@@ -698,7 +744,7 @@ export type WatchPortRoutesResponse = Message<"blixard.node.v1.WatchPortRoutesRe
  * Use `create(WatchPortRoutesResponseSchema)` to create a new message.
  */
 export const WatchPortRoutesResponseSchema: GenMessage<WatchPortRoutesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 27);
+  messageDesc(file_blixard_node_v1_control_plane, 29);
 
 /**
  * @generated from message blixard.node.v1.PortRoute
@@ -749,7 +795,7 @@ export type PortRoute = Message<"blixard.node.v1.PortRoute"> & {
  * Use `create(PortRouteSchema)` to create a new message.
  */
 export const PortRouteSchema: GenMessage<PortRoute> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 28);
+  messageDesc(file_blixard_node_v1_control_plane, 30);
 
 /**
  * @generated from message blixard.node.v1.ChangeVolumeRequest
@@ -792,7 +838,7 @@ export type ChangeVolumeRequest = Message<"blixard.node.v1.ChangeVolumeRequest">
  * Use `create(ChangeVolumeRequestSchema)` to create a new message.
  */
 export const ChangeVolumeRequestSchema: GenMessage<ChangeVolumeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 29);
+  messageDesc(file_blixard_node_v1_control_plane, 31);
 
 /**
  * @generated from message blixard.node.v1.ChangeVolumeResponse
@@ -809,7 +855,7 @@ export type ChangeVolumeResponse = Message<"blixard.node.v1.ChangeVolumeResponse
  * Use `create(ChangeVolumeResponseSchema)` to create a new message.
  */
 export const ChangeVolumeResponseSchema: GenMessage<ChangeVolumeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 30);
+  messageDesc(file_blixard_node_v1_control_plane, 32);
 
 /**
  * What the agent of a node asks of a server. The node is the one that the client certificate names.
