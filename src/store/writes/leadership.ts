@@ -31,6 +31,8 @@ export interface LeadershipOptions {
   readonly nodeId: string;
   /** New for every start of the daemon. */
   readonly instanceId: string;
+  /** Each role has its own leader. Default: `CONTROL_ROLE`. */
+  readonly role?: string;
   /** Default 15 s. The store may grant more. */
   readonly leaseTtlMs?: number;
 }
@@ -54,7 +56,9 @@ const RETRY = { initialMs: 100, maximumMs: 5000 };
 
 export function createLeadership(options: LeadershipOptions): Leadership {
   const { store, clock, random, logger, tasks, nodeId, instanceId } = options;
-  const key = leadershipKey(CONTROL_ROLE);
+  const role = options.role ?? CONTROL_ROLE;
+  const key = leadershipKey(role);
+  const office = role === CONTROL_ROLE ? "leader" : `leader for ${role}`;
   const leaseTtlMs = options.leaseTtlMs ?? DEFAULT_LEASE_TTL_MS;
   const stopping = new AbortController();
   let term: LeaderTerm | undefined;
@@ -110,7 +114,7 @@ export function createLeadership(options: LeadershipOptions): Leadership {
     const ended = new AbortController();
     const signal = AbortSignal.any([ended.signal, stopping.signal]);
     term = { nodeId, instanceId, key, createRevision, signal };
-    logger.info("became leader");
+    logger.info(`became ${office}`);
     const acting = act(term).finally(() => ended.abort());
     // Awaited below. Until then, an error must not count as unhandled.
     acting.catch(() => undefined);
@@ -122,7 +126,7 @@ export function createLeadership(options: LeadershipOptions): Leadership {
       try {
         await acting;
       } finally {
-        logger.info("is no longer leader");
+        logger.info(`is no longer ${office}`);
       }
     }
   }

@@ -4,6 +4,7 @@ import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
+import { takeOffice } from "#test/support/take-office.ts";
 import type { ConsensusMember } from "../../kv/consensus.ts";
 import { createLeadership } from "../../writes/leadership.ts";
 import { createMemberTurns, RESTART_ROLE } from "./member-turn.ts";
@@ -13,6 +14,8 @@ async function takeTurns(members: string, nodeIds: readonly string[]): Promise<r
   const clock = createManualClock();
   const store = createMemoryKeyValueStore({ clock });
   const common = { store, clock, random: () => 0, logger: createMemoryTelemetry().logger, role: RESTART_ROLE };
+  // The leader of the control loops has another role, so it neither delays a turn nor loses its term.
+  const term = await takeOffice(store);
   const known = members
     .split("")
     .map((kind) => ({ learner: kind === "l", connected: kind !== "d" }) as ConsensusMember);
@@ -30,6 +33,7 @@ async function takeTurns(members: string, nodeIds: readonly string[]): Promise<r
   );
   await clock.advance(20_000);
   await Promise.all(turns);
+  assert.equal((await store.get(term.key))?.createRevision, term.createRevision);
   await store.close();
   return events;
 }
