@@ -52,6 +52,14 @@ describe("placements", () => {
     );
   });
 
+  test("judge the ports of each VM, even if the VMs are otherwise alike", () => {
+    const ownPorts = [{ protocol: "tcp", first: 7102, last: 7102, purpose: "the store" }] as const;
+    const port = { hostAddress: "0.0.0.0", guestPort: 80, protocol: "tcp" } as const;
+    const vms = [7102, 8080].map((hostPort) => vm(String(hostPort), { ports: [{ ...port, hostPort }] }));
+    const nodeIds = plan([node("a", { ownPorts })], vms).map(({ nodeId }) => nodeId);
+    assert.deepEqual(nodeIds, [undefined, "a"]);
+  });
+
   test("pack VMs if requested, and separate those that must not share a node", () => {
     const nodes = [node("a"), node("b", { allocated: { vcpus: 2, memoryBytes: 0, diskBytes: 0 }, vmCount: 1 })];
     const placed = (rules: Partial<PlacementRules>, count: number) =>

@@ -134,34 +134,11 @@ export function createRooms(
   };
 }
 
-/** The same for VMs that the same nodes suit equally well. */
-function requirementsOf({
-  project,
-  vcpus,
-  memoryBytes,
-  diskBytes,
-  rules,
-  addresses,
-  cpu,
-  network,
-  leavingNodeIds,
-  reservedNodeId,
-}: PendingVm): string {
-  const { constraints, antiAffinity, labels } = rules;
-  return JSON.stringify([
-    project,
-    vcpus,
-    memoryBytes,
-    diskBytes,
-    addresses,
-    cpu,
-    network,
-    constraints,
-    antiAffinity,
-    labels,
-    leavingNodeIds,
-    reservedNodeId,
-  ]);
+/** The result is the same for VMs that the same nodes suit equally well. It leaves out only what no node judges. */
+function requirementsOf(vm: PendingVm): string {
+  const { constraints, antiAffinity, labels } = vm.rules;
+  const rules = { constraints, antiAffinity, labels };
+  return JSON.stringify({ ...vm, rules, vmId: "", vmName: "", createTimeMs: 0, preferredNodeIds: [] });
 }
 
 /** Returns the usage of the node's fullest resource with the VM, from 0 to 1. */
