@@ -14,16 +14,15 @@ export interface ConsoleOutput {
 }
 
 /** Size of a pipe, so that one read empties it. */
-export const CONSOLE_BLOCK_BYTES = 64 * 1024;
+const BLOCK_BYTES = 64 * 1024;
+/** The reads of all guests share it. Each block is copied from it. */
+const buffer = Buffer.allocUnsafeSlow(BLOCK_BYTES);
 // At most 50 reads and 3 MiB per second for each guest, ten times what QEMU's serial port can send. After a pause, the
 // first byte is read at once, so that consoles respond quickly.
 const READ_INTERVAL_MS = 20;
 
-/**
- * @param descriptor the reading end of a pipe; closed at the end
- * @param buffer shared by the reads of all guests; each block is copied from it
- */
-export function openConsoleOutput(descriptor: number, buffer: Buffer): ConsoleOutput {
+/** @param descriptor the reading end of a pipe; closed at the end */
+export function openConsoleOutput(descriptor: number): ConsoleOutput {
   let next = Promise.withResolvers<Buffer | undefined>();
   let isClosed = false;
   const socket = new Socket({

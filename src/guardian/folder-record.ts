@@ -5,33 +5,29 @@
  * Guests of the original folder may still run and write to its disks. Starting here too would run every VM twice, and
  * this copy lacks what the guests have written since. So the start is refused.
  */
-import { readFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { BlixardError, unlessThrown } from "#base/errors.ts";
+import * as z from "zod/mini";
+import { BlixardError } from "#base/errors.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
+import { readJsonFile } from "#process/read-file.ts";
 import { findGuardians } from "./orphan-sweep.ts";
-import { parseObject } from "./protocol.ts";
 
-interface FolderRecord {
-  readonly path: string;
-  readonly identity: string;
-}
+const recordSchema = z.object({ path: z.string(), identity: z.string() });
 
-/** Whether the files in this folder were written in another one. False if there is no record. */
-export async function isForeignFolder(stateDir: string): Promise<boolean> {
-  return (await readForeignRecord(stateDir)) !== undefined;
-}
-
-/** @throws BlixardError DATA_DIRECTORY_COPIED */
-export async function refuseCopyInUse(stateDir: string): Promise<void> {
-  const origin = await readForeignRecord(stateDir);
-  if (origin === undefined) return;
+/**
+ * Returns "foreign" if the files in this folder were written in another one.
+ * @throws BlixardError DATA_DIRECTORY_COPIED if guests of that one still run
+ */
+export async function checkFolder(stateDir: string): Promise<"own" | "foreign"> {
+  const origin = await readJsonFile(recordSchema, join(stateDir, "folder.json"));
+  const identity = readDirectoryIdentity(stateDir);
+  if (origin === undefined || (origin.path === stateDir && origin.identity === identity)) return "own";
   const guardians = findGuardians(origin.identity);
-  if (guardians.length === 0) return;
+  if (guardians.length === 0) return "foreign";
   const here = dirname(stateDir);
   const there = dirname(origin.path);
-  const isMoved = readDirectoryIdentity(stateDir) === origin.identity;
+  const isMoved = identity === origin.identity;
   const giveUp = `kill ${guardians.join(" ")}`;
   throw new BlixardError("DATA_DIRECTORY_COPIED", describe({ here, there, isMoved }), {
     hint: isMoved
@@ -52,11 +48,4 @@ function describe({ here, there, isMoved }: { here: string; there: string; isMov
   return here === there
     ? `guests still run on the disks of another directory, which was at ${here} before`
     : `${here} is a copy of ${there}, whose guests still run and write there`;
-}
-
-async function readForeignRecord(stateDir: string): Promise<FolderRecord | undefined> {
-  const text = await readFile(join(stateDir, "folder.json"), "utf8").catch(() => "");
-  const { path, identity } = unlessThrown(() => parseObject(text)) ?? {};
-  if (typeof path !== "string" || typeof identity !== "string") return undefined;
-  return path === stateDir && identity === readDirectoryIdentity(stateDir) ? undefined : { path, identity };
 }

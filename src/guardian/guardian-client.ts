@@ -3,24 +3,24 @@
  * connections. A lost connection does not mean that guests have ended; the next guardian reports that.
  */
 import { connect, type Socket } from "node:net";
+import type { Readable } from "node:stream";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { isAlive } from "#process/identity.ts";
-import { createLineSplitter } from "#process/line-splitter.ts";
+import { readLines } from "#process/line-splitter.ts";
 import {
   encodeLine,
   type ExitReason,
-  fromReplyError,
-  type GuardianEvent,
-  type GuardianRequest,
   type GroupLimits,
+  type GuardianMessage,
+  type GuardianRequest,
   type GuestCommand,
   type GuestReport,
   type HelloReply,
-  parseObject,
+  parseMessage,
   PROTOCOL_VERSION,
   readFrames,
+  resultOf,
   type SerialFrame,
-  type SerialOpened,
 } from "./protocol.ts";
 import type { GuardianState } from "./state-file.ts";
 
@@ -75,26 +75,23 @@ const REQUEST_TIMEOUT_MS = 10_000;
 // Limit for a list of all guests with metadata and last output.
 const MAXIMUM_REPLY_BYTES = 256 * 1024 * 1024;
 
-interface Connection {
-  readonly socket: Socket;
-  request(operation: GuardianRequest): Promise<unknown>;
-}
-
 /** @throws BlixardError GUARDIAN_UNAVAILABLE */
 export async function connectGuardian(options: GuardianClientOptions): Promise<GuardianClient> {
-  const main = await openConnection(options);
-  const closed = new Promise<void>((resolve) => main.socket.once("close", () => resolve()));
-  const hello = await greet(main).catch((error: unknown) => {
-    main.socket.destroy();
-    throw error;
-  });
-  const request = async (operation: GuardianRequest): Promise<void> => void (await main.request(operation));
+  const socket = await connectSocket(options.state);
+  const closed = new Promise<void>((resolve) => socket.once("close", () => resolve()));
+  const request = createRequests(socket, options);
+  const hello = await request<HelloReply>({ op: "hello", protocol: PROTOCOL_VERSION })
+    .then(requireSameProtocol)
+    .catch((error: unknown) => {
+      socket.destroy();
+      throw error;
+    });
 
   return {
     hello,
     closed,
-    list: async () => (await main.request({ op: "list" })) as readonly GuestReport[],
-    spawn: async (guest) => (await main.request({ op: "spawn", guest })) as GuestReport,
+    list: () => request({ op: "list" }),
+    spawn: (guest) => request({ op: "spawn", guest }),
     kill: (instanceId, { reason, graceMs }) => request({ op: "kill", instanceId, reason, graceMs }),
     limit: (instanceId, limits) => request({ op: "limit", instanceId, limits }),
     acknowledge: (instanceId) => request({ op: "acknowledge", instanceId }),
@@ -102,72 +99,53 @@ export async function connectGuardian(options: GuardianClientOptions): Promise<G
     async openChannel(instanceId, channel) {
       return (await openStream(options, { op: "open-channel", instanceId, channel })).socket;
     },
-    async openSerial({ vmId, logDir, instanceId }) {
-      const { socket, reply } = await openStream(options, { op: "open-serial", vmId, logDir, instanceId });
-      const { offset } = reply as SerialOpened;
-      return { offset, frames: readFrames(socket), socket };
+    async openSerial(serial) {
+      const { socket, result } = await openStream(options, { op: "open-serial", ...serial });
+      return { offset: Number(result), frames: readFrames(socket), socket };
     },
     shutdown: ({ force }) => request({ op: "shutdown", force }),
-    close: () => main.socket.destroy(),
+    close: () => socket.destroy(),
   };
 }
 
-async function greet(connection: Connection): Promise<HelloReply> {
-  const hello = (await connection.request({ op: "hello", protocol: PROTOCOL_VERSION })) as HelloReply;
+function requireSameProtocol(hello: HelloReply): HelloReply {
   if (hello.protocol === PROTOCOL_VERSION) return hello;
-  throw new BlixardError(
-    "GUARDIAN_UNAVAILABLE",
-    `the guardian uses protocol version ${String(hello.protocol)}, which this node does not support`,
-    { hint: "Stop the VMs of this node, stop the guardian, and start the node again." },
-  );
+  const message = `the guardian uses protocol version ${hello.protocol}, which this node does not support`;
+  throw new BlixardError("GUARDIAN_UNAVAILABLE", message, {
+    hint: "Stop the VMs of this node, stop the guardian, and start the node again.",
+  });
 }
 
-async function openConnection(options: GuardianClientOptions): Promise<Connection> {
-  const socket = await connectSocket(options.state);
-  const waiting = new Map<number, PromiseWithResolvers<Readonly<Record<string, unknown>>>>();
+/** Returns a function that sends a request and waits for its result. */
+function createRequests(socket: Socket, options: GuardianClientOptions) {
+  const waiting = new Map<number, PromiseWithResolvers<GuardianMessage>>();
   let nextId = 1;
+
   socket.once("close", () => {
     for (const reply of waiting.values()) reply.reject(unavailable("the guardian closed the connection"));
   });
-
-  const splitter = createLineSplitter({
-    maximumBytes: MAXIMUM_REPLY_BYTES,
-    onLine: (line) => {
-      try {
-        const message = parseObject(line);
-        const { event, guest } = message as unknown as GuardianEvent;
-        if (event === "exited") options.onExited(guest);
-        else if (event === "stderr") options.onStderr?.(guest);
-        else waiting.get(Number(message["id"]))?.resolve(message);
-      } catch (error) {
-        // A guardian never sends this, so the connection is closed.
-        socket.destroy(toBlixardError(error));
-      }
-    },
-  });
-  socket.on("data", (chunk: Buffer) => splitter.push(chunk));
-
-  async function request(operation: GuardianRequest): Promise<unknown> {
-    const id = nextId++;
-    const reply = Promise.withResolvers<Readonly<Record<string, unknown>>>();
-    const timer = setTimeout(
-      () => reply.reject(unavailable(`the guardian did not answer ${operation.op} in time`)),
-      options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS,
-    );
-    waiting.set(id, reply);
+  readLines(socket, MAXIMUM_REPLY_BYTES, (line) => {
     try {
-      if (socket.destroyed) throw unavailable("there is no connection to the guardian");
-      socket.write(encodeLine({ id, ...operation }));
-      const message = await reply.promise;
-      if (message["error"] !== undefined) throw fromReplyError(message["error"]);
-      return message["result"];
-    } finally {
-      clearTimeout(timer);
-      waiting.delete(id);
+      const { id = 0, event, guest, ...reply } = parseMessage(line);
+      if (guest === undefined) waiting.get(id)?.resolve(reply);
+      else if (event === "exited") options.onExited(guest);
+      else if (event === "stderr") options.onStderr?.(guest);
+    } catch (error) {
+      // A guardian never sends this, so the connection is closed.
+      socket.destroy(toBlixardError(error));
     }
-  }
+  });
 
-  return { socket, request };
+  return async <Result>(request: GuardianRequest): Promise<Result> => {
+    if (socket.destroyed) throw unavailable("there is no connection to the guardian");
+    const id = nextId++;
+    const reply = Promise.withResolvers<GuardianMessage>();
+    const giveUp = (): void => reply.reject(unavailable(`the guardian did not answer ${request.op} in time`));
+    using _timer = setTimeout(giveUp, options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS);
+    waiting.set(id, reply);
+    socket.write(encodeLine({ id, ...request }));
+    return resultOf(await reply.promise.finally(() => waiting.delete(id))) as Result;
+  };
 }
 
 function connectSocket(state: GuardianState): Promise<Socket> {
@@ -182,51 +160,35 @@ function connectSocket(state: GuardianState): Promise<Socket> {
 }
 
 /** A connection with one reply line, followed by raw bytes. */
-async function openStream(
-  options: GuardianClientOptions,
-  operation: GuardianRequest,
-): Promise<{ readonly socket: Socket; readonly reply: unknown }> {
+async function openStream(options: GuardianClientOptions, operation: GuardianRequest) {
   const socket = await connectSocket(options.state);
   try {
     socket.write(encodeLine({ id: 1, ...operation }));
-    const message = parseObject(await readOneLine(socket, options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS));
-    if (message["error"] !== undefined) throw fromReplyError(message["error"]);
-    return { socket, reply: message["result"] };
+    const reply = await readFirstMessage(socket, options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS);
+    return { socket, result: resultOf(reply) };
   } catch (error) {
     socket.destroy();
     throw error;
   }
 }
 
-/** Reads exactly one line and leaves the following bytes in the stream. */
-function readOneLine(socket: Socket, timeoutMs: number): Promise<string> {
-  return new Promise((resolve, reject) => {
-    let text = Buffer.alloc(0);
-    const timer = setTimeout(() => finish(unavailable("the guardian did not answer in time")), timeoutMs);
-    const onClose = (): void => finish(unavailable("the guardian closed the connection"));
-    const onReadable = (): void => {
-      for (let chunk = socket.read() as Buffer | null; chunk !== null; chunk = socket.read() as Buffer | null) {
-        text = Buffer.concat([text, chunk]);
-        const end = text.indexOf("\n");
-        if (end === -1) continue;
-        finish(undefined, end);
-        return;
-      }
-    };
-    function finish(error: BlixardError | undefined, end = 0): void {
-      clearTimeout(timer);
-      socket.off("close", onClose);
-      socket.off("readable", onReadable);
-      if (error !== undefined) {
-        reject(error);
-        return;
-      }
-      if (end + 1 < text.length) socket.unshift(text.subarray(end + 1));
-      resolve(text.toString("utf8", 0, end));
+/** Reads exactly one line, and leaves the following bytes in the stream. @throws BlixardError GUARDIAN_UNAVAILABLE */
+export async function readFirstMessage(stream: Readable, timeoutMs: number): Promise<GuardianMessage> {
+  const { promise: line, resolve, reject } = Promise.withResolvers<string>();
+  using _timer = setTimeout(() => reject(unavailable("the guardian did not answer in time")), timeoutMs);
+  let bytes = Buffer.alloc(0);
+  function onReadable(): void {
+    for (let chunk = stream.read(); chunk !== null; chunk = stream.read()) {
+      bytes = Buffer.concat([bytes, chunk]);
+      const end = bytes.indexOf("\n");
+      if (end === -1) continue;
+      stream.off("readable", onReadable);
+      if (end + 1 < bytes.length) stream.unshift(bytes.subarray(end + 1));
+      return resolve(bytes.toString("utf8", 0, end));
     }
-    socket.on("close", onClose);
-    socket.on("readable", onReadable);
-  });
+  }
+  stream.on("readable", onReadable).once("close", () => reject(unavailable("the guardian closed the connection")));
+  return parseMessage(await line);
 }
 
 function unavailable(message: string, cause?: unknown): BlixardError {

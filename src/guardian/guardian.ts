@@ -5,7 +5,7 @@
  * There is one small process per data directory. The daemon starts it in a separate session, or a service manager runs
  * it; its state file tells where it is. It starts QEMU in a control group, holds the connections to consoles, monitors and agents, writes
  * the limited serial logs, reports exits until they are acknowledged, and kills guests that may run elsewhere at the
- * fencing deadline. It decides nothing else, imports only Node.js modules, and must not crash, because its guests end
+ * fencing deadline. It decides nothing else, uses no library except for schemas, and must not crash, because its guests end
  * with it.
  *
  *   lock → sweep orphans → load records → listen → serve ⟶ end
@@ -14,15 +14,16 @@
  * (but not as a service), and on SIGTERM, which also ends its guests, because it means a shutdown or an explicit
  * request. As a service, it first asks them to shut down.
  */
-import { mkdir, readFile, unlink } from "node:fs/promises";
+import { mkdir, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import { acquireLock } from "#process/lock-file.ts";
+import { readOrEmpty } from "#process/read-file.ts";
 import { CGROUP_ROOT, openControlGroups } from "./control-groups.ts";
 import { createFence } from "./fence.ts";
-import { claimFolder, refuseCopyInUse } from "./folder-record.ts";
-import { loadReports } from "./guest-records.ts";
+import { checkFolder, claimFolder } from "./folder-record.ts";
+import { loadRecords } from "./guest-records.ts";
 import { createGuests } from "./guests.ts";
 import { sweepOrphans } from "./orphan-sweep.ts";
 import { createOwnLog, type OwnLog } from "./own-log.ts";
@@ -30,7 +31,6 @@ import type { Clock } from "#base/clock.ts";
 import { MAXIMUM_SOCKET_PATH_BYTES } from "#base/socket-path.ts";
 import { createTasks } from "#base/tasks.ts";
 import { createSerialHubs } from "./serial-hub.ts";
-import { serialLogLimits } from "./serial-log.ts";
 import { startGuardianServer } from "./server.ts";
 import { removeGuardianState, writeGuardianState } from "./state-file.ts";
 
@@ -63,68 +63,54 @@ const STOP_GRACE_MS = 5_000;
 
 /** @throws BlixardError DATA_DIRECTORY_LOCKED if another guardian uses this folder; DATA_DIRECTORY_COPIED */
 export async function startGuardian(options: GuardianOptions): Promise<Guardian> {
-  const { stateDir, socketPath, identity, bootId, clock, readUptimeSeconds } = options;
-  // It runs for a long time, so it must use the current wall clock, like the daemons.
-  const now = (): number => Date.now();
+  const { stateDir, socketPath, identity, bootId, readUptimeSeconds } = options;
   requireShortPath(socketPath);
   await mkdir(stateDir, { recursive: true, mode: 0o700 });
   await mkdir(dirname(socketPath), { recursive: true, mode: 0o700 });
-  await refuseCopyInUse(stateDir);
+  await checkFolder(stateDir);
   const lock = await acquireLock({ lockDir: join(stateDir, "lock"), identity, description: "a guardian" });
   // Records of a guardian that died, or of another folder.
   await removeGuardianState(stateDir);
   await claimFolder(stateDir);
-  const log = createOwnLog(join(stateDir, "guardian.log"), now);
-  const tasks = createTasks({ now, log: (_, message, { vmId }, error) => log.write(message, { vmId }, error) });
+  const log = createOwnLog(join(stateDir, "guardian.log"));
+  const tasks = createTasks({ now: Date.now, log: (_, message, { vmId }, error) => log(message, { vmId }, error) });
   const orphans = await sweepOrphans(stateDir);
-  const reports = await loadReports({ stateDir, bootId, nowMs: now() });
-  const membership = await readFile("/proc/self/cgroup", "utf8").catch(() => "");
+  const records = await loadRecords(stateDir, bootId);
+  const membership = await readOrEmpty("/proc/self/cgroup");
   const groups = await openControlGroups({ root: CGROUP_ROOT, membership, pid: identity.pid });
-  await Promise.all(reports.map(groups.remove));
+  await Promise.all(records.map(groups.remove));
   // Left by a guardian that was killed. We hold the lock, so nobody listens on it.
   await unlink(socketPath).catch(() => {});
 
   const { promise: ended, resolve: resolveEnded } = Promise.withResolvers<void>();
-  const hubs = createSerialHubs(serialLogLimits);
+  const shared = { ...options, tasks, log, lendHub: createSerialHubs() };
   const guests = createGuests({
-    stateDir,
-    bootId,
-    hubs,
+    ...shared,
     groups,
-    reports,
-    now,
-    readUptimeSeconds,
-    clock,
-    tasks,
+    records,
     onExited: (guest) => {
-      log.write("guest ended", { vmId: guest.vmId, instanceId: guest.instanceId, reason: guest.exit?.reason });
+      log("guest ended", { vmId: guest.vmId, instanceId: guest.instanceId, reason: guest.exit?.reason });
       server.broadcast({ event: "exited", guest });
       watchIdleness();
     },
     onStderr: (guest) => server.broadcast({ event: "stderr", guest }),
-    onTrouble: (message, error) => log.write(message, {}, error),
   });
   const fence = createFence({
     readUptimeSeconds,
-    onDeadline: () => log.write("fencing deadline: guests killed", { count: guests.endFenced() }),
+    onDeadline: () => log("fencing deadline: guests killed", { count: guests.endFenced() }),
   });
   const server = await startGuardianServer({
-    socketPath,
-    identity,
+    ...shared,
     guests,
-    hubs,
     fence,
-    clock,
-    tasks,
     onClientsChanged: watchIdleness,
     onShutdown: (force) => {
       // As a service, only the service manager stops it.
       if (force || options.idleTimeoutMs !== undefined) stop("asked to");
     },
-    onFence: (deadlineUptimeSeconds) => log.write("fence", { deadlineUptimeSeconds }),
   });
   await writeGuardianState(stateDir, { identity, socketPath });
-  log.write("serving", { pid: identity.pid, bootId, orphans, records: reports.length });
+  log("serving", { pid: identity.pid, bootId, orphans, records: records.length });
 
   let idleTimer: NodeJS.Timeout | undefined;
   let isStopping = false;
@@ -140,7 +126,7 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
   function stop(why: string): void {
     if (isStopping) return;
     isStopping = true;
-    log.write("ending", { why, guests: guests.runningCount });
+    log("ending", { why, guests: guests.runningCount });
     tasks.run({ name: "guardian", warning: "could not end" }, end);
   }
 
@@ -148,7 +134,6 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
     clearTimeout(idleTimer);
     await guests.endAll("guardian_stopped", { powerOffMs: options.powerOffMs, graceMs: STOP_GRACE_MS });
     fence.disarm();
-    guests.close();
     await removeGuardianState(stateDir);
     await server.close();
     await lock.release();

@@ -4,7 +4,7 @@
  * are kept for the exit report.
  */
 import type { Socket } from "node:net";
-import type { Duplex } from "node:stream";
+import type { Duplex, Writable } from "node:stream";
 
 export interface GuestChannel {
   attach(socket: Socket): void;
@@ -53,11 +53,7 @@ export function createGuestChannel(stream: Duplex): GuestChannel {
       socket.on("drain", () => {
         if (attached === socket) stream.resume();
       });
-      socket.on("data", (chunk: Buffer) => {
-        if (!stream.writable || stream.write(chunk)) return;
-        socket.pause();
-        stream.once("drain", () => socket.resume());
-      });
+      forwardInput(socket, stream);
       if (stream.destroyed || stream.readableEnded) socket.end();
       else stream.resume();
     },
@@ -68,4 +64,13 @@ export function createGuestChannel(stream: Duplex): GuestChannel {
     },
     tail: () => tail.toString("utf8"),
   };
+}
+
+/** Unlike `pipe`, it goes on reading after the guest has ended, so that the end of the socket is noticed. */
+export function forwardInput(socket: Socket, input: Writable): void {
+  socket.on("data", (chunk: Buffer) => {
+    if (!input.writable || input.write(chunk)) return;
+    socket.pause();
+    input.once("drain", () => socket.resume());
+  });
 }

@@ -5,14 +5,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { startGuest, type StartGuestOptions } from "./guest.ts";
-import { serialLogLimits } from "./serial-log.ts";
 import { openSerialHub } from "./serial-hub.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 
 test("a guest that cannot start leaves no open files in the guardian", async (context) => {
   const stateDir = await mkdtemp(join(tmpdir(), "blixard-guest-"));
   context.after(() => rm(stateDir, { recursive: true }));
-  const hub = await openSerialHub(stateDir, serialLogLimits);
+  const hub = await openSerialHub(stateDir);
   const options = (failure: Partial<StartGuestOptions["command"]>): StartGuestOptions => ({
     group: undefined,
     command: {
@@ -29,10 +28,8 @@ test("a guest that cannot start leaves no open files in the guardian", async (co
     },
     stateDir,
     hub,
-    consoleBuffer: Buffer.alloc(1),
-    now: () => 0,
     onStderr: () => undefined,
-    onTrouble: () => undefined,
+    log: () => undefined,
     tasks: strictTasks(),
   });
   const countFiles = (): number => readdirSync("/proc/self/fd").length;

@@ -13,6 +13,7 @@ import { type ConsoleOutput, openConsoleOutput } from "./console-output.ts";
 import type { ControlGroup } from "./control-groups.ts";
 import { createGuestChannel, type GuestChannel } from "./guest-channel.ts";
 import { guestEnvironment } from "./orphan-sweep.ts";
+import type { OwnLog } from "./own-log.ts";
 import type { ExitReason, GuestCommand, GuestExit } from "./protocol.ts";
 import type { SerialHub } from "./serial-hub.ts";
 
@@ -42,13 +43,10 @@ export interface StartGuestOptions {
   readonly group: ControlGroup | undefined;
   readonly stateDir: string;
   readonly hub: SerialHub;
-  /** Buffer for reading consoles, shared by all guests. */
-  readonly consoleBuffer: Buffer;
-  readonly now: () => number;
   readonly tasks: Tasks;
   /** Called at most once a second. */
   readonly onStderr: () => void;
-  readonly onTrouble: (message: string, error: unknown) => void;
+  readonly log: OwnLog;
 }
 
 // If the log is on a disk that hangs, the exit must still be reported.
@@ -88,7 +86,7 @@ export async function startGuest(options: StartGuestOptions): Promise<Guest> {
     closeSync(readEnd);
     throw error;
   });
-  const guest = superviseGuest(child, openConsoleOutput(readEnd, options.consoleBuffer), options);
+  const guest = superviseGuest(child, openConsoleOutput(readEnd), options);
   if (!(await limitProcess(child, options))) guest.end("start_failed", { graceMs: 0 });
   return guest;
 }
@@ -97,13 +95,13 @@ export async function startGuest(options: StartGuestOptions): Promise<Guest> {
  * Returns whether it has worked. The kernel needs milliseconds for it, so the program starts meanwhile. QEMU creates its
  * machine only when the daemon asks for that.
  */
-async function limitProcess({ pid }: ChildHandle, { group, command, onTrouble }: StartGuestOptions): Promise<boolean> {
+async function limitProcess({ pid }: ChildHandle, { group, command, log }: StartGuestOptions): Promise<boolean> {
   await succeeds(writeFile(`/proc/${pid}/oom_score_adj`, OOM_SCORE_ADJUSTMENT));
   try {
     await group?.add(pid);
     return true;
   } catch (error) {
-    onTrouble(`cannot move guest ${command.instanceId} into its control group`, error);
+    log(`cannot move guest ${command.instanceId} into its control group`, {}, error);
     return false;
   }
 }
@@ -138,14 +136,13 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
 
   async function watchExit(): Promise<GuestExit> {
     const status = await child.ended;
-    const timeMs = options.now();
+    const timeMs = Date.now();
     for (const channel of channels.values()) channel.finish();
     await child.exited;
-    hub.detachGuest(command.instanceId);
+    serial.detach();
     await Promise.race([serial.drained, delay(LAST_OUTPUT_WAIT_MS, undefined, { ref: false })]);
     return {
-      code: status.code,
-      signal: status.signal,
+      ...status,
       timeMs,
       reason,
       memoryKill: status.signal === "SIGKILL" ? await options.group?.readMemoryKill() : undefined,

@@ -27,7 +27,7 @@ let stopNotification: Promise<void> | undefined;
 /** Its guests would end with it, so once it is ready, it continues after any error. */
 function survive(what: string, error: unknown): void {
   if (guardian === undefined) throw error;
-  guardian.log.write(what, {}, error);
+  guardian.log(what, {}, error);
 }
 
 function stop(signal: NodeJS.Signals): void {
@@ -46,7 +46,7 @@ process.on("SIGINT", stop);
 try {
   const started = await startFromArguments();
   guardian = started;
-  process.stdout.write(isService ? `the guardian serves, pid ${process.pid}\n` : encodeLine({ ready: true }));
+  process.stdout.write(isService ? `the guardian serves, pid ${process.pid}\n` : encodeLine({ result: "ready" }));
   await notify(started, "ready");
   await started.ended;
   // The program that notifies the service manager must end with us.
@@ -69,7 +69,7 @@ try {
 async function notify({ log }: Guardian, state: ServiceState): Promise<void> {
   if (!isService) return;
   await notifyServiceManager(state, { environment: process.env }).catch((error: unknown) =>
-    log.write("cannot notify the service manager", { state }, error),
+    log("cannot notify the service manager", { state }, error),
   );
 }
 

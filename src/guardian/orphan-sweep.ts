@@ -4,11 +4,11 @@
  * which is alone because of its lock, kills all processes that still have it. The inode of the folder is compared too,
  * because another folder may now have the same path, with its own guardian.
  */
-import { readFileSync, readdirSync } from "node:fs";
-import { unlessThrown } from "#base/errors.ts";
+import { readdirSync } from "node:fs";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { type ProcessIdentity, readIdentity, readProcessStat } from "#process/identity.ts";
 import { endProcess } from "#process/kill-ladder.ts";
+import { readOrEmptySync } from "#process/read-file.ts";
 
 const MARK = "BLIXARD_GUARDIAN_STATE";
 const DIRECTORY_MARK = "BLIXARD_GUARDIAN_DIRECTORY";
@@ -24,36 +24,24 @@ export function guestEnvironment(stateDir: string): Readonly<Record<string, stri
 
 /** Kills what an earlier guardian of the same folder left. Returns the number of processes. */
 export async function sweepOrphans(stateDir: string): Promise<number> {
-  const directory = readDirectoryIdentity(stateDir);
-  const orphans = findProcesses(
-    (environment) =>
-      environment.includes(`${MARK}=${stateDir}`) && environment.includes(`${DIRECTORY_MARK}=${directory}`),
-  );
+  const orphans = findProcessesWith(`${MARK}=${stateDir}`, `${DIRECTORY_MARK}=${readDirectoryIdentity(stateDir)}`);
   await Promise.all(orphans.map((orphan) => endProcess(orphan, { graceMs: 0 })));
   return orphans.length;
 }
 
 /** PIDs of the guardians whose guests were started for the folder with this identity, wherever it is now. */
 export function findGuardians(directory: string): readonly number[] {
-  const pids = findProcesses((environment) => environment.includes(`${DIRECTORY_MARK}=${directory}`)).map(
-    ({ pid }) => pid,
-  );
+  const pids = findProcessesWith(`${DIRECTORY_MARK}=${directory}`).map(({ pid }) => pid);
   const parents = pids.flatMap((pid) => readProcessStat(pid)?.parentPid ?? []);
   // The processes that wait for a guest in the jail are marked too.
   return [...new Set(parents)].filter((pid) => !pids.includes(pid));
 }
 
-function findProcesses(matches: (environment: readonly string[]) => boolean): ProcessIdentity[] {
-  const found: ProcessIdentity[] = [];
-  for (const name of readdirSync("/proc")) {
-    if (!/^\d+$/.test(name) || Number(name) === process.pid) continue;
-    const identity = matches(readEnvironment(name)) ? readIdentity(Number(name)) : undefined;
-    if (identity !== undefined) found.push(identity);
-  }
-  return found;
-}
-
-function readEnvironment(pid: string): readonly string[] {
-  // The process may belong to another user, or have ended.
-  return unlessThrown(() => readFileSync(`/proc/${pid}/environ`, "utf8"))?.split("\0") ?? [];
+function findProcessesWith(...variables: readonly string[]): ProcessIdentity[] {
+  return readdirSync("/proc").flatMap((name) => {
+    if (!/^\d+$/.test(name) || Number(name) === process.pid) return [];
+    // The process may belong to another user, or have ended.
+    const environment = readOrEmptySync(`/proc/${name}/environ`).split("\0");
+    return variables.every((variable) => environment.includes(variable)) ? (readIdentity(Number(name)) ?? []) : [];
+  });
 }

@@ -2,32 +2,21 @@
 import { appendFileSync, renameSync, statSync } from "node:fs";
 import { causeChain } from "#base/errors.ts";
 
-export interface OwnLog {
-  /** Never throws: a full disk costs log lines, not guests. */
-  write(message: string, details?: Readonly<Record<string, unknown>>, error?: unknown): void;
-}
+/** Never throws: a full disk costs log lines, not guests. */
+export type OwnLog = (message: string, details?: Readonly<Record<string, unknown>>, error?: unknown) => void;
 
 const MAXIMUM_FILE_BYTES = 512 * 1024;
 
-export function createOwnLog(path: string, now: () => number): OwnLog {
-  return {
-    write(message, details = {}, error) {
-      const line = JSON.stringify({
-        time: new Date(now()).toISOString(),
-        message,
-        ...details,
-        ...(error === undefined ? {} : { error: causeChain(error) }),
-      });
-      try {
-        if (sizeOf(path) + line.length > MAXIMUM_FILE_BYTES) renameSync(path, `${path}.1`);
-        appendFileSync(path, `${line.slice(0, 4096)}\n`, { mode: 0o600 });
-      } catch {
-        // There is no other place to report it.
-      }
-    },
+export function createOwnLog(path: string): OwnLog {
+  return (message, details, cause) => {
+    const error = cause === undefined ? undefined : causeChain(cause);
+    const line = JSON.stringify({ time: new Date(), message, ...details, error });
+    try {
+      const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+      if (sizeBytes + line.length > MAXIMUM_FILE_BYTES) renameSync(path, `${path}.1`);
+      appendFileSync(path, `${line.slice(0, 4096)}\n`, { mode: 0o600 });
+    } catch {
+      // There is no other place to report it.
+    }
   };
-}
-
-function sizeOf(path: string): number {
-  return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
 }

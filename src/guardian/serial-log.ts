@@ -5,7 +5,7 @@
  *
  * The guardian writes, even without a daemon; the daemon reads. The log never exceeds `capacityBytes`.
  */
-import { type FileHandle, open, readdir, stat, unlink } from "node:fs/promises";
+import { constants, type FileHandle, open, readdir, stat, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import { unlessMissing } from "#base/system-error.ts";
 
@@ -93,32 +93,26 @@ export interface SerialLogWriter {
 
 /** Continues after the existing segments. */
 export async function openSerialLog(dir: string, limits: SerialLogLimits): Promise<SerialLogWriter> {
-  let segments = await listSegments(dir);
+  const segments = await listSegments(dir);
   let endOffset = endOffsetOf(segments);
   let lostBytes = 0;
+  const pathOf = (offset: number): string => join(dir, `serial-${offset}.log`);
   let file: FileHandle | undefined;
-  let fileBytes = 0;
-  // The last segment is continued, unless it is full or output was lost after it.
-  let isLastOpenable = (segments.at(-1)?.sizeBytes ?? 0) < limits.segmentBytes;
+  const last = segments.at(-1);
+  /** Where the current segment begins. Undefined: the last one is full, or output was lost after it. */
+  let startOffset = last !== undefined && last.sizeBytes < limits.segmentBytes ? last.startOffset : undefined;
 
   async function openSegment(): Promise<FileHandle> {
-    const last = segments.at(-1);
-    if (isLastOpenable && last !== undefined) {
-      fileBytes = (await stat(last.path)).size;
-      return open(last.path, "a", 0o600);
-    }
+    // A segment that was removed meanwhile must not be created again, because its offsets would be wrong.
+    if (startOffset !== undefined) return open(pathOf(startOffset), constants.O_WRONLY | constants.O_APPEND);
     await makeRoom();
-    const path = join(dir, `serial-${endOffset}.log`);
-    const opened = await open(path, "a", 0o600);
-    segments.push({ path, startOffset: endOffset, sizeBytes: 0 });
-    fileBytes = 0;
-    isLastOpenable = true;
-    return opened;
+    startOffset = endOffset;
+    return open(pathOf(startOffset), "a", 0o600);
   }
 
   /** Before a new segment is started, there must be space for a full one. */
   async function makeRoom(): Promise<void> {
-    segments = await listSegments(dir);
+    const segments = await listSegments(dir);
     let kept = segments.reduce((sum, segment) => sum + segment.sizeBytes, 0);
     while (segments.length >= MAXIMUM_SEGMENTS || kept > limits.capacityBytes - limits.segmentBytes) {
       const oldest = segments.shift();
@@ -134,31 +128,21 @@ export async function openSerialLog(dir: string, limits: SerialLogLimits): Promi
     await closing?.close().catch(() => {});
   }
 
-  function lose(bytes: number): void {
-    lostBytes += bytes;
-    endOffset += bytes;
-    isLastOpenable = false;
-  }
-
   /** Writes as much as fits into the segment and returns the rest. */
   async function writeSome(rest: Buffer): Promise<Buffer> {
+    const roomBytes = limits.segmentBytes - (endOffset - (startOffset ?? endOffset));
+    const piece = rest.subarray(0, roomBytes);
     try {
       file ??= await openSegment();
-    } catch {
-      lose(rest.length);
-      return Buffer.alloc(0);
-    }
-    const piece = rest.subarray(0, Math.max(1, limits.segmentBytes - fileBytes));
-    try {
       await file.writeFile(piece);
-      fileBytes += piece.length;
-      endOffset += piece.length;
-      isLastOpenable = fileBytes < limits.segmentBytes;
+      if (piece.length === roomBytes) startOffset = undefined;
     } catch {
       // The disk is full or broken. Later output starts a new segment, so that offsets stay correct.
-      lose(piece.length);
+      lostBytes += piece.length;
+      startOffset = undefined;
     }
-    if (!isLastOpenable) await closeSegment();
+    endOffset += piece.length;
+    if (startOffset === undefined) await closeSegment();
     return rest.subarray(piece.length);
   }
 

@@ -5,44 +5,36 @@ import { once } from "node:events";
 import { chmod, mkdir, open as openFile, stat } from "node:fs/promises";
 import { createServer, type Server, type Socket } from "node:net";
 import { dirname } from "node:path";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import type { Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
 import { type ProcessIdentity, readNetworkNamespace } from "#process/identity.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import type { Fence } from "./fence.ts";
-import type { Guests } from "./guests.ts";
+import type { Guests, GuestsOptions } from "./guests.ts";
 import {
   encodeLine,
-  type GuardianEvent,
+  type GuardianMessage,
   type GuardianRequest,
   type HelloReply,
   MAXIMUM_LINE_BYTES,
   parseRequest,
   parseRequestId,
   PROTOCOL_VERSION,
-  type SerialOpened,
 } from "./protocol.ts";
-import type { SerialHubs } from "./serial-hub.ts";
 
 export interface GuardianServer {
   readonly clientCount: number;
-  broadcast(event: GuardianEvent): void;
+  broadcast(event: GuardianMessage): void;
   close(): Promise<void>;
 }
 
-export interface GuardianServerOptions {
+export interface GuardianServerOptions extends Pick<GuestsOptions, "lendHub" | "clock" | "tasks" | "log"> {
   readonly socketPath: string;
   readonly identity: ProcessIdentity;
   readonly guests: Guests;
-  readonly hubs: SerialHubs;
   readonly fence: Fence;
-  readonly clock: Clock;
-  readonly tasks: Tasks;
   readonly onClientsChanged: () => void;
   readonly onShutdown: (force: boolean) => void;
-  readonly onFence: (deadlineUptimeSeconds: number | null) => void;
 }
 
 const MAXIMUM_CLIENTS = 4_096;
@@ -57,14 +49,6 @@ interface Client {
   /** This connection uses lines and receives events about exits; streams do not. */
   isGreeted: boolean;
   requestsInFlight: number;
-}
-
-/** Turns the connection into a stream. It replies first, synchronously. */
-class BecomesStream {
-  readonly begin: (socket: Socket, reply: (result: unknown) => void) => void;
-  constructor(begin: BecomesStream["begin"]) {
-    this.begin = begin;
-  }
 }
 
 /** Listens on a socket that only its owner can open. */
@@ -116,16 +100,15 @@ export async function startGuardianServer(options: GuardianServerOptions): Promi
       const closed = new Promise((resolve) => server.close(resolve));
       for (const client of clients) client.socket.destroySoon();
       // Connections that do not read the remaining data.
-      const timer = setTimeout(() => {
+      using _timer = setTimeout(() => {
         for (const client of clients) client.socket.destroy();
       }, CLOSE_WAIT_MS);
       await closed;
-      clearTimeout(timer);
     },
   };
 }
 
-function send(socket: Socket, message: unknown): void {
+function send(socket: Socket, message: GuardianMessage): void {
   if (socket.writableLength > MAXIMUM_QUEUE_BYTES) socket.destroy();
   else socket.write(encodeLine(message));
 }
@@ -137,8 +120,7 @@ function serveClient(client: Client, options: GuardianServerOptions): void {
     onLine: (line) => void options.tasks.run({ name: "guardian" }, () => answer(line)),
     onTooLong: () => send(socket, { id: 0, error: { code: "REQUEST_TOO_LARGE", message: "the line is too long" } }),
   });
-  const onData = (chunk: Buffer): void => splitter.push(chunk);
-  socket.on("data", onData);
+  socket.on("data", splitter.push);
 
   async function answer(line: string): Promise<void> {
     client.requestsInFlight++;
@@ -147,16 +129,10 @@ function serveClient(client: Client, options: GuardianServerOptions): void {
         throw new BlixardError("TOO_MANY_REQUESTS", "too many requests wait for their replies");
       }
       const { id, request } = parseRequest(line);
-      const performed = await perform(request, options);
+      if (request.op === "open-channel") return openChannel(id, request);
+      if (request.op === "open-serial") return await openSerial(id, request);
+      send(socket, { id, result: await perform(request, options) });
       if (request.op === "hello") client.isGreeted = true;
-      const reply = (result: unknown): void => send(socket, { id, result });
-      if (performed instanceof BecomesStream) {
-        client.isGreeted = false;
-        socket.off("data", onData);
-        performed.begin(socket, reply);
-      } else {
-        reply(performed);
-      }
     } catch (error) {
       const { code, message, hint } = toBlixardError(error);
       send(socket, { id: parseRequestId(line), error: { code, message, hint } });
@@ -164,22 +140,44 @@ function serveClient(client: Client, options: GuardianServerOptions): void {
       client.requestsInFlight--;
     }
   }
+
+  function openChannel(id: number, request: GuardianRequest & { op: "open-channel" }): void {
+    const channel = options.guests.channel(request.instanceId, request.channel);
+    if (channel === undefined)
+      throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", `the guest has no ${request.channel} or has ended`);
+    becomeStream({ id });
+    channel.attach(socket);
+  }
+
+  /** The result is the offset from which frames continue. */
+  async function openSerial(id: number, request: GuardianRequest & { op: "open-serial" }): Promise<void> {
+    using opening = new DisposableStack();
+    const hub = await options.lendHub(request, opening);
+    if (socket.destroyed) return;
+    const lease = opening.move();
+    socket.once("close", () => lease.dispose());
+    becomeStream({ id, result: hub.endOffset });
+    hub.follow(socket, request.instanceId);
+  }
+
+  function becomeStream(reply: GuardianMessage): void {
+    client.isGreeted = false;
+    socket.off("data", splitter.push);
+    send(socket, reply);
+  }
 }
 
-async function perform(request: GuardianRequest, options: GuardianServerOptions): Promise<unknown> {
-  const { guests, fence } = options;
+async function perform(request: Exclude<GuardianRequest, { op: `open-${string}` }>, options: GuardianServerOptions) {
+  const { guests, fence, identity } = options;
   switch (request.op) {
-    case "hello": {
-      const { identity } = options;
-      const reply: HelloReply = {
+    case "hello":
+      return {
         protocol: PROTOCOL_VERSION,
         identity,
         networkNamespace: readNetworkNamespace(),
         groups: guests.groupSupport,
         opensVhostNet: await succeeds(openFile("/dev/vhost-net", "r+").then((device) => device.close())),
-      };
-      return reply;
-    }
+      } satisfies HelloReply;
     case "list":
       return guests.list();
     case "spawn":
@@ -194,54 +192,20 @@ async function perform(request: GuardianRequest, options: GuardianServerOptions)
       }
       return guests.spawn(request.guest);
     case "kill":
-      guests.end(request.instanceId, request.reason, request.graceMs);
-      return null;
+      return guests.end(request.instanceId, request.reason, request.graceMs);
     case "limit":
-      await guests.limit(request.instanceId, request.limits);
-      return null;
+      return guests.limit(request.instanceId, request.limits);
     case "acknowledge":
-      await guests.acknowledge(request.instanceId);
-      return null;
+      return guests.acknowledge(request.instanceId);
     case "fence":
       if (request.deadlineUptimeSeconds === null) fence.disarm();
       else fence.arm(request.deadlineUptimeSeconds);
-      options.onFence(request.deadlineUptimeSeconds);
-      return null;
-    case "open-channel":
-      return openChannel(request, guests);
-    case "open-serial":
-      return openSerial(request, options.hubs);
+      return options.log("fence", { deadlineUptimeSeconds: request.deadlineUptimeSeconds });
     case "shutdown":
       if (!request.force && guests.runningCount > 0) {
         throw new BlixardError("VM_STATE_CONFLICT", `${guests.runningCount} guests of this guardian are running`);
       }
       // Runs after the reply was sent.
-      setImmediate(() => options.onShutdown(request.force));
-      return null;
+      return void setImmediate(() => options.onShutdown(request.force));
   }
-}
-
-function openChannel(request: { instanceId: string; channel: string }, guests: Guests): BecomesStream {
-  const channel = guests.channel(request.instanceId, request.channel);
-  if (channel === undefined) {
-    throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", `the guest has no ${request.channel} or has ended`);
-  }
-  return new BecomesStream((socket, reply) => {
-    reply(null);
-    channel.attach(socket);
-  });
-}
-
-async function openSerial(
-  request: { vmId: string; logDir: string; instanceId: string | undefined },
-  hubs: SerialHubs,
-): Promise<BecomesStream> {
-  const lease = await hubs.lease(request.vmId, request.logDir);
-  return new BecomesStream((socket, reply) => {
-    const opened: SerialOpened = { offset: lease.hub.endOffset };
-    reply(opened);
-    socket.once("close", () => lease.release());
-    if (socket.destroyed) lease.release();
-    else lease.hub.follow(socket, request.instanceId);
-  });
 }

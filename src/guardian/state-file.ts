@@ -1,13 +1,14 @@
 /** Address of a running guardian. Written when it is ready, removed when it exits normally. */
-import { readFile, unlink } from "node:fs/promises";
+import { unlink } from "node:fs/promises";
 import { join } from "node:path";
+import * as z from "zod/mini";
 import { replaceVolatileFile } from "#process/durable-file.ts";
-import { parseIdentity, type ProcessIdentity } from "#process/identity.ts";
+import { identitySchema } from "#process/identity.ts";
+import { readJsonFile } from "#process/read-file.ts";
 
-export interface GuardianState {
-  readonly identity: ProcessIdentity;
-  readonly socketPath: string;
-}
+const stateSchema = z.object({ identity: identitySchema, socketPath: z.string() });
+
+export type GuardianState = z.output<typeof stateSchema>;
 
 const pathIn = (stateDir: string): string => join(stateDir, "guardian.json");
 
@@ -17,14 +18,7 @@ export async function writeGuardianState(stateDir: string, state: GuardianState)
 
 /** Undefined if it is missing or unreadable. */
 export async function readGuardianState(stateDir: string): Promise<GuardianState | undefined> {
-  try {
-    const value = JSON.parse(await readFile(pathIn(stateDir), "utf8")) as Record<string, unknown>;
-    const identity = parseIdentity(value["identity"]);
-    const socketPath = value["socketPath"];
-    return identity === undefined || typeof socketPath !== "string" ? undefined : { identity, socketPath };
-  } catch {
-    return undefined;
-  }
+  return readJsonFile(stateSchema, pathIn(stateDir));
 }
 
 export async function removeGuardianState(stateDir: string): Promise<void> {

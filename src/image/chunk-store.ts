@@ -1,38 +1,14 @@
 /**
  * Stores chunks as `chunks/<sha256>`. Files get their names only when they are complete (see process/durable-file.ts).
  */
-import { createHash } from "node:crypto";
-import { mkdir, readdir, readFile, rm, stat } from "node:fs/promises";
-import { join } from "node:path";
+import { hash } from "node:crypto";
+import { readFile, stat } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
-import { systemCodeOf } from "#base/system-error.ts";
-import { syncDirectory, type DurableFiles } from "#process/durable-file.ts";
-import { toStorageError } from "#process/storage-error.ts";
+import { unlessMissing } from "#base/system-error.ts";
+import { createSharedFile } from "#process/durable-file.ts";
+import { throwStorageError } from "#process/storage-error.ts";
+import { type ImageFolder, pathIn } from "./image-folder.ts";
 import { CHUNK_SIZE_BYTES, isSha256 } from "./manifest.ts";
-
-export interface ChunkStore {
-  start(): Promise<void>;
-  /**
-   * Stores a chunk. An existing chunk is checked: `kept` if it is intact, `replaced` if it was corrupt.
-   * @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE
-   */
-  put(sha256: string, data: Uint8Array): Promise<"added" | "kept" | "replaced">;
-  /** Whether the chunk exists. Does not check its content. */
-  has(sha256: string): Promise<boolean>;
-  /**
-   * Reads a chunk and checks its checksum, and its size if given.
-   * @param space holds the result, if the chunk fits
-   * @throws BlixardError IMAGE_CORRUPT if it is missing or damaged
-   */
-  read(sha256: string, expectedBytes?: number, space?: Buffer): Promise<Buffer>;
-  pathOf(sha256: string): string;
-  /** Disk space of all chunks. */
-  usedBytes(): Promise<number>;
-  /** Syncs the names of all chunks, so that they survive a power failure. */
-  sync(): Promise<void>;
-  /** Removes every chunk for which `isReferenced` returns false, and returns their number. */
-  removeUnless(isReferenced: (sha256: string) => boolean): Promise<number>;
-}
 
 /**
  * Memory for one chunk at a time. Disposing of it frees it at once: a quiet node would keep it for minutes, until its
@@ -43,76 +19,41 @@ export function allocateChunkSpace(): Buffer & Disposable {
   return Object.assign(Buffer.from(memory), { [Symbol.dispose]: () => void memory.transfer(0) });
 }
 
-export function createChunkStore(directory: string, files: DurableFiles): ChunkStore {
-  const pathOf = (sha256: string): string => join(directory, sha256);
-
-  return {
-    pathOf,
-    async start() {
-      await mkdir(directory, { recursive: true, mode: 0o700 });
-    },
-    async put(sha256, data) {
-      const found = await readSound(pathOf(sha256), sha256);
-      if (found !== undefined && found !== "corrupt") return "kept";
-      await files.create(pathOf(sha256), (file) => file.writeFile(data));
-      return found === "corrupt" ? "replaced" : "added";
-    },
-    async has(sha256) {
-      if (!isSha256(sha256)) return false;
-      try {
-        return (await stat(pathOf(sha256))).isFile();
-      } catch (error) {
-        if (systemCodeOf(error) === "ENOENT") return false;
-        throw toStorageError(error);
-      }
-    },
-    async read(sha256, expectedBytes, space) {
-      const data = isSha256(sha256) ? await readSound(pathOf(sha256), sha256, space) : undefined;
-      if (data === undefined) throw corrupt(`chunk ${sha256} is missing`);
-      if (data === "corrupt") throw corrupt(`the bytes of chunk ${sha256} are not those of its name`);
-      if (expectedBytes !== undefined && data.length !== expectedBytes) {
-        throw corrupt(`chunk ${sha256} has ${data.length} bytes where the manifest says ${expectedBytes}`);
-      }
-      return data;
-    },
-    sync: () => syncDirectory(directory),
-    async usedBytes() {
-      let blocks = 0;
-      for (const name of await readdir(directory)) blocks += await blocksOf(pathOf(name));
-      return blocks * 512;
-    },
-    removeUnless: (isReferenced) => removeUnreferenced(directory, isReferenced),
-  };
+/**
+ * Stores a chunk. An existing chunk is checked: `kept` if it is intact, `replaced` if it was corrupt.
+ * @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE
+ */
+export async function putChunk(folder: ImageFolder, sha256: string, data: Uint8Array) {
+  const path = pathIn(folder, "chunks", sha256);
+  const found = await readIfPresent(path);
+  if (found !== undefined && hash("sha256", found) === sha256) return "kept";
+  await createSharedFile(folder, path, (file) => file.writeFile(data));
+  return found === undefined ? "added" : "replaced";
 }
 
-/** Empties a directory except for the referenced checksums. Returns the number of removed entries. */
-export async function removeUnreferenced(
-  directory: string,
-  isReferenced: (sha256: string) => boolean,
-): Promise<number> {
-  let count = 0;
-  for (const name of await readdir(directory)) {
-    if (isSha256(name) && isReferenced(name)) continue;
-    await rm(join(directory, name), { recursive: true });
-    count++;
-  }
-  return count;
+/** Does not check its content. */
+export async function hasChunk(folder: ImageFolder, sha256: string): Promise<boolean> {
+  if (!isSha256(sha256)) return false;
+  const facts = await unlessMissing(stat(pathIn(folder, "chunks", sha256))).catch(throwStorageError);
+  return facts?.isFile() === true;
 }
 
-async function readSound(path: string, sha256: string, space?: Buffer): Promise<Buffer | "corrupt" | undefined> {
-  try {
-    const buffer = (size: number): Buffer => (space !== undefined && size <= space.length ? space : Buffer.alloc(size));
-    const data = await readFile(path, { buffer });
-    return createHash("sha256").update(data).digest("hex") === sha256 ? data : "corrupt";
-  } catch (error) {
-    if (systemCodeOf(error) === "ENOENT") return undefined;
-    throw toStorageError(error);
-  }
+/**
+ * Reads a chunk and checks its checksum, and its size if given.
+ * @param space holds the result, if the chunk fits
+ * @throws BlixardError IMAGE_CORRUPT if it is missing or damaged
+ */
+export async function readChunk(folder: ImageFolder, sha256: string, expectedBytes?: number, space?: Buffer) {
+  const data = isSha256(sha256) ? await readIfPresent(pathIn(folder, "chunks", sha256), space) : undefined;
+  if (data === undefined) throw corrupt(`chunk ${sha256} is missing`);
+  if (hash("sha256", data) !== sha256) throw corrupt(`the bytes of chunk ${sha256} are not those of its name`);
+  if (expectedBytes === undefined || data.length === expectedBytes) return data;
+  throw corrupt(`chunk ${sha256} has ${data.length} bytes where the manifest says ${expectedBytes}`);
 }
 
-/** 0 for a chunk that was just removed. */
-async function blocksOf(path: string): Promise<number> {
-  return (await stat(path, { throwIfNoEntry: false }))?.blocks ?? 0;
+function readIfPresent(path: string, space?: Buffer): Promise<Buffer | undefined> {
+  const buffer = (size: number): Buffer => (space !== undefined && size <= space.length ? space : Buffer.alloc(size));
+  return unlessMissing(readFile(path, { buffer })).catch(throwStorageError);
 }
 
 function corrupt(message: string): BlixardError {

@@ -1,6 +1,5 @@
 /** Checks the header of an import, so that an impossible image is refused before anything is stored. */
-import { BlixardError } from "#base/errors.ts";
-import type { DiskFirmware, ImageFileRole } from "#model/image/image.ts";
+import type { DiskFirmware, ImageFileRole, ImageManifest } from "#model/image/image.ts";
 import { describe, hasControlCharacter, invalid, parseImageName } from "#model/names.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { projectOrDefault } from "#model/project.ts";
@@ -28,13 +27,9 @@ export interface ImageFileInput {
   readonly containerImage?: string | undefined;
 }
 
-export interface ImageHeader {
-  readonly project: string;
-  readonly name: string;
+export interface ImageHeader extends Pick<ImageManifest, "project" | "name" | "commandLine" | "guestAgent"> {
   /** The files are in the order of the transferred bytes. Each role occurs at most once. */
   readonly files: readonly AnnouncedFile[];
-  readonly commandLine: string;
-  readonly guestAgent: boolean;
   readonly operationId: string;
   readonly roomBytes?: number | undefined;
 }
@@ -139,10 +134,8 @@ function requireBootable(files: readonly AnnouncedFile[]): void {
     throw invalid("header.files", `there are two files for the role "${repeated}"`, "Give each role once.");
   }
   if (!roles.includes("kernel") && !roles.includes("disk")) {
-    throw new BlixardError("INVALID_ARGUMENT", "header.files: there is nothing to boot", {
-      field: "header.files",
-      hint: "Give a kernel (with an initrd, if it needs one) or a disk.",
-    });
+    const hint = "Give a kernel (with an initrd, if it needs one) or a disk.";
+    throw invalid("header.files", "there is nothing to boot", hint);
   }
   if (roles.includes("initrd") && !roles.includes("kernel")) {
     throw invalid("header.files", "an initrd needs a kernel", "Give the kernel too.");

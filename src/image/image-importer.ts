@@ -2,19 +2,18 @@
  * Receives images and templates: checks and stores their files, and keeps these until the manifest is in the store, or
  * will not be.
  */
-import { imageImportDuration, imageImportIo } from "#gen/telemetry/metrics.ts";
+import type { Shares } from "#base/shares.ts";
+import { imageImportDuration } from "#gen/telemetry/metrics.ts";
 import { imageImport } from "#gen/telemetry/spans.ts";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
-import { createShares } from "#base/shares.ts";
 import type { ImageFile, ImageManifest, SavedGuest } from "#model/image/image.ts";
 import { inProject } from "#model/project.ts";
-import type { Telemetry } from "#telemetry/port.ts";
 import type { GarbageCollector, Hold } from "./garbage-collector.ts";
-import type { ImageAssembler } from "./image-assembler.ts";
-import type { ImageHeader } from "./image-header.ts";
-import type { ImageReceiver } from "./image-receiver.ts";
-import { type KeptManifests, namesOfImage } from "./kept-manifests.ts";
+import type { AssembleImage } from "./image-assembler.ts";
+import { type ImageFolder, makeFolders } from "./image-folder.ts";
+import { type ImageHeader, type ImageHeaderInput, parseImageHeader } from "./image-header.ts";
+import { receiveFiles } from "./image-receiver.ts";
+import { forgetManifest, keepManifest, namesOfImage } from "./kept-manifests.ts";
 import { digestOfImage } from "./manifest.ts";
 
 export interface TemplateInput {
@@ -34,141 +33,90 @@ export interface ImportedImage extends Disposable {
   discard(): Promise<void>;
 }
 
-export interface ImageImporterOptions {
-  readonly receiver: ImageReceiver;
-  readonly assembler: ImageAssembler;
+export interface Importer extends ImageFolder {
+  readonly assemble: AssembleImage;
   readonly collector: GarbageCollector;
-  readonly kept: KeptManifests;
-  readonly telemetry: Telemetry;
-  readonly clock: Clock;
-  readonly maximumImports: number;
-}
-
-export interface ImageImporter {
-  /** @throws BlixardError as `ImageStore.import` */
-  import(header: ImageHeader, data: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<ImportedImage>;
-  importTemplate(template: TemplateInput, data: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<ImportedImage>;
-}
-
-export function createImageImporter(options: ImageImporterOptions): ImageImporter {
-  const { collector, kept, telemetry, clock, maximumImports } = options;
-  const importedBytes = telemetry.metrics.bind(imageImportIo, {});
-  const imports = createShares(maximumImports);
-
-  /** Removes parts of the import that no manifest needs. */
-  function release(hold: Disposable): void {
-    hold[Symbol.dispose]();
-    collector.request();
-  }
-
   /** Limits concurrent imports, because each needs disk and memory. */
-  async function measureImport(
-    header: Pick<ImageHeader, "project" | "name">,
-    work: () => Promise<ImageManifest>,
-  ): Promise<ImageManifest> {
-    using slot = imports.take(header.project);
-    if (slot === undefined) {
-      throw new BlixardError(
-        "TOO_MANY_REQUESTS",
-        `the server has no room for another import${inProject(header.project)}`,
-        {
-          hint: "Try again when one of the running imports is done.",
-        },
-      );
-    }
-    const startMs = clock.monotonicMs();
-    let failure: BlixardError | undefined;
-    try {
-      return await work();
-    } catch (error) {
-      failure = toBlixardError(error);
-      throw withContext(error, `cannot import image "${header.name}"`);
-    } finally {
-      const attributes = failure === undefined ? {} : { "error.type": failure.code };
-      telemetry.metrics.bind(imageImportDuration, attributes).record((clock.monotonicMs() - startMs) / 1000);
-    }
-  }
-
-  async function importOnce(
-    header: Pick<ImageHeader, "project" | "name" | "operationId">,
-    work: (hold: Hold) => Promise<ImageManifest>,
-  ): Promise<ImportedImage> {
-    const hold = collector.hold();
-    try {
-      const attributes = { "blixard.image.name": header.name, "blixard.operation.id": header.operationId };
-      const manifest = await telemetry.tracing.span(imageImport, { attributes }, async (span) => {
-        const received = await measureImport(header, () => work(hold));
-        span.setAttributes({
-          "blixard.image.digest": received.digest,
-          "blixard.image.size": sizeOf(received),
-          "blixard.image.chunk_count": received.files.reduce((count, file) => count + file.chunkSha256.length, 0),
-        });
-        return received;
-      });
-      await hold.add(namesOfImage(manifest));
-      await kept.keep(manifest);
-      importedBytes.add(sizeOf(manifest));
-      return { manifest, discard: () => kept.forget(manifest), [Symbol.dispose]: () => release(hold) };
-    } catch (error) {
-      release(hold);
-      throw error;
-    }
-  }
-
-  return {
-    import: (header, data, signal) => importOnce(header, (hold) => receiveImage(options, header, data, hold, signal)),
-    importTemplate: (template, data, signal) =>
-      importOnce(template, (hold) => receiveTemplate(options, template, data, hold, signal)),
-  };
+  readonly imports: Shares;
+  readonly importedBytes: { add(bytes: number): void };
 }
 
-async function receiveImage(
-  { receiver, clock }: ImageImporterOptions,
-  header: ImageHeader,
-  data: AsyncIterable<Uint8Array>,
-  hold: Hold,
-  signal: AbortSignal,
-): Promise<ImageManifest> {
-  const { project, name, operationId, commandLine, guestAgent, roomBytes } = header;
-  const files = await receiver.receive(header.files, data, { hold, roomBytes, signal });
-  return describe(clock, { project, name, operationId, files, commandLine, guestAgent });
+type Bytes = AsyncIterable<Uint8Array>;
+
+export async function importImage(importer: Importer, input: ImageHeaderInput, data: Bytes, signal: AbortSignal) {
+  const { roomBytes = Infinity, ...header } = parseImageHeader(input);
+  await makeFolders(importer);
+  return runImport(importer, header, async (hold) => {
+    const files = await receiveFiles({ ...importer, hold, roomBytes, signal }, header.files, data);
+    return describe(importer, { ...header, files });
+  });
 }
 
-async function receiveTemplate(
-  { receiver, assembler, clock }: ImageImporterOptions,
-  { project, name, operationId, base, guest, files }: TemplateInput,
-  data: AsyncIterable<Uint8Array>,
-  hold: Hold,
-  signal: AbortSignal,
-): Promise<ImageManifest> {
+export function importTemplate(importer: Importer, template: TemplateInput, data: Bytes, signal: AbortSignal) {
+  const { project, name, operationId, base, guest } = template;
   const { commandLine, guestAgent } = base;
   const firmware = base.files.find(({ role }) => role === "disk")?.firmware;
-  const saved = await receiver.receive(
-    files.map((file) => ({
-      ...file,
-      sums: [],
-      firmware: file.role === "disk" ? firmware : undefined,
-      isSaved: true,
-    })),
-    data,
-    { hold, signal },
-  );
-  const inherited = base.files.filter(({ role }) => role === "kernel" || role === "initrd");
-  const manifest = describe(clock, {
-    project,
-    name,
-    operationId,
-    files: [...inherited, ...saved],
-    commandLine,
-    guestAgent,
-    guest,
+  const announced = template.files.map((file) => ({ ...file, sums: [], firmware, isSaved: true }));
+  return runImport(importer, template, async (hold) => {
+    const saved = await receiveFiles({ ...importer, hold, roomBytes: Infinity, signal }, announced, data);
+    const files = [...base.files.filter(({ role }) => role === "kernel" || role === "initrd"), ...saved];
+    const manifest = describe(importer, { project, name, operationId, files, commandLine, guestAgent, guest });
+    await hold.add(namesOfImage(manifest));
+    await importer.assemble(manifest, signal);
+    return manifest;
   });
-  await hold.add(namesOfImage(manifest));
-  await assembler.assemble(manifest, signal);
-  return manifest;
 }
 
-function describe(clock: Clock, content: Omit<ImageManifest, "digest" | "createTimeMs">): ImageManifest {
+type ImportName = Pick<ImageHeader, "project" | "name" | "operationId">;
+
+async function runImport(
+  importer: Importer,
+  header: ImportName,
+  receive: (hold: Hold) => Promise<ImageManifest>,
+): Promise<ImportedImage> {
+  const { collector, telemetry } = importer;
+  using holding = new DisposableStack();
+  // This removes the parts of the import that no manifest needs.
+  holding.defer(collector.request);
+  const hold = holding.use(collector.hold());
+  const attributes = { "blixard.image.name": header.name, "blixard.operation.id": header.operationId };
+  const manifest = await telemetry.tracing.span(imageImport, { attributes }, async (span) => {
+    const received = await measureImport(importer, header, () => receive(hold));
+    span.setAttributes({
+      "blixard.image.digest": received.digest,
+      "blixard.image.size": sizeOf(received),
+      "blixard.image.chunk_count": received.files.reduce((count, file) => count + file.chunkSha256.length, 0),
+    });
+    return received;
+  });
+  await hold.add(namesOfImage(manifest));
+  await keepManifest(importer, manifest);
+  importer.importedBytes.add(sizeOf(manifest));
+  const held = holding.move();
+  return { manifest, discard: () => forgetManifest(importer, manifest), [Symbol.dispose]: () => held.dispose() };
+}
+
+async function measureImport(importer: Importer, { project, name }: ImportName, work: () => Promise<ImageManifest>) {
+  const { imports, telemetry, clock } = importer;
+  using slot = imports.take(project);
+  if (slot === undefined) {
+    throw new BlixardError("TOO_MANY_REQUESTS", `the server has no room for another import${inProject(project)}`, {
+      hint: "Try again when one of the running imports is done.",
+    });
+  }
+  const startMs = clock.monotonicMs();
+  const attributes: { "error.type"?: string } = {};
+  try {
+    return await work();
+  } catch (error) {
+    attributes["error.type"] = toBlixardError(error).code;
+    throw withContext(error, `cannot import image "${name}"`);
+  } finally {
+    telemetry.metrics.bind(imageImportDuration, attributes).record((clock.monotonicMs() - startMs) / 1000);
+  }
+}
+
+function describe({ clock }: Importer, content: Omit<ImageManifest, "digest" | "createTimeMs">): ImageManifest {
   return { ...content, digest: digestOfImage(content), createTimeMs: clock.now() };
 }
 

@@ -3,22 +3,15 @@
  * which images exist, but it can be lost, or restored from an older backup. Images with a copy here are not removed
  * because the store does not know them, and can be registered again.
  */
-import { access, mkdir, readdir, readFile, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { access, readdir, readFile, rm } from "node:fs/promises";
+import { basename, dirname } from "node:path";
+import { unlessMissing } from "#base/system-error.ts";
 import type { ImageManifest, ImageReference } from "#model/image/image.ts";
 import { succeeds } from "#base/waiting.ts";
 import { qualifiedName } from "#model/project.ts";
-import { type DurableFiles, syncDirectory } from "#process/durable-file.ts";
+import { createSharedFile, syncDirectory } from "#process/durable-file.ts";
+import { type ImageFolder, pathIn } from "./image-folder.ts";
 import { digestOfImage } from "./manifest.ts";
-
-export interface KeptManifests {
-  start(): Promise<void>;
-  list(): Promise<KeptList>;
-  /** Does nothing if the copy exists. @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE */
-  keep(manifest: ImageManifest): Promise<void>;
-  /** The image was deleted, or was never registered. */
-  forget(image: ImageReference): Promise<void>;
-}
 
 export interface KeptList {
   readonly manifests: readonly ImageManifest[];
@@ -36,32 +29,32 @@ export function namesOfImage(image: ImageManifest): readonly string[] {
   return [keyOfImage(image), ...image.files.flatMap(({ sha256, chunkSha256 }) => [sha256, ...chunkSha256])];
 }
 
-export function createKeptManifests(directory: string, files: DurableFiles): KeptManifests {
-  const pathOf = (image: ImageReference): string => join(directory, `${keyOfImage(image)}.json`);
+export async function listKeptManifests(folder: ImageFolder): Promise<KeptList> {
+  const manifests: ImageManifest[] = [];
+  const damaged: string[] = [];
+  for (const name of await readdir(pathIn(folder, "manifests"))) {
+    if (!name.endsWith(".json")) continue;
+    // The image may have been deleted meanwhile.
+    const text = await unlessMissing(readFile(pathIn(folder, "manifests", name), "utf8"));
+    if (text === undefined) continue;
+    const manifest = parse(text);
+    if (manifest === undefined) damaged.push(basename(name, ".json"));
+    else manifests.push(manifest);
+  }
+  return { manifests, damaged };
+}
 
-  return {
-    async start() {
-      await mkdir(directory, { recursive: true, mode: 0o700 });
-    },
-    async list() {
-      const names = (await readdir(directory)).filter((name) => name.endsWith(".json"));
-      const read = async (name: string) => ({
-        key: name.slice(0, -5),
-        manifest: parse(await readFile(join(directory, name), "utf8")),
-      });
-      const copies = await Promise.all(names.map(read));
-      return {
-        manifests: copies.flatMap(({ manifest }) => manifest ?? []),
-        damaged: copies.filter(({ manifest }) => manifest === undefined).map(({ key }) => key),
-      };
-    },
-    async keep(manifest) {
-      if (await succeeds(access(pathOf(manifest)))) return;
-      await files.create(pathOf(manifest), (file) => file.writeFile(JSON.stringify(manifest)));
-      await syncDirectory(directory);
-    },
-    forget: (image) => rm(pathOf(image), { force: true }),
-  };
+/** Does nothing if the copy exists. @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE */
+export async function keepManifest(folder: ImageFolder, manifest: ImageManifest): Promise<void> {
+  const path = pathIn(folder, "manifests", `${keyOfImage(manifest)}.json`);
+  if (await succeeds(access(path))) return;
+  await createSharedFile(folder, path, (file) => file.writeFile(JSON.stringify(manifest)));
+  await syncDirectory(dirname(path));
+}
+
+/** The image was deleted, or was never registered. */
+export function forgetManifest(folder: ImageFolder, image: ImageReference): Promise<void> {
+  return rm(pathIn(folder, "manifests", `${keyOfImage(image)}.json`), { force: true });
 }
 
 /** Undefined if it is damaged. The digest covers the description of the files. */

@@ -3,11 +3,13 @@
  * keep a reference to it. It accepts connections from the start, even if the child does so later.
  */
 import type { Socket as UdpSocket } from "node:dgram";
+import { once } from "node:events";
 import { chmodSync, chownSync, closeSync, linkSync, openSync, rmSync, unlinkSync } from "node:fs";
 import { createServer, type Server, Socket } from "node:net";
 import { basename, dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { KEEP_ALIVE } from "#base/keep-alive.ts";
+import { succeeds } from "#base/waiting.ts";
 import { O_PATH } from "./foreign-folder.ts";
 
 export interface ChildListener {
@@ -99,12 +101,8 @@ function toListener(reference: number): ChildListener {
     async connect() {
       const socket = new Socket();
       socket.pause();
-      const connected = Promise.withResolvers<boolean>();
-      socket.once("connect", () => connected.resolve(true)).once("error", () => connected.resolve(false));
-      socket.connect(`/proc/self/fd/${reference}`);
-      if (await connected.promise) return socket;
-      socket.destroy();
-      return undefined;
+      socket.on("error", () => {}).connect(`/proc/self/fd/${reference}`);
+      return (await succeeds(once(socket, "connect"))) ? socket : undefined;
     },
     close: () => closeSync(reference),
   };

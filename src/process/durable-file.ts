@@ -3,6 +3,7 @@
  * ignored.
  */
 import { randomUUID } from "node:crypto";
+import { chmodSync, renameSync, writeFileSync } from "node:fs";
 import { open, rename, rm, writeFile } from "node:fs/promises";
 import type { FileHandle } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -15,33 +16,20 @@ const PRIVATE_FILE_MODE = 0o600;
 
 export type OpenFile = (path: string, flags: string, mode: number) => Promise<FileHandle>;
 
-export interface DurableFiles {
-  /**
-   * Creates `path` with the content that `write` produces. The directory is not synced: see `syncDirectory`.
-   * @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE; errors of `write`. No file is left then.
-   */
-  create(path: string, write: (file: FileHandle) => Promise<void>): Promise<void>;
-}
-
-export interface DurableFilesOptions {
-  /** Must be on the same file system as the files. */
+export interface TemporaryFiles {
+  /** It must be on the same file system as the files. */
   readonly temporaryDirectory: string;
-  readonly randomId: () => string;
-  /** Default: the real file system. Tests use this to simulate a full disk. */
-  readonly open?: OpenFile;
+  /** Tests replace how files are opened for writing, to simulate a full disk. */
+  readonly open?: OpenFile | undefined;
 }
 
-export function createDurableFiles(options: DurableFilesOptions): DurableFiles {
-  return {
-    create: (path, write) =>
-      writeBeside({
-        path,
-        temporary: join(options.temporaryDirectory, options.randomId()),
-        mode: SHARED_FILE_MODE,
-        open: options.open ?? open,
-        write,
-      }),
-  };
+/**
+ * Creates `path` with the content that `write` produces. The directory is not synced: see `syncDirectory`.
+ * @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE; errors of `write`. No file is left then.
+ */
+export function createSharedFile(files: TemporaryFiles, path: string, write: WriteBeside["write"]): Promise<void> {
+  const temporary = join(files.temporaryDirectory, randomUUID());
+  return writeBeside({ path, temporary, mode: SHARED_FILE_MODE, open: files.open ?? open, write });
 }
 
 /**
@@ -92,6 +80,13 @@ export async function replaceVolatileFile(path: string, text: string): Promise<v
   } catch (error) {
     throw toStorageError(error, path);
   }
+}
+
+/** Does the same synchronously, for small files in the run directory. The umask does not apply to `mode`. */
+export function replaceVolatileFileSync(path: string, text: string, mode = PRIVATE_FILE_MODE): void {
+  writeFileSync(`${path}.new`, text);
+  chmodSync(`${path}.new`, mode);
+  renameSync(`${path}.new`, path);
 }
 
 /** Syncs the names in a directory. */

@@ -5,8 +5,8 @@ import { PassThrough } from "node:stream";
 import { describe, it } from "node:test";
 import { waitFor } from "#test/support/wait-for.ts";
 import {
+  identitySchema,
   isAlive,
-  parseIdentity,
   parseProcessStat,
   readBootId,
   readIdentity,
@@ -53,9 +53,9 @@ describe("the identity of a process", () => {
 
   it("can be read from a state file, which may contain nothing else", () => {
     const own = readIdentity(process.pid);
-    assert.deepEqual(parseIdentity(JSON.parse(JSON.stringify(own))), own);
+    assert.deepEqual(identitySchema.parse(JSON.parse(JSON.stringify(own))), own);
     for (const value of [null, 7, {}, { pid: "1", startTicks: 2, bootId: "x" }, { pid: 1.5 }]) {
-      assert.equal(parseIdentity(value), undefined);
+      assert.equal(identitySchema.safeParse(value).data, undefined);
     }
   });
 });

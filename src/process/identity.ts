@@ -1,16 +1,18 @@
 /** Identifies a process by PID, start time and boot ID. A PID alone is not sufficient, because PIDs are reused. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import * as z from "zod/mini";
 import { unlessThrown } from "#base/errors.ts";
 
-export interface ProcessIdentity {
-  readonly pid: number;
+export const identitySchema = z.object({
+  pid: z.int(),
   /** Clock ticks between the host's boot and the start of the process: field 22 of /proc/PID/stat, see proc(5). */
-  readonly startTicks: number;
+  startTicks: z.int(),
   /** /proc/sys/kernel/random/boot_id. */
-  readonly bootId: string;
-}
+  bootId: z.string(),
+});
 
-/** The host's boot id. */
+export type ProcessIdentity = Readonly<z.output<typeof identitySchema>>;
+
 export function readBootId(): string {
   return readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
 }
@@ -37,13 +39,8 @@ export function readIdentity(pid: number): ProcessIdentity | undefined {
 /** Whether exactly this process still runs. A zombie does not count, because it holds no resources. */
 export function isAlive(identity: ProcessIdentity): boolean {
   const stat = readProcessStat(identity.pid);
-  return (
-    stat !== undefined &&
-    stat.state !== "Z" &&
-    stat.state !== "X" &&
-    stat.startTicks === identity.startTicks &&
-    readBootId() === identity.bootId
-  );
+  if (stat === undefined || stat.state === "Z" || stat.state === "X") return false;
+  return stat.startTicks === identity.startTicks && readBootId() === identity.bootId;
 }
 
 /** A child of a process with one thread. Undefined if it has none. */
@@ -93,14 +90,4 @@ export function parseProcessStat(text: string): ProcessStat | undefined {
     startTicks,
     residentPages: number(24),
   };
-}
-
-/** Parses an identity from a state file. Undefined if it is not valid. */
-export function parseIdentity(value: unknown): ProcessIdentity | undefined {
-  if (typeof value !== "object" || value === null) return undefined;
-  const { pid, startTicks, bootId } = value as Record<string, unknown>;
-  if (!Number.isInteger(pid) || !Number.isInteger(startTicks) || typeof bootId !== "string") {
-    return undefined;
-  }
-  return { pid: Number(pid), startTicks: Number(startTicks), bootId };
 }

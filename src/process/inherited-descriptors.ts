@@ -2,7 +2,8 @@
  * Descriptors that this process has inherited, and would pass on to every child. At its start, Node.js sets close-on-exec
  * only up to the first unused number above 15, so it misses one such as a shell's `200>file`.
  */
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync } from "node:fs";
+import { readOrEmptySync } from "./read-file.ts";
 
 const O_CLOEXEC = 0o2000000;
 
@@ -14,11 +15,7 @@ export function listInheritedDescriptors(): readonly number[] {
 }
 
 function survivesExec(descriptor: number): boolean {
-  try {
-    const [, flags = ""] = /^flags:\s*(\d+)$/m.exec(readFileSync(`/proc/self/fdinfo/${descriptor}`, "utf8")) ?? [];
-    return (Number.parseInt(flags, 8) & O_CLOEXEC) === 0;
-  } catch {
-    // It was closed meanwhile.
-    return false;
-  }
+  const [, flags] = /^flags:\s*(\d+)$/m.exec(readOrEmptySync(`/proc/self/fdinfo/${descriptor}`)) ?? [];
+  // It may have been closed meanwhile.
+  return flags !== undefined && (Number.parseInt(flags, 8) & O_CLOEXEC) === 0;
 }

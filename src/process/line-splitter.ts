@@ -2,6 +2,8 @@
  * Splits a byte stream into lines, for protocols between processes. Lines above the limit are dropped and counted, so
  * they need no memory and do not affect the lines after them.
  */
+import type { Readable } from "node:stream";
+
 export interface LineSplitterOptions {
   readonly maximumBytes: number;
   /** Gets each line without the newline. Empty lines are omitted. */
@@ -10,13 +12,13 @@ export interface LineSplitterOptions {
   readonly onTooLong?: () => void;
 }
 
-export interface LineSplitter {
-  push(chunk: Buffer): void;
-}
-
 const LINE_FEED = 0x0a;
 
-export function createLineSplitter(options: LineSplitterOptions): LineSplitter {
+export function readLines(stream: Readable, maximumBytes: number, onLine: (line: string) => void): void {
+  stream.on("data", createLineSplitter({ maximumBytes, onLine }).push);
+}
+
+export function createLineSplitter(options: LineSplitterOptions): { push(chunk: Buffer): void } {
   let parts: Buffer[] = [];
   let bytes = 0;
   let dropping = false;

@@ -7,13 +7,14 @@
  *
  * A claim contains the directory where it was written. Claims that were copied with a directory are ignored.
  */
-import { mkdir, readFile, readdir, unlink, writeFile } from "node:fs/promises";
+import { mkdir, readdir, unlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import { readDirectoryIdentity } from "./directory-identity.ts";
 import { isAlive, type ProcessIdentity } from "./identity.ts";
+import { readOrEmpty } from "./read-file.ts";
 
 export interface LockOptions {
   /** Created if necessary. Contains only claims. */
@@ -74,7 +75,7 @@ async function findOtherHolder(lockDir: string, own: ProcessIdentity): Promise<P
 
 /** Whether the claim was written in another directory, of which this one is a copy. */
 async function isFromCopy(lockDir: string, name: string): Promise<boolean> {
-  const text = await readFile(join(lockDir, name), "utf8").catch(() => "");
+  const text = await readOrEmpty(join(lockDir, name));
   const madeIn = text.split("\n")[1] ?? "";
   return madeIn !== "" && madeIn !== readDirectoryIdentity(lockDir);
 }
@@ -89,9 +90,8 @@ function parseClaimName(name: string): ProcessIdentity | undefined {
 }
 
 async function lockedError(lockDir: string, holder: ProcessIdentity): Promise<BlixardError> {
-  const text = await readFile(join(lockDir, claimNameOf(holder)), "utf8").catch(() => "");
-  const description = text.split("\n", 1)[0] ?? "";
-  const who = description === "" ? "another process" : description;
+  const text = await readOrEmpty(join(lockDir, claimNameOf(holder)));
+  const who = text.split("\n", 1)[0] || "another process";
   return new BlixardError("DATA_DIRECTORY_LOCKED", `${join(lockDir, "..")} is in use by ${who} (pid ${holder.pid})`, {
     hint: "Stop that process, or use another data directory for this one.",
   });

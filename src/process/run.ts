@@ -1,4 +1,5 @@
 /** Runs a short command to its end, with limits on time and output. */
+import { addAbortListener } from "node:events";
 import { BlixardError } from "#base/errors.ts";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
 import { type ExitStatus, type SpawnOptions, spawnProcess } from "./spawn.ts";
@@ -52,12 +53,9 @@ export async function runCommand(options: RunOptions): Promise<RunResult> {
     timedOut = true;
     child.kill("SIGKILL");
   }, options.timeoutMs);
-  const abort = (): void => child.kill("SIGKILL");
-  options.signal?.addEventListener("abort", abort);
-  if (options.signal?.aborted === true) abort();
+  using _listener = options.signal && addAbortListener(options.signal, () => child.kill("SIGKILL"));
   const status = await child.exited;
   clearTimeout(timer);
-  options.signal?.removeEventListener("abort", abort);
   options.signal?.throwIfAborted();
 
   if (output.isTruncated) {

@@ -29,7 +29,7 @@ export interface Jail {
   /** Beginning of the command line. With a sandbox, it ends with bubblewrap. */
   readonly wrapper: readonly string[];
   /** bubblewrap's arguments up to the program, and a seccomp filter in base64. */
-  readonly sandbox?: { readonly args: readonly string[]; readonly filter: string | undefined } | undefined;
+  readonly sandbox?: { readonly args: readonly string[]; readonly filter?: string | undefined } | undefined;
 }
 
 export interface SpawnOptions {
@@ -126,7 +126,7 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
   if (options.onHandle !== undefined) child.on("message", (_, sent) => options.onHandle?.(sent));
   // Read synchronously: a child that has already ended still exists as a zombie.
   const identity = child.pid === undefined ? undefined : readIdentity(child.pid);
-  const handle = toHandle(child, identity, options);
+  const handle = identity && toHandle(child, identity, options);
   await started(child, command);
   if (handle === undefined) throw new BlixardError("INTERNAL", `${options.command} has no pid`);
   return options.jail?.sandbox === undefined ? handle : enterSandbox(child, handle, options);
@@ -238,11 +238,7 @@ function codeOfStart(systemCode: string | undefined): ErrorCode {
   return ["EAGAIN", "ENOMEM", "EMFILE", "ENFILE"].includes(systemCode ?? "") ? "RESOURCES_EXHAUSTED" : "TOOL_FAILED";
 }
 
-function toHandle(
-  child: ChildProcess,
-  identity: ProcessIdentity | undefined,
-  options: SpawnOptions,
-): ChildHandle | undefined {
+function toHandle(child: ChildProcess, identity: ProcessIdentity, options: SpawnOptions): ChildHandle {
   const tail = options.stderr === undefined || options.stderr === "tail";
   const stderrTail = keepTail(tail ? child.stderr : null);
   if (options.onStderr !== undefined) child.stderr?.on("data", options.onStderr);
@@ -250,7 +246,6 @@ function toHandle(
     child.once("exit", (code, signal) => resolve({ code: code ?? undefined, signal: signal ?? undefined }));
   });
   const closed = new Promise<void>((resolve) => child.once("close", () => resolve()));
-  if (identity === undefined) return undefined;
   // A pipe breaks when the child ends with unread input. `ended` reports that.
   for (const pipe of child.stdio) pipe?.on("error", () => {});
   return {

@@ -34,3 +34,7 @@ export function toStorageError(error: unknown, what = "the data directory"): Bli
   }
   return toBlixardError(error);
 }
+
+export function throwStorageError(error: unknown): never {
+  throw toStorageError(error);
+}

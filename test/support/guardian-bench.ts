@@ -36,12 +36,12 @@ export function useGuardianBench() {
     options: { idleTimeoutMs?: number; extraArguments?: string[]; data?: string } = {},
   ): Promise<EnsuredGuardian> {
     const data = options.data ?? root;
+    const idleness = options.idleTimeoutMs === undefined ? [] : [`--idle-timeout-ms=${options.idleTimeoutMs}`];
     const ensured = await ensureGuardian({
       stateDir: join(data, "state"),
       socketPath: join(data, "run", "guardian.sock"),
-      program: { entryPath: guardianEntryPath, extraArguments: options.extraArguments ?? [] },
+      program: { entryPath: guardianEntryPath, extraArguments: [...idleness, ...(options.extraArguments ?? [])] },
       onExited: (guest) => exits.push(guest),
-      ...(options.idleTimeoutMs === undefined ? {} : { idleTimeoutMs: options.idleTimeoutMs }),
     });
     guardians.push(ensured.client.hello.identity);
     clients.push(ensured.client);

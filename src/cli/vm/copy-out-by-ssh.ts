@@ -68,7 +68,7 @@ export async function copyOutBySsh(
       });
     } finally {
       ssh.kill("SIGTERM");
-      reader.close();
+      reader[Symbol.dispose]();
     }
   }
   return exitCode;

@@ -4,7 +4,7 @@
  *
  * Archives have the layout of OCI (`index.json`) or the older one of Docker (`manifest.json`).
  */
-import { createHash, type Hash, randomUUID } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { open, readFile, rename } from "node:fs/promises";
 import { join, posix } from "node:path";
 import { matchJson } from "#base/json.ts";
@@ -20,7 +20,7 @@ import {
   sha256OfDigest,
 } from "#model/image/oci-image.ts";
 import { describe } from "#model/names.ts";
-import { toStorageError } from "#process/storage-error.ts";
+import { throwStorageError } from "#process/storage-error.ts";
 import type { ByteReader } from "../formats/byte-reader.ts";
 import { TooMuchData } from "./too-much-data.ts";
 import { readTar } from "../formats/tar-reader.ts";
@@ -75,23 +75,16 @@ export async function storeContainerArchive(
 async function storeFile(directory: string, content: AsyncIterable<Uint8Array>): Promise<StoredFile> {
   const path = join(directory, randomUUID());
   const hash = createHash("sha256");
-  const sizeBytes = await writeHashed(path, hash, content);
+  await using file = await open(path, "wx", 0o600);
+  let sizeBytes = 0;
+  for await (const piece of content) {
+    hash.update(piece);
+    sizeBytes += piece.length;
+    await file.writeFile(piece).catch(throwStorageError);
+  }
   const sha256 = hash.digest("hex");
   await rename(path, join(directory, sha256));
   return { sha256, sizeBytes };
-}
-
-async function writeHashed(path: string, hash: Hash, content: AsyncIterable<Uint8Array>): Promise<number> {
-  await using file = await open(path, "wx", 0o600);
-  let bytes = 0;
-  for await (const piece of content) {
-    hash.update(piece);
-    bytes += piece.length;
-    await file.writeFile(piece).catch((error: unknown) => {
-      throw toStorageError(error);
-    });
-  }
-  return bytes;
 }
 
 type FindFile = (name: string) => StoredFile | undefined;

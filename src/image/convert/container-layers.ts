@@ -8,7 +8,7 @@ import { open, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { invalidOciImage } from "#model/image/oci-image.ts";
-import { toStorageError } from "#process/storage-error.ts";
+import { throwStorageError } from "#process/storage-error.ts";
 import { createByteReader, remainingOf } from "../formats/byte-reader.ts";
 import type { Confined } from "./jail-converter.ts";
 import { COMPRESSION_START_BYTES, decompress, recognizeCompression } from "./decompress.ts";
@@ -93,12 +93,8 @@ async function storeChecked(
     await file.write("X", position).catch(throwStorageError);
     hiddenCount++;
   }
-  const reader = createByteReader(copied(), signal);
-  try {
-    await requireBounded(readTar(reader, hideAttribute), budget);
-  } finally {
-    reader.close();
-  }
+  using reader = createByteReader(copied(), signal);
+  await requireBounded(readTar(reader, hideAttribute), budget);
   const originalSha256 = hash.digest("hex");
   return { originalSha256, sha256: hiddenCount === 0 ? originalSha256 : await sumOf(path, signal) };
 }
@@ -107,10 +103,6 @@ async function sumOf(path: string, signal: AbortSignal): Promise<string> {
   const hash = createHash("sha256");
   for await (const piece of createReadStream(path, { signal })) hash.update(piece as Buffer);
   return hash.digest("hex");
-}
-
-function throwStorageError(error: unknown): never {
-  throw toStorageError(error);
 }
 
 async function requireBounded(entries: AsyncIterable<TarEntry>, budget: Budget): Promise<void> {

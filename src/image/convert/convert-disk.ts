@@ -8,8 +8,8 @@ import type { FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
-import type { OpenFile } from "#process/durable-file.ts";
-import { toStorageError } from "#process/storage-error.ts";
+import type { TemporaryFiles } from "#process/durable-file.ts";
+import { throwStorageError, toStorageError } from "#process/storage-error.ts";
 import { messageOf } from "#process/tool-failure.ts";
 import { type ByteReader, remainingOf } from "../formats/byte-reader.ts";
 import { hasMagic } from "../formats/file-signatures.ts";
@@ -48,14 +48,11 @@ export function recognizeForeignDisk(start: Buffer): ForeignFormat["format"] | u
   });
 }
 
-export interface ConvertOptions extends ToolOptions {
-  readonly temporaryDirectory: string;
+export interface ConvertOptions extends ToolOptions, TemporaryFiles {
   /** Maximum size of the source, and of what each step makes of it. */
   readonly maximumBytes: number;
   /** Selects one of several images in a container archive. */
   readonly containerImage?: string | undefined;
-  /** Tests replace how files are opened for writing. */
-  readonly open?: OpenFile | undefined;
 }
 
 const TIMEOUT_MS = 3_600_000;
@@ -69,7 +66,12 @@ export async function* convertDisk(
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
   await using original = await openNameless(options);
-  await spool(source, original, options.maximumBytes);
+  let bytes = 0;
+  for await (const piece of remainingOf(source)) {
+    bytes += piece.length;
+    if (bytes > options.maximumBytes) throw new TooMuchData("disk");
+    await original.writeFile(piece).catch(throwStorageError);
+  }
   yield* toQcow2(format, original, options, signal);
 }
 
@@ -125,20 +127,6 @@ async function openNameless(options: ConvertOptions): Promise<FileHandle> {
   } catch (error) {
     await file?.close();
     throw toStorageError(error);
-  }
-}
-
-/** @throws BlixardError IMAGE_INVALID if there are too many bytes, DISK_FULL; errors of `source` */
-export async function spool(source: ByteReader, file: FileHandle, maximumBytes: number): Promise<void> {
-  let bytes = 0;
-  for await (const piece of remainingOf(source)) {
-    bytes += piece.length;
-    if (bytes > maximumBytes) throw new TooMuchData("disk");
-    try {
-      await file.writeFile(piece);
-    } catch (error) {
-      throw toStorageError(error);
-    }
   }
 }
 

@@ -9,7 +9,7 @@ import { convertDisk, type ConvertOptions, FOREIGN_HEADER_BYTES, recognizeForeig
 import { convertOciArchive } from "./convert-oci.ts";
 import { COMPRESSION_START_BYTES, decompress, recognizeCompression } from "./decompress.ts";
 import { hasMagic } from "../formats/file-signatures.ts";
-import { damagedMap, damagedTar, readTar, type TarEntry } from "../formats/tar-reader.ts";
+import { damagedMap, readContent, readTar, type TarEntry } from "../formats/tar-reader.ts";
 
 /**
  * Returns the reader itself if no conversion is necessary.
@@ -34,7 +34,7 @@ export async function openDisk(
     if (format === undefined) return disk;
     return createByteReader(convertDisk(format, disk, options, signal), signal);
   } catch (error) {
-    disk.close();
+    disk[Symbol.dispose]();
     throw error;
   }
 }
@@ -81,11 +81,7 @@ async function* fillHoles({ content, regions, unpackedBytes }: TarEntry, signal:
     if (offset < position || offset + bytes > unpackedBytes) throw damagedMap();
     for (; position < offset; position += Math.min(ZEROS.length, offset - position))
       yield ZEROS.subarray(0, offset - position);
-    for (const end = offset + bytes; position < end;) {
-      const piece = await stored.read(end - position);
-      if (piece === undefined) throw damagedTar("its end is missing");
-      yield piece;
-      position += piece.length;
-    }
+    yield* readContent(stored, bytes);
+    position += bytes;
   }
 }

@@ -1,6 +1,7 @@
 /** Reads a stream in pieces with a maximum size. */
 import { unlessAborted } from "#base/waiting.ts";
-export interface ByteReader {
+/** Disposing of it cancels the stream, without waiting for that. */
+export interface ByteReader extends Disposable {
   /** Number of bytes that `read` has returned. */
   readonly position: number;
   /**
@@ -10,8 +11,6 @@ export interface ByteReader {
   read(maximumBytes: number): Promise<Uint8Array | undefined>;
   /** The next bytes, which `read` will return again. Fewer at the end. @throws as `read` */
   peek(bytes: number): Promise<Buffer>;
-  /** Cancels the stream without waiting for it. */
-  close(): void;
 }
 
 export function createByteReader(source: AsyncIterable<Uint8Array>, signal: AbortSignal): ByteReader {
@@ -42,7 +41,7 @@ export function createByteReader(source: AsyncIterable<Uint8Array>, signal: Abor
       }
       return Buffer.from(rest.subarray(0, bytes));
     },
-    close() {
+    [Symbol.dispose]() {
       iterator.return?.().catch(() => undefined);
     },
   };
@@ -50,15 +49,24 @@ export function createByteReader(source: AsyncIterable<Uint8Array>, signal: Abor
 
 /** The rest as a stream. When it ends or is cancelled, the reader is closed. */
 export async function* remainingOf(reader: ByteReader): AsyncGenerator<Uint8Array, void> {
-  try {
-    for (;;) {
-      const piece = await reader.read(MAXIMUM_PIECE_BYTES);
-      if (piece === undefined) return;
-      yield piece;
-    }
-  } finally {
-    reader.close();
+  using _closing = reader;
+  for (;;) {
+    const piece = await reader.read(MAXIMUM_PIECE_BYTES);
+    if (piece === undefined) return;
+    yield piece;
   }
 }
 
 const MAXIMUM_PIECE_BYTES = 2 ** 20;
+
+/** @returns the number of bytes; fewer than requested at the end */
+export async function fill(buffer: Buffer, reader: ByteReader): Promise<number> {
+  let filled = 0;
+  while (filled < buffer.length) {
+    const piece = await reader.read(buffer.length - filled);
+    if (piece === undefined) break;
+    buffer.set(piece, filled);
+    filled += piece.length;
+  }
+  return filled;
+}

@@ -58,7 +58,7 @@ export function createGuestReader(header: Buffer | undefined, readAt: ReadFileAt
   }
 
   function padded(data: Buffer): Buffer {
-    return data.length === clusterBytes ? data : Buffer.concat([data, Buffer.alloc(clusterBytes)], clusterBytes);
+    return data.length === clusterBytes ? data : Buffer.concat([data], clusterBytes);
   }
 
   return async (offset, length) => {

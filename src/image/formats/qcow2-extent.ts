@@ -21,7 +21,7 @@ export async function findLastCluster(header: Buffer, sizeBytes: number, readAt:
   const tableOffset = Number(header.readBigUInt64BE(48));
   const tableBytes = header.readUInt32BE(56) * clusterBytes;
   if (tableOffset + tableBytes > sizeBytes) return tableOffset + tableBytes - 1;
-  const blocks = await readBlockOffsets(tableOffset, tableBytes, readAt);
+  const blocks = parseBlockOffsets(await readAt(tableOffset, tableBytes));
   const beyond = blocks.find(({ offset }) => offset + clusterBytes > sizeBytes);
   if (beyond !== undefined) return beyond.offset + clusterBytes - 1;
   const clustersInBlock = (clusterBytes * 8) / 2 ** refcountOrder;
@@ -32,12 +32,7 @@ export async function findLastCluster(header: Buffer, sizeBytes: number, readAt:
   return 0;
 }
 
-async function readBlockOffsets(
-  tableOffset: number,
-  tableBytes: number,
-  readAt: ReadFileAt,
-): Promise<readonly { readonly index: number; readonly offset: number }[]> {
-  const table = await readAt(tableOffset, tableBytes);
+function parseBlockOffsets(table: Buffer): readonly { readonly index: number; readonly offset: number }[] {
   const blocks: { index: number; offset: number }[] = [];
   for (let position = 0; position + 8 <= table.length; position += 8) {
     const offset = Number(table.readBigUInt64BE(position) & OFFSET_MASK);
@@ -48,8 +43,7 @@ async function readBlockOffsets(
 
 /** Refcounts have 2^order bits. If they are smaller than a byte, the first one has the lowest bits. */
 function lastUsedEntry(block: Buffer, order: number): number | undefined {
-  let byte = block.length - 1;
-  while (byte >= 0 && block[byte] === 0) byte--;
+  const byte = block.findLastIndex((value) => value !== 0);
   if (byte < 0) return undefined;
   const bits = 2 ** order;
   if (bits >= 8) return Math.floor((byte * 8) / bits);

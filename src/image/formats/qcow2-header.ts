@@ -3,6 +3,7 @@
  * an external data file), and QEMU would open them for the guest. Source: QEMU docs/interop/qcow2.
  */
 import { approximateSize } from "#base/quantity.ts";
+import type { DiskRefusal } from "./vmdk-header.ts";
 
 const MAGIC = 0x514649fb; // "QFI\xfb"
 const HEADER_V2_BYTES = 72;
@@ -19,11 +20,6 @@ const EXTENSION_END = 0;
 const EXTENSION_EXTERNAL_DATA = 0x44415441;
 const MAXIMUM_EXTENSIONS = 64;
 
-export interface Qcow2Refusal {
-  readonly message: string;
-  readonly hint: string;
-}
-
 const standalone = "Make it stand alone: `qemu-img convert -O qcow2 OLD NEW`.";
 
 export function isQcow2(start: Buffer): boolean {
@@ -36,7 +32,7 @@ export function virtualBytesOfQcow2(start: Buffer): number {
 }
 
 /** Why the image is refused, or undefined. `start`: the first 64 KiB, or the whole file if it is shorter. */
-export function refuseQcow2(start: Buffer): Qcow2Refusal | undefined {
+export function refuseQcow2(start: Buffer): DiskRefusal | undefined {
   if (start.length < HEADER_V2_BYTES) return broken("its header is cut off");
   const version = start.readUInt32BE(4);
   if (version !== 2 && version !== 3) return { message: `it is qcow version ${version}`, hint: standalone };
@@ -56,7 +52,7 @@ export function refuseQcow2(start: Buffer): Qcow2Refusal | undefined {
   return version === 3 ? refuseVersion3(start) : refuseExtensions(start, HEADER_V2_BYTES);
 }
 
-function refuseVersion3(start: Buffer): Qcow2Refusal | undefined {
+function refuseVersion3(start: Buffer): DiskRefusal | undefined {
   if (start.length < 104) return broken("its header is cut off");
   const features = start.readBigUInt64BE(72);
   if ((features & FEATURE_EXTERNAL_DATA) !== 0n) {
@@ -75,7 +71,7 @@ function refuseVersion3(start: Buffer): Qcow2Refusal | undefined {
   return refuseExtensions(start, headerBytes);
 }
 
-function refuseExtensions(start: Buffer, headerBytes: number): Qcow2Refusal | undefined {
+function refuseExtensions(start: Buffer, headerBytes: number): DiskRefusal | undefined {
   let offset = headerBytes;
   for (let count = 0; count < MAXIMUM_EXTENSIONS; count++) {
     if (offset + 8 > start.length) return undefined;
@@ -90,4 +86,4 @@ function refuseExtensions(start: Buffer, headerBytes: number): Qcow2Refusal | un
   return broken(`it has more than ${MAXIMUM_EXTENSIONS} header extensions`);
 }
 
-const broken = (message: string): Qcow2Refusal => ({ message, hint: "Check it: `qemu-img check FILE`." });
+const broken = (message: string): DiskRefusal => ({ message, hint: "Check it: `qemu-img check FILE`." });

@@ -4,7 +4,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { TAR_BLOCK_BYTES, tarPaddingBytes } from "#base/tar-header.ts";
-import type { ByteReader } from "./byte-reader.ts";
+import { type ByteReader, fill } from "./byte-reader.ts";
 
 export interface TarEntry {
   readonly name: string;
@@ -84,16 +84,14 @@ export async function* readTar(
 }
 
 async function readBlock(reader: ByteReader): Promise<Buffer | undefined> {
-  const block = await reader.peek(TAR_BLOCK_BYTES);
-  if (block.length === 0) return undefined;
-  if (block.length < TAR_BLOCK_BYTES) throw damagedTar("its end is missing");
-  for (let read = 0; read < TAR_BLOCK_BYTES;)
-    read += (await reader.read(TAR_BLOCK_BYTES - read))?.length ?? TAR_BLOCK_BYTES;
-  return block;
+  const block = Buffer.alloc(TAR_BLOCK_BYTES);
+  const length = await fill(block, reader);
+  if (length > 0 && length < TAR_BLOCK_BYTES) throw damagedTar("its end is missing");
+  return length === 0 ? undefined : block;
 }
 
 /** Can be read again after a reader stopped early, and then continues. */
-function readContent(reader: ByteReader, bytes: number): AsyncIterable<Uint8Array> {
+export function readContent(reader: ByteReader, bytes: number): AsyncIterable<Uint8Array> {
   let remaining = bytes;
   async function* read(): AsyncGenerator<Uint8Array, void> {
     while (remaining > 0) {
@@ -107,11 +105,7 @@ function readContent(reader: ByteReader, bytes: number): AsyncIterable<Uint8Arra
 }
 
 async function skipPadding(reader: ByteReader, contentBytes: number): Promise<void> {
-  for (let padding = tarPaddingBytes(contentBytes); padding > 0;) {
-    const piece = await reader.read(padding);
-    if (piece === undefined) return;
-    padding -= piece.length;
-  }
+  await fill(Buffer.alloc(tarPaddingBytes(contentBytes)), reader);
 }
 
 async function readExtension(reader: ByteReader, bytes: number): Promise<Buffer> {

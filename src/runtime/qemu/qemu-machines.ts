@@ -230,8 +230,7 @@ function isLaterEnd(report: GuestReport, other: GuestReport): boolean {
 }
 
 function lostExit(timeMs: number): GuestExit {
-  const unseen = { code: undefined, signal: undefined, stderrTail: "", channelTails: {} };
-  return { ...unseen, timeMs, reason: "guardian_lost" };
+  return { timeMs, reason: "guardian_lost", stderrTail: "", channelTails: {} };
 }
 
 /** The name is different for every daemon on this host. */

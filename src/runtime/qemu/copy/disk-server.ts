@@ -15,6 +15,7 @@ import type { DiskFormat } from "#model/image/image.ts";
 import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { descriptorOf, listenInChild, tuneListener } from "#process/child-listener.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
+import { identitySchema } from "#process/identity.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { diskFileName } from "../disks/vm-disks.ts";
@@ -34,7 +35,6 @@ export interface CopyPorts {
   readonly count: number;
 }
 
-export const identitySchema = z.object({ pid: z.int(), startTicks: z.number(), bootId: z.string() });
 export const serverSchema = z.object({ identity: identitySchema, port: z.int(), key: z.string() });
 export type DiskServer = z.output<typeof serverSchema>;
 

@@ -9,7 +9,7 @@ import { atMost } from "#base/waiting.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 import { listenAtPath } from "#process/child-listener.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
-import { isAlive, isSameProcess, type ProcessIdentity } from "#process/identity.ts";
+import { identitySchema, isAlive, isSameProcess, type ProcessIdentity } from "#process/identity.ts";
 import { filesOfEntry } from "#process/jail/program-files.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
@@ -18,7 +18,6 @@ import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { exists } from "../disks/vm-disks.ts";
 import { connectToQemu } from "../monitor/qemu-socket.ts";
-import { identitySchema } from "./disk-server.ts";
 import { CONTROL_SOCKET, QEMU_SOCKET, type RelayCommand, type RelaySettings } from "./relay-protocol.ts";
 import type { Ticket } from "./secure-nbd.ts";
 

@@ -15,7 +15,7 @@ import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
-import { parseIdentity, type ProcessIdentity } from "#process/identity.ts";
+import { identitySchema, type ProcessIdentity } from "#process/identity.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { REPAIR_HINT } from "./etcd-failure.ts";
 import { type EtcdVersion, formatEtcdVersion, isOlderMinor, parseEtcdVersion } from "./etcd-version.ts";
@@ -163,7 +163,7 @@ export async function readProcessFile(paths: MemberPaths): Promise<ProcessIdenti
   const text = await readOptional(paths.process);
   if (text === undefined) return undefined;
   const value = parseObject(text);
-  return value["directory"] === readDirectoryIdentity(paths.root) ? parseIdentity(value) : undefined;
+  return value["directory"] === readDirectoryIdentity(paths.root) ? identitySchema.safeParse(value).data : undefined;
 }
 
 export async function writeProcessFile(paths: MemberPaths, identity: ProcessIdentity): Promise<void> {
