@@ -138,14 +138,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** These commands load the daemon, and only when they run. */
-const commandsWithDaemon = [
-  "cluster/recover",
-  "guardian/run",
-  "node/doctor",
-  "node/join",
-  "node/run",
-  "telemetry/doctor",
-];
+const commandsWithDaemon = ["cluster/recover", "doctor", "node/run"];
 
 const folders = readdirSync(join(repositoryDir, "src"), { withFileTypes: true })
   .filter((entry) => entry.isDirectory())

@@ -3,8 +3,7 @@ import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { allNouns } from "#cli/all-nouns.ts";
-import { plainCommands } from "#cli/command-table.ts";
+import { allCommands } from "#cli/all-commands.ts";
 import { configSchema, flattenKeys } from "#config/schema.ts";
 
 const repositoryDir = join(import.meta.dirname, "..");
@@ -37,14 +36,9 @@ test("no hint advises to delete a VM or to create it again, which would lose its
 });
 
 test("the help of every command, argument and option is made of full sentences", async () => {
-  const commands = [
-    ...Object.entries(allNouns).flatMap(([noun, { verbs }]) =>
-      Object.entries(verbs).map(([verb, entry]) => [`${noun} ${verb}`, entry] as const),
-    ),
-    ...Object.entries(plainCommands),
-  ];
-  for (const [name, { summary, load }] of commands) {
-    const { arguments: argumentDefinitions, options, description } = await load();
+  const commands = Object.entries(allCommands);
+  for (const [name, load] of commands) {
+    const { arguments: argumentDefinitions, options, summary, description } = await load();
     assertForm([{ where: name, text: summary }], 80);
     if (description !== undefined) assertForm([{ where: name, text: description }], 800);
     const inputs = Object.entries({ ...argumentDefinitions, ...options });

@@ -1,7 +1,6 @@
 /** The help of every command as data, for the reference and the manual page. */
-import { allNouns } from "#cli/all-nouns.ts";
-import { type Command, type Example, optionName, type OptionDefinition } from "#cli/command.ts";
-import { plainCommands } from "#cli/command-table.ts";
+import { allCommands, firstWords } from "#cli/all-commands.ts";
+import { type Command, type Example, type OptionDefinition, optionName } from "#cli/command.ts";
 
 export interface CommandHelp {
   /** For example `vm create`. */
@@ -15,16 +14,14 @@ export interface CommandHelp {
 }
 
 export function describeCommands(): Promise<CommandHelp[]> {
-  const entries = [
-    ...Object.entries(allNouns).flatMap(([noun, { verbs }]) =>
-      Object.entries(verbs).map(([verb, entry]) => [`${noun} ${verb}`, entry] as const),
-    ),
-    ...Object.entries(plainCommands),
-  ];
-  return Promise.all(entries.map(async ([name, { summary, load }]) => describeCommand(name, summary, await load())));
+  const entries = firstWords.flatMap((word) =>
+    Object.entries(allCommands).filter(([name]) => name.split(" ")[0] === word),
+  );
+  return Promise.all(entries.map(async ([name, load]) => describeCommand(name, await load())));
 }
 
-function describeCommand(name: string, summary: string, command: Command): CommandHelp {
+function describeCommand(name: string, command: Command): CommandHelp {
+  const { summary } = command;
   const words = Object.entries(command.arguments).map(([argument, { optional, variadic, values }]) => {
     const word = values?.join("|") ?? optionName(argument).toUpperCase();
     const placeholder = variadic === true ? `${word}…` : word;

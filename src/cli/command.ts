@@ -66,7 +66,8 @@ export interface Example {
 }
 
 export interface Command<A extends Arguments = Arguments, O extends Options = Options> {
-  /** Shown below the summary on the help page. */
+  readonly summary: string;
+  /** This is shown below the summary on the help page. */
   readonly description?: string;
   readonly arguments: A;
   readonly options: O;
@@ -164,18 +165,4 @@ export function anyText(text: string): string {
 /** Converts `onNodeLoss` to `--on-node-loss`. */
 export function optionName(property: string): string {
   return property.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
-}
-
-/** A line of `command-table.ts`. */
-export interface VerbEntry {
-  readonly summary: string;
-  readonly load: () => Promise<Command>;
-}
-
-export interface NounEntry {
-  readonly summary: string;
-  /** Kinds add verbs to it. */
-  readonly hasKinds?: true;
-  /** Key is one word or two: `token create`. */
-  readonly verbs: Readonly<Record<string, VerbEntry>>;
 }

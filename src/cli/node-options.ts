@@ -1,4 +1,4 @@
-/** Options of all commands that call a node. */
+/** Options and arguments that many commands have. */
 import { anyText, choiceOption, flag, option } from "./command.ts";
 import { outputFormats } from "./output/printer.ts";
 
@@ -46,3 +46,9 @@ export const operationIdOption = option(
   "Idempotency key: for one week, repeating a request with the same ID has no further effect.",
   anyText,
 );
+
+export const changeOptions = { operationId: operationIdOption, ...nodeOptions };
+
+export const vmArgument = { description: "Name or ID of the VM.", complete: "vm" } as const;
+
+export const nodeArgument = { description: "ID of the node.", complete: "node" } as const;

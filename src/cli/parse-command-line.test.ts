@@ -6,19 +6,13 @@ import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { runOn } from "#test/support/fake-vm.ts";
 import { optionName } from "./command.ts";
-import { allNouns } from "./all-nouns.ts";
-import { plainCommands } from "./command-table.ts";
+import { allCommands } from "./all-commands.ts";
 import { parseCommandLine } from "./parse-command-line.ts";
 import { runCli } from "./run-cli.ts";
 
-const entries = [
-  ...Object.entries(allNouns).flatMap(([noun, { verbs }]) =>
-    Object.entries(verbs).map(([verb, entry]) => [`${noun} ${verb}`, entry] as const),
-  ),
-  ...Object.entries(plainCommands),
-];
+const entries = Object.entries(allCommands);
 const commands = await Promise.all(
-  entries.map(async ([name, { load }]) => {
+  entries.map(async ([name, load]) => {
     const command = await load();
     return {
       name,
@@ -30,7 +24,7 @@ const commands = await Promise.all(
       options: Object.entries(command.options)
         .filter(([, { placeholder }]) => placeholder !== undefined)
         .map(([property, { repeatable }]) => ({ property, option: `--${optionName(property)}`, repeatable })),
-      parse: (argv: readonly string[]) => parseCommandLine(name, "", command, argv, 80),
+      parse: (argv: readonly string[]) => parseCommandLine(name, command, argv, 80),
     };
   }),
 );

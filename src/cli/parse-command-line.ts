@@ -23,14 +23,8 @@ export type ParsedLine =
 export type ArgumentValue = string | readonly string[] | undefined;
 
 /** @throws BlixardError USAGE */
-export function parseCommandLine(
-  name: string,
-  summary: string,
-  command: Command,
-  argv: readonly string[],
-  columns: number,
-): ParsedLine {
-  const parser = createParser(`blixard ${name}`, summary, command, columns);
+export function parseCommandLine(name: string, command: Command, argv: readonly string[], columns: number): ParsedLine {
+  const parser = createParser(`blixard ${name}`, command, columns);
   if (asksForHelp(argv)) return { kind: "help", text: helpPage(parser, command.examples) };
   const { own, rest } = splitAtDashes(command, argv);
   try {
@@ -68,7 +62,7 @@ function splitAtDashes(command: Command, argv: readonly string[]) {
 export function renderOverview(
   name: string,
   description: string,
-  entries: Iterable<readonly [words: string, { readonly summary: string }]>,
+  entries: Iterable<readonly [words: string, summary: string]>,
   examples: readonly Example[],
   columns: number,
 ): string {
@@ -77,18 +71,16 @@ export function renderOverview(
     .usage(name === "blixard" ? "<noun> <verb> [options]" : "<verb> [options]");
   parser.configureHelp({ helpWidth: columns }).helpCommand(false).helpOption("-h, --help", "show this help");
   if (name === "blixard") parser.option("--version", "print the version");
-  for (const [words, { summary }] of entries) {
+  for (const [words, summary] of entries) {
     // `parser.command(name)` would take the second word of `token create` for an argument.
     parser.addCommand(new Parser(words).summary(summary).helpOption(false));
   }
   return helpPage(parser, examples);
 }
 
-function createParser(name: string, summary: string, command: Command, columns: number): Parser {
-  const parser = new Parser(name).description(
-    command.description === undefined ? summary : `${summary}\n\n${command.description}`,
-  );
-  parser
+function createParser(name: string, command: Command, columns: number): Parser {
+  const parser = new Parser(name)
+    .description([command.summary, command.description].filter(Boolean).join("\n\n"))
     .exitOverride()
     .allowExcessArguments(false)
     .configureHelp({ helpWidth: columns })

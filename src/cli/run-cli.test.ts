@@ -1,15 +1,14 @@
 import assert from "node:assert/strict";
 import { fstatSync } from "node:fs";
 import { test } from "node:test";
-import { Code, ConnectError } from "@connectrpc/connect";
 import { create } from "@bufbuild/protobuf";
+import { Code, ConnectError } from "@connectrpc/connect";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
 import { ListVmsResponseSchema, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { writeDataTime } from "#wire/data-time.ts";
-import { allNouns } from "./all-nouns.ts";
-import { plainCommands } from "./command-table.ts";
+import { allCommands, nouns, verbsAfter } from "./all-commands.ts";
 import { runCli } from "./run-cli.ts";
 
 test("a mistyped word causes a suggestion and exit code 2, and starts nothing", async () => {
@@ -58,18 +57,14 @@ test("words of similar tools lead to the equivalent command", async () => {
 });
 
 test("every command has a help page with examples, and every example parses", async () => {
-  const commands = [
-    ...Object.entries(allNouns).flatMap(([noun, { verbs }]) =>
-      Object.entries(verbs).map(([verb, entry]) => ({ words: [noun, verb], entry })),
-    ),
-    ...Object.entries(plainCommands).map(([name, entry]) => ({ words: [name], entry })),
-  ];
-  for (const { words, entry } of commands) {
+  const commands = Object.entries(allCommands);
+  for (const [name, load] of commands) {
+    const words = name.split(" ");
     const io = new FakeCliIo();
     assert.equal(await runCli([...words, "--help"], io), 0);
     assert.match(io.output, new RegExp(`^Usage: blixard ${words.join(" ")}`));
     assert.match(io.output, /\nExamples:\n {2}# /, words.join(" "));
-    const { examples } = await entry.load();
+    const { examples } = await load();
     assert.ok(examples.length > 0);
     assert.ok(
       examples.some(({ command }) => command.includes(`blixard ${words.join(" ")}`)),
@@ -88,10 +83,10 @@ test("help is available for everything, for a noun and for a verb, in the usual 
 });
 
 test("the help of a noun lists all its verbs", async () => {
-  for (const [noun, { verbs }] of Object.entries(allNouns)) {
+  for (const noun of Object.keys(nouns)) {
     const io = new FakeCliIo();
     assert.equal(await runCli([noun, "--help"], io), 0, noun);
-    for (const verb of Object.keys(verbs)) assert.match(io.output, new RegExp(`^  ${verb} `, "m"), `${noun} ${verb}`);
+    for (const verb of verbsAfter([noun])) assert.match(io.output, new RegExp(`^  ${verb} `, "m"), `${noun} ${verb}`);
   }
 });
 

@@ -1,6 +1,7 @@
 /** Suggests a command for words that do not exist: mistyped ones, and those of similar tools. */
 import { suggest } from "#config/suggest.ts";
-import type { NounEntry } from "./command.ts";
+import { firstWords, verbsAfter } from "./all-commands.ts";
+import { usageError } from "./usage-error.ts";
 
 /** What docker, kubectl, virsh, incus, multipass and others call these verbs. */
 const OTHER_WORDS: Readonly<Record<string, readonly string[]>> = {
@@ -17,20 +18,24 @@ const OTHER_WORDS: Readonly<Record<string, readonly string[]>> = {
   watch: ["top"],
 };
 
-export function suggestVerb(word: string, verbs: readonly string[]): string | undefined {
-  return verbs.find((verb) => OTHER_WORDS[verb]?.includes(word)) ?? suggest(word, verbs);
+/** @throws BlixardError USAGE */
+export function refuseUnknownCommand([noun = "", verb = "", next = ""]: readonly string[]): never {
+  const verbs = verbsAfter([noun]);
+  if (verbs.length === 0) return refuse("command", noun, suggestCommand(noun), "blixard");
+  const typed = verbsAfter([noun, verb]).length > 0 ? `${verb} ${next}` : verb;
+  const meant = verbs.find((each) => OTHER_WORDS[each]?.includes(typed)) ?? suggest(typed, verbs);
+  return refuse(`verb of ${noun}`, typed, meant, `blixard ${noun}`);
 }
 
 /** The first word of a command line may be a verb without its noun, most likely one of `vm`, or a mistyped noun. */
-export function suggestCommand(
-  word: string,
-  nouns: Readonly<Record<string, NounEntry>>,
-  others: readonly string[],
-): string | undefined {
-  const commands = Object.entries(nouns).flatMap(([noun, { verbs }]) =>
-    Object.keys(verbs).map((verb) => ({ noun, verb })),
-  );
+function suggestCommand(word: string): string | undefined {
+  const commands = firstWords.flatMap((noun) => verbsAfter([noun]).map((verb) => ({ noun, verb })));
   const meant =
     commands.find(({ verb }) => verb === word) ?? commands.find(({ verb }) => OTHER_WORDS[verb]?.includes(word));
-  return meant === undefined ? suggest(word, [...Object.keys(nouns), ...others]) : `${meant.noun} ${meant.verb}`;
+  return meant === undefined ? suggest(word, firstWords) : `${meant.noun} ${meant.verb}`;
+}
+
+function refuse(kind: string, word: string, suggestion: string | undefined, scope: string): never {
+  const question = suggestion === undefined ? "" : `Did you mean \`${scope} ${suggestion}\`? `;
+  return usageError(`there is no ${kind} "${word.slice(0, 60)}"`, `${question}\`${scope} --help\` lists all commands.`);
 }

@@ -9,8 +9,7 @@ import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { fakeVm, runOn } from "#test/support/fake-vm.ts";
-import { allNouns } from "./all-nouns.ts";
-import { plainCommands } from "./command-table.ts";
+import { allCommands } from "./all-commands.ts";
 import { waitOptions } from "./wait.ts";
 
 const environment = { BLIXARD_SILENCE_LIMIT: "1s" };
@@ -31,13 +30,8 @@ function acceptAll({ methods }: DescService, response: object) {
   );
 }
 
-const entries = [
-  ...Object.entries(allNouns).flatMap(([noun, { verbs }]) =>
-    Object.entries(verbs).map(([verb, entry]) => [`${noun} ${verb}`, entry] as const),
-  ),
-  ...Object.entries(plainCommands),
-];
-const commands = await Promise.all(entries.map(async ([name, { load }]) => ({ name, ...(await load()) })));
+const entries = Object.entries(allCommands);
+const commands = await Promise.all(entries.map(async ([name, load]) => ({ name, ...(await load()) })));
 const waiting = commands.filter(({ name, options }) => "wait" in options || name.endsWith(" wait"));
 
 describe(

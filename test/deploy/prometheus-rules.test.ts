@@ -6,13 +6,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { parse, stringify } from "yaml";
-import { allNouns } from "#cli/all-nouns.ts";
+import { allCommands } from "#cli/all-commands.ts";
 import { parseCommandLine } from "#cli/parse-command-line.ts";
 import { localLinks, parseSnippets } from "#test/docs/markdown.ts";
 import { checkPromql } from "#test/support/promql.ts";
 import { createCatalogue, gaugeWith } from "#test/support/promql-catalogue.ts";
 import { readRegistry } from "../../scripts/generate/registry.ts";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
+import { findCommand } from "#cli/command-table.ts";
 
 const repositoryDir = join(import.meta.dirname, "../..");
 const prometheusDir = join(repositoryDir, "deploy/prometheus");
@@ -326,15 +327,10 @@ describe("the runbooks", () => {
 /** Parses every `blixard …` in a line with the real CLI's parser. */
 async function checkCommands(line: string): Promise<void> {
   for (const [, command = ""] of line.matchAll(/(?:^|[|;(]|&& |sudo )\s*blixard ([^|;&)#]+)/g)) {
-    const [noun = "", ...afterNoun] = command.trim().split(/\s+/);
-    const verbs = allNouns[noun]?.verbs ?? {};
-    // Some verbs have two words, such as `snapshot create`.
-    const length = afterNoun.slice(0, 2).join(" ") in verbs ? 2 : 1;
-    const [verb, rest] = [afterNoun.slice(0, length).join(" "), afterNoun.slice(length)];
-    const entry = verbs[verb];
-    assert.ok(entry !== undefined, `blixard ${noun} ${verb}`);
-    const words = rest.map((word) => word.replaceAll(/["']/g, ""));
-    parseCommandLine(`${noun} ${verb}`, entry.summary, await entry.load(), words, 100);
+    const found = await findCommand(allCommands, command.trim().split(/\s+/));
+    assert.ok(found !== undefined, `blixard ${command}`);
+    const words = found.rest.map((word) => word.replaceAll(/["']/g, ""));
+    parseCommandLine(found.name, found.command, words, 100);
   }
 }
 

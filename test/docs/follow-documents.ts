@@ -22,8 +22,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { after, test } from "node:test";
 import { parse as parseYaml } from "yaml";
-import { allNouns } from "#cli/all-nouns.ts";
-import { plainCommands } from "#cli/command-table.ts";
+import { allCommands } from "#cli/all-commands.ts";
 import { parseFile } from "#cli/file/read-file.ts";
 import { parseConfig } from "#config/config.ts";
 import { hasRoot } from "#test/support/capability.ts";
@@ -161,8 +160,9 @@ function checkShell(text: string): void {
   for (const [, noun = "", verb = "", next = ""] of text.matchAll(
     /(?<![\w-])blixard (?!blixard)([a-z]+) (\S+)(?: (\S+))?/g,
   )) {
-    const { verbs } = allNouns[noun] ?? {};
-    const isKnown = Object.hasOwn(plainCommands, noun) || (verbs?.[verb] ?? verbs?.[`${verb} ${next}`]) !== undefined;
+    const isKnown = [noun, `${noun} ${verb}`, `${noun} ${verb} ${next}`].some((name) =>
+      Object.hasOwn(allCommands, name),
+    );
     assert.ok(isKnown, `blixard ${noun} ${verb}`);
   }
 }

@@ -10,18 +10,17 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { chmod, readFile, stat } from "node:fs/promises";
 import { join, resolve } from "node:path";
-import { currentUserId, defaultDataDirectory, ENDPOINTS_FILE, runDirectoryCandidates } from "#config/paths.ts";
-import { checkRunDirectory, checkRuntimeBase } from "#config/run-directory.ts";
 import { BlixardError, messageOf } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
 import { MAXIMUM_SOCKET_PATH_BYTES } from "#base/socket-path.ts";
 import { systemCodeOf } from "#base/system-error.ts";
+import { currentUserId, defaultDataDirectory, ENDPOINTS_FILE, runDirectoryCandidates } from "#config/paths.ts";
+import { checkRunDirectory, checkRuntimeBase } from "#config/run-directory.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { usageError } from "../usage-error.ts";
 import type { ClusterServers } from "./cluster-socket.ts";
-import { LOCAL_CONTEXT, openContextFiles } from "./contexts.ts";
-import { findOverride } from "./selected-context.ts";
+import { findOverride, LOCAL_CONTEXT, openContextFiles } from "./contexts.ts";
 
 export type NodeAddress = Endpoint & {
   /** The project of requests that name none. Without it, the node chooses the caller's default. */

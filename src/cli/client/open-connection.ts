@@ -21,13 +21,12 @@ import { formatServerAddress } from "#trust/invitation.ts";
 import { fillProject } from "#view/project-field.ts";
 import { readDataTime } from "#wire/data-time.ts";
 import { readRefusedKeysHeader, readServersHeader } from "#wire/servers-header.ts";
-import type { CalledServer, CallSpan, CommandTrace } from "../trace/command-trace.ts";
+import { type CalledServer, type CallSpan, type CommandTrace, traceOfCall } from "../trace/command-trace.ts";
 import type { ClusterServers } from "./cluster-socket.ts";
 import type { NodeAddress } from "./find-node.ts";
 import { LightHeaders } from "./light-headers.ts";
 import { createNodeTransport, type HttpProtocol, systemOf } from "./node-transport.ts";
 import { createRepeatingTransport, type Reconnectable } from "./repeating-transport.ts";
-import { traceOfCall } from "./trace-of-call.ts";
 
 /** Deadline of unary calls. */
 const UNARY_TIMEOUT_MS = 30_000;

@@ -3,6 +3,7 @@ import { defineCommand } from "../command.ts";
 import { completionScripts, shells } from "../completion/scripts.ts";
 
 export const completion = defineCommand({
+  summary: "Prints a completion script for a shell.",
   description: "The script completes commands, options, and the names of VMs, images and nodes.",
   arguments: { shell: { description: "Shell to complete for.", values: shells } },
   options: {},

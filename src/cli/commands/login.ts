@@ -1,19 +1,19 @@
 /** `blixard login` */
 import { hostname, userInfo } from "node:os";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
+import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { formatServerAddress, parseInvitation } from "#trust/invitation.ts";
 import { recogniseCluster } from "#trust/recognise-cluster.ts";
-import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { checkContextName, chooseContextName } from "../client/context-name.ts";
-import { openContextFiles, parseContextName } from "../client/contexts.ts";
+import { describeTarget, openContextFiles, parseContextName } from "../client/contexts.ts";
 import { NodeConnection } from "../client/node-connection.ts";
 import { readInvitation } from "../client/read-invitation.ts";
-import { describeTarget } from "../client/selected-context.ts";
 import { defineCommand, option } from "../command.ts";
-import { rolesText } from "./access/token-view.ts";
 import { printable } from "../output/text.ts";
+import { rolesText } from "./access.ts";
 
 export const login = defineCommand({
+  summary: "Logs in to a cluster with a token.",
   description:
     "Exchanges a token for a personal certificate, and makes the cluster the current context. The private key never leaves this machine.",
   arguments: {

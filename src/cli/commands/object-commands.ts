@@ -23,7 +23,7 @@ import {
 } from "../command.ts";
 import type { CommandContext } from "../context.ts";
 import { fieldOption, readSecretFile, withoutDefault } from "../field-options.ts";
-import { allProjectsOption, nodeOptions, operationIdOption } from "../node-options.ts";
+import { allProjectsOption, changeOptions, nodeOptions } from "../node-options.ts";
 import { type Column, renderProperties } from "../output/table.ts";
 import { printable } from "../output/text.ts";
 import { timelineLines } from "../output/timeline.ts";
@@ -36,15 +36,13 @@ export const objectCommands = {
   get: getCommand,
   update: updateCommand,
   delete: deleteCommand,
-  explain: explainCommand,
 };
-
-const changeOptions = { operationId: operationIdOption, ...nodeOptions };
 
 function createCommand(kind: Kind): Command {
   const noun = nounOf(kind.name);
   const argument = kind.fields.find(({ name }) => name === kind.argument);
   return defineCommand({
+    summary: `Creates a ${noun}.`,
     arguments: {
       name: { description: "Name: 1 to 63 lower-case letters, digits and '-'." },
       ...(argument && { [propertyOf(argument)]: { description: `${argument.field.summary}.` } }),
@@ -86,6 +84,7 @@ function updateCommand(kind: Kind): Command {
     values,
   });
   return defineCommand({
+    summary: `Changes a ${noun}.`,
     description: "Settings that are not given stay as they are.",
     arguments: { name: nameArgument(kind) },
     options: {
@@ -120,6 +119,7 @@ function updateCommand(kind: Kind): Command {
 function deleteCommand(kind: Kind): Command {
   const noun = nounOf(kind.name);
   return defineCommand({
+    summary: `Deletes a ${noun} that nothing uses.`,
     arguments: { name: nameArgument(kind) },
     options: changeOptions,
     examples: [{ command: `blixard ${noun} delete ${kind.example[0]}`, explanation: `Delete a ${noun}` }],
@@ -134,6 +134,7 @@ function deleteCommand(kind: Kind): Command {
 function getCommand(kind: Kind): Command {
   const noun = nounOf(kind.name);
   return defineCommand({
+    summary: `Shows a ${noun}.`,
     arguments: { name: nameArgument(kind) },
     options: nodeOptions,
     examples: [{ command: `blixard ${noun} get ${kind.example[0]}`, explanation: `Show a ${noun}` }],
@@ -150,6 +151,7 @@ function getCommand(kind: Kind): Command {
 function listCommand(kind: Kind): Command {
   const noun = nounOf(kind.name);
   return defineCommand({
+    summary: `Lists ${nounOf(kind.plural)}.`,
     options: {
       label: labelOption(
         `Show only ${nounOf(kind.plural)} with this label. With several labels, a ${noun} must have all.`,
@@ -181,8 +183,9 @@ function listCommand(kind: Kind): Command {
   });
 }
 
-function explainCommand(kind: Kind): Command {
+export function explainCommand(kind: Kind): Command {
   return defineCommand({
+    summary: `Shows who created and last changed a ${nounOf(kind.name)}.`,
     arguments: { name: nameArgument(kind) },
     options: nodeOptions,
     examples: [

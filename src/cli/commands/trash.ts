@@ -17,15 +17,16 @@ import { pagesOf } from "../client/node-connection.ts";
 import { anyText, defineCommand, flag, option } from "../command.ts";
 import { confirm, deletionOptions } from "../confirm.ts";
 import type { CommandContext } from "../context.ts";
-import { allProjectsOption, nodeOptions, operationIdOption } from "../node-options.ts";
+import { allProjectsOption, changeOptions, nodeOptions } from "../node-options.ts";
 import { type Column, withProjectColumn } from "../output/table.ts";
 import { usageError } from "../usage-error.ts";
 
 const itemArgument = { description: "ID of the item, or a name that only one item has." };
-const changeOptions = { yes: deletionOptions.yes, operationId: operationIdOption, ...nodeOptions };
+const confirmedOptions = { yes: deletionOptions.yes, ...changeOptions };
 const HOUR_MS = 3_600_000;
 
 export const trashList = defineCommand({
+  summary: "Lists what can be restored.",
   description:
     "A deleted VM or volume stays for a day. Older data stays until the newer data has proved good. The other items stay until you restore or purge them: a differing copy that a repair has replaced, and found disks and orphaned VMs, of which the cluster has no record.",
   options: { allProjects: allProjectsOption, ...nodeOptions },
@@ -54,13 +55,14 @@ export const trashList = defineCommand({
 });
 
 export const trashRestore = defineCommand({
+  summary: "Brings a VM or a volume back, or its older data.",
   description:
     "A deleted VM comes back stopped, with those of its volumes that are free. An orphaned VM keeps its running guest. Any other item replaces the present data of its VM, which must be stopped or lost, or of its lost volume. If later writes are lost, the command says which, and needs a confirmation.",
   arguments: { item: { ...itemArgument, optional: true } },
   options: {
     as: option("NAME", "Another name for a deleted or orphaned item (default: the one that it had).", anyText),
     allOrphans: flag("Restore every orphaned VM whose settings are known, in all projects unless you give --project."),
-    ...changeOptions,
+    ...confirmedOptions,
   },
   examples: [
     { command: "blixard trash restore pgdata", explanation: "Undo the deletion of a volume" },
@@ -81,10 +83,11 @@ export const trashRestore = defineCommand({
 });
 
 export const trashPurge = defineCommand({
+  summary: "Deletes the data for good.",
   description:
     "This cannot be undone. On a terminal, the command asks first. A script needs --yes, unless a user has deleted the item before. Older data can only be purged while its VM runs, or while its volume is available.",
   arguments: { item: itemArgument },
-  options: changeOptions,
+  options: confirmedOptions,
   examples: [{ command: "blixard trash purge pgdata", explanation: "Free the space of a deleted volume now" }],
   async run(context, { item: given }, { yes, operationId = "" }) {
     const { node, io, printer, signal } = context;

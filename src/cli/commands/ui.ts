@@ -16,6 +16,7 @@ import { withKnownImage } from "./vm/create.ts";
 const DEFAULT_PORT = 7_099;
 
 export const ui = defineCommand({
+  summary: "Opens the web console.",
   description:
     "Serves the web console to browsers on this machine until Ctrl-C. It calls the cluster as you do in the terminal, with your role, and opens no port on any node. The link works once; then the command prints another one. From another machine, forward the port: `ssh -L 7099:127.0.0.1:7099 HOST`.",
   options: {

@@ -2,11 +2,11 @@
  * Completes a command line. The shells' scripts call `blixard __complete WORDS…`, where the last word is the one being
  * typed. Names of VMs, images and nodes come from the node, with a short timeout.
  */
-import type { NameLookup } from "./name-lookup.ts";
-import { type OptionDefinition, optionName, type NounEntry, type Command } from "../command.ts";
-import { allNouns } from "../all-nouns.ts";
-import { plainCommands } from "../command-table.ts";
+import { allCommands, firstWords, verbsAfter } from "../all-commands.ts";
+import { findCommand } from "../command-table.ts";
+import { type Command, type OptionDefinition, optionName } from "../command.ts";
 import { moveLeadingOptions } from "../leading-options.ts";
+import type { NameLookup } from "./name-lookup.ts";
 
 /** Tells the shell to complete files or directories. */
 export const FILES = ":files";
@@ -16,22 +16,12 @@ export const DIRECTORIES = ":directories";
 export async function completeWords(words: readonly string[], lookUp: NameLookup): Promise<readonly string[]> {
   const typed = words.at(-1) ?? "";
   const before = moveLeadingOptions(words.slice(words[0] === "help" ? 1 : 0, -1));
-  const [first = "", second = ""] = before;
-  if (before.length === 0)
-    return matching(typed, [...Object.keys(allNouns), ...Object.keys(plainCommands), "--help", "--version"]);
-  const plain = Object.hasOwn(plainCommands, first) ? plainCommands[first] : undefined;
-  if (plain !== undefined) return completeCommand(await plain.load(), before.slice(1), typed, lookUp);
-  const noun: NounEntry | undefined = Object.hasOwn(allNouns, first) ? allNouns[first] : undefined;
-  if (noun === undefined) return [];
-  const verbs = Object.keys(noun.verbs);
-  if (before.length === 1)
-    return matching(typed, [...new Set(verbs.map((verb) => verb.split(" ", 1)[0] ?? "")), "--help"]);
-  const longer = verbs.filter((verb) => verb.startsWith(`${second} `)).map((verb) => verb.slice(second.length + 1));
-  if (longer.length > 0 && before.length === 2) return matching(typed, longer);
-  const verbLength = longer.length > 0 ? 2 : 1;
-  const name = before.slice(1, 1 + verbLength).join(" ");
-  const verb = Object.hasOwn(noun.verbs, name) ? noun.verbs[name] : undefined;
-  return verb === undefined ? [] : completeCommand(await verb.load(), before.slice(1 + verbLength), typed, lookUp);
+  if (before.length === 0) return matching(typed, [...firstWords, "--help", "--version"]);
+  const found = await findCommand(allCommands, before);
+  if (found !== undefined) return completeCommand(found.command, found.rest, typed, lookUp);
+  const next = new Set(verbsAfter(before).flatMap((verb) => verb.split(" ", 1)));
+  if (before.length === 1 && next.size > 0) next.add("--help");
+  return matching(typed, [...next]);
 }
 
 async function completeCommand(

@@ -6,11 +6,10 @@ import { type CreateVmRequest, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
 import type { CalledNode } from "#web/server/forwarded-calls.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
-import { traceOfCall } from "../client/trace-of-call.ts";
-import { exitCodeOf, exitCodes } from "../failure.ts";
-import type { CommandContext } from "../context.ts";
-import { CommandTrace } from "../trace/command-trace.ts";
 import { sendSpans } from "../client/send-spans.ts";
+import type { CommandContext } from "../context.ts";
+import { exitCodeOf, exitCodes } from "../failure.ts";
+import { CommandTrace, traceOfCall } from "../trace/command-trace.ts";
 
 /** A method of any client. The console has checked that it exists. */
 type Call<R> = (request: Message | AsyncIterable<object>, options: CallOptions) => R;

@@ -4,9 +4,9 @@
  * only one process can do.
  */
 import { createHash } from "node:crypto";
-import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile, type FileHandle } from "node:fs/promises";
+import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { isRunning } from "../is-running.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 
 export interface PartialDownload {
   /** Path of the file with the content. */
@@ -74,4 +74,17 @@ async function openContent(directory: string): Promise<PartialDownload> {
     close: () => file.close(),
     remove: () => rm(directory, { recursive: true, force: true }),
   };
+}
+
+/**
+ * Whether any process has this ID, even if it is another one by now. Daemons use `isAlive` in src/process/identity.ts.
+ */
+export function isRunning(pid: number): boolean {
+  if (!Number.isInteger(pid) || pid <= 0) return false;
+  try {
+    return process.kill(pid, 0);
+  } catch (error) {
+    // It exists but belongs to another user.
+    return systemCodeOf(error) === "EPERM";
+  }
 }

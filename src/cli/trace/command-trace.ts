@@ -10,8 +10,9 @@
  * Commands that only read do not start a trace, because sending spans would take a tenth of their time. The node starts
  * the trace instead.
  */
-import { formatBaggage, parseBaggage } from "#trace/baggage.ts";
+import { createContextKey } from "@connectrpc/connect";
 import type { TraceContext } from "#base/trace-context.ts";
+import { formatBaggage, parseBaggage } from "#trace/baggage.ts";
 import { formatTraceparent, parseTraceparent, timedTraceId } from "#trace/w3c-trace-context.ts";
 
 export interface TraceSources {
@@ -196,3 +197,6 @@ function passedOn(header: string | undefined): { readonly baggage?: string } {
   const { header: baggage } = formatBaggage(parseBaggage(header).members);
   return baggage === undefined ? {} : { baggage };
 }
+
+/** Gives a call another trace than that of the whole command. */
+export const traceOfCall = createContextKey<CommandTrace | undefined>(undefined);

@@ -26,6 +26,7 @@ import { type FileRequest, fileOptions, messagesOf, readRequest, throwProblems }
 const AGAIN = "Run the same command again: it does only what is left.";
 
 export const apply = defineCommand({
+  summary: "Makes the cluster match a file.",
   description:
     "Everything is validated before anything is written. Missing images are imported. Most changes of a running VM are pending until its next start. With --wait, the command waits until all VMs of the file are ready, and prunes only then. If the command ends early, run it again: it does only what is left.",
   options: {

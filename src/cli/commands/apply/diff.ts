@@ -8,6 +8,7 @@ import { fileOptions, messagesOf, readRequest, throwProblems } from "./send-file
 const DIFFERENT = 1;
 
 export const diff = defineCommand({
+  summary: "Shows what an apply would change.",
   description:
     "The node compares the objects after their defaults. Each changed field says when it has an effect. Secrets are never shown. The exit code is 0 without a difference, 1 with one, and 2 or more after an error.",
   options: fileOptions,

@@ -1,10 +1,14 @@
 /** `blixard export` */
 import { ApplyService, type Declaration } from "#gen/api/blixard/v1/apply_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { quote } from "#config/value-kinds.ts";
+import { DEFAULT_PROJECT } from "#model/project.ts";
 import { defineCommand, flag } from "../../command.ts";
-import { writeFile } from "../../file/write-file.ts";
+import { writeValues } from "../../file/file-format.ts";
 import { connectionOptions } from "../../node-options.ts";
 
 export const exportCommand = defineCommand({
+  summary: "Writes VMs and other objects as a file.",
   description:
     "The file has the images, templates, VMs and all other objects, without their defaults and without the data on disks. In place of secrets, it has references to variables and files, which must exist when it is applied.",
   options: {
@@ -24,3 +28,28 @@ export const exportCommand = defineCommand({
     }
   },
 });
+
+/** @throws BlixardError VERSION_UNSUPPORTED */
+export function writeFile(declarations: readonly Declaration[]): readonly string[] {
+  const projects = new Set(declarations.map(({ project }) => project));
+  const [only] = projects.size === 1 ? projects : [];
+  const head = only === undefined || only === DEFAULT_PROJECT ? [] : [`default_project = ${quote(only)}`, ""];
+  const tables = declarations.map((each) => writeTable(only === undefined ? each : { ...each, project: "" }));
+  return [...head, ...tables.flatMap((lines, index) => (index === 0 ? lines : ["", ...lines]))];
+}
+
+function writeTable(declaration: Declaration): readonly string[] {
+  const written = writeValues(declaration);
+  if (written === undefined) {
+    throw new BlixardError("VERSION_UNSUPPORTED", `${declaration.name} is of a kind that this command does not know`, {
+      hint: "Use the release of Blixard that the cluster has.",
+    });
+  }
+  const { format, texts } = written;
+  const isSaved = format.kind === "template" && !texts.has("image");
+  return [
+    ...(isSaved ? ["# It was saved from a running VM, which a file cannot repeat. It must exist."] : []),
+    `[[${format.kind}]]`,
+    ...texts.entries().map(([key, text]) => `${key} = ${text}`),
+  ];
+}

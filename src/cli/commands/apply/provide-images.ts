@@ -8,11 +8,11 @@ import type { CommandContext } from "../../context.ts";
 import { vmDraftOf } from "../../file/file-format.ts";
 import type { LoadedFiles } from "../../file/read-file.ts";
 import { usageError } from "../../usage-error.ts";
+import { waitForAnswer } from "../../wait.ts";
 import { hasSource, type ImageToSend, requireImportable, requireSources } from "../image/image-source.ts";
 import { findKnownImage } from "../image/known-image.ts";
-import { waitForAnswer } from "../../wait.ts";
 import { sendImage } from "../image/send-image.ts";
-import { withSourceVm } from "../template/source-vm.ts";
+import { withSourceVm } from "../template/create.ts";
 import { problemText } from "./send-files.ts";
 
 /** Finds what is wrong with the source of a missing image without a download. @throws as `provide` */

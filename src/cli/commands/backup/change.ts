@@ -1,14 +1,23 @@
-/** `blixard backup create`, `verify`, `delete` and `prune` */
+/** `blixard backup create`, `verify`, `delete`, `prune` and `key create` */
+import { randomBytes } from "node:crypto";
+import { writeFile } from "node:fs/promises";
+import { resolve } from "node:path";
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { systemCodeOf } from "#base/system-error.ts";
+import { MINIMUM_KEY_BYTES } from "#model/backup/archive.ts";
 import { secondText } from "#view/time.ts";
 import { defineCommand, flag } from "../../command.ts";
 import { confirm } from "../../confirm.ts";
+import { vmArgument } from "../../node-options.ts";
+import { printable } from "../../output/text.ts";
 import { waitForAnswer } from "../../wait.ts";
-import { operationOptions, vmArgument } from "../vm/vm-operation.ts";
+import { operationOptions } from "../vm/vm-operation.ts";
 import { backupArgument, choiceOptions, referenceOf, targetOption } from "./backup-options.ts";
-import { reportJob } from "./follow-job.ts";
+import { reportJob } from "./jobs.ts";
 
 export const backupCreate = defineCommand({
+  summary: "Backs up a VM while it runs, or a detached volume.",
   description:
     "A backup has the VM's settings, its image, and all its disks and volumes at one moment. Its volumes cannot be detached until the job has ended. No policy deletes it.",
   arguments: { vm: { ...vmArgument, description: "Name or ID of a VM, or of a detached volume." } },
@@ -25,6 +34,7 @@ export const backupCreate = defineCommand({
 });
 
 export const backupVerify = defineCommand({
+  summary: "Checks that a backup can be restored.",
   description: "Reads all data of the backup, and compares it with its checksums.",
   arguments: { backup: backupArgument },
   options: {
@@ -45,6 +55,7 @@ export const backupVerify = defineCommand({
 });
 
 export const backupDelete = defineCommand({
+  summary: "Deletes a backup.",
   description: "This cannot be undone. Other backups keep the data that they share with it.",
   arguments: { id: { description: "ID of the backup." } },
   options: {
@@ -72,6 +83,7 @@ export const backupDelete = defineCommand({
 });
 
 export const backupPrune = defineCommand({
+  summary: "Deletes expired backups and frees their space.",
   description:
     "Policies do this after their backups. The last good backup of a VM, and backups that no policy of this project has made, always stay.",
   arguments: {},
@@ -80,5 +92,28 @@ export const backupPrune = defineCommand({
   async run(context, _arguments, { target: name = "", operationId = "", ...options }) {
     const backups = await context.node.client(BackupService);
     await reportJob(context, await backups.pruneBackups({ name, operationId }, { signal: context.signal }), options);
+  },
+});
+
+export const backupKeyCreate = defineCommand({
+  summary: "Writes a new key to a file.",
+  description: "Keep a copy of the key outside the cluster. Without it, nobody can restore the backups.",
+  arguments: { file: { description: "File to write. It must not exist.", complete: "file" } },
+  options: {},
+  examples: [{ command: "blixard backup key create backup.key", explanation: "Make a key for a new target" }],
+  async run({ io, printer }, { file }) {
+    const key = `${randomBytes(MINIMUM_KEY_BYTES).toString("base64url")}\n`;
+    try {
+      await writeFile(resolve(io.workingDirectory, file), key, { flag: "wx", mode: 0o600, flush: true });
+    } catch (cause) {
+      const hint =
+        systemCodeOf(cause) === "EEXIST"
+          ? "Choose another name. Backups may need the key in this file."
+          : "Check that its folder exists, and that you may write to it.";
+      throw new BlixardError("FILE_UNUSABLE", `${file} cannot be created`, { cause, hint });
+    }
+    await printer.lines([
+      printable(`${file} has a new key. Keep a copy outside the cluster: no restore works without it.`),
+    ]);
   },
 });

@@ -1,4 +1,4 @@
-/** `blixard backup job list`, `wait` and `cancel` */
+/** `blixard backup job list`, `wait` and `cancel`. A job may take hours, so a wait has no timeout by default. */
 import { create } from "@bufbuild/protobuf";
 import {
   type BackupJob,
@@ -6,20 +6,23 @@ import {
   BackupService,
   ListBackupJobsResponseSchema,
 } from "#gen/api/blixard/v1/backup_pb.ts";
+import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import { hasEnded } from "#kinds/backup-view.ts";
-import { jobStateText, jobText } from "#view/backup-texts.ts";
+import { activityText, jobStateText, jobText } from "#view/backup-texts.ts";
 import { ageText } from "#view/time.ts";
 import { pagesOf } from "../../client/node-connection.ts";
 import { defineCommand } from "../../command.ts";
-import { allProjectsOption, nodeOptions, operationIdOption } from "../../node-options.ts";
+import type { CommandContext } from "../../context.ts";
+import { allProjectsOption, changeOptions, nodeOptions } from "../../node-options.ts";
 import { type Column, renderTable, withProjectColumn } from "../../output/table.ts";
-import { startLimit, waitOptions } from "../../wait.ts";
-import { followJob, printJob } from "./follow-job.ts";
+import { printable } from "../../output/text.ts";
+import { startLimit, type TimeLimit, waitFor, waitOptions, type WaitOptions } from "../../wait.ts";
 
 const jobArgument = { description: "ID of the job." };
 const EXAMPLE_ID = "1a2b3c4d-7f0a-8d5e-9a53-0b1f6f1c9e11";
 
 export const backupJobList = defineCommand({
+  summary: "Lists backups, restores and other jobs with their progress.",
   description: "Of the jobs that have ended, the last few of each VM are kept.",
   arguments: { vm: { description: "Show only the jobs of the VM with this name.", optional: true, complete: "vm" } },
   options: { allProjects: allProjectsOption, ...nodeOptions },
@@ -48,6 +51,7 @@ export const backupJobList = defineCommand({
 });
 
 export const backupJobWait = defineCommand({
+  summary: "Follows a job to its end.",
   description: "Shows its progress on stderr, and fails if the job fails.",
   arguments: { id: jobArgument },
   options: { timeout: waitOptions.timeout, ...nodeOptions },
@@ -58,9 +62,10 @@ export const backupJobWait = defineCommand({
 });
 
 export const backupJobCancel = defineCommand({
+  summary: "Cancels a job.",
   description: "A restore removes the VM and the volumes that it has created.",
   arguments: { id: jobArgument },
-  options: { operationId: operationIdOption, ...nodeOptions },
+  options: changeOptions,
   examples: [{ command: `blixard backup job cancel ${EXAMPLE_ID}`, explanation: "Cancel a job" }],
   async run({ node, printer, signal }, { id: name }, { operationId = "" }) {
     const job = await (await node.client(BackupService)).cancelBackupJob({ name, operationId }, { signal });
@@ -68,3 +73,48 @@ export const backupJobCancel = defineCommand({
     await printer.message(BackupJobSchema, job, () => [`job ${job.id} ${result}`]);
   },
 });
+
+/** Prints the job, or with `--wait` its result. @throws as `followJob` */
+export async function reportJob(
+  context: CommandContext,
+  begun: BackupJob,
+  { wait, timeout }: WaitOptions,
+): Promise<void> {
+  await printJob(context, wait ? await followJob(context, startLimit(timeout), begun) : begun);
+}
+
+export function printJob({ printer }: CommandContext, job: BackupJob): Promise<void> {
+  const what = job.backupId === "" ? `target ${job.target}` : `backup ${job.backupId}`;
+  const line = hasEnded(job)
+    ? job.message
+    : `job ${job.id} is queued for ${what}; \`blixard backup job wait ${job.id}\` follows it`;
+  return printer.message(BackupJobSchema, job, () => [printable(line)]);
+}
+
+/** Resolves when the job has succeeded. @throws as `waitFor`; BlixardError of the job's failure */
+export async function followJob(
+  context: CommandContext,
+  limit: TimeLimit,
+  { id, project, kind, vm, target, restore }: BackupJob,
+): Promise<BackupJob> {
+  const backups = await context.node.client(BackupService);
+  const last = await waitFor(context, limit, {
+    name: `job ${id}`,
+    label: (kind === "restore" && restore?.name) || vm || target || "job",
+    goal: "done",
+    hint: `\`blixard backup job wait ${id}\` follows it.`,
+    read: (call) => backups.watchBackupJob({ name: id, project }, call),
+    judge(job) {
+      const state = activityText(job);
+      const detail = jobText(job);
+      return hasEnded(job) ? undefined : { state, detail, reason: `it is ${state}${detail && ` (${detail})`}` };
+    },
+  });
+  if (last.failure === undefined) return last;
+  const { code = "", hint, field, causes = [] } = last.failure.detail ?? {};
+  throw new BlixardError(Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : "INTERNAL", last.failure.message, {
+    cause: causes.length === 0 ? undefined : causes.join(": "),
+    hint: hint || undefined,
+    field: field || undefined,
+  });
+}

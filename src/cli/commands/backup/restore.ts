@@ -11,9 +11,10 @@ import { waitForVm } from "../../vm/wait-for-vm.ts";
 import { startLimit, VM_TIMEOUT_MS, waitForAnswer } from "../../wait.ts";
 import { operationOptions } from "../vm/vm-operation.ts";
 import { backupArgument, choiceOptions, referenceOf } from "./backup-options.ts";
-import { followJob, printJob } from "./follow-job.ts";
+import { followJob, printJob } from "./jobs.ts";
 
 export const backupRestore = defineCommand({
+  summary: "Creates a VM or a volume from a backup.",
   description:
     "It never replaces a VM. Volumes get their names from the backup, and fill empty volumes with these names. If a name is taken, a VM that is restored with --as gets a volume such as pgdata-2. The command prints every name that changes. The image is restored too, if the project lacks it. While the original VM exists, the new one gets other host ports and another MAC address.",
   arguments: { backup: backupArgument },

@@ -13,6 +13,7 @@ import { printable } from "../../output/text.ts";
 import { backupArgument, choiceOptions, referenceOf, targetOption } from "./backup-options.ts";
 
 export const backupList = defineCommand({
+  summary: "Lists backups.",
   description: "The list comes from the targets, so it also has backups of deleted VMs and of other clusters.",
   arguments: { vm: { description: "Show only the backups of the VM with this name.", optional: true, complete: "vm" } },
   options: {
@@ -55,6 +56,7 @@ export const backupList = defineCommand({
 });
 
 export const backupGet = defineCommand({
+  summary: "Shows a backup.",
   arguments: { backup: backupArgument },
   options: { ...choiceOptions, ...nodeOptions },
   examples: [{ command: "blixard backup get db", explanation: "Show the backup that a restore would use" }],

@@ -10,7 +10,7 @@ import { ageText } from "#view/time.ts";
 import { defineCommand, flag } from "../../command.ts";
 import { confirm } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
-import { nodeOptions, operationIdOption } from "../../node-options.ts";
+import { changeOptions, nodeOptions } from "../../node-options.ts";
 import { renderProperties, type TableLayout } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
 import { startLimit, type Unfinished, VM_TIMEOUT_MS, waitFor, waitOptions } from "../../wait.ts";
@@ -18,6 +18,7 @@ import { startLimit, type Unfinished, VM_TIMEOUT_MS, waitFor, waitOptions } from
 const MAXIMUM_NAMES = 20;
 
 export const clusterAuthorities = defineCommand({
+  summary: "Shows the certificate authorities, and their replacement.",
   description:
     "While the authorities are being replaced, it shows the step and the nodes for which that waits. It also names the nodes that have missed a replacement, and the users with a device that still trusts an old authority.",
   options: nodeOptions,
@@ -30,9 +31,10 @@ export const clusterAuthorities = defineCommand({
 });
 
 export const clusterReplaceAuthorities = defineCommand({
+  summary: "Replaces the certificate authorities at once.",
   description:
     "Use this after you have removed a server whose disk somebody else may have. Afterwards, the cluster accepts nothing that an old authority has signed. Guests keep running, and logins move to the new authority by themselves. All servers must run, or be removed first. See docs/how-to/stolen-machine.md.",
-  options: { yes: flag("Do not ask.", { short: "y" }), ...waitOptions, operationId: operationIdOption, ...nodeOptions },
+  options: { yes: flag("Do not ask.", { short: "y" }), ...waitOptions, ...changeOptions },
   examples: [{ command: "blixard cluster replace-authorities --wait", explanation: "Lock out a stolen server" }],
   run: async (context, _arguments, { yes, wait, timeout = VM_TIMEOUT_MS, operationId = "" }) => {
     const { signal } = context;

@@ -2,13 +2,14 @@
 import { ImportImageResponseSchema } from "#gen/api/blixard/v1/image_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { anyText, choiceOption, defineCommand, flag, option } from "../../command.ts";
+import { changeOptions } from "../../node-options.ts";
 import { usageError } from "../../usage-error.ts";
-import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { hasSource, requireImportable } from "./image-source.ts";
 import { findKnownImage } from "./known-image.ts";
 import { sendImage } from "./send-image.ts";
 
 export const imageImport = defineCommand({
+  summary: "Imports a disk or a kernel, from a file or from the web.",
   description:
     "An image is a bootable disk, a kernel (with an initrd, if it needs one), or both. Disks may be raw, qcow2, vmdk, vhdx, vhd or vdi, compressed with gzip, xz or zstd, or in a tar archive such as an OVA. Each file may be a path or an http(s) address, which this machine downloads; an interrupted download continues when the command is repeated. A container image gets a kernel of Blixard's; it comes from a registry (docker://NAME), from an archive by `docker save`, `podman save` or `skopeo copy`, or from an OCI layout (oci:DIRECTORY:TAG). Without a file, the name is looked up in `blixard image catalog`. The node checks the files, and refuses files of another type and incomplete disks.",
   arguments: {
@@ -31,8 +32,7 @@ export const imageImport = defineCommand({
       { complete: "file" },
     ),
     plainHttp: flag("Use HTTP instead of HTTPS for the registry. Others on the network can then change the image."),
-    operationId: operationIdOption,
-    ...nodeOptions,
+    ...changeOptions,
   },
   examples: [
     { command: "blixard image import debian-13", explanation: "Import an image of the catalog" },

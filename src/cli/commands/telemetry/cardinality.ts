@@ -24,6 +24,7 @@ interface Forecasted {
 }
 
 export const telemetryCardinality = defineCommand({
+  summary: "Shows the number of series per metric, with a forecast for more VMs.",
   description:
     "For each metric of the node, shows its series, its lines on the metrics page, its limit, and a forecast for more VMs or one more attribute. A metric that reaches its limit merges further series into one; raise the limit with cardinality_limit in [observability.metrics].",
   options: {

@@ -5,9 +5,9 @@ import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
 import { CheckOutcome } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
-import { runCli } from "../../run-cli.ts";
-import { exitCodeOf } from "./doctor.ts";
 import { wrap } from "../../output/doctor-view.ts";
+import { runCli } from "../../run-cli.ts";
+import { exitCodeOf } from "../doctor.ts";
 
 interface Check {
   readonly target?: string;

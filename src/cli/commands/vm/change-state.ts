@@ -1,8 +1,10 @@
-/** `blixard vm start`, `stop`, `restart`, `pause`, `resume` and `suspend` */
-import { defineCommand, flag } from "../../command.ts";
-import { changeVms, operationOptions, vmsArgument, forceOption } from "./vm-operation.ts";
+/** `blixard vm start`, `stop`, `restart`, `pause`, `resume`, `suspend`, `migrate` and `scrub` */
+import { anyText, defineCommand, flag, option } from "../../command.ts";
+import { usageError } from "../../usage-error.ts";
+import { changeVms, forceOption, operationOptions, vmsArgument } from "./vm-operation.ts";
 
 export const vmStart = defineCommand({
+  summary: "Starts a VM.",
   arguments: { vm: vmsArgument },
   options: operationOptions,
   examples: [{ command: "blixard vm start web --wait", explanation: "Start a VM and wait until its guest is ready" }],
@@ -11,6 +13,7 @@ export const vmStart = defineCommand({
 });
 
 export const vmStop = defineCommand({
+  summary: "Stops a VM gracefully, or by force after a timeout.",
   arguments: { vm: vmsArgument },
   options: { force: forceOption, ...operationOptions },
   examples: [
@@ -25,6 +28,7 @@ export const vmStop = defineCommand({
 });
 
 export const vmRestart = defineCommand({
+  summary: "Restarts a VM.",
   arguments: { vm: vmsArgument },
   options: { force: forceOption, ...operationOptions },
   examples: [
@@ -35,6 +39,7 @@ export const vmRestart = defineCommand({
 });
 
 export const vmPause = defineCommand({
+  summary: "Pauses a VM's virtual CPUs.",
   arguments: { vm: vmsArgument },
   options: operationOptions,
   examples: [{ command: "blixard vm pause web", explanation: "Stop the VM's virtual CPUs and keep its memory" }],
@@ -43,6 +48,7 @@ export const vmPause = defineCommand({
 });
 
 export const vmResume = defineCommand({
+  summary: "Resumes a paused or suspended VM.",
   arguments: { vm: vmsArgument },
   options: {
     fromDisk: flag("Only resume VMs whose memory `vm suspend` saved."),
@@ -63,6 +69,7 @@ export const vmResume = defineCommand({
 });
 
 export const vmSuspend = defineCommand({
+  summary: "Saves a VM's memory on disk and stops it.",
   description:
     "The VM then uses no memory and no CPU time, but its node keeps room for it. `vm resume` and `vm start` continue where it was, even after a reboot of the node. `vm restart` boots it instead.",
   arguments: { vm: vmsArgument },
@@ -73,4 +80,60 @@ export const vmSuspend = defineCommand({
   ],
   run: (context, { vm: references }, options) =>
     changeVms(context, references, { method: "suspendVm", goal: "suspended", options }),
+});
+
+export const vmMigrate = defineCommand({
+  summary: "Moves a running VM to another node.",
+  description:
+    "The guest keeps its memory and its disks, and is halted only for a moment. A guest that changes its memory faster than the network carries it is slowed down. If it cannot move, it runs on where it is. Open connections to published ports end. Snapshots move along. If the new node has the copy of its disks, only the memory is sent, and the old node keeps the copy from then on. If a third node has the copy, one on the new node replaces it first, so the VM stays protected.",
+  arguments: { vm: vmsArgument },
+  options: {
+    to: option(
+      "NODE",
+      "ID of the new node (default: the node of its disk copy, or the one on which the VM fits best).",
+      anyText,
+      { complete: "node" },
+    ),
+    cancel: flag("End a move that is under way. The guest runs on where it was."),
+    ...operationOptions,
+  },
+  examples: [
+    { command: "blixard vm migrate web --wait", explanation: "Move web to another node while it runs" },
+    { command: "blixard vm migrate web --to node-2 --wait", explanation: "Choose the node" },
+    { command: "blixard vm migrate web --cancel", explanation: "End its move" },
+  ],
+  async run(context, { vm: references }, { to: node = "", cancel, ...options }) {
+    if (cancel && node !== "") usageError("--cancel and --to cannot be used together", "A VM has only one move.");
+    if (cancel) {
+      return changeVms(context, references, {
+        method: "cancelVmMigration",
+        goal: "running",
+        verb: "kept on its node",
+        options,
+      });
+    }
+    return changeVms(context, references, { method: "migrateVm", fields: { node }, goal: "migrated", options });
+  },
+});
+
+export const vmScrub = defineCommand({
+  summary: "Compares both copies of a VM's disks, or repairs them.",
+  description:
+    "The cluster does this by itself, by default once a week. The guest keeps running, and nothing is changed. With --wait, the command fails if the copies differ. A repair makes the second copy equal to the disks on which the guest runs. What it contained stays in the trash until you purge it, because either copy may have been the right one.",
+  arguments: { vm: vmsArgument },
+  options: {
+    repair: flag("Replace a second copy that differs. The VM has no complete copy until that is done."),
+    ...operationOptions,
+  },
+  examples: [
+    { command: "blixard vm scrub db --wait", explanation: "Compare both copies of db's disks" },
+    { command: "blixard vm scrub db --repair --wait", explanation: "Make them equal again" },
+  ],
+  run: (context, { vm: references }, { repair, ...options }) =>
+    changeVms(context, references, {
+      method: "scrubVm",
+      fields: { repair },
+      goal: repair ? "repaired" : "scrubbed",
+      options,
+    }),
 });

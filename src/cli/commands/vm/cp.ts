@@ -12,6 +12,7 @@ import { usageError } from "../../usage-error.ts";
 import { agentOrSshOptions, connectSshTo, type CopyPath, parseCopyPath } from "../../vm/vm-ssh.ts";
 
 export const vmCp = defineCommand({
+  summary: "Copies files and folders into a VM, or out of it.",
   description:
     "Paths in a VM are written as VM:PATH. Write ./ before a path of this machine that has a colon. A relative path in a VM starts where `blixard vm exec` does. Folders are copied with all they contain; links in them stay links. Links that lead out of a copy from a guest are left out. A file is replaced only when all its content has arrived, and keeps the modification time of its source. Without Blixard's guest agent, it uses SSH, and needs what `blixard vm ssh` needs.",
   arguments: {

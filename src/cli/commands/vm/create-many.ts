@@ -6,8 +6,7 @@ import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../usage-error.ts";
 import { wholeNumber } from "../../values.ts";
 import type { WaitOptions } from "../../wait.ts";
-import { changeSeveralVms } from "./several-vms.ts";
-import { resultSentence } from "./vm-operation.ts";
+import { changeSeveralVms, resultSentence } from "./vm-operation.ts";
 
 /** @throws BlixardError USAGE */
 export function parseCount(text: string): number {

@@ -39,6 +39,7 @@ const createOptions = {
 };
 
 export const vmCreate = defineCommand({
+  summary: "Creates a VM.",
   description:
     "The command returns as soon as the request is stored; with --wait, it returns when the guest is ready. `blixard vm trace NAME` shows how long each step took.",
   arguments: {

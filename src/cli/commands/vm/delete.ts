@@ -7,6 +7,7 @@ import { confirmDeletion, deletionOptions } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 
 export const vmDelete = defineCommand({
+  summary: "Deletes a VM and its disks.",
   description:
     "Its volumes are detached, and keep their data. Its own persistent disks go to the trash, from which `blixard trash restore` brings the VM back for a day. On a terminal, the command asks first if the VM has such disks.",
   arguments: { vm: vmsArgument },

@@ -2,18 +2,19 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { quoteWordsForShell } from "#base/shell-words.ts";
 import { anyText, defineCommand, flag, option, repeatedByKey } from "../../command.ts";
+import { vmArgument } from "../../node-options.ts";
 import { reportFailure } from "../../run-command.ts";
 import { usageError } from "../../usage-error.ts";
 import { durationMs, keyValue, recordOf } from "../../values.ts";
 import { execInGuest } from "../../vm/vm-exec.ts";
 import { agentOrSshOptions, connectSshTo } from "../../vm/vm-ssh.ts";
-import { vmArgument } from "./vm-operation.ts";
 
 /** These are the exit codes of timeout(1) and of ssh, because commands use the small numbers themselves. */
 const TIMED_OUT = 124;
 const CONNECTION_LOST = 255;
 
 export const vmExec = defineCommand({
+  summary: "Runs a command in a VM.",
   description:
     "The guest gets the words exactly as they are given; no shell interprets them. The exit code is the command's: 128 plus the signal if one ends it, 124 after --timeout, and 255 if the connection is lost. When `blixard vm exec` ends early, the command and all that it has started are killed. The command gets this trace in TRACEPARENT. Without Blixard's guest agent, it uses SSH, and needs what `blixard vm ssh` needs.",
   arguments: {

@@ -1,15 +1,53 @@
-/** `blixard vm list` */
-import { pagesOf } from "../../client/node-connection.ts";
+/** `blixard vm list`, and the options that select VMs. */
 import { create, equals } from "@bufbuild/protobuf";
-import { ListVmsResponseSchema, VmFilterSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { defineCommand, flag } from "../../command.ts";
+import {
+  ListVmsResponseSchema,
+  type Vm,
+  type VmFilter,
+  VmFilterSchema,
+  VmService,
+  VmState,
+} from "#gen/api/blixard/v1/vm_pb.ts";
+import { approximateSize } from "#base/quantity.ts";
+import { vmStates } from "#model/vm/vm.ts";
+import { ageText } from "#view/time.ts";
+import { boundPorts, portsText, stateName, whyNotRunning } from "#view/vm-texts.ts";
+import { pagesOf } from "../../client/node-connection.ts";
+import { anyText, defineCommand, flag, option, type OptionValues, repeated, repeatedByKey } from "../../command.ts";
 import { allProjectsOption, nodeOptions } from "../../node-options.ts";
-import { withProjectColumn } from "../../output/table.ts";
+import type { StyleName } from "../../output/style.ts";
+import { type Column, withProjectColumn } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
-import { createFilter, filterOptions } from "./vm-filter.ts";
-import { vmColumns } from "./vm-view.ts";
+import { usageError } from "../../usage-error.ts";
+import { keyValue, recordOf } from "../../values.ts";
+
+export const filterOptions = {
+  label: repeatedByKey(
+    "KEY=VALUE",
+    "Show only VMs with this label. With several labels, a VM must have all.",
+    keyValue,
+    { short: "l" },
+  ),
+  state: repeated("STATE", "Show only VMs in this state.", stateOf, { values: vmStates }),
+  node: option("NODE", "Show only VMs on this node.", anyText, { complete: "node" }),
+};
+
+function stateOf(text: string): VmState {
+  const state = vmStates.find((name) => name === text);
+  if (state === undefined) return usageError(`"${text}" is not a valid state`, `States: ${vmStates.join(", ")}.`);
+  return VmState[state.toUpperCase() as Uppercase<typeof state>];
+}
+
+export function createFilter(options: OptionValues<typeof filterOptions>): VmFilter {
+  return create(VmFilterSchema, {
+    labels: recordOf(options.label),
+    states: [...options.state],
+    ...(options.node !== undefined && { nodeId: options.node }),
+  });
+}
 
 export const vmList = defineCommand({
+  summary: "Lists VMs.",
   description: "With -o json, the command prints all VMs as one ListVmsResponse.",
   options: {
     ...filterOptions,
@@ -55,3 +93,25 @@ export const vmList = defineCommand({
     }
   },
 });
+
+export function vmColumns(nowMs: number): readonly Column<Vm>[] {
+  return [
+    { title: "NAME", value: (vm) => vm.name },
+    { title: "STATE", value: (vm) => stateName(vm.status?.state), style: (vm) => stateStyle(vm.status?.state) },
+    { title: "NODE", value: (vm) => vm.status?.nodeId ?? "" },
+    { title: "VCPUS", align: "right", value: (vm) => String(vm.spec?.vcpus ?? "") },
+    { title: "MEMORY", align: "right", value: (vm) => approximateSize(Number(vm.spec?.memoryBytes ?? 0n)) },
+    { title: "IMAGE", value: (vm) => vm.spec?.image ?? "" },
+    { title: "ADDRESS", value: (vm) => vm.address },
+    { title: "PORTS", value: (vm) => portsText(boundPorts(vm)) },
+    { title: "RESTARTS", align: "right", value: (vm) => (vm.status?.restarts ? String(vm.status.restarts) : "") },
+    { title: "AGE", align: "right", value: (vm) => ageText(vm.createTime, nowMs) },
+    { title: "WHY", value: whyNotRunning },
+  ];
+}
+
+function stateStyle(state: VmState | undefined): StyleName {
+  if (state === VmState.RUNNING) return "green";
+  if (state === VmState.FAILED || state === VmState.LOST) return "red";
+  return state === VmState.STOPPED ? "dim" : "yellow";
+}

@@ -6,22 +6,22 @@ import {
   TelemetryService,
   type TraceSummary,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { foldSpans } from "#view/fold-spans.ts";
+import { timeAgo } from "#view/relative-time.ts";
+import { shortDuration } from "#view/time.ts";
+import { shortName, toWaterfallSpans, traceSentence } from "#view/trace-texts.ts";
 import { anyText, defineCommand, flag, option } from "../../command.ts";
 import type { CliIo } from "../../io.ts";
-import { nodeOptions } from "../../node-options.ts";
+import { nodeOptions, vmArgument } from "../../node-options.ts";
 import { supportsUnicode } from "../../output/style.ts";
 import { renderTable, type TableLayout } from "../../output/table.ts";
 import { usageError } from "../../usage-error.ts";
-import { timeAgo } from "#view/relative-time.ts";
-import { shortDuration } from "#view/time.ts";
-import { foldSpans } from "#view/fold-spans.ts";
-import { shortName, toWaterfallSpans, traceSentence } from "#view/trace-texts.ts";
 import { renderWaterfall } from "../../waterfall/render-waterfall.ts";
-import { vmArgument } from "./vm-operation.ts";
 
 const WIDTH_WITHOUT_TERMINAL = 120;
 
 export const vmTrace = defineCommand({
+  summary: "Shows the trace of a VM's creation or of a later operation.",
   description:
     "The trace comes from the node's memory. It is available at any sampling ratio and without a tracing backend. It includes the spans that programs in the guest have sent to localhost over OTLP.",
   arguments: { vm: vmArgument },

@@ -1,18 +1,18 @@
 /** `blixard vm update` */
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { UpdateVmResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { vmSpecFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { pendingText } from "#view/vm-texts.ts";
+import { vmSpecFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { anyText, defineCommand, flag, repeated } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
-import { nodeOptions, operationIdOption } from "../../node-options.ts";
+import { changeOptions, vmArgument } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
+import { usageError } from "../../usage-error.ts";
 import { mergeNetworks, type NetworkDraft } from "../../vm/vm-draft.ts";
 import { changeableSpecOptions, containerCommand, vmDraftFromOptions } from "../../vm/vm-options.ts";
-import { vmArgument } from "./vm-operation.ts";
-import { usageError } from "../../usage-error.ts";
 
 export const vmUpdate = defineCommand({
+  summary: "Changes the settings of a VM.",
   description:
     "Labels, limits, volumes and rules for the placement change at once. All other settings apply when you next start or restart the VM; until then, `vm get` shows them as pending. Another image, host name, user data or other SSH keys need a new root disk; the VM keeps its other disks. Settings that are not given stay as they are. Labels, variables, disks and volumes are added to those of the VM; ports, keys, constraints and affinities replace them. Disks can only grow.",
   arguments: { vm: vmArgument, command: containerCommand },
@@ -24,8 +24,7 @@ export const vmUpdate = defineCommand({
     replaceRootDisk: flag(
       "Accept that the content of a persistent root disk is lost, if the VM needs a new one. A VM that mounts a volume does not need this.",
     ),
-    operationId: operationIdOption,
-    ...nodeOptions,
+    ...changeOptions,
   },
   examples: [
     {

@@ -4,7 +4,7 @@ import { create } from "@bufbuild/protobuf";
 import { VmSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
-import { vmDetails } from "./vm-view.ts";
+import { vmDetails } from "./get.ts";
 
 test("vm get says which ports are only available on the VM's node", () => {
   const published = { hostAddress: "0.0.0.0", guestPort: 80 };

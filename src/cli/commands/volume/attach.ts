@@ -5,12 +5,14 @@ import { BlixardError } from "#base/errors.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { defineCommand } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
+import { vmArgument } from "../../node-options.ts";
 import { startLimit, type Unfinished, VM_TIMEOUT_MS, waitFor, type WaitOptions } from "../../wait.ts";
-import { operationOptions, vmArgument } from "../vm/vm-operation.ts";
+import { operationOptions } from "../vm/vm-operation.ts";
 
 type Goal = "attached" | "detached";
 
 export const volumeAttach = defineCommand({
+  summary: "Gives a VM a volume.",
   description:
     "A running guest gets the disk at once, and a stopped VM when it starts. If the data is on another node, it is copied to the VM's node first. With a path, a container image gets the volume mounted there; it is formatted only if nothing has ever been written to it.",
   arguments: {
@@ -29,6 +31,7 @@ export const volumeAttach = defineCommand({
 });
 
 export const volumeDetach = defineCommand({
+  summary: "Takes a volume from its VM.",
   description:
     "A container image unmounts it as soon as no program uses it. In other guests, unmount it first. The volume keeps its data.",
   arguments: { volume: { description: "Name or ID of the volume.", complete: { kind: "volume" } } },

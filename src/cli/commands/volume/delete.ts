@@ -4,13 +4,14 @@ import { VolumeSchema, VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { dataOf } from "#kinds/volume.ts";
 import { defineCommand } from "../../command.ts";
 import { confirmDeletion, deletionOptions } from "../../confirm.ts";
-import { nodeOptions, operationIdOption } from "../../node-options.ts";
+import { changeOptions } from "../../node-options.ts";
 
 export const volumeDelete = defineCommand({
+  summary: "Deletes a volume.",
   description:
     "No VM may use it. Its data stays in the trash for a day, and its name is free at once. On a terminal, the command asks first.",
   arguments: { name: { description: "Name or ID of the volume.", complete: { kind: "volume" } } },
-  options: { ...deletionOptions, operationId: operationIdOption, ...nodeOptions },
+  options: { ...deletionOptions, ...changeOptions },
   examples: [{ command: "blixard volume delete pgdata", explanation: "Delete a volume" }],
   async run(context, { name }, { purge, yes, operationId = "" }) {
     const { node, io, printer, signal } = context;

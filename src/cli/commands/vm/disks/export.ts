@@ -7,11 +7,10 @@ import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { isDiskFull } from "#base/system-error.ts";
 import { anyText, defineCommand, flag, repeated } from "../../../command.ts";
-import { nodeOptions } from "../../../node-options.ts";
+import { nodeOptions, vmArgument } from "../../../node-options.ts";
 import { createProgress } from "../../../output/progress.ts";
 import { printable } from "../../../output/text.ts";
 import { usageError } from "../../../usage-error.ts";
-import { vmArgument } from "../vm-operation.ts";
 
 interface Output {
   readonly disk: string;
@@ -24,6 +23,7 @@ interface Output {
 }
 
 export const vmExport = defineCommand({
+  summary: "Saves the disks of a VM as qcow2 files on this machine.",
   description:
     "All disks are from one moment, and the guest keeps running. The files are plain qcow2 without a backing file, for any hypervisor. They appear when all of them are complete.",
   arguments: {

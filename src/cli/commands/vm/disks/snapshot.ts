@@ -1,31 +1,30 @@
 /** `blixard vm snapshot create`, `list`, `restore` and `delete` */
 import {
-  VmService,
   CreateVmSnapshotResponseSchema,
-  ListVmSnapshotsResponseSchema,
-  type VmSnapshot,
-  RestoreVmSnapshotResponseSchema,
   DeleteVmSnapshotResponseSchema,
+  ListVmSnapshotsResponseSchema,
+  RestoreVmSnapshotResponseSchema,
+  VmService,
+  type VmSnapshot,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { snapshotDisksText, snapshotGuestText } from "#view/image-texts.ts";
 import { ageText } from "#view/time.ts";
 import { defineCommand } from "../../../command.ts";
 import { confirm, deletionOptions } from "../../../confirm.ts";
-import { nodeOptions, operationIdOption } from "../../../node-options.ts";
+import { changeOptions, nodeOptions, vmArgument } from "../../../node-options.ts";
 import { waitForAnswer } from "../../../wait.ts";
-import { vmArgument } from "../vm-operation.ts";
 
 const snapshotArgument = { description: "Name of the snapshot." } as const;
-const snapshotOptions = { operationId: operationIdOption, ...nodeOptions };
 
 export const vmSnapshotCreate = defineCommand({
+  summary: "Saves the disks of a VM as they are now.",
   description:
     "A snapshot has all disks of the VM at one moment, but not its memory. It is made within seconds, and only takes space for what the guest changes later. The VM may run. If it has Blixard's agent or QEMU's, its file systems are complete in the snapshot; otherwise, they are as after a power failure. Snapshots move with the VM, and are deleted with it. If the VM gets a new root disk or a volume is detached, they keep the other disks.",
   arguments: {
     vm: vmArgument,
     name: { description: "Name of the snapshot: lower-case letters, digits, '-', '_' and '.'." },
   },
-  options: snapshotOptions,
+  options: changeOptions,
   examples: [{ command: "blixard vm snapshot create web before-upgrade", explanation: "Save the disks of web" }],
   async run(context, { vm, name }, { operationId = context.io.randomHex(16) }) {
     const vms = await context.node.client(VmService);
@@ -37,6 +36,7 @@ export const vmSnapshotCreate = defineCommand({
 });
 
 export const vmSnapshotList = defineCommand({
+  summary: "Lists the snapshots of a VM.",
   arguments: { vm: vmArgument },
   options: nodeOptions,
   examples: [{ command: "blixard vm snapshot list web", explanation: "List the snapshots of web" }],
@@ -58,10 +58,11 @@ export const vmSnapshotList = defineCommand({
 });
 
 export const vmSnapshotRestore = defineCommand({
+  summary: "Brings the disks of a VM back to a snapshot.",
   description:
     "The VM must be stopped. What was written to its disks since the snapshot is lost, unless another snapshot has it. Disks that the VM did not have then, a root disk that was replaced since, and its settings stay as they are. All snapshots remain. On a terminal, the command asks first.",
   arguments: { vm: vmArgument, name: snapshotArgument },
-  options: { yes: deletionOptions.yes, ...snapshotOptions },
+  options: { yes: deletionOptions.yes, ...changeOptions },
   examples: [
     {
       command: "blixard vm stop web --wait && blixard vm snapshot restore web before-upgrade && blixard vm start web",
@@ -96,9 +97,10 @@ function restoredLines(vm: string, name: string, snapshot: VmSnapshot | undefine
 }
 
 export const vmSnapshotDelete = defineCommand({
+  summary: "Deletes a snapshot.",
   description: "The disks of the VM and its other snapshots do not change. The VM may run.",
   arguments: { vm: vmArgument, name: snapshotArgument },
-  options: snapshotOptions,
+  options: changeOptions,
   examples: [{ command: "blixard vm snapshot delete web before-upgrade", explanation: "Delete a snapshot" }],
   async run(context, { vm, name }, { operationId = context.io.randomHex(16) }) {
     const vms = await context.node.client(VmService);

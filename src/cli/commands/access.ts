@@ -1,0 +1,251 @@
+/** `blixard access` and `blixard cluster token`: who may use the cluster. */
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
+import {
+  AccessService,
+  CreateTokenResponseSchema,
+  CreateUserResponseSchema,
+  ListTokensResponseSchema,
+  ListUsersResponseSchema,
+  RevokeTokenResponseSchema,
+  RevokeUserResponseSchema,
+  type Token,
+  type User,
+} from "#gen/api/blixard/v1/access_pb.ts";
+import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import { type TokenRole, tokenRoles } from "#model/access/access.ts";
+import { allRights, describeGrants, userRoles } from "#model/access/principal.ts";
+import { ageText, remainingText } from "#view/time.ts";
+import { grantsFromMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
+import { anyText, choiceOption, defineCommand, flag, option, repeated } from "../command.ts";
+import type { CliIo } from "../io.ts";
+import { changeOptions, nodeOptions } from "../node-options.ts";
+import { printable } from "../output/text.ts";
+import { usageError } from "../usage-error.ts";
+import { durationMs } from "../values.ts";
+
+export const lifetimeOption = option(
+  "DURATION",
+  "Time until the token expires, from 1m to 30d (default: 1h).",
+  (text) => durationFromMs(durationMs(text)),
+);
+
+/** They replace the usual --project, and neither the context nor the environment gives them a default. */
+export const scopeOptions = {
+  project: repeated("NAME", "Give the role only in this project (default: in the whole cluster).", anyText, {
+    complete: { kind: "project" },
+  }),
+  allow: repeated("RIGHT", `Give one of these rights: ${allRights.join(", ")}.`, anyText, { values: allRights }),
+};
+
+export const accessCreate = defineCommand({
+  summary: "Adds a user, or changes a user's role.",
+  description:
+    "Prints a token for `blixard login`. If the user exists already, the command changes their role at once, and the token is for one more device. With --project, the user keeps the roles in other projects, and loses that in the whole cluster. The rights are always those of --allow.",
+  arguments: { name: { description: "Name of the user." } },
+  options: {
+    role: choiceOption(
+      userRoles,
+      "Role of the user. A viewer can see VMs, images, nodes, logs and traces; an operator can also run VMs; an admin can also change the cluster.",
+    ),
+    lifetime: lifetimeOption,
+    ...changeOptions,
+    ...scopeOptions,
+  },
+  examples: [
+    { command: "blixard access create ada --role admin", explanation: "Let Ada manage the cluster" },
+    { command: "blixard access create bob --role viewer", explanation: "Limit Bob to looking" },
+    {
+      command: "blixard access create eve --role operator --project shop --allow host-ports",
+      explanation: "Let Eve run the VMs of one project, and publish their ports",
+    },
+  ],
+  run: async ({ node, printer, io, signal }, { name }, options) => {
+    const { role, project: projects, allow: rights, lifetime, operationId = "" } = options;
+    if (role === undefined) return usageError("--role is missing", `Use one of ${userRoles.join(", ")}.`);
+    const access = await node.client(AccessService);
+    const user = {
+      name,
+      role: roleToWire(role),
+      projects: [...projects],
+      rights: [...rights],
+      tokenLifetime: lifetime,
+      operationId,
+    };
+    const response = await access.createUser(user, { signal });
+    await printer.message(CreateUserResponseSchema, response, () => [response.secret]);
+    if (printer.format === "table") await explainToken(response, io);
+    if (response.wasLastAdmin) await printer.warn(lastAdminWarning(name));
+  },
+});
+
+export const accessList = defineCommand({
+  summary: "Lists users.",
+  options: nodeOptions,
+  examples: [{ command: "blixard access list", explanation: "See who may use the cluster" }],
+  readOnly: true,
+  run: async ({ node, io, printer, signal }) => {
+    const access = await node.client(AccessService);
+    const response = await access.listUsers({}, { signal });
+    await printer.list(ListUsersResponseSchema, response, {
+      rows: response.users,
+      columns: [
+        { title: "NAME", value: (user) => user.name },
+        { title: "ROLE", value: (user) => rolesText(user) },
+        { title: "DEVICES", align: "right", value: (user) => String(user.deviceCount) },
+        { title: "EXPIRES IN", align: "right", value: (user) => remainingText(user.expireTime, io.now()) },
+        { title: "AGE", align: "right", value: (user) => ageText(user.createTime, io.now()) },
+      ],
+      whenEmpty: "There are no users. `blixard access create NAME --role ROLE` adds one.",
+    });
+  },
+});
+
+export const accessRevoke = defineCommand({
+  summary: "Revokes a user's access.",
+  description: "The cluster refuses all certificates of the user from the next call on. Their VMs keep running.",
+  arguments: { name: { description: "Name of the user; `blixard access list` shows it." } },
+  options: {
+    ...changeOptions,
+    project: repeated("NAME", "Remove only the role in this project (default: remove the user).", anyText, {
+      complete: { kind: "project" },
+    }),
+  },
+  examples: [{ command: "blixard access revoke ada-laptop", explanation: "Lock out a lost laptop" }],
+  run: async ({ node, printer, signal }, { name }, { project, operationId = "" }) => {
+    const access = await node.client(AccessService);
+    const response = await access.revokeUser({ name, projects: [...project], operationId }, { signal });
+    await printer.outcome(
+      RevokeUserResponseSchema,
+      response,
+      `access of ${name}${project.length === 0 ? "" : ` to ${project.join(", ")}`} is revoked`,
+    );
+    if (response.wasLastAdmin) await printer.warn(lastAdminWarning(name));
+  },
+});
+
+export const clusterTokenCreate = defineCommand({
+  summary: "Creates a token for a new user or node.",
+  description:
+    "The token works once. It admits a machine, or with the role of a user a person, but never both. Anybody who has it can use it: protect it like a password.",
+  options: {
+    role: choiceOption(tokenRoles, "Admit a person with this role instead of a machine (default: node)."),
+    neverServer: flag("Never make the machine a server, so that it never gets the cluster's state and keys."),
+    name: option(
+      "NAME",
+      "Name of the node, or of the existing user, that the token is for (default: any new name).",
+      anyText,
+    ),
+    lifetime: lifetimeOption,
+    ...changeOptions,
+    ...scopeOptions,
+  },
+  examples: [
+    { command: "blixard cluster token create", explanation: "Invite a machine" },
+    { command: "blixard cluster token create --never-server", explanation: "Invite a machine that only runs VMs" },
+    { command: "blixard cluster token create --role viewer", explanation: "Invite a user who may not change anything" },
+    {
+      command: "blixard cluster token create --role operator --project shop",
+      explanation: "Invite a user to one project",
+    },
+  ],
+  run: async ({ node, printer, io, signal }, _arguments, options) => {
+    const { role = "node", neverServer, project, allow, name = "", lifetime, operationId = "" } = options;
+    const access = await node.client(AccessService);
+    const request = {
+      role: roleToWire(role),
+      neverServer,
+      name,
+      projects: [...project],
+      rights: [...allow],
+      operationId,
+      lifetime,
+    };
+    const response = await access.createToken(request, { signal });
+    await printer.message(CreateTokenResponseSchema, response, () => [response.secret]);
+    if (printer.format === "table") await explainToken(response, io);
+  },
+});
+
+export const clusterTokenList = defineCommand({
+  summary: "Lists tokens that have not expired.",
+  description: "The list has no secrets, because the cluster does not store them.",
+  options: nodeOptions,
+  examples: [{ command: "blixard cluster token list", explanation: "See which tokens can still be used" }],
+  readOnly: true,
+  run: async ({ node, io, printer, signal }) => {
+    const access = await node.client(AccessService);
+    const response = await access.listTokens({}, { signal });
+    await printer.list(ListTokensResponseSchema, response, {
+      rows: response.tokens,
+      columns: [
+        { title: "ID", value: (token) => token.tokenId },
+        { title: "ROLE", value: tokenRolesText },
+        { title: "FOR", value: (token) => token.name },
+        { title: "AGE", align: "right", value: (token) => ageText(token.createTime, io.now()) },
+        { title: "EXPIRES IN", align: "right", value: (token) => remainingText(token.expireTime, io.now()) },
+        { title: "USED BY", value: (token) => token.usedBy },
+      ],
+      whenEmpty: "There are no tokens. `blixard cluster token create` creates one.",
+    });
+  },
+});
+
+export const clusterTokenRevoke = defineCommand({
+  summary: "Revokes a token.",
+  description:
+    "The token can no longer be used. Users who logged in with it keep their access; `blixard access revoke` ends it.",
+  arguments: { tokenId: { description: "ID of the token; `blixard cluster token list` shows it." } },
+  options: changeOptions,
+  examples: [{ command: "blixard cluster token revoke 3f9a01c2d4e5", explanation: "Revoke a token" }],
+  run: async ({ node, printer, signal }, { tokenId }, { operationId = "" }) => {
+    const access = await node.client(AccessService);
+    const response = await access.revokeToken({ tokenId, operationId }, { signal });
+    await printer.outcome(RevokeTokenResponseSchema, response, `token ${tokenId} is revoked`);
+  },
+});
+
+/** `admin`, or `operator in shop, viewer in blog; rights: host-ports`. */
+export function rolesText(user: Pick<User, "role" | "projects" | "rights">): string {
+  const rights = user.rights.length === 0 ? "" : `; rights: ${user.rights.join(", ")}`;
+  return `${describeGrants(grantsFromMessage(user))}${rights}`;
+}
+
+export function tokenRolesText({ role, projects, rights, neverServer }: Token): string {
+  if (role === CallerRole.NODE) return `node${neverServer ? ", never a server" : ""}`;
+  const roles = Object.fromEntries(projects.map((project) => [project, role]));
+  return rolesText({ role: projects.length === 0 ? role : CallerRole.UNSPECIFIED, projects: roles, rights });
+}
+
+export function roleToWire(role: TokenRole): CallerRole {
+  return tokenRoleCodec.toWire(role);
+}
+
+/** Writes to stderr, so that stdout contains only the token. */
+export async function explainToken(
+  { token, secret }: { readonly token?: Token | undefined; readonly secret: string },
+  io: CliIo,
+): Promise<void> {
+  const role = token === undefined ? "" : tokenRolesText(token);
+  const lifetime = remainingText(token?.expireTime, io.now());
+  const join = "blixard node run --join TOKEN (with the package: stop the node, blixard node join TOKEN, start it)";
+  const isForNode = token?.role === CallerRole.NODE;
+  const lines = [
+    `This token admits one ${isForNode ? "machine" : "person"}, and expires in ${lifetime}. Role: ${role}.`,
+    `Use it on the other machine: ${isForNode ? join : "blixard login TOKEN"}`,
+    ...(isForNode ? ["To invite a person instead: blixard access create NAME --role ROLE"] : []),
+    ...(isOwnAddress(secret.slice(secret.lastIndexOf("@") + 1))
+      ? ["This node can only be reached from its own machine: set [node] bind to an address that others can reach."]
+      : []),
+  ];
+  await io.stderr.write(`${lines.map(printable).join("\n")}\n`);
+}
+
+/** The last admin may be removed, because commands on a server's own machine need no user. */
+export function lastAdminWarning(name: string): string {
+  const advice = `To get one back, run this on a server: \`blixard access create ${name} --role admin\`.`;
+  return `${name} was the only admin, so no user can manage the cluster now. ${advice}`;
+}
+
+function isOwnAddress(address: string): boolean {
+  return /^(127\.|localhost:|\[::1\])/.test(address);
+}

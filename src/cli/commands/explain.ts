@@ -1,0 +1,108 @@
+/** `blixard explain vm`, `node` and `connection` */
+import {
+  ConnectionService,
+  type ConnectionStep,
+  ExplainConnectionResponseSchema,
+} from "#gen/api/blixard/v1/connection_pb.ts";
+import { ExplainNodeResponseSchema, ExplainService, ExplainVmResponseSchema } from "#gen/api/blixard/v1/explain_pb.ts";
+import { OUTSIDE, readPortRange } from "#model/network/network-texts.ts";
+import { changeText } from "#view/time.ts";
+import { defineCommand } from "../command.ts";
+import { nodeArgument, nodeOptions, vmArgument } from "../node-options.ts";
+import { plainStyle, type StyleName } from "../output/style.ts";
+import type { TableLayout } from "../output/table.ts";
+import { fit, printable } from "../output/text.ts";
+import { timelineLines } from "../output/timeline.ts";
+import { usageError } from "../usage-error.ts";
+import { switchOffLines } from "./node/show.ts";
+
+export const explainVm = defineCommand({
+  summary: "Explains why a VM is on its node, and why it was restarted or moved.",
+  description:
+    "Shows who asked for what, where the VM was placed and which nodes did not take it, how its guest ended, and what happened to its nodes. Oldest first.",
+  arguments: { vm: vmArgument },
+  options: nodeOptions,
+  examples: [
+    { command: "blixard explain vm web", explanation: "Why is it on that node? Why was it restarted last night?" },
+  ],
+  readOnly: true,
+  run: async ({ node, printer, signal }, { vm }) => {
+    const explain = await node.client(ExplainService);
+    const response = await explain.explainVm({ vm }, { signal });
+    await printer.message(ExplainVmResponseSchema, response, (layout) => timelineLines(response, layout));
+  },
+});
+
+export const explainNode = defineCommand({
+  summary: "Explains what happened to a node and to the VMs that left it.",
+  description:
+    "Shows when the node was lost and returned, who cordoned or drained it, and which VMs left it. Oldest first. For a drained node, it also says whether its machine can be switched off.",
+  arguments: { node: nodeArgument },
+  options: nodeOptions,
+  examples: [{ command: "blixard explain node node-2", explanation: "What happened to this machine?" }],
+  readOnly: true,
+  run: async ({ node: connection, printer, signal }, { node }) => {
+    const explain = await connection.client(ExplainService);
+    const response = await explain.explainNode({ node }, { signal });
+    await printer.message(ExplainNodeResponseSchema, response, (layout) => [
+      ...timelineLines(response, layout),
+      ...(response.switchOff === undefined ? [] : ["", ...switchOffLines(response.nodeId, response.switchOff)]),
+    ]);
+  },
+});
+
+const marks: Readonly<Record<string, readonly [word: string, style: StyleName]>> = {
+  passed: ["ok", "green"],
+  blocked: ["BLOCKED", "red"],
+};
+const WORD_WIDTH = 9;
+
+export const explainConnection = defineCommand({
+  summary: "Explains why a connection in a private network works or fails.",
+  description:
+    "Follows a new connection and stops at the first obstacle: the name, the service and its VMs, the rules, the path between the nodes, and whether a program listens. The exit code is 1 if there is an obstacle.",
+  arguments: {
+    from: {
+      description: `The VM that connects, or \`${OUTSIDE}\` for a client of a published service.`,
+      complete: "vm",
+    },
+    to: { description: "Name or address, and port: `db:5432`, `dns:53/udp` or `db:icmp`." },
+  },
+  options: nodeOptions,
+  examples: [
+    {
+      command: "blixard explain connection web-1 db:5432",
+      explanation: "Why does the application not reach its database?",
+    },
+    { command: "blixard explain connection outside web:8080", explanation: "Why do users not reach the service?" },
+  ],
+  readOnly: true,
+  async run({ node, printer, signal }, { from, to }) {
+    const [, host, portText = ""] = /^([^:]+):(.+)$/.exec(to) ?? [];
+    const range = readPortRange(portText);
+    if (host === undefined || range === undefined || range.first !== range.last) {
+      return usageError(`"${to}" is not a name with a port`, "Write it like db:5432, dns:53/udp or db:icmp.");
+    }
+    const request = { vm: from === OUTSIDE ? "" : from, host, port: range.first, protocol: range.protocol };
+    const response = await (await node.client(ConnectionService)).explainConnection(request, { signal });
+    await printer.message(ExplainConnectionResponseSchema, response, (layout) => [
+      (layout.style ?? plainStyle)("bold", printable(response.summary)),
+      "",
+      ...response.steps.flatMap((step) => stepLines(step, layout)),
+    ]);
+    return response.reachable ? undefined : 1;
+  },
+});
+
+function stepLines(
+  { stage, result, message, hint, change }: ConnectionStep,
+  { style = plainStyle }: TableLayout,
+): string[] {
+  const [word, color] = marks[result] ?? ["unknown", "yellow"];
+  const trace = change?.trace === undefined ? "" : `, trace ${change.trace.traceId}`;
+  const details = [change === undefined ? "" : `last changed ${changeText(change)}${trace}`, hint];
+  return [
+    `${style(color, fit(word, WORD_WIDTH))}${fit(printable(stage), WORD_WIDTH)}${printable(message)}`,
+    ...details.filter((line) => line !== "").map((line) => `${" ".repeat(2 * WORD_WIDTH)}${printable(line)}`),
+  ];
+}

@@ -1,1 +1,0 @@
-export const networkArgument = { description: "Name of the network.", complete: { kind: "network" } } as const;

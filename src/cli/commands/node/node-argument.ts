@@ -1,1 +1,0 @@
-export const nodeArgument = { description: "ID of the node.", complete: "node" } as const;
