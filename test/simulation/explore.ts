@@ -1,6 +1,7 @@
 /** Runs many seeds, on several threads. */
 import { once } from "node:events";
 import { availableParallelism } from "node:os";
+import { setFlagsFromString } from "node:v8";
 import { Worker } from "node:worker_threads";
 import type { RunResult } from "./simulate.ts";
 
@@ -16,6 +17,14 @@ export interface ExploreOptions {
 
 /** A run allocates much that it needs only for a moment. With more room for that, it collects less garbage. */
 const YOUNG_GENERATION_MB = 192;
+/** A full collection discards optimized code that refers to objects of earlier runs, so it should be rare and keep much. */
+const V8_FLAGS = [
+  "--min-semi-space-size=64",
+  "--initial-old-space-size=1000",
+  "--retain-maps-for-n-gc=50",
+  "--no-flush-bytecode",
+  "--no-parallel-scavenge",
+];
 
 export async function explore({
   seeds,
@@ -23,6 +32,7 @@ export async function explore({
   bug,
   onResult,
 }: ExploreOptions): Promise<void> {
+  for (const flag of V8_FLAGS) setFlagsFromString(flag);
   async function work(): Promise<void> {
     const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB };
     await using worker = new Worker(new URL("explore-thread.ts", import.meta.url), { workerData: bug, resourceLimits });

@@ -2,7 +2,7 @@
 import { create, type DescMethod, type Message, type MessageInitShape, type MessageShape } from "@bufbuild/protobuf";
 import type { Transport } from "@connectrpc/connect";
 import type { BlixardError } from "#base/errors.ts";
-import { rulesOf } from "#api/call/method-rules.ts";
+import { type CallRules, rulesOf } from "#api/call/method-rules.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { Credentials } from "../world/api-listener.ts";
 import { ADMIN, type SimulatedCluster } from "../world/cluster.ts";
@@ -35,13 +35,16 @@ const TIMEOUT_MS = 30_000;
 /** Watches never end by themselves. */
 const WATCH_MS = 3_000;
 
+const knownRules = new Map<DescMethod, CallRules>();
+
 export function createCaller(cluster: SimulatedCluster): Caller {
   const { random, clock, history } = cluster;
   const successes = new Set<string>();
   let count = 0;
 
   async function repeat(method: DescMethod, messages: readonly Message[], credentials: Credentials): Promise<Outcome> {
-    const attempts = rulesOf(method).unrepeatable || !rulesOf(method).audited ? 2 : ATTEMPTS;
+    const { unrepeatable, audited } = knownRules.getOrInsertComputed(method, rulesOf);
+    const attempts = unrepeatable || !audited ? 2 : ATTEMPTS;
     for (let attempt = 1; ; attempt++) {
       const ready = cluster.machines.filter(({ daemon }) => daemon !== undefined);
       const { id } = random.pick(ready.length === 0 ? cluster.machines : ready);
