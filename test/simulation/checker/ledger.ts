@@ -108,6 +108,11 @@ export function openDisk(ledger: Ledger, disk: LedgerDisk, content: number): boo
   return true;
 }
 
+/** Until a guest opens the disk, nobody knows whether a request for earlier content has had its effect. */
+export function possibleContents({ expected, past, permits }: LedgerDisk): ReadonlySet<number> {
+  return new Set([...expected, ...permits.values().flatMap(({ accepts }) => past.values().filter(accepts))]);
+}
+
 export function writeDisk(disk: LedgerDisk, content: number): void {
   disk.expected.add(content);
   disk.past.add(content);

@@ -11,7 +11,7 @@ import { EMPTY, GARBAGE, type GuestDisk } from "#runtime/simulated/simulated-hos
 import type { SimulatedBackup } from "../world/archive.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 import { REPLACEABLE } from "./data-checker.ts";
-import { describeContents, type Ledger, type LedgerDisk, type Moment } from "./ledger.ts";
+import { describeContents, type Ledger, type LedgerDisk, type Moment, possibleContents } from "./ledger.ts";
 
 export interface MomentChecker {
   /** Every moment of the VM from this time until now. */
@@ -41,7 +41,7 @@ export function checkMoments(cluster: SimulatedCluster, ledger: Ledger): MomentC
   /** A guest that runs shows the exact contents. Otherwise, a crash may have taken some writes that were not synced. */
   function recordMoment(vmId: string, open: readonly GuestDisk[] = []): void {
     const moment = new Map<string, { disk: LedgerDisk; contents: ReadonlySet<number> }>();
-    for (const disk of disksOf(vmId)) moment.set(disk.name, { disk, contents: new Set(disk.expected) });
+    for (const disk of disksOf(vmId)) moment.set(disk.name, { disk, contents: possibleContents(disk) });
     for (const each of open.filter(({ isPersistent }) => isPersistent))
       moment.set(each.name, { disk: ledger.diskOf(vmId, each), contents: new Set([each.content]) });
     timelines.getOrInsert(vmId, []).push({ timeMs: scheduler.nowMs, moment });
