@@ -51,7 +51,7 @@ export function withVolumes(view: KindView, before: VmIntent | undefined, asked:
   const had = vm === undefined ? [] : volumesOf(vm);
   if (had.length === 0 && asked.spec.volumes.length === 0) return asked;
   if (vm !== undefined && isBeingDeleted(asked)) {
-    for (const disk of had) checkDeletion(view, { vm, disk });
+    if (!asked.force) for (const disk of had) checkDeletion(view, { vm, disk });
     return asked;
   }
   const volumes = asked.spec.volumes.map(splitVolume).map(({ name, path }) => {
@@ -123,7 +123,7 @@ function checkDeletion(view: KindView, user: VolumeUser): void {
   if (volume === undefined || older === undefined || statusOfVolume(view, volume).state !== "lost") return;
   throw conflict(
     `VM ${vm.intent.name} cannot be deleted: the last data of volume ${disk.name} is in its older disks on ${older.nodeId}`,
-    `Go back to them first: \`blixard trash restore ${older.id}\`.`,
+    `Go back to them first: \`blixard trash restore ${older.id}\`. To give that data up, delete the VM with --force, and then purge them.`,
   );
 }
 

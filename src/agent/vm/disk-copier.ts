@@ -200,7 +200,6 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     follow(nextAssignment, nextMachine) {
       if (nextAssignment === assignment && nextMachine === machine) return;
       const isNewMachine = nextMachine !== machine && nextMachine !== undefined;
-      if (hasForgottenCopies(assignment, nextAssignment)) endedEpoch = abandonedEpoch = failedEpoch = 0;
       assignment = nextAssignment;
       machine = nextMachine;
       scrubber.follow(assignment?.diskCopy);
@@ -252,9 +251,4 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       }
     },
   };
-}
-
-/** A store that was recovered has ended all copies, and uses the epochs again that it has forgotten. */
-function hasForgottenCopies(before: VmAssignment | undefined, now: VmAssignment | undefined): boolean {
-  return now?.diskCopy?.state !== "complete" && (now?.diskCopy?.epoch ?? 0) < (before?.diskCopy?.epoch ?? 0);
 }

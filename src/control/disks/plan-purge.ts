@@ -52,6 +52,8 @@ function planOrphanDeletion({ item, orphan }: OrphanEntry, operation: AdmittedOp
       { ...operation, name: item.name || vmId, spec: unknownSpec, desiredState: "stopped" },
       undefined,
     ),
+    // If nobody knows its project, what other nodes have of it must not get the project of the request.
+    project: item.project,
     desiredState: "deleted",
     operations: [vmOperationOf(operation, "delete")],
     purgeTimeMs: PURGED,

@@ -130,7 +130,7 @@ function adoptOrphan(view: StoreView, { item, orphan }: OrphanEntry, restore: Tr
   const found = followDiskReports(newPlacement(vmId, timeMs), orphan, { isDeleted: false, timeMs });
   const active = orphan.diskSets?.find((report) => report.state === "active");
   const disks = found.diskSets.find(({ id }) => id === active?.id);
-  const placement = moveVm(found, { nodeId, disks, timeMs, move: undefined }, undefined);
+  const placement = moveVm({ ...found, recoveryTimeMs: timeMs }, { nodeId, disks, timeMs, move: undefined }, undefined);
   const write = { records: newRecords(intent), placement, timeMs };
   return { kind: "vm", answer: { ...item, name: intent.name }, intent, write };
 }

@@ -47,7 +47,7 @@ export function planVm(view: StoreView, vmId: string, timeMs: number): Placement
     timeMs,
     volumes: attachments.volumes,
     request: getsRequest ? freshRequest(view, intent, placement, newestOperation(intent).trace) : undefined,
-    recalledNodeIds: view.nodeIdsHolding(vmId).filter((nodeId) => mustGiveUp(view, placement, nodeId)),
+    recalledNodeIds: view.nodeIdsHolding(vmId).filter((nodeId) => mustGiveUp(view, intent, placement, nodeId)),
     finishedNodeIds: [...records.assignments.keys().filter((nodeId) => hasFinished(view, intent, placement, nodeId))],
     completesDeletion:
       intent.isDeletionComplete === true || (isEnding({ intent, placement }) && hasLeft(view, placement)),
@@ -94,13 +94,14 @@ function followDiskSets(view: StoreView, vm: Vm & { readonly placement: VmPlacem
 
 /**
  * The node has the VM as an orphan: it was removed and has returned, or the store was recovered. If its guest has run on
- * disks that the store did not know, it may have the latest data, so a user must decide.
+ * disks that the store did not know, it may have the latest data, so it runs on until a user decides, or deletes the VM.
  */
-function mustGiveUp(view: StoreView, placement: VmPlacement, nodeId: string): boolean {
+function mustGiveUp(view: StoreView, intent: VmIntent, placement: VmPlacement, nodeId: string): boolean {
   const { vmId, diskSets } = placement;
   const status = view.status(nodeId, vmId)?.value;
   if (status?.orphan === undefined || view.assignment(nodeId, vmId) !== undefined) return false;
   if (roleOf(placement, nodeId) !== "former" || isGone(view.node(nodeId))) return false;
+  if (isBeingDeleted(intent)) return true;
   const active = status.diskSets?.find(({ state, hasRun }) => state === "active" && hasRun);
   return !diskSets.some((set) => set.nodeId === nodeId && set.id === active?.id && set.state === "found");
 }

@@ -161,7 +161,8 @@ export function distrustRecovered(placement: VmPlacement, { reason, timeMs }: Ca
   );
   const ended = endDiskCopy(complete, { reason: why, timeMs });
   const isUncertain = (set: DiskSet): boolean => isRestorable(set) || (set.expiryTimeMs ?? PURGED) !== PURGED;
-  return { ...ended, diskSets: ended.diskSets.map((set) => (isUncertain(set) ? { ...set, hasRun: false } : set)) };
+  const diskSets = ended.diskSets.map((set) => (isUncertain(set) ? { ...set, hasRun: false } : set));
+  return { ...ended, diskSets, recoveryTimeMs: timeMs };
 }
 
 /** There is no copy, because no node is suitable. */

@@ -95,7 +95,10 @@ export function followDiskReports(
   function isForgotten(set: DiskSet): boolean {
     const report = reportOf(set);
     if (report === undefined || set.state === "found") return false;
-    return isUnused(set) ? report.hasRun && !set.hasRun : isPrimary && status.hasDisks && report.state === "idle";
+    if (isUnused(set)) return report.hasRun && !set.hasRun;
+    // The VM gets a new record in the place of this one.
+    const hasRoom = before.diskSets.filter((each) => each.nodeId === nodeId).length < MAXIMUM_FOUND_SETS_PER_NODE;
+    return hasRoom && isPrimary && status.hasDisks && report.state === "idle";
   }
 
   const remaining = before.diskSets.filter((set) => !isUnused(set) || reportOf(set)?.state !== "missing");

@@ -38,6 +38,8 @@ export interface VmPlacement {
   readonly isUnfenced?: boolean | undefined;
   /** A guest has reported that it is ready, so a silent one has not booted. Only for VMs with two disk copies. */
   readonly guestReports?: boolean | undefined;
+  /** The store may have forgotten what happened to the VM before this time. */
+  readonly recoveryTimeMs?: number | undefined;
 }
 
 /** A copy of the VM's disks on a second node, which gets every write of the guest. */
@@ -161,8 +163,10 @@ export function isOutdated(report: { readonly epoch: number }, epoch: number): b
 
 /** No placement, migration or copy of the VM has had it. */
 export function nextEpoch(
-  placement: Pick<VmPlacement, "epoch" | "migration" | "diskCopy" | "nextDiskCopy"> | undefined,
+  placement: Pick<VmPlacement, "epoch" | "migration" | "diskCopy" | "nextDiskCopy" | "recoveryTimeMs"> | undefined,
 ): number {
-  const { epoch = 0, migration, diskCopy, nextDiskCopy } = placement ?? {};
-  return Math.max(epoch, migration?.epoch ?? 0, diskCopy?.epoch ?? 0, nextDiskCopy?.epoch ?? 0) + 1;
+  const { epoch = 0, migration, diskCopy, nextDiskCopy, recoveryTimeMs = 0 } = placement ?? {};
+  // Nodes remember epochs that the store has forgotten. A fixed step would repeat if one snapshot is restored twice.
+  const forgotten = Math.floor(recoveryTimeMs / 1000);
+  return Math.max(epoch, forgotten, migration?.epoch ?? 0, diskCopy?.epoch ?? 0, nextDiskCopy?.epoch ?? 0) + 1;
 }

@@ -1,10 +1,10 @@
 /** Writes where VMs and their disks are (`placement-write.ts`): for the leader, for users and for nodes. */
-import { hasSameContent } from "#base/same-content.ts";
 import { TRASH } from "#kinds/kind.ts";
 import { dataOf, volumeKind, withData } from "#kinds/volume.ts";
 import { type Cause, expireWithOwner } from "#model/disks/disk-set.ts";
 import { noUsage } from "#model/quota.ts";
 import { distrustRecovered } from "#model/vm/disk-copy.ts";
+import { newPlacement } from "#model/vm/move-vm.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -20,7 +20,7 @@ import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../wri
 import { type Operation, operationIdReused, settleOnce } from "../writes/operations.ts";
 import { type PlacementWrite, toPlacementWrite, toVolumeWrite, type VmRecords } from "../writes/placement-write.ts";
 import { withoutQuotas } from "../writes/quota-gate.ts";
-import { readRecord } from "../writes/transaction-parts.ts";
+import { putRecord, readRecord } from "../writes/transaction-parts.ts";
 
 export interface PlacementRequest extends Operation {
   /** The name or the ID of the VM. */
@@ -107,13 +107,13 @@ export function createPlacementRepository(
     change,
     async distrustAll(cause) {
       await keepDeletedVolumes(store);
-      for (const entry of (await store.range(kindPrefix("placements"))).entries) {
-        const { value: stored } = placementCodec.decode(entry);
-        if (hasSameContent(stored, distrustRecovered(stored, cause))) continue;
-        await change(stored.vmId, (placement) => ({
-          placement: distrustRecovered(placement, cause),
-          timeMs: cause.timeMs,
-        }));
+      const { timeMs } = cause;
+      for (const entry of (await store.range(kindPrefix("vms"))).entries) {
+        const { id } = vmIntentCodec.decode(entry).value;
+        if (await change(id, (placement) => ({ placement: distrustRecovered(placement, cause), timeMs }))) continue;
+        // The VM may have got its first node since.
+        const placement = distrustRecovered(newPlacement(id, timeMs), cause);
+        await store.transact({ compare: [], success: [putRecord(placementKey(id), placementCodec, placement)] });
       }
     },
   };

@@ -8,6 +8,7 @@ import { imagesOfNode } from "#control/access/node-rights.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { nameOf } from "#kinds/kind.ts";
 import { dataOf, volumeKind } from "#kinds/volume.ts";
+import { liveDisksOn } from "#model/vm/move-vm.ts";
 import type { VmStatus } from "#model/vm/vm.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
@@ -124,4 +125,15 @@ scenario("an invented orphan does not keep a user from restoring an item with th
   await report(scene, { vmId, epoch: 0, orphan: { description, diskBytes: 0 } });
   await restoreFromTrash(scene, vmId);
   assert.equal((await scene.volumes.getVolume({ name: "data" })).status?.state, "detached");
+});
+
+scenario("the node of a VM cannot make its record grow without end", async (scene) => {
+  for (const node of ["node-1", "node-2"]) await scene.nodes.cordonNode({ node });
+  const { id: vmId } = await scene.createVm("db", WITH_DISK);
+  const readPlacement = () => scene.cluster.view().placements.get(vmId)?.value ?? assert.fail();
+  for (let lies = 0; lies < 20; lies++) {
+    const { id } = liveDisksOn(readPlacement(), THIEF) ?? assert.fail();
+    await report(scene, { vmId, epoch: 1, hasDisks: true, diskSets: [{ id, state: "idle", hasRun: true }] });
+  }
+  assert.equal(readPlacement().diskSets.length, 16);
 });

@@ -4,8 +4,17 @@ import { describe } from "node:test";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
+import { giveUp } from "../workload/permits.ts";
 import type { Spec } from "../workload/vm-operations.ts";
-import { adoptOrphan, deleteOrphan, listOlderDisks, listOrphans, restoreOlderDisks, saveStore } from "./recovery.ts";
+import {
+  adoptOrphan,
+  deleteOrphan,
+  listItems,
+  listOlderDisks,
+  listOrphans,
+  restoreOlderDisks,
+  saveStore,
+} from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1 };
@@ -136,6 +145,13 @@ describe("a store that was restored from before a VM moved", () => {
     assert.deepEqual(await listOrphans(scene), []);
   });
 
+  scenario("ends its guest when a user deletes it, but keeps the disks of that guest", TWO, async (scene) => {
+    const second = await forgetMove(scene, WITH_DISK);
+    await scene.change("delete", "web");
+    assert.deepEqual(guestsOf(scene), []);
+    assert.partialDeepStrictEqual(await listItems(scene, "found"), [{ name: "web", nodeIds: [second.id] }]);
+  });
+
   scenario("keeps its latest persistent disks, and lets a user continue with them", TWO, async (scene) => {
     const second = await forgetMove(scene, WITH_DISK);
     const found = await listOlderDisks(scene, "web");
@@ -148,4 +164,19 @@ describe("a store that was restored from before a VM moved", () => {
     await scene.expectVm("web", { state: "running", nodeId: second.id });
     assert.deepEqual([scene.foundOn("own")], latest);
   });
+});
+
+scenario("the purge of an orphan without a project gives its other disks to no project", TWO, async (scene) => {
+  const forget = await prepareForgetting(scene);
+  await scene.createCopiedVm();
+  const { id } = await scene.vm("db");
+  await scene.change("delete", "db");
+  await forget();
+  assert.partialDeepStrictEqual(await listItems(scene, "orphaned"), [{ id, project: "" }]);
+  giveUp(scene.ledger.ownDisksOf(id));
+  await scene.settle(deleteOrphan(scene, id));
+  const [other] = await listItems(scene, "found");
+  assert.equal(other?.project, "");
+  await scene.settle(deleteOrphan(scene, other.id));
+  assert.deepEqual(scene.holders(), []);
 });

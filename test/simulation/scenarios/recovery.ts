@@ -89,6 +89,6 @@ async function announce(scene: Scene, permit: typeof acceptRisk, send: () => Pro
   await scene.pass();
 }
 
-async function listItems(scene: Scene, state: string) {
+export async function listItems(scene: Scene, state: string) {
   return (await scene.client(TrashService).listTrash({})).items.filter((item) => item.state === state);
 }

@@ -6,7 +6,14 @@ import { STORE_PREFIX, vmKey } from "#store/kv/keys.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { allowGoingBack } from "../workload/permits.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
-import { expectEarlierData, listTrash, restoreFromTrash, restoreOlderDisks, revertVolume } from "./recovery.ts";
+import {
+  deleteOlderDisks,
+  expectEarlierData,
+  listTrash,
+  restoreFromTrash,
+  restoreOlderDisks,
+  revertVolume,
+} from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const FAILOVER_MS = 60_000;
@@ -240,6 +247,17 @@ scenario(
     await assertNextUserFinds(scene, copied);
   },
 );
+
+scenario("a user can give up a lost volume without going back to the older disks that have it", async (scene) => {
+  await createVolume(scene, 2);
+  await createUser(scene, "db");
+  await untilUnprotected(scene, scene.vms.restartVm({ vm: "db", force: true }));
+  await destroy(scene, await scene.machineOf("db"));
+  await scene.settle(scene.vms.deleteVm({ vm: "db", force: true }));
+  assert.deepEqual(await scene.vmNames(), ["db"]);
+  await deleteOlderDisks(scene, "db");
+  assert.deepEqual(await scene.vmNames(), []);
+});
 
 /** The VM has moved to its copy and is being deleted. The node that it has left is down, and the third one is cordoned. */
 async function deleteWithoutSecondNode(scene: Scene) {
