@@ -49,12 +49,12 @@ function batchKeys(things: string) {
     ),
     queue_size: withDefault(
       integer({ minimum: 1, maximum: 1_000_000 }),
-      batch.maximumQueueItems,
+      batch.queueSize,
       `Maximum number of ${things} in the queue. Further ${things} are dropped and counted.`,
     ),
     batch_size: withDefault(
       integer({ minimum: 1, maximum: 100_000 }),
-      batch.maximumBatchItems,
+      batch.batchSize,
       "Maximum number of items per request (capped at `queue_size`).",
     ),
     export_timeout: withDefault(
@@ -184,12 +184,8 @@ const tracing = section("Traces. `blixard vm trace` works even if traces are not
     ),
     event_count: withDefault(count, spanLimits.eventCount, "Maximum number of events."),
     link_count: withDefault(count, spanLimits.linkCount, "Maximum number of links."),
-    attributes_per_event: withDefault(
-      count,
-      spanLimits.attributePerEventCount,
-      "Maximum number of attributes per event.",
-    ),
-    attributes_per_link: withDefault(count, spanLimits.attributePerLinkCount, "Maximum number of attributes per link."),
+    attributes_per_event: withDefault(count, spanLimits.attributesPerEvent, "Maximum number of attributes per event."),
+    attributes_per_link: withDefault(count, spanLimits.attributesPerLink, "Maximum number of attributes per link."),
   }),
   recorder: section("Memory for recorded spans, which `blixard vm trace` shows. The oldest spans are removed first.", {
     max_spans: withDefault(

@@ -11,15 +11,11 @@ import { BlockList, isIP } from "node:net";
 import { Secret } from "#base/secret.ts";
 import { percentDecoded } from "#base/url-parts.ts";
 
-export interface Proxy {
+export interface Proxy extends Target {
   /** Messages show this: the variable and the proxy's address, without credentials. */
   readonly display: string;
   /** The URL includes the credentials. */
   readonly url: Secret;
-  readonly secure: boolean;
-  /** IPv6 addresses have no brackets. */
-  readonly host: string;
-  readonly port: number;
   /** Value of `Proxy-Authorization`. */
   readonly authorization?: Secret;
   /** It forwards plain HTTP requests. Many proxies allow tunnels (CONNECT) only to port 443. */
@@ -28,6 +24,7 @@ export interface Proxy {
 
 export interface Target {
   readonly secure: boolean;
+  /** IPv6 addresses have no brackets. */
   readonly host: string;
   readonly port: number;
 }
@@ -46,20 +43,23 @@ export function chooseProxy(target: Target, environment: ProxyVariables): Proxy 
 function parseProxy(name: string, text: string): Proxy | undefined {
   const url = URL.parse(text.includes("://") ? text : `http://${text}`);
   if (url === null || url.hostname === "" || !/^https?:$/.test(url.protocol)) return undefined;
-  const secure = url.protocol === "https:";
-  const port = url.port === "" ? (secure ? 443 : 80) : Number(url.port);
+  const target = targetOfUrl(url);
   const credentials = [url.username, url.password].map((text) => percentDecoded(text) ?? text).join(":");
   return {
-    display: `${url.protocol}//${url.hostname}:${port} (${name})`,
+    display: `${url.protocol}//${url.hostname}:${target.port} (${name})`,
     url: new Secret(url.href),
-    secure,
-    host: url.hostname.replace(/^\[|\]$/g, ""),
-    port,
+    ...target,
     ...(credentials === ":"
       ? {}
       : { authorization: new Secret(`Basic ${Buffer.from(credentials).toString("base64")}`) }),
     forwards: name === "HTTP_PROXY",
   };
+}
+
+export function targetOfUrl(url: URL | string): Target {
+  const { protocol, hostname, port } = new URL(url);
+  const secure = protocol === "https:";
+  return { secure, host: hostname.replace(/^\[|\]$/g, ""), port: port === "" ? (secure ? 443 : 80) : Number(port) };
 }
 
 export function isLoopback(host: string): boolean {

@@ -11,8 +11,8 @@
  */
 import { otelSdkLogCreated, telemetryLogAttributesDropped, telemetryLogSuppressed } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
-import type { Tasks } from "#base/tasks.ts";
-import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
+import { atMost } from "#base/waiting.ts";
+import type { SpanResource } from "#model/telemetry/recorded-span.ts";
 import { createGuestTelemetry, type GuestTelemetryRuntime } from "./guest/guest-telemetry.ts";
 import { createMetricsServer, type MetricsServer, type MetricsServerOptions } from "./http/metrics-server.ts";
 import { createHumanFormatter, formatJson, withPriority } from "./logging/format.ts";
@@ -25,6 +25,7 @@ import { createInertMetrics } from "./metrics/inert-metrics.ts";
 import { createMetricsEngine, type MetricsEngine } from "./metrics/metrics-engine.ts";
 import type { DestinationStatus } from "./otlp/destination-status.ts";
 import { createOtlpClient, type OtlpClient } from "./otlp/otlp-client.ts";
+import { enabledDestinations, type Ending } from "./otlp/routes.ts";
 import type { Logger, LogLevel, Metrics, Telemetry, Tracing } from "./port.ts";
 import { createReportedTasks } from "./reported-tasks.ts";
 import { createTraceReader, type TraceReader } from "./trace-reader.ts";
@@ -73,9 +74,7 @@ export interface TelemetryRuntime extends Telemetry {
   readonly tryOut: OtlpClient["tryOut"];
   /** Current number of series of each metric. */
   cardinality(): CardinalityReport;
-  /**
-   * Sends the remaining data within `timeoutMs`, then stops everything. Only the first call has an effect.
-   */
+  /** Sends the remaining data within `timeoutMs`, then stops everything. Only the first call has an effect. */
   shutdown(timeoutMs: number): Promise<void>;
 }
 
@@ -88,7 +87,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
   );
   const { clock, resource, scope, engine, metrics, stderrLogger } = foundation;
   // The OTLP client logs through a logger and a tracer whose records the client itself exports.
-  const client = createClient(options, foundation, () => logger);
+  const client = createOtlpClient(options, { ...foundation, spool: options.spool, logger: () => logger });
   const policy = createContextPolicy(options.context ?? {}, metrics);
   const recorder = createRecorder({
     resource,
@@ -107,7 +106,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
   });
   const tracing: TracingRuntime = createSpans(options, foundation, { policy, recorder, exceptions });
   let projectOfVm: ((vmId: string) => string | undefined) | undefined;
-  const logger = notingExceptions(
+  const logger: LoggerRuntime = notingExceptions(
     createLogger({
       projectOfVm: (vmId) => projectOfVm?.(vmId),
       level: options.logging.level,
@@ -128,7 +127,13 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
     isPromoted: (traceId) => recorder.isPromoted(traceId),
   });
   // This comes after the tracer, because it starts tasks.
-  const guests = createGuests(options, foundation);
+  const guests = createGuestTelemetry({
+    ...foundation,
+    nodeId: options.resource.nodeId,
+    site: enabledDestinations(options),
+    spool: options.spool,
+    limits: options.guests,
+  });
   const groups = new DisposableStack();
   if (options.tracing.enabled) groups.use(observeRecorder(metrics, recorder));
   if (options.metrics.enabled && options.metrics.runtimeMetrics) groups.use(observeRuntimeMetrics({ metrics }));
@@ -156,7 +161,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
     startMetricsServer: (server) =>
       createMetricsServer({
         ...server,
-        source: engine ?? noSeries,
+        source: engine ?? { families: () => [] },
         metrics,
         clock,
         resource: resource.attributes,
@@ -176,23 +181,13 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
 }
 
 /** What all signals need. */
-interface Foundation {
-  readonly clock: Clock;
-  readonly resource: SpanResource;
-  readonly scope: Required<SpanScope>;
-  /** Undefined if metrics are disabled. */
-  readonly engine: MetricsEngine | undefined;
-  readonly metrics: Metrics;
-  readonly stderrSink: LogSink;
-  /** Logs errors of the export, which must not go through the part that failed. */
-  readonly stderrLogger: LoggerRuntime;
-  readonly tasks: Tasks;
-}
+type Foundation = ReturnType<typeof createFoundation>;
 
 /** The logger and the tracer are created later. Only errors of metrics and running tasks need them. */
-function createFoundation(options: TelemetryOptions, logger: () => Logger, tracing: () => Tracing): Foundation {
+function createFoundation(options: TelemetryOptions, logger: () => Logger, tracing: () => Tracing) {
   const clock = options.clock ?? createSystemClock();
   const stderrSink = createStderrSink(options);
+  /** Logs errors of the export, which must not go through the part that failed. */
   const stderrLogger = createLogger({
     level: options.logging.level,
     sinks: [stderrSink],
@@ -200,7 +195,7 @@ function createFoundation(options: TelemetryOptions, logger: () => Logger, traci
     activeContext: () => undefined,
   });
   const engine = createEngine(options, clock, logger);
-  const metrics = engine ?? createInertMetrics();
+  const metrics: Metrics = engine ?? createInertMetrics();
 
   return {
     clock,
@@ -217,44 +212,6 @@ function createFoundation(options: TelemetryOptions, logger: () => Logger, traci
       tracing,
     }),
   };
-}
-
-function createClient(
-  { tracing, metrics, logging, spool }: TelemetryOptions,
-  { clock, resource, scope, engine, metrics: selfMetrics, stderrLogger, tasks }: Foundation,
-  logger: () => Logger,
-): OtlpClient {
-  return createOtlpClient({
-    tracing: tracing.enabled ? tracing.destinations : [],
-    metrics: metrics.destinations,
-    logging: logging.destinations,
-    tracingBatch: tracing.batch,
-    loggingBatch: logging.batch,
-    metricsIntervalMs: metrics.exportIntervalMs,
-    metricsTimeoutMs: metrics.exportTimeoutMs,
-    spool,
-    source: engine,
-    resource,
-    scope,
-    clock,
-    selfMetrics,
-    stderrLogger,
-    tasks,
-    logger,
-  });
-}
-
-function createGuests(
-  { tracing, metrics, logging, spool, guests, resource: { nodeId } }: TelemetryOptions,
-  { clock, resource, scope, metrics: selfMetrics, stderrLogger, tasks }: Foundation,
-): GuestTelemetryRuntime {
-  const site = {
-    traces: tracing.enabled ? tracing.destinations : [],
-    metrics: metrics.enabled ? metrics.destinations : [],
-    logs: logging.destinations,
-  };
-  const own = { clock, resource, scope, selfMetrics, stderrLogger, tasks, logger: () => stderrLogger };
-  return createGuestTelemetry({ ...own, nodeId, site, spool, limits: guests });
 }
 
 function createSpans(
@@ -279,12 +236,6 @@ function createSpans(
     ids: createRandomIds(tracing.idGenerator === "xray" ? { traceTime: () => clock.now() } : {}),
   });
 }
-
-/** Content of the page if metrics are disabled. */
-const noSeries = {
-  families: () => [],
-  createReader: () => ({ read: () => ({ families: [], ended: [] }), [Symbol.dispose]() {} }),
-};
 
 function createStderrSink({ logging, writeLog }: TelemetryOptions): LogSink {
   const plain = logging.format === "json" ? formatJson : createHumanFormatter({ colour: logging.colour });
@@ -325,16 +276,13 @@ function countExports(sink: LogSink, metrics: Metrics): LogSink {
 /** Extra time to flush the spool after the network deadline. */
 const KEEPING_TIMEOUT_MS = 2_000;
 
-async function shutDownClient(client: Pick<OtlpClient, "flush" | "abort" | "close">, timeoutMs: number): Promise<void> {
+async function shutDownClient(client: Ending, timeoutMs: number): Promise<void> {
   // Unlike others, these timers keep the process alive until the last data has been sent.
   const deadline = setTimeout(() => client.abort(), timeoutMs);
   const ended = client.flush().then(() => {
     client.abort();
     return client.close();
   });
-  const last = Promise.withResolvers<void>();
-  const guard = setTimeout(last.resolve, timeoutMs + KEEPING_TIMEOUT_MS);
-  await Promise.race([ended, last.promise]);
+  await atMost(createSystemClock({ keepsAlive: true }), timeoutMs + KEEPING_TIMEOUT_MS, ended);
   clearTimeout(deadline);
-  clearTimeout(guard);
 }

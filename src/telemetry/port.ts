@@ -151,14 +151,16 @@ export interface Observer {
   /** Sets a histogram that was counted elsewhere (by etcd), with cumulative counts for each bucket bound. */
   observeHistogram<D extends MetricDescriptor>(
     descriptor: D,
-    value: {
-      readonly sum: number;
-      readonly count: number;
-      readonly bounds: readonly number[];
-      readonly cumulativeCounts: readonly number[];
-    },
+    value: ObservedHistogram,
     attributes: AttributesOf<D>,
   ): void;
+}
+
+export interface ObservedHistogram {
+  readonly sum: number;
+  readonly count: number;
+  readonly bounds: readonly number[];
+  readonly cumulativeCounts: readonly number[];
 }
 
 export interface ObservableGroupOptions {

@@ -51,8 +51,8 @@ export type HistogramAggregation = "explicit_bucket_histogram" | "base2_exponent
 /** Limits of the queues for spans and log records. Source: OTEL_BSP_*, OTEL_BLRP_*. */
 export interface BatchOptions {
   readonly scheduleDelayMs?: number;
-  readonly maximumQueueItems?: number;
-  readonly maximumBatchItems?: number;
+  readonly queueSize?: number;
+  readonly batchSize?: number;
   /**
    * A batch that cannot be delivered for this long is dropped. With a spool, it is stored after the first failure.
    * Default 5 minutes.
@@ -123,8 +123,8 @@ export interface SpanLimits {
   readonly attributeValueLength?: number;
   readonly eventCount?: number;
   readonly linkCount?: number;
-  readonly attributePerEventCount?: number;
-  readonly attributePerLinkCount?: number;
+  readonly attributesPerEvent?: number;
+  readonly attributesPerLink?: number;
 }
 
 export interface ContextOptions {

@@ -35,7 +35,6 @@ test("a dead connection of the node is found, although a new one works", async (
     signal: "traces",
     index: 0,
     state: "ok",
-    sinceMs: 0,
     queue: { items: 0, capacity: 10 },
     exportedItems: 1,
     failedItems: 0,

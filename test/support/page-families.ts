@@ -50,8 +50,8 @@ export function histogramOf(
   return {
     ...base,
     kind: "histogram",
-    bounds: Float64Array.from(bounds),
-    bucketCounts: Float64Array.from(bucketCounts),
+    bounds,
+    bucketCounts,
     sum: more.sum ?? 0,
     count: bucketCounts.reduce((sum, count) => sum + count, 0),
     attributes: more.attributes ?? [],

@@ -8,6 +8,7 @@ import type { DiagnoseTelemetryResponse } from "#gen/api/blixard/v1/telemetry_pb
 import type { TelemetryRuntime } from "#telemetry/create-telemetry.ts";
 import { createDoctor, type Doctor } from "#telemetry/doctor/doctor.ts";
 import { forecastCardinality } from "#telemetry/metrics/cardinality-forecast.ts";
+import { enabledDestinations } from "#telemetry/otlp/routes.ts";
 import { readHostFacts } from "#telemetry/resource/host-facts.ts";
 import { createResource } from "#telemetry/resource/resource.ts";
 import { createScope } from "#telemetry/resource/scope.ts";
@@ -61,13 +62,8 @@ export function createNodeDoctor(
 }
 
 function waysOut(options: TelemetryOptions) {
-  const { tracing, metrics, logging } = options;
   return {
-    destinations: {
-      traces: tracing.enabled ? tracing.destinations : [],
-      metrics: metrics.enabled ? metrics.destinations : [],
-      logs: logging.destinations,
-    },
+    destinations: enabledDestinations(options),
     backends: options.doctor ?? {},
     environment: options.resource.environment ?? {},
     scope: createScope(options.resource.serviceVersion),

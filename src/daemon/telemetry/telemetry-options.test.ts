@@ -80,7 +80,7 @@ tempo_url = "http://tempo:3200"
     assert.equal(options.metrics.destinations[0]?.temporality, "delta");
     assert.deepEqual({ ...options.metrics.seriesLimits }, { "blixard.vm.state": 5000 });
     assert.deepEqual({ ...options.tracing.slowThresholdsMs }, { "vm.start": 10_000 });
-    assert.equal(options.tracing.batch?.maximumBatchItems, 100, "a batch is never more than the queue");
+    assert.equal(options.tracing.batch?.queueSize, 100);
     assert.equal(options.tracing.limits?.eventCount, 7);
     assert.deepEqual(options.context?.baggageAllowed, ["tenant", "team.*"]);
     assert.equal(options.resource.deploymentEnvironment, "staging");

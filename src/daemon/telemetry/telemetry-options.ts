@@ -2,13 +2,7 @@
 import { join } from "node:path";
 import type { Config } from "#config/config.ts";
 import type { Destination } from "#config/destinations.ts";
-import type {
-  BatchOptions,
-  OtlpOptions,
-  ResourceOptions,
-  SpoolOptions,
-  TelemetryOptions,
-} from "#telemetry/telemetry-options.ts";
+import type { OtlpOptions, ResourceOptions, SpoolOptions, TelemetryOptions } from "#telemetry/telemetry-options.ts";
 import { readClientTls } from "../files/tls-files.ts";
 
 /**
@@ -44,15 +38,8 @@ export async function telemetryOptionsOf(
       slowThresholdsMs: tracing.slowThresholdsMs,
       recorder: { maximumSpans: maxSpans, maximumBytes: maxSizeBytes },
       destinations: traces,
-      batch: batchOptionsOf(tracing.batch),
-      limits: {
-        attributeCount: tracing.limits.attributeCount,
-        attributeValueLength: tracing.limits.attributeValueLength,
-        eventCount: tracing.limits.eventCount,
-        linkCount: tracing.limits.linkCount,
-        attributePerEventCount: tracing.limits.attributesPerEvent,
-        attributePerLinkCount: tracing.limits.attributesPerLink,
-      },
+      batch: tracing.batch,
+      limits: tracing.limits,
       exceptions: tracing.exceptions,
     },
     metrics: {
@@ -71,22 +58,13 @@ export async function telemetryOptionsOf(
       format: logging.format,
       ...log,
       destinations: logs,
-      batch: batchOptionsOf(logging.batch),
+      batch: logging.batch,
       limits: logging.limits,
     },
     context,
     doctor,
     guests: { bytesPerSecond: guests.maxRateBytes, maximumSeries: guests.maxSeries },
     spool: spoolOptionsOf(config),
-  };
-}
-
-function batchOptionsOf(batch: Config["observability"]["tracing"]["batch"]): BatchOptions {
-  return {
-    scheduleDelayMs: batch.scheduleDelayMs,
-    maximumQueueItems: batch.queueSize,
-    maximumBatchItems: Math.min(batch.batchSize, batch.queueSize),
-    exportTimeoutMs: batch.exportTimeoutMs,
   };
 }
 

@@ -1,14 +1,14 @@
 /** Defaults of telemetry, declared once, for the configuration's schema and for telemetry itself. */
 export const telemetryDefaults = {
   /** With the SDK's default of 2,048, a busy node would lose three quarters of the spans in a burst. */
-  batch: { scheduleDelayMs: 1_000, maximumQueueItems: 32_768, maximumBatchItems: 1_024, exportTimeoutMs: 5 * 60_000 },
+  batch: { scheduleDelayMs: 1_000, queueSize: 32_768, batchSize: 1_024, exportTimeoutMs: 5 * 60_000 },
   spanLimits: {
     attributeCount: 128,
     attributeValueLength: 4_096,
     eventCount: 64,
     linkCount: 32,
-    attributePerEventCount: 128,
-    attributePerLinkCount: 128,
+    attributesPerEvent: 128,
+    attributesPerLink: 128,
   },
   recorder: { maximumSpans: 20_000, maximumBytes: 32 * 1024 * 1024 },
   /** Each VM has these limits. */

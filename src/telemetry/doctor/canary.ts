@@ -8,10 +8,9 @@ import { telemetryCanary as canarySpan } from "#gen/telemetry/spans.ts";
 import type { RecordedSpan, SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import { timedTraceId } from "#trace/w3c-trace-context.ts";
 import type { LogRecord } from "../logging/log-record.ts";
-import type { NumberSeries } from "../metrics/snapshot.ts";
 import type { OtlpSignal } from "../otlp/destination.ts";
 import { createLogEncoding } from "../otlp/encode/encode-logs.ts";
-import { encodeMetrics } from "../otlp/encode/encode-metrics.ts";
+import { encodeMeasurements } from "../otlp/encode/encode-metrics.ts";
 import { spanEncoding } from "../otlp/encode/encode-spans.ts";
 import { encodeRequest } from "../otlp/request-queue.ts";
 
@@ -64,17 +63,8 @@ export function createCanary(options: CanaryOptions): Canary {
     attributes,
     context,
   };
-  const series: NumberSeries = {
-    kind: "number",
-    value: 1,
-    attributes: Object.entries(attributes),
-    startTimeMs: timeMs,
-    removed: false,
-    encodedAttributes: undefined,
-    prefix: undefined,
-    exemplar: undefined,
-  };
-  const encoder = { resource, scope, now };
+  const measurements = [{ descriptor: canaryMetric, value: 1, attributes }];
+  const encoder = { resource, scope, now, startTimeMs: timeMs };
   return {
     id,
     traceId: context.traceId,
@@ -84,20 +74,11 @@ export function createCanary(options: CanaryOptions): Canary {
         case "traces":
           return encodeRequest(spanEncoding, span);
         case "metrics":
-          return onlyRequest(encodeMetrics([{ descriptor: canaryMetric, series: [series] }], nothingEnded, encoder));
+          return encodeMeasurements(measurements, { ...encoder, isEnd: false }).bytes;
         case "logs":
           return encodeRequest(createLogEncoding(resource, scope), record);
       }
     },
-    encodeEnd: () =>
-      onlyRequest(encodeMetrics([], { series: [{ descriptor: canaryMetric, series }], deltas: [] }, encoder)),
+    encodeEnd: () => encodeMeasurements(measurements, { ...encoder, isEnd: true }).bytes,
   };
-}
-
-const nothingEnded = { series: [], deltas: [] };
-
-/** The test data is one item, so there is exactly one request. */
-function onlyRequest(requests: Iterable<{ readonly bytes: Uint8Array } | undefined>): Uint8Array {
-  for (const request of requests) if (request !== undefined) return request.bytes;
-  throw new Error("a canary makes a request");
 }

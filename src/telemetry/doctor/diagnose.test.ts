@@ -249,7 +249,6 @@ describe("the node", () => {
     signal: "metrics",
     index: 0,
     state: "ok",
-    sinceMs: 0,
     queue: { items: 0, capacity: 100 },
     exportedItems: 7,
     failedItems: 0,
@@ -266,7 +265,7 @@ describe("the node", () => {
     assert.deepEqual(findingsOf({ spool: { ...spool, bytes: 90 } }), ["spool_nearly_full"]);
     assert.deepEqual(findingsOf({ spool: { ...spool, bytes: 0, items: 0 } }), []);
     assert.deepEqual(findingsOf({ droppedItems: 1 }), ["signals_dropped"]);
-    const lastError = { errorType: "400", reason: "invalid temporality", timeMs: 0 };
+    const lastError = { errorType: "400", reason: "invalid temporality" };
     assert.deepEqual(findingsOf({ state: "failing", lastError }), ["delta_refused"]);
     assert.deepEqual(findingsOf({ state: "failing" }), ["delivery_failing"]);
     assert.deepEqual(findingsOf({ state: "unsupported" }), ["signal_unsupported"]);

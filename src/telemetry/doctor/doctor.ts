@@ -15,7 +15,7 @@ import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts"
 import type { CardinalityReport } from "../metrics/cardinality.ts";
 import type { DestinationStatus } from "../otlp/destination-status.ts";
 import { otlpSignals, resolveDestination, type OtlpSignal } from "../otlp/destination.ts";
-import { chooseProxy, type ProxyVariables } from "#config/proxy.ts";
+import { chooseProxy, type ProxyVariables, targetOfUrl } from "#config/proxy.ts";
 import { connectionOutcome, type SendOutcome } from "../otlp/send-outcome.ts";
 import { createTransport } from "../otlp/signal-sender.ts";
 import { prometheusIdentity } from "../resource/prometheus-identity.ts";
@@ -34,7 +34,7 @@ import {
 } from "./destination-checks.ts";
 import { diagnoseCardinality, diagnoseClock, diagnoseDelivery } from "./diagnose-node.ts";
 import { found, noSubject, type Verdict } from "./findings.ts";
-import { requestSmall, targetOfUrl } from "./http-request.ts";
+import { requestSmall } from "./http-request.ts";
 import { inOrder } from "./in-order.ts";
 import { createNetworkProbes, type NetworkProbes } from "./network-probes.ts";
 import { backendNames, readBack, withoutCredentials, type BackendKind, type SeriesLabels } from "./read-back.ts";

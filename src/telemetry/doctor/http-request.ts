@@ -2,12 +2,10 @@
  * Sends one small HTTP request, with limits on time and size and without redirects. Used to query backends, not for
  * telemetry.
  */
-import { request as httpRequest, type IncomingMessage, type RequestOptions } from "node:http";
-import { request as httpsRequest } from "node:https";
-import { callbackify } from "node:util";
+import { request as httpRequest, type IncomingMessage } from "node:http";
 import { systemCodeOf } from "#base/system-error.ts";
-import { openProxy, openSocket, openTls, proxyHeaders } from "../otlp/connection.ts";
-import type { Proxy, Target } from "#config/proxy.ts";
+import { type Proxy, targetOfUrl } from "#config/proxy.ts";
+import { addressRequest, openHttp } from "../otlp/connection.ts";
 import { readBounded } from "../otlp/http-transport.ts";
 
 export interface SmallRequest {
@@ -50,67 +48,19 @@ export async function requestSmall(request: SmallRequest): Promise<SmallResponse
   };
 }
 
-function open(options: SmallRequest): Promise<IncomingMessage> {
-  const { url, method = "GET", headers, signal, certificateAuthorities, proxy } = options;
-  const sent = { ...headers, ...(method === "POST" ? { "content-length": 0 } : {}) };
-  const verify = options.trustAnyCertificate !== true;
+async function open(options: SmallRequest): Promise<IncomingMessage> {
+  const { url, method = "GET", signal, certificateAuthorities, proxy } = options;
+  const { host, pathname, search } = new URL(url);
+  const place = { ...targetOfUrl(url), protocol: "http/protobuf", proxy, tls: { certificateAuthorities } } as const;
+  const address = addressRequest(place, `${pathname}${search}`);
+  const headers = { ...options.headers, ...address.headers, host };
+  const socket = await openHttp(place, options.trustAnyCertificate !== true, signal);
   return new Promise((resolve, reject) => {
-    const request =
-      proxy === undefined
-        ? (url.startsWith("https:") ? httpsRequest : httpRequest)(url, {
-            method,
-            headers: sent,
-            agent: false,
-            signal,
-            rejectUnauthorized: verify,
-            ca: certificateAuthorities,
-          })
-        : httpRequest({
-            ...wayThrough(proxy, url, { certificateAuthorities, verify, signal }),
-            method,
-            headers: { ...sent, host: new URL(url).host, ...proxyHeaders(proxy) },
-            signal,
-          });
+    const request = httpRequest({ createConnection: () => socket, method, path: address.path, headers, signal });
     request.once("response", resolve);
     request.on("error", reject);
     request.end();
   });
-}
-
-interface ThroughOptions {
-  readonly certificateAuthorities: string | undefined;
-  readonly verify: boolean;
-  readonly signal: AbortSignal;
-}
-
-/** Connects through the proxy, or to the proxy, which then forwards the request. */
-function wayThrough(
-  proxy: Proxy,
-  url: string,
-  options: ThroughOptions,
-): Pick<RequestOptions, "createConnection" | "path"> {
-  const target = { ...targetOfUrl(url), proxy };
-  const { pathname, search } = new URL(url);
-  const { certificateAuthorities, verify, signal } = options;
-  const isForwarded = proxy.forwards && !target.secure;
-  const connecting = isForwarded
-    ? openProxy(proxy, signal)
-    : target.secure
-      ? openTls({ ...target, tls: { certificateAuthorities } }, { applications: ["http/1.1"], verify }, signal)
-      : openSocket(target, signal);
-  return {
-    path: isForwarded ? url : `${pathname}${search}`,
-    createConnection(_options, done) {
-      callbackify(() => connecting)(done);
-      return undefined;
-    },
-  };
-}
-
-export function targetOfUrl(url: string): Target {
-  const { protocol, hostname, port } = new URL(url);
-  const secure = protocol === "https:";
-  return { secure, host: hostname.replace(/^\[|\]$/g, ""), port: port === "" ? (secure ? 443 : 80) : Number(port) };
 }
 
 /** Error code of the system or OpenSSL; `timeout` after a deadline. */

@@ -3,11 +3,12 @@
  * opens and closes its own connection.
  */
 import { lookup } from "node:dns/promises";
-import { isIP, type Socket } from "node:net";
+import { isIP } from "node:net";
 import { addAbortSignal } from "node:stream";
 import type { PeerCertificate, TLSSocket } from "node:tls";
+import { messageOf } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
-import { isForwarded, openProxy, openSocket, openTls } from "../otlp/connection.ts";
+import { answersTls, isForwarded, openProxy, openSocket, openTls } from "../otlp/connection.ts";
 import type { Destination } from "../otlp/destination.ts";
 import type {
   ConnectObservation,
@@ -48,9 +49,8 @@ export function createNetworkProbes(): NetworkProbes {
     },
     async connect(destination, signal) {
       try {
-        const { proxy } = destination;
-        const socket = await (proxy !== undefined && isForwarded(destination)
-          ? openProxy(proxy, signal)
+        const socket = await (isForwarded(destination)
+          ? openProxy(destination.proxy, signal)
           : openSocket(destination, signal));
         socket.destroy();
         return { kind: "connected" };
@@ -68,7 +68,7 @@ export function createNetworkProbes(): NetworkProbes {
         return failure(error);
       }
     },
-    portProtocol: (destination, inTls, signal) => findPortProtocol(destination, inTls, signal),
+    portProtocol: findPortProtocol,
   };
 }
 
@@ -95,12 +95,7 @@ async function findPortProtocol(destination: Destination, inTls: boolean, signal
     last = portProtocol;
   }
   if (inTls) return last;
-  const handshake = await openAnyTls(destination, limited(signal)).then(
-    (socket) => socket.destroy(),
-    (error: unknown) => error,
-  );
-  // An alert proves that the port uses TLS. Certificates are not checked here.
-  return handshake instanceof Error && !/ALERT/.test(codeOf(handshake)) ? last : { kind: "tls" };
+  return (await answersTls(destination, limited(signal))) ? { kind: "tls" } : last;
 }
 
 function isOpen({ kind }: PortProtocol): boolean {
@@ -126,7 +121,8 @@ async function converse(
   const until = limited(signal);
   try {
     const connection = inTls ? openAnyTls(destination, until, [greeting.application]) : openSocket(destination, until);
-    using socket = disposable(addAbortSignal(until, await connection));
+    // The loop destroys the socket, however it ends.
+    const socket = addAbortSignal(until, await connection);
     socket.write(greeting.bytes);
     const chunks: Buffer[] = [];
     for await (const chunk of socket as AsyncIterable<Buffer>) {
@@ -199,11 +195,6 @@ function nameOf(entity: PeerCertificate["subject"] | undefined): string {
   return String(entity?.CN ?? entity?.O ?? "").slice(0, 200);
 }
 
-function disposable(socket: Socket): Socket & Disposable {
-  return Object.assign(socket, { [Symbol.dispose]: () => void socket.destroy() });
-}
-
 function failure(error: unknown): ProbeFailure {
-  const message = error instanceof Error ? error.message : String(error);
-  return { kind: "failed", code: codeOf(error), message: message.slice(0, 200) };
+  return { kind: "failed", code: codeOf(error), message: messageOf(error).slice(0, 200) };
 }

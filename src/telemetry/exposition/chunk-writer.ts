@@ -10,7 +10,7 @@ export class ChunkWriter {
   readonly #chunkBytes: number;
   #buffer: Buffer;
   #position = 0;
-  #full: Buffer[] = [];
+  readonly #full: Buffer[] = [];
 
   constructor(chunkBytes: number) {
     this.#chunkBytes = chunkBytes;
@@ -24,9 +24,7 @@ export class ChunkWriter {
 
   /** Returns the full chunks. The writer does not use them again. */
   takeFull(): Buffer[] {
-    const full = this.#full;
-    this.#full = [];
-    return full;
+    return this.#full.splice(0);
   }
 
   /** Returns all remaining chunks. */

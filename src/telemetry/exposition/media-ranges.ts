@@ -1,13 +1,5 @@
 /** Parses Accept and similar headers. Source: RFC 9110 sections 5.6 and 12.5. Malformed parts are ignored. */
 
-export interface MediaRange {
-  readonly type: string;
-  readonly subtype: string;
-  readonly parameters: ReadonlyMap<string, string>;
-  /** 0 to 1. */
-  readonly quality: number;
-}
-
 export interface HeaderElement {
   /** Lower-case. */
   readonly value: string;
@@ -18,22 +10,15 @@ export interface HeaderElement {
 
 const MAXIMUM_HEADER_LENGTH = 4_096;
 const MAXIMUM_ELEMENTS = 64;
+/** Separators inside quotes do not count. */
+const ELEMENTS = /(?:"(?:\\.|[^"\\])*"?|[^",])+/g;
+const PARAMETERS = /(?:"(?:\\.|[^"\\])*"?|[^";])+/g;
 const QUALITY = /^(0(\.\d{0,3})?|1(\.0{0,3})?)$/;
-
-export function parseMediaRanges(header: string): MediaRange[] {
-  const ranges: MediaRange[] = [];
-  for (const { value, parameters, quality } of parseElements(header)) {
-    const [type, subtype, more] = value.split("/");
-    if (type === undefined || subtype === undefined || subtype === "" || more !== undefined) continue;
-    ranges.push({ type, subtype, parameters, quality });
-  }
-  return ranges;
-}
 
 /** `value;name=parameter;q=0.5`, separated by commas. */
 export function parseElements(header: string): HeaderElement[] {
   if (header.length > MAXIMUM_HEADER_LENGTH) return [];
-  return splitOutsideQuotes(header, ",")
+  return (header.match(ELEMENTS) ?? [])
     .slice(0, MAXIMUM_ELEMENTS)
     .map((part) => part.trim())
     .filter((part) => part !== "")
@@ -41,7 +26,7 @@ export function parseElements(header: string): HeaderElement[] {
 }
 
 function parseElement(text: string): HeaderElement {
-  const [value = "", ...rest] = splitOutsideQuotes(text, ";").map((part) => part.trim());
+  const [value = "", ...rest] = (text.match(PARAMETERS) ?? []).map((part) => part.trim());
   const parameters = new Map<string, string>();
   for (const parameter of rest) {
     const equals = parameter.indexOf("=");
@@ -58,22 +43,4 @@ function parseElement(text: string): HeaderElement {
 function parseQuality(text: string | undefined): number {
   if (text === undefined) return 1;
   return QUALITY.test(text) ? Number(text) : 0;
-}
-
-function splitOutsideQuotes(text: string, separator: string): string[] {
-  if (!text.includes('"')) return text.split(separator);
-  const parts: string[] = [];
-  let start = 0;
-  let quoted = false;
-  for (let index = 0; index < text.length; index++) {
-    const character = text[index];
-    if (character === '"') quoted = !quoted;
-    else if (quoted && character === "\\") index++;
-    else if (!quoted && character === separator) {
-      parts.push(text.slice(start, index));
-      start = index + 1;
-    }
-  }
-  parts.push(text.slice(start));
-  return parts;
 }

@@ -63,8 +63,7 @@ export function nativeHistogramOf(buckets: ExponentialBuckets): NativeHistogram 
 /** Prometheus's index and the count of each non-empty bucket, ascending. 2^`shift` neighbours are merged. */
 function countsByIndex({ positiveOffset, positiveCounts }: ExponentialBuckets, shift: number): Map<number, number> {
   const counts = new Map<number, number>();
-  for (let place = 0; place < positiveCounts.length; place++) {
-    const count = positiveCounts[place] ?? 0;
+  for (const [place, count] of positiveCounts.entries()) {
     if (count === 0) continue;
     const index = Math.floor((positiveOffset + place) / 2 ** shift) + 1;
     counts.set(index, (counts.get(index) ?? 0) + count);

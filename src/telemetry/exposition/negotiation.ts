@@ -2,9 +2,9 @@
  * Chooses format, escaping scheme and content encoding from a scraper's Accept and Accept-Encoding headers. Source: RFC
  * 9110 section 12.5; Prometheus "Content negotiation".
  */
-import type { EscapingScheme } from "./escaping.ts";
-import { type MediaRange, parseElements, parseMediaRanges } from "./media-ranges.ts";
-import type { PageFormat } from "./page-context.ts";
+import { type HeaderElement, parseElements } from "./media-ranges.ts";
+import type { PageFormat } from "./page-family.ts";
+import type { EscapingScheme } from "./prometheus-names.ts";
 
 export interface NegotiatedFormat {
   readonly format: PageFormat;
@@ -18,36 +18,30 @@ export type ContentCoding = "gzip" | "identity";
 interface Offer {
   readonly format: PageFormat;
   readonly type: string;
-  readonly subtype: string;
   /** Parameters that a range may contain. If present, they must match. */
   readonly parameters: Readonly<Record<string, string>>;
   /** Whether a range must contain all of them. */
-  readonly strict: boolean;
+  readonly strict?: boolean;
 }
 
 const plainText: Offer = {
   format: "prometheus_text",
-  type: "text",
-  subtype: "plain",
+  type: "text/plain",
   parameters: { version: "0.0.4", charset: "utf-8" },
-  strict: false,
 };
 
 /** If several have the same quality, the first one wins. */
 const offers: readonly Offer[] = [
   {
     format: "openmetrics",
-    type: "application",
-    subtype: "openmetrics-text",
+    type: "application/openmetrics-text",
     parameters: { version: "1.0.0", charset: "utf-8" },
-    strict: false,
   },
   plainText,
   { ...plainText, parameters: { version: "1.0.0", charset: "utf-8" } },
   {
     format: "prometheus_protobuf",
-    type: "application",
-    subtype: "vnd.google.protobuf",
+    type: "application/vnd.google.protobuf",
     parameters: { proto: "io.prometheus.client.MetricFamily", encoding: "delimited" },
     // The type alone could mean any protobuf message.
     strict: true,
@@ -64,16 +58,16 @@ const schemes: Readonly<Record<string, EscapingScheme>> = {
 
 /** Returns the format with the highest quality. Without an Accept header or a supported format: text 0.0.4. */
 export function negotiateFormat(accept: string | undefined): NegotiatedFormat {
-  const ranges = parseMediaRanges(accept ?? "");
+  const ranges = parseElements(accept ?? "");
   const [best] = offers
     .map((offer) => ({ offer, ...matchOffer(offer, ranges) }))
     // A wildcard alone (as curl sends it) gets plain text.
     .filter(({ offer, quality, specificity }) => quality > 0 && (offer === plainText || specificity > ANY_SUBTYPE))
     .toSorted((left, right) => right.quality - left.quality || right.specificity - left.specificity);
-  const { format, type, subtype, parameters } = best?.offer ?? plainText;
+  const { format, type, parameters } = best?.offer ?? plainText;
   const escaping = schemes[best?.range?.parameters.get("escaping")?.toLowerCase() ?? ""];
   const shown = Object.entries({ ...parameters, ...(escaping === undefined ? {} : { escaping }) });
-  const contentType = [`${type}/${subtype}`, ...shown.map(([key, value]) => `${key}=${value}`)].join("; ");
+  const contentType = [type, ...shown.map(([key, value]) => `${key}=${value}`)].join("; ");
   return { format, escaping, contentType };
 }
 
@@ -98,11 +92,11 @@ interface Match {
   readonly quality: number;
   /** Number from `NO_MATCH` to `TYPE`, plus one for each matching parameter. */
   readonly specificity: number;
-  readonly range: MediaRange | undefined;
+  readonly range: HeaderElement | undefined;
 }
 
 /** The most specific range decides; if several are equally specific, the one with the highest quality. */
-function matchOffer(offer: Offer, ranges: readonly MediaRange[]): Match {
+function matchOffer(offer: Offer, ranges: readonly HeaderElement[]): Match {
   let best: Match = { quality: 0, specificity: NO_MATCH, range: undefined };
   for (const range of ranges) {
     const specificity = specificityOf(range, offer);
@@ -113,11 +107,10 @@ function matchOffer(offer: Offer, ranges: readonly MediaRange[]): Match {
   return best;
 }
 
-function specificityOf(range: MediaRange, offer: Offer): number {
-  if (range.type === "*" && range.subtype === "*") return ANY;
-  if (range.type !== offer.type) return NO_MATCH;
-  if (range.subtype === "*") return ANY_SUBTYPE;
-  if (range.subtype !== offer.subtype) return NO_MATCH;
+function specificityOf(range: HeaderElement, offer: Offer): number {
+  if (range.value === "*/*") return ANY;
+  if (range.value === offer.type.replace(/\/.*/, "/*")) return ANY_SUBTYPE;
+  if (range.value !== offer.type) return NO_MATCH;
   let named = 0;
   for (const [key, value] of Object.entries(offer.parameters)) {
     const wanted = range.parameters.get(key);

@@ -1,17 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import {
-  nodeFragmentation,
-  rpcServerCallDuration,
-  vmCount,
-  vmDowntime,
-  vmMemoryUsage,
-  vmUptime,
-} from "#gen/telemetry/metrics.ts";
+import { nodeFragmentation, rpcServerCallDuration, vmCount, vmDowntime, vmUptime } from "#gen/telemetry/metrics.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { readPage } from "#test/support/openmetrics-validator.ts";
 import { createMetricsEngine, type MetricsEngine } from "../metrics/metrics-engine.ts";
-import { type PageOptions, renderPage } from "./page.ts";
+import type { PageOptions } from "./page-family.ts";
+import { renderPage } from "./page.ts";
 
 const resource = { "service.name": "blixard", "host.name": 'a"b' };
 
@@ -220,19 +214,8 @@ describe("the metrics page", () => {
     for (const [index, value] of values.entries()) assert.equal(read.get(`vm-${index}`), value === 0 ? 0 : value);
   });
 
-  test("joins attributes with the same label, in the order of their names", () => {
-    const engine = createMetricsEngine({ clock: createManualClock() });
-    const clashing = {
-      ...vmMemoryUsage,
-      name: "third.party",
-      prometheusName: "third_party",
-      attributes: {
-        "a.c": { type: "string", requirement: "required" },
-        "a.b_x": { type: "string", requirement: "required" },
-        "a.b.x": { type: "string", requirement: "required" },
-      },
-    } as const;
-    engine.bind(clashing, { "a.c": "3", "a.b_x": "2", "a.b.x": "1" }).set(1);
-    assert.ok(pageOf(engine).includes('third_party{a_c="3",a_b_x="1;2"} 1\n'));
+  test("joins attributes of the resource with the same label, in the order of their names", () => {
+    const page = pageOf(filledEngine(), { resource: { "a.c": "3", "a_b.x": "2", "a.b.x": "1" } });
+    assert.ok(page.includes('target_info{a_c="3",a_b_x="1;2"} 1\n'));
   });
 });

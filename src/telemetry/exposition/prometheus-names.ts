@@ -12,42 +12,8 @@ export interface NamedMetric {
   readonly instrument: MetricDescriptor["instrument"];
 }
 
-const unitWords: Readonly<Record<string, string>> = {
-  d: "days",
-  h: "hours",
-  min: "minutes",
-  s: "seconds",
-  ms: "milliseconds",
-  us: "microseconds",
-  ns: "nanoseconds",
-  By: "bytes",
-  KiBy: "kibibytes",
-  MiBy: "mebibytes",
-  GiBy: "gibibytes",
-  TiBy: "tibibytes",
-  KBy: "kilobytes",
-  MBy: "megabytes",
-  GBy: "gigabytes",
-  TBy: "terabytes",
-  V: "volts",
-  A: "amperes",
-  J: "joules",
-  W: "watts",
-  g: "grams",
-  Cel: "celsius",
-  Hz: "hertz",
-  "%": "percent",
-};
-
-const perUnitWords: Readonly<Record<string, string>> = {
-  s: "second",
-  min: "minute",
-  h: "hour",
-  d: "day",
-  w: "week",
-  mo: "month",
-  y: "year",
-};
+/** The registry allows only these units, `1` and `{thing}`. Some can be per second. */
+const unitWords: Readonly<Record<string, string>> = { s: "seconds", By: "bytes", Hz: "hertz" };
 
 /** Word for the unit in the name. Undefined if there is none (`{thing}`, `1` unless a gauge, infos, state sets). */
 export function prometheusUnit(metric: NamedMetric): string | undefined {
@@ -56,7 +22,7 @@ export function prometheusUnit(metric: NamedMetric): string | undefined {
   if (unit === "1") return metric.instrument === "gauge" ? "ratio" : undefined;
   const [whole = "", per] = unit.split("/");
   const wholeWord = whole === "" ? "" : sanitize(unitWords[whole] ?? whole);
-  const perWord = per === undefined || per === "" ? "" : `per_${sanitize(perUnitWords[per] ?? per)}`;
+  const perWord = per === "s" ? "per_second" : "";
   const word = [wholeWord, perWord].filter((part) => part !== "").join("_");
   return word === "" ? undefined : word;
 }
@@ -82,4 +48,15 @@ export function prometheusLabelName(key: string): string {
 function sanitize(name: string): string {
   if (name === "") return "_";
   return name.replaceAll(/[^a-zA-Z0-9_:]/g, "_").replaceAll(/_{2,}/g, "_");
+}
+
+/**
+ * Prometheus's escaping schemes, for scrapers that do not support every character in names. Source: Prometheus
+ * "Escaping schemes". They are applied to translated names, which contain only legacy characters, so only `dots`
+ * changes them (it doubles underscores).
+ */
+export type EscapingScheme = "allow-utf-8" | "underscores" | "dots" | "values";
+
+export function escapeName(name: string, scheme: EscapingScheme | undefined): string {
+  return scheme === "dots" ? name.replaceAll("_", "__") : name;
 }

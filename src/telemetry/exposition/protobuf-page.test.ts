@@ -3,7 +3,8 @@ import { describe, test } from "node:test";
 import { exemplarOf, familyOf, histogramOf, numberOf, START_TIME_MS } from "#test/support/page-families.ts";
 import { type ProtobufFamily, readProtobufPage } from "#test/support/prometheus-protobuf.ts";
 import type { ExponentialBuckets, MetricFamily } from "../metrics/snapshot.ts";
-import { type PageOptions, renderPage } from "./page.ts";
+import type { PageOptions } from "./page-family.ts";
+import { renderPage } from "./page.ts";
 
 function pageOf(families: readonly MetricFamily[], options: Partial<PageOptions> = {}): ProtobufFamily[] {
   const chunks = renderPage(families, { resource: { "service.name": "x" }, ...options, format: "prometheus_protobuf" });

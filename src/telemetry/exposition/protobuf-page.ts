@@ -8,14 +8,9 @@
  * can be sent.
  */
 import type { Exemplar, HistogramSeries, NumberSeries, Series } from "../metrics/snapshot.ts";
-import { ProtobufWriter } from "../otlp/encode/protobuf-writer.ts";
-import { escapeName } from "./escaping.ts";
-import { isInside, seriesOf } from "./family-series.ts";
-import { cachedLabelNames, forEachLabel } from "./labels.ts";
+import { ProtobufWriter, varintOf } from "../otlp/encode/protobuf-writer.ts";
 import { nativeHistogramOf, ZERO_THRESHOLD } from "./native-histogram.ts";
-import { type PageFamily, TARGET_INFO } from "./page-family.ts";
-import type { PageContext } from "./page-context.ts";
-import { prometheusLabelName } from "./prometheus-names.ts";
+import { isInside, type PageFamily } from "./page-family.ts";
 
 const FAMILY = { name: 1, help: 2, type: 3, metric: 4, unit: 5 } as const;
 const METRIC = { label: 1, gauge: 2, counter: 3, histogram: 7 } as const;
@@ -43,77 +38,45 @@ const PAUSE = Buffer.alloc(0);
 
 export function* renderProtobufPage(
   families: readonly PageFamily[],
-  context: PageContext,
+  chunkBytes: number,
 ): Generator<Buffer, void, void> {
   const writer = new ProtobufWriter();
   for (const family of families) {
-    const message = new FamilyMessage(family, context, writer);
-    for (const series of seriesOf(family)) if (message.write(series)) yield PAUSE;
-    yield* message.take();
+    const pieces: Buffer[] = [];
+    let isEmpty = true;
+    for (const series of family.series()) {
+      if (isEmpty) writeHead(writer, family);
+      isEmpty = false;
+      writeSeries(writer, family, series);
+      if (writer.length < chunkBytes) continue;
+      pieces.push(writer.take());
+      yield PAUSE;
+    }
+    if (isEmpty) continue;
+    pieces.push(writer.take());
+    yield varintOf(pieces.reduce((sum, piece) => sum + piece.length, 0));
+    yield* pieces;
   }
-  yield* targetInfo(context, writer);
 }
 
-/** Writes the message of one family, in parts. */
-class FamilyMessage {
-  readonly #page: PageFamily;
-  readonly #context: PageContext;
-  readonly #writer: ProtobufWriter;
-  readonly #labelName: (key: string) => string;
-  readonly #pieces: Buffer[] = [];
-  #headWritten = false;
+function writeHead(writer: ProtobufWriter, { name, help, type, unit }: PageFamily): void {
+  writer.string(FAMILY.name, name);
+  if (help !== "") writer.string(FAMILY.help, help);
+  writer.int64(FAMILY.type, TYPE[type]);
+  if (unit !== undefined) writer.string(FAMILY.unit, unit);
+}
 
-  constructor(page: PageFamily, context: PageContext, writer: ProtobufWriter) {
-    this.#page = page;
-    this.#context = context;
-    this.#writer = writer;
-    this.#labelName = cachedLabelNames((key) => escapeName(prometheusLabelName(key), context.escaping));
+function writeSeries(writer: ProtobufWriter, family: PageFamily, series: Series): void {
+  const metric = writer.begin(FAMILY.metric);
+  for (const [name, value] of family.labelsOf(series)) writeLabel(writer, METRIC.label, name, value);
+  if (series.kind === "histogram") writeHistogram(writer, series);
+  else if (family.type === "counter") writeCounter(writer, series);
+  else {
+    const gauge = writer.begin(METRIC.gauge);
+    writer.double(GAUGE.value, series.value);
+    writer.end(gauge);
   }
-
-  /** Whether a part is full. */
-  write(series: Series): boolean {
-    const writer = this.#writer;
-    if (!this.#headWritten) this.#writeHead();
-    const metric = writer.begin(FAMILY.metric);
-    const { scopeAttributes } = this.#context;
-    const attributes = scopeAttributes.length === 0 ? series.attributes : [...series.attributes, ...scopeAttributes];
-    forEachLabel(attributes, this.#labelName, (name, value) => writeLabel(writer, METRIC.label, name, value));
-    if (series.kind === "histogram") writeHistogram(writer, series);
-    else if (this.#page.type === "counter") writeCounter(writer, series);
-    else {
-      const gauge = writer.begin(METRIC.gauge);
-      writer.double(GAUGE.value, series.value);
-      writer.end(gauge);
-    }
-    writer.end(metric);
-    if (writer.length < this.#context.chunkBytes) return false;
-    this.#cut();
-    return true;
-  }
-
-  /** The message with its length in front. Empty if the family has no series. */
-  *take(): Generator<Buffer, void, void> {
-    if (!this.#headWritten) return;
-    this.#cut();
-    const length = this.#pieces.reduce((sum, piece) => sum + piece.length, 0);
-    yield varint(length);
-    yield* this.#pieces;
-  }
-
-  #writeHead(): void {
-    this.#headWritten = true;
-    const { name, help, type, unit } = this.#page;
-    const writer = this.#writer;
-    writer.string(FAMILY.name, escapeName(name, this.#context.escaping));
-    if (help !== "") writer.string(FAMILY.help, help);
-    writer.int64(FAMILY.type, TYPE[type]);
-    if (unit !== undefined) writer.string(FAMILY.unit, unit);
-  }
-
-  #cut(): void {
-    if (this.#writer.length > 0) this.#pieces.push(this.#writer.toBytes());
-    this.#writer.truncate(0);
-  }
+  writer.end(metric);
 }
 
 function writeLabel(writer: ProtobufWriter, field: number, name: string, value: string): void {
@@ -132,12 +95,10 @@ function writeCounter(writer: ProtobufWriter, series: NumberSeries): void {
 }
 
 function writeHistogram(writer: ProtobufWriter, series: HistogramSeries): void {
-  const { bounds, bucketCounts, exponential } = series;
+  const { count, exponential } = series;
   const histogram = writer.begin(METRIC.histogram);
   const native = exponential === undefined ? undefined : nativeHistogramOf(exponential);
-  let upTo = 0;
-  for (let bucket = 0; bucket <= bounds.length; bucket++) upTo += bucketCounts[bucket] ?? 0;
-  writer.int64(HISTOGRAM.sampleCount, upTo);
+  writer.int64(HISTOGRAM.sampleCount, count);
   writer.double(HISTOGRAM.sampleSum, series.sum);
   writeBuckets(writer, series);
   if (native !== undefined) {
@@ -191,35 +152,7 @@ function writeTimestamp(writer: ProtobufWriter, field: number, timeMs: number): 
   writer.end(timestamp);
 }
 
-function* targetInfo({ resource, escaping }: PageContext, writer: ProtobufWriter): Generator<Buffer, void, void> {
-  writer.truncate(0);
-  writer.string(FAMILY.name, escapeName(TARGET_INFO, escaping));
-  writer.string(FAMILY.help, "Target metadata");
-  writer.int64(FAMILY.type, TYPE.info);
-  const metric = writer.begin(FAMILY.metric);
-  const attributes = Object.entries(resource).map(([key, value]) => [key, String(value)] as const);
-  const labelName = (key: string): string => escapeName(prometheusLabelName(key), escaping);
-  forEachLabel(attributes, labelName, (name, value) => writeLabel(writer, METRIC.label, name, value));
-  const gauge = writer.begin(METRIC.gauge);
-  writer.double(GAUGE.value, 1);
-  writer.end(gauge);
-  writer.end(metric);
-  yield varint(writer.length);
-  yield writer.toBytes();
-}
-
 /** Encodes sint32 and sint64 (zigzag). */
 function zigzag(value: number): number {
   return value < 0 ? -2 * value - 1 : 2 * value;
-}
-
-function varint(value: number): Buffer {
-  const bytes: number[] = [];
-  let rest = value;
-  while (rest > 0x7f) {
-    bytes.push((rest % 0x80) | 0x80);
-    rest = Math.floor(rest / 0x80);
-  }
-  bytes.push(rest);
-  return Buffer.from(bytes);
 }

@@ -3,7 +3,8 @@ import { describe, test } from "node:test";
 import { exemplarOf, familyOf, histogramOf, numberOf } from "#test/support/page-families.ts";
 import { readPage } from "#test/support/openmetrics-validator.ts";
 import type { MetricFamily } from "../metrics/snapshot.ts";
-import { type PageOptions, renderPage } from "./page.ts";
+import type { PageOptions } from "./page-family.ts";
+import { renderPage } from "./page.ts";
 
 type TextFormat = "openmetrics" | "prometheus_text";
 

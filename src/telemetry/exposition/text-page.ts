@@ -5,55 +5,47 @@
 import type { Exemplar, HistogramSeries, NumberSeries, Series } from "../metrics/snapshot.ts";
 import { escapeHelp, escapeQuoted, formatBound, formatValue, toByteString } from "./byte-text.ts";
 import { ChunkWriter } from "./chunk-writer.ts";
-import { escapeName } from "./escaping.ts";
-import { isInside, seriesOf } from "./family-series.ts";
-import { cachedLabelNames, labelsText } from "./labels.ts";
-import { baseName, type PageFamily, TARGET_INFO } from "./page-family.ts";
-import type { PageContext } from "./page-context.ts";
-import { prometheusLabelName } from "./prometheus-names.ts";
+import { baseName, isInside, type PageFamily, type PageOptions } from "./page-family.ts";
 
-export function* renderTextPage(families: readonly PageFamily[], context: PageContext): Generator<Buffer, void, void> {
-  const writer = new ChunkWriter(context.chunkBytes);
+export function* renderTextPage(
+  families: readonly PageFamily[],
+  chunkBytes: number,
+  options: PageOptions,
+): Generator<Buffer, void, void> {
+  const writer = new ChunkWriter(chunkBytes);
   for (const family of families) {
-    const text = new FamilyText(family, context, writer);
-    for (const series of seriesOf(family)) {
+    const text = new FamilyText(family, options, writer);
+    for (const series of family.series()) {
       text.write(series);
       if (writer.hasFull) yield* writer.takeFull();
     }
   }
-  writer.text(toByteString(targetInfo(context)));
-  if (context.format === "openmetrics") writer.text("# EOF\n");
+  if (options.format === "openmetrics") writer.text("# EOF\n");
   yield* writer.takeAll();
 }
 
 /** Writes one family: its header before the first sample, then a block for each series. */
 class FamilyText {
-  readonly #context: PageContext;
   readonly #writer: ChunkWriter;
   readonly #page: PageFamily;
   /** The name without `_total` and `_info`. */
   readonly #baseName: string;
-  readonly #sampleName: string;
   /** Whether the text stored on the series can be used. */
   readonly #plain: boolean;
   readonly #openMetrics: boolean;
   readonly #created: boolean;
-  readonly #labelName: (key: string) => string;
   #headWritten = false;
-  #bounds: Float64Array | undefined = undefined;
+  #bounds: readonly number[] | undefined = undefined;
   #bucketEnds: string[] = [];
 
-  constructor(page: PageFamily, context: PageContext, writer: ChunkWriter) {
-    const { escaping } = context;
+  constructor(page: PageFamily, options: PageOptions, writer: ChunkWriter) {
     this.#page = page;
-    this.#context = context;
     this.#writer = writer;
-    this.#plain = escaping !== "dots";
-    this.#labelName = cachedLabelNames((key) => escapeName(prometheusLabelName(key), escaping));
-    this.#sampleName = escapeName(page.name, escaping);
-    this.#baseName = baseName(this.#sampleName, page.type);
-    this.#openMetrics = context.format === "openmetrics";
-    this.#created = context.created && this.#openMetrics && (page.type === "counter" || page.type === "histogram");
+    this.#plain = options.escaping !== "dots";
+    this.#baseName = baseName(this.#page.name, page.type);
+    this.#openMetrics = options.format === "openmetrics";
+    this.#created =
+      options.created === true && this.#openMetrics && (page.type === "counter" || page.type === "histogram");
   }
 
   write(series: Series): void {
@@ -69,15 +61,16 @@ class FamilyText {
 
   /** For a number, everything before its value; for a histogram, its labels. */
   #prefixOf(series: Series): string {
-    const labels = labelsText([...series.attributes, ...this.#context.scopeAttributes], this.#labelName);
+    const pairs = this.#page.labelsOf(series).map(([name, value]) => `${name}="${escapeQuoted(value)}"`);
+    const labels = pairs.join(",");
     if (series.kind === "histogram") return labels;
-    return `${this.#sampleName}${labels === "" ? "" : `{${labels}}`} `;
+    return `${this.#page.name}${labels === "" ? "" : `{${labels}}`} `;
   }
 
   #writeNumber(series: NumberSeries, prefix: string): void {
     this.#writer.text(prefix);
     this.#writeSample(series.value, this.#page.type === "counter" ? series.exemplar : undefined);
-    if (this.#created) this.#writeCreated(series, prefix.slice(this.#sampleName.length));
+    if (this.#created) this.#writeCreated(series, prefix.slice(this.#page.name.length));
   }
 
   #writeHistogram(series: HistogramSeries, labels: string): void {
@@ -119,7 +112,7 @@ class FamilyText {
     this.#writer.valueLine(series.startTimeMs / 1000);
   }
 
-  #endsOf(bounds: Float64Array): readonly string[] {
+  #endsOf(bounds: readonly number[]): readonly string[] {
     if (this.#bounds !== bounds) {
       this.#bounds = bounds;
       this.#bucketEnds = [...bounds, Infinity].map((bound) => `le="${formatBound(bound)}"} `);
@@ -132,21 +125,14 @@ class FamilyText {
     this.#headWritten = true;
     const { type, unit, help } = this.#page;
     const openMetrics = this.#openMetrics;
-    const name = openMetrics ? this.#baseName : this.#sampleName;
+    const name = openMetrics ? this.#baseName : this.#page.name;
     let head = `# TYPE ${name} ${openMetrics ? type : textType(type)}\n`;
-    // With `dots`, the name does not end with the unit.
-    if (openMetrics) head += unitLine(name, unit !== undefined && name.endsWith(`_${unit}`) ? unit : "");
+    // With `dots`, the name does not end with the unit. OpenMetrics allows an empty unit. Without that line, Prometheus
+    // with `type-and-unit-labels` would keep the unit of the previous family.
+    if (openMetrics) head += `# UNIT ${name} ${unit !== undefined && name.endsWith(`_${unit}`) ? unit : ""}\n`;
     if (help !== "") head += `# HELP ${name} ${openMetrics ? escapeQuoted(help) : escapeHelp(help)}\n`;
     this.#writer.text(toByteString(head));
   }
-}
-
-/**
- * Written even if there is no unit, which OpenMetrics allows. With `type-and-unit-labels`, Prometheus otherwise keeps
- * the unit of the previous family.
- */
-function unitLine(name: string, unit: string): string {
-  return `# UNIT ${name} ${unit}\n`;
 }
 
 /** Prometheus text supports neither infos nor state sets. */
@@ -158,15 +144,4 @@ function textType(type: PageFamily["type"]): string {
 function exemplarText({ traceId, spanId, value, timeMs }: Exemplar): string {
   const labels = traceId === "" ? "" : `trace_id="${traceId}",span_id="${spanId}"`;
   return ` # {${labels}} ${formatValue(value)} ${timeMs / 1000}\n`;
-}
-
-function targetInfo({ format, resource, escaping }: PageContext): string {
-  const sampleName = escapeName(TARGET_INFO, escaping);
-  const openMetrics = format === "openmetrics";
-  const name = openMetrics ? baseName(sampleName, "info") : sampleName;
-  const unit = openMetrics ? unitLine(name, "") : "";
-  const head = `# TYPE ${name} ${openMetrics ? "info" : "gauge"}\n${unit}# HELP ${name} Target metadata\n`;
-  const attributes = Object.entries(resource).map(([key, value]) => [key, String(value)] as const);
-  const labels = labelsText(attributes, (key) => escapeName(prometheusLabelName(key), escaping));
-  return `${head}${sampleName}${labels === "" ? "" : `{${labels}}`} 1\n`;
 }

@@ -29,6 +29,7 @@ import {
   MAXIMUM_GUEST_REQUEST_BYTES,
   type SystemFigures,
 } from "../guest-port.ts";
+import { encodeMeasurements } from "../otlp/encode/encode-metrics.ts";
 import { spanEncoding } from "../otlp/encode/encode-spans.ts";
 import { MalformedError } from "../otlp/encode/wire-reader.ts";
 import { RequestQueue } from "../otlp/request-queue.ts";
@@ -42,7 +43,7 @@ import { jsonToProtobuf } from "./json-request.ts";
 import { looseName } from "./reserved-names.ts";
 import { createSeriesLimit } from "./series-limit.ts";
 import { type DropReason, type StampedRequest, stampRequest, TooLargeError } from "./stamp-request.ts";
-import { encodeSystemMetrics } from "./system-metrics.ts";
+import { systemMeasurementsOf } from "./system-metrics.ts";
 
 export interface InletEnvironment {
   readonly nodeId: string;
@@ -205,8 +206,8 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
   function forwardSystem(figures: SystemFigures, isEnd: boolean): void {
     const guest = createGuestResource(environment.resource, source);
     const resource = { ...guest, attributes: { ...guest.attributes, ...identity } };
-    const options = { resource, scope, startTimeMs, timeMs: clock.now(), isEnd };
-    routes.forward(source, "metrics", encodeSystemMetrics(figures, options));
+    const options = { resource, scope, startTimeMs, now: () => clock.now(), isEnd };
+    routes.forward(source, "metrics", encodeMeasurements(systemMeasurementsOf(figures), options));
   }
 
   return {

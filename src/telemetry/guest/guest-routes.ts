@@ -8,24 +8,20 @@ import { telemetryForwarded } from "#gen/telemetry/metrics.ts";
 import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import type { GuestSignal } from "../guest-port.ts";
 import { createInertMetrics } from "../metrics/inert-metrics.ts";
-import { otlpSignals } from "../otlp/destination.ts";
+import type { RoutesOptions } from "../otlp/destination-route.ts";
 import type { EncodedRequest } from "../otlp/encode/encoded-request.ts";
-import { createForwarder } from "../otlp/forwarder.ts";
-import { createRoutes, type RoutesOptions } from "../otlp/otlp-client.ts";
+import { createForwarder, type OwnedRequest } from "../otlp/forwarder.ts";
+import { createRoutes, type Destinations, type Ending } from "../otlp/routes.ts";
 import { systemDisk } from "../otlp/spool/spool-disk.ts";
 import type { CounterCell } from "../port.ts";
 import type { OtlpOptions, SpoolOptions } from "../telemetry-options.ts";
 
-export interface GuestRoutes {
+export interface GuestRoutes extends Ending {
   /** False until the projects are known: their data must not go to the site by mistake. */
   readonly isReady: boolean;
   forward(vm: VmIdentity, signal: GuestSignal, request: EncodedRequest): void;
   /** Replaces the destinations of all projects. Call it again only after it has resolved. */
   setProjects(projects: readonly ProjectDestination[]): Promise<void>;
-  /** It works like that of `OtlpClient`. */
-  flush(): Promise<void>;
-  abort(): void;
-  close(): Promise<void>;
 }
 
 export interface ProjectDestination {
@@ -40,7 +36,6 @@ export interface GuestRoutesOptions extends RoutesOptions {
   readonly site: Destinations;
 }
 
-type Destinations = Readonly<Record<GuestSignal, readonly OtlpOptions[]>>;
 type Outlet = ReturnType<typeof openOutlet>;
 
 /** The limit applies per signal. There may be many projects. */
@@ -126,41 +121,32 @@ function openOutlet(
   spool: SpoolOptions | undefined,
 ) {
   const cells = new Set<CounterCell>();
-  const routes = otlpSignals.flatMap((signal) => {
-    const created = createRoutes(signal, destinations[signal], {
-      ...options,
-      spool,
-      // The state of a destination pages the site's operators, and one bad request of a guest would change it.
-      selfMetrics: createInertMetrics(),
-      logger: () => options.stderrLogger,
-      owner,
-      onExported(destination, items, errorType) {
-        const where = { "blixard.telemetry.destination": destination.display, "blixard.telemetry.signal": signal };
-        const failure = errorType === undefined ? {} : { "error.type": errorType };
-        const cell = options.selfMetrics.bind(telemetryForwarded, { ...where, ...failure });
-        cells.add(cell);
-        cell.add(items);
-      },
-    });
-    options.tasks.run({ name: "telemetry_export" }, async () => created.spool?.tidy());
-    return created.routes.map(({ route, destination: { requestLimits } }) => {
-      route.start();
-      return { signal, route, forwarder: createForwarder({ signal, sender: route.sender, requestLimits }) };
-    });
+  const routes = createRoutes(destinations, {
+    ...options,
+    spool,
+    // The state of a destination pages the site's operators, and one bad request of a guest would change it.
+    metrics: createInertMetrics(),
+    logger: () => options.stderrLogger,
+    owner,
+    onExported(where, items, errorType) {
+      const failure = errorType === undefined ? {} : { "error.type": errorType };
+      const cell = options.metrics.bind(telemetryForwarded, { ...where, ...failure });
+      cells.add(cell);
+      cell.add(items);
+    },
+  });
+  routes.start();
+  const forwarders = routes.all.map(({ signal, sender, destination: { requestLimits } }) => {
+    return { signal, ...createForwarder({ signal, sender, requestLimits }) };
   });
   return {
-    forward(signal: GuestSignal, request: EncodedRequest & { readonly owner: string }): void {
-      for (const each of routes) if (each.signal === signal) each.forwarder.enqueue(request);
+    forward(signal: GuestSignal, request: OwnedRequest): void {
+      for (const forwarder of forwarders) if (forwarder.signal === signal) forwarder.enqueue(request);
     },
-    async flush(): Promise<void> {
-      for (const { route } of routes) route.sender.hurry();
-      await Promise.all(routes.flatMap(({ route, forwarder }) => [forwarder.flush(), route.stopReplay()]));
-    },
-    abort(): void {
-      for (const { route } of routes) route.sender.abort();
-    },
+    flush: () => Promise.all([routes, ...forwarders].map((each) => each.flush())),
+    abort: () => routes.abort(),
     close: async (): Promise<void> => {
-      await Promise.all(routes.map(({ route }) => route.close()));
+      await routes.close();
       for (const cell of cells) cell.remove();
     },
   };

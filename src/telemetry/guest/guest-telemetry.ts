@@ -25,22 +25,18 @@ export interface GuestTelemetryOptions extends GuestRoutesOptions, Pick<InletEnv
 
 /** @throws BlixardError CONFIG_INVALID */
 export function createGuestTelemetry(options: GuestTelemetryOptions): GuestTelemetryRuntime {
-  const { clock, nodeId, resource, scope } = options;
+  const { clock } = options;
   const limits = options.limits ?? telemetryDefaults.guests;
   const routes = createGuestRoutes(options);
   const traces = createGuestTraces(clock, createTurns(clock));
   const ids = createRandomIds();
   const environment: InletEnvironment = {
+    ...options,
     ...limits,
-    nodeId,
-    resource,
-    scope,
     routes,
     traces,
     turns: createTurnQueue(clock),
     newSpanId: () => ids.generateSpanId(),
-    clock,
-    metrics: options.selfMetrics,
     logger: options.stderrLogger,
   };
   return {

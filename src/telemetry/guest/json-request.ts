@@ -70,7 +70,7 @@ export function* jsonToProtobuf(signal: GuestSignal, body: Buffer): Steps<Buffer
   if (!json.take("{")) throw new MalformedError("it is not an object in JSON");
   yield* readMembers(requestRules[signal], 0);
   json.requireEnd();
-  return writer.toBytes();
+  return writer.take();
 }
 
 function writeScalar(writer: ProtobufWriter, field: FieldRule, value: unknown): void {

@@ -53,7 +53,7 @@ function nested(field: number, ...parts: readonly Uint8Array[]): Buffer {
   const mark = writer.begin(field);
   writer.copy(content, 0, content.length);
   writer.end(mark);
-  return writer.toBytes();
+  return writer.take();
 }
 
 describe("the stamp", () => {

@@ -82,12 +82,11 @@ let spareWriter: ProtobufWriter | undefined;
 export function* stampRequest(signal: GuestSignal, bytes: Buffer, stamp: Stamp): Steps<StampedRequest> {
   const writer = spareWriter ?? new ProtobufWriter();
   spareWriter = undefined;
-  writer.truncate(0);
   const copy = new RequestCopy(writer, stamp, signal === "metrics");
   yield* copy.walk({ rule: requestRules[signal], reader: new WireReader(bytes), depth: 0, seenBits: 0 });
   const { items, dropped, removedAttributes, startTimeMs, endTimeMs } = copy;
   spareWriter = writer;
-  return { bytes: writer.toBytes(), items, dropped, removedAttributes, startTimeMs, endTimeMs };
+  return { bytes: writer.take(), items, dropped, removedAttributes, startTimeMs, endTimeMs };
 }
 
 /** How far the fields of one message have been copied. */

@@ -18,13 +18,14 @@ import {
   type NegotiatedFormat,
   negotiateFormat,
 } from "../exposition/negotiation.ts";
-import { type PageOptions, renderPage } from "../exposition/page.ts";
+import type { PageOptions } from "../exposition/page-family.ts";
+import { renderPage } from "../exposition/page.ts";
 import type { MetricsSource } from "../metrics/snapshot.ts";
 import type { Metrics } from "../port.ts";
 import { createScrapeSlots, type ScrapeSlot } from "./scrape-slots.ts";
 
 export interface ScrapeOptions extends Pick<PageOptions, "resource" | "scopeLabels" | "created"> {
-  readonly source: MetricsSource;
+  readonly source: Pick<MetricsSource, "families">;
   /** Records the metrics about scrapes. */
   readonly metrics: Metrics;
   readonly clock: Clock;

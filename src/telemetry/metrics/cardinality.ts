@@ -3,7 +3,7 @@
  * grow with the number of series.
  */
 import type { MetricDescriptor } from "../port.ts";
-import type { MetricFamily } from "./snapshot.ts";
+import type { Family } from "./family.ts";
 
 export interface AttributeCardinality {
   readonly name: string;
@@ -38,16 +38,10 @@ export interface CardinalityReport {
   readonly samples: number;
 }
 
-/** A family and its limit in the engine. */
-export interface BudgetedFamily extends MetricFamily {
-  readonly limit: number;
-  readonly overflows: number;
-}
-
 const MAXIMUM_SERIES_WALKED = 20_000;
 const perVmAttributes = ["blixard.vm.id", "blixard.vm.name"];
 
-export function reportCardinality(families: Iterable<BudgetedFamily>): CardinalityReport {
+export function reportCardinality(families: Iterable<Family>): CardinalityReport {
   const metrics: MetricCardinality[] = [];
   for (const family of families) {
     if (family.series.length > 0 || family.overflows > 0) metrics.push(describeFamily(family));
@@ -60,7 +54,7 @@ export function reportCardinality(families: Iterable<BudgetedFamily>): Cardinali
   };
 }
 
-function describeFamily({ descriptor, series, limit, overflows }: BudgetedFamily): MetricCardinality {
+function describeFamily({ descriptor, series, limit, overflows }: Family): MetricCardinality {
   const values = new Map<string, Set<unknown>>();
   for (const { attributes } of series.slice(0, MAXIMUM_SERIES_WALKED)) {
     for (const [key, value] of attributes) values.getOrInsertComputed(key, () => new Set()).add(value);

@@ -33,19 +33,19 @@ export class ExemplarKeeper {
    * Increases by one every second. Series compare it with the value of their last exemplar. 0: exemplars are disabled.
    */
   epoch = 0;
-  readonly #nowMs: () => number;
-  readonly #onKept: () => void;
+  readonly now: () => number;
+  readonly onKept: () => void;
   readonly #waiting = new Set<SeriesExemplars>();
-  #source: ExemplarSource | undefined = undefined;
+  source: ExemplarSource = { filter: "always_off", active: () => undefined, isPromoted: () => false };
 
-  constructor(nowMs: () => number, onKept: () => void) {
-    this.#nowMs = nowMs;
-    this.#onKept = onKept;
+  constructor(now: () => number, onKept: () => void) {
+    this.now = now;
+    this.onKept = onKept;
   }
 
   start(source: ExemplarSource): void {
     if (source.filter === "always_off") return;
-    this.#source = source;
+    this.source = source;
     this.epoch++;
   }
 
@@ -54,27 +54,6 @@ export class ExemplarKeeper {
     for (const series of this.#waiting) {
       if (!series.confirm()) this.#waiting.delete(series);
     }
-  }
-
-  /** Returns the context for measurements without an explicit span. */
-  active(): TraceContext | undefined {
-    return this.#source?.active();
-  }
-
-  isPromoted(traceId: string): boolean {
-    return this.#source?.isPromoted(traceId) ?? false;
-  }
-
-  takesAll(): boolean {
-    return this.#source?.filter === "always_on";
-  }
-
-  now(): number {
-    return this.#nowMs();
-  }
-
-  countKept(): void {
-    this.#onKept();
   }
 
   addWaiting(series: SeriesExemplars): void {
@@ -106,9 +85,9 @@ export class SeriesExemplars {
   offer(place: number, value: number, context: TraceContext): void {
     const keeper = this.#keeper;
     const exemplar = { value, timeMs: keeper.now(), traceId: context.traceId, spanId: context.spanId };
-    if (keeper.isPromoted(context.traceId)) {
+    if (keeper.source.isPromoted(context.traceId)) {
       this.#keepPromoted(place, exemplar);
-    } else if (context.sampled || keeper.takesAll()) {
+    } else if (context.sampled || keeper.source.filter === "always_on") {
       if ((this.#heldUntil[place] ?? 0) <= keeper.epoch) this.#keep(place, exemplar);
     } else {
       this.#settle(place);
@@ -120,7 +99,7 @@ export class SeriesExemplars {
   /** Stores an exemplar of a promoted trace, unless the current one is from the same second. */
   offerPromoted(place: number, value: number, context: TraceContext): void {
     if (this.#heldUntil[place] === this.#keeper.epoch + HELD_EPOCHS) return;
-    if (this.#keeper.isPromoted(context.traceId)) this.offer(place, value, context);
+    if (this.#keeper.source.isPromoted(context.traceId)) this.offer(place, value, context);
   }
 
   /** Whether unconfirmed measurements remain. */
@@ -133,7 +112,7 @@ export class SeriesExemplars {
   #settle(place: number): boolean {
     const waiting = this.#waiting[place];
     if (waiting === undefined) return false;
-    if (this.#keeper.isPromoted(waiting.exemplar.traceId)) this.#keepPromoted(place, waiting.exemplar);
+    if (this.#keeper.source.isPromoted(waiting.exemplar.traceId)) this.#keepPromoted(place, waiting.exemplar);
     else if (waiting.sinceEpoch + WAITING_EPOCHS > this.#keeper.epoch) return true;
     this.#waiting[place] = undefined;
     return false;
@@ -148,6 +127,6 @@ export class SeriesExemplars {
     // An unconfirmed exemplar may be older than the current one.
     if ((this.kept[place]?.timeMs ?? 0) > exemplar.timeMs) return;
     this.kept[place] = exemplar;
-    this.#keeper.countKept();
+    this.#keeper.onKept();
   }
 }

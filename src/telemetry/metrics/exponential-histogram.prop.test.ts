@@ -1,15 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import fc from "fast-check";
-import {
-  ExponentialHistogram,
-  ExponentialIndex,
-  MAXIMUM_BUCKETS,
-  MAXIMUM_SCALE,
-  searchStarts,
-} from "./exponential-histogram.ts";
+import { ExponentialHistogram, finestBucketOf, MAXIMUM_BUCKETS, MAXIMUM_SCALE } from "./exponential-histogram.ts";
 
-const index = new ExponentialIndex();
 const positive = fc
   .double({ min: 0, max: Number.MAX_VALUE, noNaN: true, noDefaultInfinity: true })
   .filter((value) => value > 0);
@@ -18,7 +11,7 @@ const everyday = fc.double({ min: 1e-6, max: 1e6, noNaN: true, noDefaultInfinity
 const measurement = fc.oneof(positive, everyday, fc.constant(0));
 
 function histogramOf(values: readonly number[]): ExponentialHistogram {
-  const histogram = new ExponentialHistogram(index);
+  const histogram = new ExponentialHistogram();
   for (const value of values) histogram.record(value);
   return histogram;
 }
@@ -33,7 +26,7 @@ const logBound = (bucket: number, scale: number): number => bucket * 2 ** -scale
 const HAIR = 1e-12;
 
 function bucketCountOf(histogram: ExponentialHistogram, value: number): number {
-  const bucket = index.of(value) >> (MAXIMUM_SCALE - histogram.scale);
+  const bucket = finestBucketOf(value) >> (MAXIMUM_SCALE - histogram.scale);
   return histogram.positiveCounts[bucket - histogram.positiveOffset] ?? 0;
 }
 
@@ -41,7 +34,7 @@ describe("exponential buckets", () => {
   test("contain values above their lower bound, up to and including their upper bound", () => {
     fc.assert(
       fc.property(positive, (value) => {
-        const bucket = index.of(value);
+        const bucket = finestBucketOf(value);
         assert.ok(logBound(bucket, MAXIMUM_SCALE) <= Math.log2(value) + HAIR);
         assert.ok(Math.log2(value) <= logBound(bucket + 1, MAXIMUM_SCALE) + HAIR);
       }),
@@ -50,18 +43,18 @@ describe("exponential buckets", () => {
 
   test("include their upper bound at every scale", () => {
     for (const exponent of [-1074, -1023, -1022, -10, -1, 0, 1, 10, 1023]) {
-      const bucket = index.of(2 ** exponent);
+      const bucket = finestBucketOf(2 ** exponent);
       for (let scale = MAXIMUM_SCALE; scale >= 0; scale--) {
         assert.equal(bucket >> (MAXIMUM_SCALE - scale), exponent * 2 ** scale - 1, `2^${exponent} at scale ${scale}`);
       }
     }
-    assert.equal(index.of(2 ** 0.5), 2 ** MAXIMUM_SCALE / 2 - 1);
+    assert.equal(finestBucketOf(2 ** 0.5), 2 ** MAXIMUM_SCALE / 2 - 1);
   });
 
   test("keep the order of values", () => {
     fc.assert(
       fc.property(positive, positive, (one, two) => {
-        assert.ok(index.of(Math.min(one, two)) <= index.of(Math.max(one, two)));
+        assert.ok(finestBucketOf(Math.min(one, two)) <= finestBucketOf(Math.max(one, two)));
       }),
     );
   });
@@ -86,7 +79,7 @@ describe("exponential buckets", () => {
     fc.assert(
       fc.property(fc.array(positive, { minLength: 1, maxLength: 100 }), (values) => {
         const histogram = histogramOf(values);
-        const buckets = values.map((value) => index.of(value) >> (MAXIMUM_SCALE - histogram.scale - 1));
+        const buckets = values.map((value) => finestBucketOf(value) >> (MAXIMUM_SCALE - histogram.scale - 1));
         if (histogram.scale < MAXIMUM_SCALE) {
           assert.ok(Math.max(...buckets) - Math.min(...buckets) >= MAXIMUM_BUCKETS);
         }
@@ -115,20 +108,7 @@ describe("exponential buckets", () => {
   test("have the finest scale for a single value", () => {
     const histogram = histogramOf([0.25, 0.25]);
     assert.equal(histogram.scale, MAXIMUM_SCALE);
-    assert.equal(histogram.positiveOffset, index.of(0.25));
+    assert.equal(histogram.positiveOffset, finestBucketOf(0.25));
     assert.deepEqual(Array.from(histogram.positiveCounts), [2]);
-  });
-
-  test("are searched from a correct starting point", () => {
-    const bounds = fc
-      .uniqueArray(fc.oneof(everyday, positive), { minLength: 1, maxLength: 30 })
-      .map((values) => Float64Array.from(values).toSorted());
-    fc.assert(
-      fc.property(bounds, measurement, (sorted, value) => {
-        const start = searchStarts(sorted)[new ExponentialHistogram(index).record(value)] ?? Number.NaN;
-        const bucket = sorted.findIndex((bound) => value <= bound);
-        assert.ok(start <= (bucket === -1 ? sorted.length : bucket));
-      }),
-    );
   });
 });

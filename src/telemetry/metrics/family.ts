@@ -4,14 +4,11 @@
  */
 import { plainValue } from "../plain-value.ts";
 import type { Attributes, MetricDescriptor, StatesetCell } from "../port.ts";
-import type { BudgetedFamily } from "./cardinality.ts";
-import { searchStarts } from "./exponential-histogram.ts";
+import type { ExemplarKeeper } from "./exemplars.ts";
 import { inertCell } from "./inert-metrics.ts";
 import {
   type AnySeries,
   BucketSeries,
-  type BucketLayout,
-  type BucketTools,
   CounterSeries,
   type DropReason,
   GaugeSeries,
@@ -21,7 +18,6 @@ import {
   UpDownCounterSeries,
 } from "./series.ts";
 import type { MetricFamily, SeriesAttribute } from "./snapshot.ts";
-import { StatesetSeries } from "./stateset-cell.ts";
 
 /** Services of the engine for its families. */
 export interface FamilyContext {
@@ -32,7 +28,8 @@ export interface FamilyContext {
   /** A series exceeded the limit and was merged into the overflow series. */
   readonly onOverflow: (family: Family) => void;
   readonly onDropped: (reason: DropReason) => void;
-  readonly tools: BucketTools;
+  readonly keeper: ExemplarKeeper;
+  readonly exponentialHistograms: boolean;
 }
 
 const OVERFLOW_KEY = "overflow";
@@ -43,7 +40,7 @@ export function isOverflow(series: { readonly key: string }): boolean {
   return series.key === OVERFLOW_KEY;
 }
 
-export class Family implements MetricFamily, BudgetedFamily, SeriesOwner {
+export class Family implements MetricFamily, SeriesOwner {
   readonly descriptor: MetricDescriptor;
   readonly series: AnySeries[] = [];
   readonly limit: number;
@@ -51,14 +48,12 @@ export class Family implements MetricFamily, BudgetedFamily, SeriesOwner {
   readonly #context: FamilyContext;
   readonly #keys: readonly string[];
   readonly #byKey = new Map<string, AnySeries>();
-  readonly #layout: BucketLayout;
 
   constructor(descriptor: MetricDescriptor, limit: number, context: FamilyContext) {
     this.descriptor = descriptor;
     this.limit = limit;
     this.#context = context;
     this.#keys = Object.keys(descriptor.attributes);
-    this.#layout = createLayout(descriptor, context.tools);
   }
 
   /**
@@ -80,12 +75,16 @@ export class Family implements MetricFamily, BudgetedFamily, SeriesOwner {
       this.#countOverflow();
       return inertCell;
     }
-    const series = new Map<string, GaugeSeries>();
-    for (const [index, state] of states.entries()) {
-      const one = this.ensure(identities[index] ?? {});
-      if (one instanceof GaugeSeries) series.set(state, one);
-    }
-    return new StatesetSeries(series, (reason) => this.countDropped(reason));
+    const series = identities.map((identity) => this.ensure(identity)).filter((one) => one instanceof GaugeSeries);
+    return {
+      set: (state) => {
+        if (!states.includes(state)) return this.countDropped("type");
+        for (const [index, one] of series.entries()) one.set(states[index] === state ? 1 : 0);
+      },
+      remove() {
+        for (const one of series) one.remove();
+      },
+    };
   }
 
   /** The live series with the same identity as `series`, which may have ended. */
@@ -148,9 +147,10 @@ export class Family implements MetricFamily, BudgetedFamily, SeriesOwner {
   }
 
   #create(fields: SeriesFields): AnySeries {
-    switch (this.descriptor.instrument) {
+    const { instrument, buckets = [] } = this.descriptor;
+    switch (instrument) {
       case "counter":
-        return new CounterSeries(fields, this.#context.tools.keeper);
+        return new CounterSeries(fields, this.#context.keeper);
       case "updowncounter":
         return new UpDownCounterSeries(fields);
       case "gauge":
@@ -159,15 +159,9 @@ export class Family implements MetricFamily, BudgetedFamily, SeriesOwner {
       case "info":
         return new InfoSeries(fields);
       case "histogram":
-        return new BucketSeries(fields, this.#layout);
+        return new BucketSeries(fields, this.#context.keeper, buckets, this.#context.exponentialHistograms);
     }
   }
-}
-
-function createLayout(descriptor: MetricDescriptor, tools: BucketTools): BucketLayout {
-  const bounds = Float64Array.from(descriptor.buckets ?? []);
-  const starts = descriptor.instrument === "histogram" ? searchStarts(bounds) : new Uint8Array(0);
-  return { bounds, starts, tools };
 }
 
 /** Serializes the attributes in the descriptor's order. Values of different types or lengths give different keys. */

@@ -20,15 +20,13 @@ import {
 } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import { pause } from "#base/waiting.ts";
-import type { AttributesOf, CellsByInstrument, MetricDescriptor, Metrics } from "../port.ts";
+import type { AttributesOf, CellsByInstrument, MetricDescriptor, Metrics, ObservableGroupOptions } from "../port.ts";
 import { type CardinalityReport, reportCardinality } from "./cardinality.ts";
 import { createEndedLog } from "./ended-log.ts";
 import { EPOCH_MS, ExemplarKeeper, type ExemplarSource } from "./exemplars.ts";
-import { ExponentialIndex } from "./exponential-histogram.ts";
 import { Family, type FamilyContext } from "./family.ts";
 import { inertCell } from "./inert-metrics.ts";
-import { type CollectionTask, ObservableGroup } from "./observable-group.ts";
-import { observeMetrics } from "./observed-metrics.ts";
+import { ObservableGroup } from "./observable-group.ts";
 import { dropReasons, type SeriesByInstrument, type UpDownCounterSeries } from "./series.ts";
 import type { MetricFamily, MetricsSource } from "./snapshot.ts";
 
@@ -73,7 +71,7 @@ function createFamilies(options: MetricsEngineOptions) {
   const ended = createEndedLog({
     maximum: options.maximumEnded ?? DEFAULT_MAXIMUM_ENDED,
     sequence: () => sequence,
-    onDropped: () => droppedEnds.add(1),
+    onDropped: (count) => droppedEnds.add(count),
   });
 
   const keeper = new ExemplarKeeper(
@@ -83,10 +81,8 @@ function createFamilies(options: MetricsEngineOptions) {
   );
 
   const context: FamilyContext = {
-    tools: {
-      keeper,
-      exponentialIndex: options.exponentialHistograms === false ? undefined : new ExponentialIndex(),
-    },
+    keeper,
+    exponentialHistograms: options.exponentialHistograms ?? true,
     nowMs: () => clock.now(),
     nextSequence: () => ++sequence,
     onAdded: (family) => counts.get(family)?.add(1),
@@ -158,8 +154,12 @@ export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngin
     while (await pause(clock, EPOCH_MS, stopped.signal)) keeper.epoch++;
   }
 
-  function startGroup(task: CollectionTask): Disposable {
-    const group = new ObservableGroup(task, {
+  function observeGroup(groupOptions: ObservableGroupOptions): Disposable {
+    const group = new ObservableGroup(groupOptions, {
+      beginMs,
+      nowMs: context.nowMs,
+      familyOf,
+      countDropped: context.onDropped,
       clock,
       bind: cell,
       onError: options.onCollectionError ?? (() => {}),
@@ -191,10 +191,7 @@ export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngin
         descriptor.instrument === "stateset" ? family.ensureStateset(attributes) : family.ensure(attributes);
       return bound as CellsByInstrument[(typeof descriptor)["instrument"]];
     },
-    observeGroup: (groupOptions) =>
-      startGroup(
-        observeMetrics(groupOptions, { beginMs, nowMs: context.nowMs, familyOf, countDropped: context.onDropped }),
-      ),
+    observeGroup,
     keepExemplars(source) {
       keeper.start(source);
       if (keeper.epoch > 0) countEpochs().catch((error: unknown) => options.onCollectionError?.("exemplars", error));

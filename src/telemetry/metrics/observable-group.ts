@@ -13,33 +13,20 @@
 import { telemetryCollectionAge, telemetryCollectionDuration } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import { atMost, pause, unlessAborted } from "#base/waiting.ts";
-import type { AttributesOf, AttributeValue, MetricDescriptor, SeriesSubjects } from "../port.ts";
+import type { Attributes, AttributesOf, MetricDescriptor, ObservableGroupOptions, Observer } from "../port.ts";
 import { errorTypeOf } from "../error-attributes.ts";
-import type { Family } from "./family.ts";
+import { type Family, isOverflow } from "./family.ts";
+import {
+  createOverflowSums,
+  type ObservationContext,
+  type OverflowSums,
+  setObservedHistogram,
+  setObservedValue,
+} from "./observed-values.ts";
 import type { AnySeries, GaugeSeries, SeriesByInstrument } from "./series.ts";
 
-/** Content of a group; see observed-metrics.ts. */
-export interface CollectionTask {
-  readonly name: string;
-  readonly intervalMs: number;
-  /** Maximum time of a collection. After that, the last values stay and their age grows. */
-  readonly timeoutMs: number;
-  readonly toleratedFailures: number;
-  readonly collect: (collection: Collection, signal: AbortSignal) => Promise<void>;
-  /** Series that end if a collection did not report them. */
-  readonly families: () => Iterable<Family>;
-  readonly subjects?: SeriesSubjects | undefined;
-}
-
-/** One collection of a group. */
-export interface Collection {
-  /** Values can no longer be set. */
-  readonly isOver: boolean;
-  /** Marks the series as reported. */
-  observe(series: AnySeries): void;
-}
-
-export interface ObservableGroupContext {
+export interface ObservableGroupContext extends ObservationContext {
+  readonly familyOf: (descriptor: MetricDescriptor) => Family;
   readonly clock: Clock;
   readonly bind: <D extends MetricDescriptor>(
     descriptor: D,
@@ -48,14 +35,16 @@ export interface ObservableGroupContext {
   readonly onError: (group: string, error: unknown) => void;
 }
 
-type Outcome =
-  | { readonly kind: "done" }
-  | { readonly kind: "failed"; readonly error: unknown }
-  | { readonly kind: "timeout" };
+/** Both fields are absent after a success. */
+interface Outcome {
+  readonly errorType?: string;
+  readonly error?: unknown;
+}
 
 export class ObservableGroup {
-  readonly #task: CollectionTask;
+  readonly #options: ObservableGroupOptions;
   readonly #context: ObservableGroupContext;
+  readonly #overflow: OverflowSums;
   readonly #age: GaugeSeries;
   readonly #stopped = new AbortController();
   #freshSinceMs: number;
@@ -64,15 +53,16 @@ export class ObservableGroup {
   /** A group that fails every second is reported once. */
   #reportedErrorType: string | undefined;
 
-  constructor(task: CollectionTask, context: ObservableGroupContext) {
-    this.#task = task;
+  constructor(options: ObservableGroupOptions, context: ObservableGroupContext) {
+    this.#options = options;
+    this.#overflow = createOverflowSums(context);
     this.#context = context;
-    this.#age = context.bind(telemetryCollectionAge, { "blixard.telemetry.group": task.name });
+    this.#age = context.bind(telemetryCollectionAge, { "blixard.telemetry.group": options.name });
     this.#freshSinceMs = context.clock.monotonicMs();
   }
 
   start(): void {
-    this.#run().catch((error: unknown) => this.#context.onError(this.#task.name, error));
+    this.#run().catch((error: unknown) => this.#context.onError(this.#options.name, error));
   }
 
   /** Stops collecting and aborts a running collection. The series stay. */
@@ -90,23 +80,17 @@ export class ObservableGroup {
   /** Updates the age and ends series of removed objects. Called before series are read. */
   refresh(): void {
     this.#age.set((this.#context.clock.monotonicMs() - this.#freshSinceMs) / 1000);
-    const { subjects } = this.#task;
+    const { subjects } = this.#options;
     if (subjects === undefined) return;
-    const present = this.#presentOf(subjects);
-    if (present === undefined) return;
-    this.#endSeries(({ attributes }) => {
-      const subject = attributes.find(([key]) => key === subjects.attribute)?.[1];
-      return subject !== undefined && !present.has(subject);
-    });
-  }
-
-  /** Undefined if this fails: the series then stay, and other groups are not affected. */
-  #presentOf(subjects: SeriesSubjects): ReadonlySet<AttributeValue> | undefined {
     try {
-      return subjects.present();
+      const present = subjects.present();
+      this.#endSeries(({ attributes }) => {
+        const subject = attributes.find(([key]) => key === subjects.attribute)?.[1];
+        return subject !== undefined && !present.has(subject);
+      });
     } catch (error) {
-      this.#context.onError(this.#task.name, error);
-      return undefined;
+      // The series stay, and other groups are not affected.
+      this.#context.onError(this.#options.name, error);
     }
   }
 
@@ -116,7 +100,7 @@ export class ObservableGroup {
     while (!signal.aborted) {
       const startedMs = clock.monotonicMs();
       await this.#collect(startedMs);
-      await pause(clock, this.#task.intervalMs - (clock.monotonicMs() - startedMs), signal);
+      await pause(clock, this.#options.intervalMs - (clock.monotonicMs() - startedMs), signal);
     }
   }
 
@@ -124,63 +108,75 @@ export class ObservableGroup {
     const collection = ++this.#collection;
     const abort = new AbortController();
     const signal = AbortSignal.any([abort.signal, this.#stopped.signal]);
-    const collected = this.#ask(this.#begin(collection, signal), signal);
+    const collected = this.#ask(signal);
     const { clock } = this.#context;
-    const inTime = atMost(clock, this.#task.timeoutMs, collected);
-    const outcome = (await unlessAborted(inTime, this.#stopped.signal).catch(() => undefined)) ?? { kind: "timeout" };
+    const inTime = atMost(clock, this.#options.timeoutMs, collected);
+    const late = new Error(`collecting ${this.#options.name} took longer than ${this.#options.timeoutMs} ms`);
+    const outcome = await unlessAborted(inTime, this.#stopped.signal).catch(() => undefined);
     if (this.#stopped.signal.aborted) return;
-    this.#record(outcome, clock.monotonicMs() - startedMs);
-    if (outcome.kind === "done") {
+    this.#record(outcome ?? { errorType: "timeout", error: late }, clock.monotonicMs() - startedMs);
+    if (this.#failuresInRow === 0) {
       this.#endSeries((series) => series.collection !== collection);
       this.#freshSinceMs = startedMs;
     }
-    abort.abort(new Error(`collecting ${this.#task.name} took longer than ${this.#task.timeoutMs} ms`));
-    if (outcome.kind === "timeout") await unlessAborted(collected, this.#stopped.signal).catch(() => undefined);
+    abort.abort(late);
+    if (outcome === undefined) await unlessAborted(collected, this.#stopped.signal).catch(() => undefined);
   }
 
-  async #ask(collection: Collection, signal: AbortSignal): Promise<Outcome> {
+  async #ask(signal: AbortSignal): Promise<Outcome> {
     try {
-      await this.#task.collect(collection, signal);
-      return { kind: "done" };
+      this.#overflow.begin();
+      await this.#options.collect(this.#createObserver(signal), signal);
+      if (!signal.aborted) this.#overflow.end();
+      return {};
     } catch (error) {
-      return { kind: "failed", error };
+      return { errorType: errorTypeOf(error), error };
     }
   }
 
-  #record(outcome: Outcome, durationMs: number): void {
-    const { name } = this.#task;
-    const errorType =
-      outcome.kind === "done" ? undefined : outcome.kind === "timeout" ? "timeout" : errorTypeOf(outcome.error);
+  #record({ errorType, error }: Outcome, durationMs: number): void {
+    const { name } = this.#options;
     this.#context
       .bind(telemetryCollectionDuration, { "blixard.telemetry.group": name, "error.type": errorType })
       .record(Math.max(0, durationMs) / 1000);
-    this.#failuresInRow = outcome.kind === "done" ? 0 : this.#failuresInRow + 1;
-    if (outcome.kind !== "done" && this.#failuresInRow <= this.#task.toleratedFailures) return;
+    this.#failuresInRow = errorType === undefined ? 0 : this.#failuresInRow + 1;
+    if (errorType !== undefined && this.#failuresInRow <= (this.#options.toleratedFailures ?? 0)) return;
     const isNews = errorType !== this.#reportedErrorType;
     this.#reportedErrorType = errorType;
-    if (!isNews || outcome.kind === "done") return;
-    const error =
-      outcome.kind === "failed"
-        ? outcome.error
-        : new Error(`collecting ${name} took longer than ${this.#task.timeoutMs} ms`);
-    this.#context.onError(name, error);
+    if (isNews && errorType !== undefined) this.#context.onError(name, error);
   }
 
-  /** Ignores values after the collection has ended. */
-  #begin(collection: number, signal: AbortSignal): Collection {
+  /** The observer ignores values after its collection has ended. */
+  #createObserver(ended: AbortSignal): Observer {
+    const context = this.#context;
+    const names = new Set(this.#options.metrics.map(({ name }) => name));
+    const seriesOf = (descriptor: MetricDescriptor, attributes: Attributes, startTimeMs?: number) => {
+      if (ended.aborted) return undefined;
+      if (!names.has(descriptor.name)) {
+        context.countDropped("type");
+        return undefined;
+      }
+      const series = context.familyOf(descriptor).ensure(attributes, startTimeMs);
+      series.group = this;
+      series.collection = this.#collection;
+      return series;
+    };
     return {
-      get isOver() {
-        return signal.aborted;
+      observe: (descriptor, value, attributes, startTimeMs) => {
+        const series = seriesOf(descriptor, attributes, startTimeMs);
+        if (series === undefined) return;
+        if (isOverflow(series)) this.#overflow.add(series, value);
+        else setObservedValue(series, value, context, startTimeMs);
       },
-      observe: (series) => {
-        series.group = this;
-        series.collection = collection;
+      observeHistogram(descriptor, value, attributes) {
+        const series = seriesOf(descriptor, attributes);
+        if (series !== undefined) setObservedHistogram(series, value, context);
       },
     };
   }
 
   #endSeries(isOver: (series: AnySeries) => boolean): void {
-    for (const family of this.#task.families()) {
+    for (const family of this.#options.metrics.map(this.#context.familyOf)) {
       for (const series of family.series.slice()) {
         if (series.group === this && isOver(series)) family.end(series);
       }

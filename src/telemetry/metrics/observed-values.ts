@@ -1,4 +1,5 @@
 /** Sets series to values that were counted elsewhere, and handles totals that were reset. */
+import type { ObservedHistogram } from "../port.ts";
 import {
   type AnySeries,
   BucketSeries,
@@ -9,18 +10,11 @@ import {
 } from "./series.ts";
 import type { InheritedTotal } from "./snapshot.ts";
 
-interface ObservationContext {
+export interface ObservationContext {
   /** When this process began to count, Unix time in ms. */
   readonly beginMs: number;
   readonly nowMs: () => number;
   readonly countDropped: (reason: DropReason) => void;
-}
-
-export interface ObservedHistogram {
-  readonly sum: number;
-  readonly count: number;
-  readonly bounds: readonly number[];
-  readonly cumulativeCounts: readonly number[];
 }
 
 const MAXIMUM_BOUNDS = 200;
@@ -107,10 +101,8 @@ export function setObservedHistogram(
   const bounds = value.bounds.at(-1) === Infinity ? value.bounds.slice(0, -1) : value.bounds;
   if (!isUsable(value, bounds)) return countDropped("not_finite");
   if (value.count < series.count) series.startTimeMs = nowMs();
-  if (!sameBounds(series.bounds, bounds)) {
-    series.bounds = Float64Array.from(bounds);
-    series.bucketCounts = new Float64Array(bounds.length + 1);
-  }
+  series.bounds = bounds;
+  series.bucketCounts = [];
   let below = 0;
   for (let index = 0; index < bounds.length; index++) {
     const upTo = Math.max(below, Math.min(value.cumulativeCounts[index] ?? 0, value.count));
@@ -132,8 +124,4 @@ function isUsable(value: ObservedHistogram, bounds: readonly number[]): boolean 
     value.cumulativeCounts.length >= bounds.length &&
     bounds.every((bound, index) => Number.isFinite(bound) && (index === 0 || bound > (bounds[index - 1] ?? bound)))
   );
-}
-
-function sameBounds(left: Float64Array, right: readonly number[]): boolean {
-  return left.length === right.length && right.every((bound, index) => bound === left[index]);
 }

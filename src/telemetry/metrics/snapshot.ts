@@ -37,9 +37,9 @@ interface SeriesBase {
   /** True if an observable group sets the value (asynchronous instrument). */
   readonly group?: object | undefined;
   /** Used by the OTLP encoder: the encoded attributes, one character per byte, cached between exports. */
-  encodedAttributes: string | undefined;
+  encodedAttributes?: string | undefined;
   /** Used by the page: name and labels of its line, one character per UTF-8 byte. */
-  prefix: string | undefined;
+  prefix?: string | undefined;
 }
 
 export interface InheritedTotal {
@@ -55,15 +55,15 @@ export interface NumberSeries extends SeriesBase {
   /** Counters only: what an earlier process or another node has counted of the value. */
   readonly inherited?: InheritedTotal | undefined;
   /** Counters only: the newest exemplar. */
-  readonly exemplar: Exemplar | undefined;
+  readonly exemplar?: Exemplar | undefined;
 }
 
 export interface HistogramSeries extends SeriesBase {
   readonly kind: "histogram";
   /** Upper bounds of all buckets except the last, which is unbounded. */
-  readonly bounds: Float64Array;
+  readonly bounds: readonly number[];
   /** The counts are not cumulative. Has one more item than `bounds`. */
-  readonly bucketCounts: Float64Array;
+  readonly bucketCounts: readonly number[];
   readonly sum: number;
   readonly count: number;
   /** The newest exemplar of each bucket. May be shorter than `bucketCounts`. */
@@ -83,13 +83,17 @@ export interface ExponentialBuckets {
   readonly zeroCount: number;
   readonly positiveOffset: number;
   /** There are at most 160 counts. */
-  readonly positiveCounts: ArrayLike<number>;
+  readonly positiveCounts: readonly number[];
   /** NaN if nothing was recorded. */
   readonly minimum: number;
   readonly maximum: number;
 }
 
 export type Series = NumberSeries | HistogramSeries;
+
+export function hasValue(series: Series): boolean {
+  return series.kind === "histogram" || !Number.isNaN(series.value);
+}
 
 export interface MetricFamily {
   readonly descriptor: MetricDescriptor;
@@ -116,7 +120,7 @@ export interface MetricsReader extends Disposable {
 }
 
 export interface MetricsSource {
-  /** Families with series, in order of creation. */
+  /** Families with series, sorted by name. */
   families(): readonly MetricFamily[];
   createReader(): MetricsReader;
 }

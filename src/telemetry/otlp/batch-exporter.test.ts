@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
-import { type BatchExporter, createBatchExporter, defaultBatchLimits } from "./batch-exporter.ts";
+import { createInertMetrics } from "../metrics/inert-metrics.ts";
+import { type BatchExporter, createBatchExporter } from "./batch-exporter.ts";
 import type { Delivery } from "./signal-sender.ts";
 
 const BATCH_DELAY_MS = 1_000;
@@ -21,7 +22,7 @@ interface Scene {
   answer(): Promise<void>;
 }
 
-function createScene(maximumBatchItems: number): Scene {
+function createScene(batchSize: number, queueSize = 1_000): Scene {
   const clock = createManualClock();
   const sent: number[] = [];
   const lost: string[] = [];
@@ -44,10 +45,12 @@ function createScene(maximumBatchItems: number): Scene {
         writer.uint(field, item);
       },
     },
-    signals: { processed: () => undefined, dropped: () => undefined, queued: () => undefined },
+    kind: "span",
+    index: 0,
+    metrics: createInertMetrics(),
     clock,
     tasks: strictTasks(),
-    limits: { ...defaultBatchLimits, maximumBatchItems, batchDelayMs: BATCH_DELAY_MS },
+    limits: { queueSize, batchSize, scheduleDelayMs: BATCH_DELAY_MS },
   });
   return {
     clock,
@@ -113,4 +116,10 @@ test("an item that cannot be encoded is lost alone", async () => {
   await scene.clock.advance(BATCH_DELAY_MS);
   assert.deepEqual(scene.sent, [3]);
   assert.deepEqual(scene.lost, ["1 encoding_failed"]);
+});
+
+test("a batch is never larger than the queue", () => {
+  const { exporter, sent } = createScene(10, 3);
+  for (const item of [1, 2, 3]) exporter.enqueue(item);
+  assert.deepEqual(sent, [3]);
 });

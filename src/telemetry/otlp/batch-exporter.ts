@@ -16,6 +16,7 @@ import type { Tasks } from "#base/tasks.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { Metrics } from "../port.ts";
 import type { BatchOptions } from "../telemetry-options.ts";
+import type { DestinationStatus } from "./destination-status.ts";
 import type { RequestLimits } from "./encode/encoded-request.ts";
 import { type ItemEncoding, RequestQueue } from "./request-queue.ts";
 import type { SignalSender } from "./signal-sender.ts";
@@ -25,60 +26,34 @@ export interface BatchExporter<T> {
   enqueue(item: T, reserved?: boolean): void;
   /** Sends all queued items. Resolves when all are sent, stored or lost. */
   flush(): Promise<void>;
-  /** Number of queued items. */
-  readonly queued: number;
+  usage(): DestinationStatus["queue"];
 }
 
-export interface BatchLimits {
-  readonly maximumQueuedItems: number;
-  readonly maximumQueuedBytes: number;
-  readonly maximumBatchItems: number;
-  /** Maximum time that an item waits for its batch to fill. */
-  readonly batchDelayMs: number;
-  /** A batch is dropped if it can be neither delivered nor stored on disk for this long. */
-  readonly retryForMs: number;
-}
-
-export const defaultBatchLimits: BatchLimits = batchLimitsOf();
-
+const MAXIMUM_QUEUED_BYTES = 48 * 1024 * 1024;
 /** Records about losses must not be lost for the same reason. */
 const RESERVED_ITEMS = 16;
-
-/** A batch that is larger than the queue could never fill. */
-export function batchLimitsOf(batch: BatchOptions = {}): BatchLimits {
-  const limits = { ...telemetryDefaults.batch, ...batch };
-  return {
-    maximumQueuedItems: limits.maximumQueueItems,
-    maximumQueuedBytes: 48 * 1024 * 1024,
-    maximumBatchItems: Math.min(limits.maximumBatchItems, limits.maximumQueueItems),
-    batchDelayMs: limits.scheduleDelayMs,
-    retryForMs: limits.exportTimeoutMs,
-  };
-}
-
-/** Callbacks for metrics about the queue. */
-export interface BatchSignals {
-  /** Items left the queue and were passed to the sender. */
-  processed(items: number): void;
-  /** Items were dropped because the queue was full. */
-  dropped(items: number): void;
-  queued(change: number): void;
-}
 
 export interface BatchExporterOptions<T> {
   readonly sender: Pick<SignalSender, "accepts" | "deliver" | "abandon">;
   readonly encoding: ItemEncoding<T>;
   readonly requestLimits?: RequestLimits | undefined;
-  readonly signals: BatchSignals;
+  readonly kind: "span" | "log";
+  /** Index among the signal's destinations. */
+  readonly index: number;
+  readonly metrics: Metrics;
+  /** An item was dropped because the queue was full. */
+  readonly onDropped?: () => void;
   readonly clock: Clock;
   readonly tasks: Tasks;
-  readonly limits?: BatchLimits;
+  readonly limits: BatchOptions | undefined;
 }
 
 export function createBatchExporter<T>(options: BatchExporterOptions<T>): BatchExporter<T> {
-  const { sender, signals, clock } = options;
-  const limits = options.limits ?? defaultBatchLimits;
-  const queue = new RequestQueue(options.encoding, options.requestLimits, limits.maximumBatchItems);
+  const { sender, clock } = options;
+  const limits = { ...telemetryDefaults.batch, ...options.limits };
+  const cells = bindCells(options, limits.queueSize);
+  // A batch that is larger than the queue could never fill.
+  const queue = new RequestQueue(options.encoding, options.requestLimits, Math.min(limits.batchSize, limits.queueSize));
   let waiting: AbortController | undefined;
   let draining: Promise<void> | undefined;
 
@@ -90,7 +65,7 @@ export function createBatchExporter<T>(options: BatchExporterOptions<T>): BatchE
     } catch (error) {
       sender.abandon(1, "encoding_failed", error);
     }
-    signals.processed(1);
+    cells.processed.add(1);
     return false;
   }
 
@@ -104,9 +79,9 @@ export function createBatchExporter<T>(options: BatchExporterOptions<T>): BatchE
       const request = queue.take();
       if (request === undefined) return;
       due -= request.items;
-      signals.queued(-request.items);
-      signals.processed(request.items);
-      await sender.deliver(request, limits.retryForMs);
+      cells.queued.add(-request.items);
+      cells.processed.add(request.items);
+      await sender.deliver(request, limits.exportTimeoutMs);
     }
   }
 
@@ -124,7 +99,7 @@ export function createBatchExporter<T>(options: BatchExporterOptions<T>): BatchE
     if (queue.hasCompleteRequest) start();
     else if (waiting === undefined) {
       waiting = new AbortController();
-      clock.delay(limits.batchDelayMs, waiting.signal).then(start, () => {
+      clock.delay(limits.scheduleDelayMs, waiting.signal).then(start, () => {
         // Sent by another call in the meantime.
       });
     }
@@ -133,13 +108,14 @@ export function createBatchExporter<T>(options: BatchExporterOptions<T>): BatchE
   return {
     enqueue(item, reserved = false) {
       if (!sender.accepts()) return;
-      const isFull = queue.items >= limits.maximumQueuedItems || queue.bytes >= limits.maximumQueuedBytes;
-      if (isFull && !(reserved && queue.items < limits.maximumQueuedItems + RESERVED_ITEMS)) {
-        signals.dropped(1);
+      const isFull = queue.items >= limits.queueSize || queue.bytes >= MAXIMUM_QUEUED_BYTES;
+      if (isFull && !(reserved && queue.items < limits.queueSize + RESERVED_ITEMS)) {
+        cells.dropped.add(1);
+        options.onDropped?.();
         return;
       }
       if (!add(item)) return;
-      signals.queued(1);
+      cells.queued.add(1);
       schedule();
     },
     async flush() {
@@ -148,9 +124,7 @@ export function createBatchExporter<T>(options: BatchExporterOptions<T>): BatchE
         await draining;
       }
     },
-    get queued() {
-      return queue.items;
-    },
+    usage: () => ({ items: queue.items, capacity: limits.queueSize }),
   };
 }
 
@@ -168,22 +142,14 @@ const processorMetrics = {
 } as const;
 
 /** `otel.sdk.processor.span.*` or `.log.*`. */
-export function createBatchSignals(
-  metrics: Metrics,
-  kind: keyof typeof processorMetrics,
-  index = 0,
-  limits: BatchLimits = defaultBatchLimits,
-): BatchSignals {
+function bindCells<T>({ metrics, kind, index }: BatchExporterOptions<T>, capacity: number) {
   const type = `batching_${kind}_processor`;
   const processor = { "otel.component.type": type, "otel.component.name": `${type}/${index}` };
   const descriptors = processorMetrics[kind];
-  const processed = metrics.bind(descriptors.processed, processor);
-  const dropped = metrics.bind(descriptors.processed, { ...processor, "error.type": "queue_full" });
-  const queueSize = metrics.bind(descriptors.queueSize, processor);
-  metrics.bind(descriptors.queueCapacity, processor).add(limits.maximumQueuedItems);
+  metrics.bind(descriptors.queueCapacity, processor).add(capacity);
   return {
-    processed: (items) => processed.add(items),
-    dropped: (items) => dropped.add(items),
-    queued: (change) => queueSize.add(change),
+    processed: metrics.bind(descriptors.processed, processor),
+    dropped: metrics.bind(descriptors.processed, { ...processor, "error.type": "queue_full" }),
+    queued: metrics.bind(descriptors.queueSize, processor),
   };
 }

@@ -2,17 +2,20 @@
  * Opens connections to a destination, directly or through a proxy, with or without TLS. Exporters and the doctor share
  * this code, so that the doctor sees the same errors.
  */
+import { once } from "node:events";
 import { request as httpRequest } from "node:http";
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
+import { messageOf } from "#base/errors.ts";
 import { formatSocketAddress } from "#base/url-parts.ts";
-import type { Destination } from "./destination.ts";
+import { unlessAborted } from "#base/waiting.ts";
+import { type Destination, originOf } from "./destination.ts";
 import type { Proxy } from "#config/proxy.ts";
 
-type Place = Pick<Destination, "host" | "port" | "proxy">;
+type Place = Pick<Destination, "host" | "port" | "proxy" | "secure" | "tls" | "protocol">;
 
 /** Whether the proxy forwards the requests themselves, which it does for plain HTTP. */
-export function isForwarded<D extends Destination>(destination: D): destination is D & { readonly proxy: Proxy } {
+export function isForwarded<D extends Place>(destination: D): destination is D & { readonly proxy: Proxy } {
   return destination.protocol !== "grpc" && !destination.secure && destination.proxy?.forwards === true;
 }
 
@@ -32,7 +35,7 @@ export interface TlsChoice {
 
 /** @throws the errors of `openSocket` and TLS errors */
 export async function openTls(
-  destination: Place & Pick<Destination, "tls">,
+  destination: Place,
   { applications, verify }: TlsChoice,
   signal: AbortSignal,
 ): Promise<TLSSocket> {
@@ -50,6 +53,28 @@ export async function openTls(
   });
   secured.once("close", () => socket.destroy());
   return opened(secured, "secureConnect", signal);
+}
+
+/** Opens the connection for a request of HTTP/1.1. @throws the errors of `openTls` */
+export function openHttp(place: Place, verify: boolean, signal: AbortSignal): Promise<Socket> {
+  if (isForwarded(place)) return openProxy(place.proxy, signal);
+  return place.secure ? openTls(place, { applications: ["http/1.1"], verify }, signal) : openSocket(place, signal);
+}
+
+/** A proxy that forwards a request needs the whole URL and its credentials. In a tunnel, the destination would get them. */
+export function addressRequest(place: Place, path: string) {
+  if (!isForwarded(place)) return { path, headers: {} };
+  return { path: `${originOf(place)}${path}`, headers: proxyHeaders(place.proxy) };
+}
+
+/** Whether the port answers a TLS handshake, even with a refusal. The certificate does not matter. */
+export async function answersTls(place: Place, signal: AbortSignal): Promise<boolean> {
+  try {
+    (await openTls(place, { applications: ["h2", "http/1.1"], verify: false }, signal)).destroy();
+    return true;
+  } catch (error) {
+    return /\balert\b/i.test(messageOf(error));
+  }
 }
 
 /** The proxy caused the connection error. */
@@ -70,7 +95,7 @@ export async function openProxy({ display, secure, host, port }: Proxy, signal: 
     return await opened(connectTls({ host, port, servername: isIP(host) === 0 ? host : "" }), "secureConnect", signal);
   } catch (cause) {
     if (signal.aborted) throw cause;
-    const message = `the proxy ${display} cannot be reached: ${cause instanceof Error ? cause.message : String(cause)}`;
+    const message = `the proxy ${display} cannot be reached: ${messageOf(cause)}`;
     throw new ProxyError("ERR_PROXY_UNREACHABLE", message, { cause });
   }
 }
@@ -97,41 +122,27 @@ async function openTunnel(proxy: Proxy, target: string, signal: AbortSignal): Pr
       if (head.length > 0) socket.unshift(head);
       resolve(socket);
     });
-    request.on("error", (error) => reject(signal.aborted ? asError(signal.reason) : refusal(error.message)));
+    request.on("error", (error) => reject(signal.aborted ? (signal.reason as Error) : refusal(error.message)));
     request.end();
   });
 }
 
-export function proxyHeaders({ authorization }: Proxy): Readonly<Record<string, string>> {
+function proxyHeaders({ authorization }: Proxy): Readonly<Record<string, string>> {
   return authorization === undefined ? {} : { "proxy-authorization": authorization.reveal() };
 }
 
-function opened<S extends Socket>(socket: S, event: "connect" | "secureConnect", signal: AbortSignal): Promise<S> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => void socket.destroy(asError(signal.reason));
-    const settle = (): void => signal.removeEventListener("abort", abort);
-    signal.addEventListener("abort", abort, { once: true });
-    socket.once(event, () => {
-      settle();
-      resolve(socket);
-    });
-    socket.on("error", (error) => reject(signal.aborted ? asError(signal.reason) : error));
-    socket.once("close", () => {
-      settle();
-      reject(signal.aborted ? asError(signal.reason) : new ConnectionEndedError());
-    });
-    if (signal.aborted) abort();
-  });
-}
-
-class ConnectionEndedError extends Error {
-  readonly code = "ECONNRESET";
-
-  constructor() {
-    super("the connection was ended");
+async function opened<S extends Socket>(
+  socket: S,
+  event: "connect" | "secureConnect",
+  signal: AbortSignal,
+): Promise<S> {
+  // Without a listener, an error before the socket's next user has it would end the process.
+  socket.on("error", () => undefined);
+  try {
+    await unlessAborted(once(socket, event), signal);
+    return socket;
+  } catch (error) {
+    socket.destroy();
+    throw error;
   }
-}
-
-function asError(reason: unknown): Error {
-  return reason instanceof Error ? reason : new Error(String(reason));
 }

@@ -22,19 +22,13 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 import type { MetricDescriptor } from "../port.ts";
 import { createSystemClock } from "../system-clock.ts";
-import type { OtlpOptions } from "../telemetry-options.ts";
+import type { BatchOptions, OtlpOptions } from "../telemetry-options.ts";
 import { resolveDestination } from "./destination.ts";
 import { spanEncoding } from "./encode/encode-spans.ts";
 import { createExporterSignals } from "./exporter-signals.ts";
 import { encodeRequest } from "./request-queue.ts";
 import { createSignalSender, createTransport, type SignalSender } from "./signal-sender.ts";
-import {
-  createBatchExporter,
-  createBatchSignals,
-  defaultBatchLimits,
-  type BatchExporter,
-  type BatchLimits,
-} from "./batch-exporter.ts";
+import { createBatchExporter, type BatchExporter } from "./batch-exporter.ts";
 
 type Protocol = "grpc" | "http/protobuf";
 const protocols: readonly Protocol[] = ["grpc", "http/protobuf"];
@@ -51,7 +45,7 @@ interface Pipeline {
 
 interface PipelineOptions {
   readonly otlp: OtlpOptions;
-  readonly limits?: Partial<BatchLimits>;
+  readonly limits?: BatchOptions;
   readonly unsupportedRetryMs?: number;
 }
 
@@ -72,14 +66,15 @@ function startPipeline(t: TestContext, { otlp, limits, unsupportedRetryMs = 60_0
     random: Math.random,
     timing: { backoff: { initialMs: 10, maximumMs: 40 }, unsupportedRetryMs },
   });
-  const allLimits = { ...defaultBatchLimits, batchDelayMs: 5, ...limits };
   const exporter = createBatchExporter({
     sender,
     encoding: spanEncoding,
-    signals: createBatchSignals(telemetry.metrics, "span", 0, allLimits),
+    kind: "span",
+    index: 0,
+    metrics: telemetry.metrics,
     clock,
     tasks: strictTasks(),
-    limits: allLimits,
+    limits: { scheduleDelayMs: 5, ...limits },
   });
   t.after(async () => {
     sender.abort();
@@ -336,7 +331,7 @@ for (const protocol of protocols) {
     receiver.misbehave({ kind: "hang" });
     const { exporter, count } = startPipeline(t, {
       otlp: endpointOf(receiver, protocol),
-      limits: { maximumQueuedItems: 100, maximumBatchItems: 10 },
+      limits: { queueSize: 100, batchSize: 10 },
     });
     for (const span of buildSpans(1_000)) exporter.enqueue(span);
     await receiver.waitFor(({ requests }) => requests.length > 0);
@@ -351,7 +346,7 @@ for (const protocol of protocols) {
     const receiver = await startReceiver(t);
     const { exporter, sender, count, telemetry } = startPipeline(t, {
       otlp: endpointOf(receiver, protocol),
-      limits: { batchDelayMs: 60_000 },
+      limits: { scheduleDelayMs: 60_000 },
     });
     exporter.enqueue(buildSpan());
     await exporter.flush();
@@ -382,7 +377,7 @@ for (const protocol of protocols) {
       exporter.enqueue(buildSpan());
       await receiver.waitFor(({ spans }) => spans.length === index + 1);
     }
-    const { exporter, count } = startPipeline(t, { otlp: address, limits: { retryForMs: 0 } });
+    const { exporter, count } = startPipeline(t, { otlp: address, limits: { exportTimeoutMs: 0 } });
     exporter.enqueue(buildSpan());
     await exporter.flush();
     assert.equal(receiver.spans.length, 2, "an unknown certificate is not trusted");
@@ -397,7 +392,7 @@ for (const protocol of protocols) {
     server.close();
     const { exporter, state, logged, count } = startPipeline(t, {
       otlp: { endpoint: `http://127.0.0.1:${address.port}`, protocol },
-      limits: { retryForMs: 200 },
+      limits: { exportTimeoutMs: 200 },
     });
     exporter.enqueue(buildSpan());
     await exporter.flush();
@@ -412,7 +407,7 @@ test("a node that stops tries an unreachable collector only twice", async (t) =>
   receiver.misbehave({ kind: "refuse" });
   const { exporter, sender, count } = startPipeline(t, {
     otlp: endpointOf(receiver, "grpc"),
-    limits: { maximumBatchItems: 10 },
+    limits: { batchSize: 10 },
   });
   sender.hurry();
   for (const span of buildSpans(100)) exporter.enqueue(span);

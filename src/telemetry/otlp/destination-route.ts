@@ -10,142 +10,108 @@ import {
   telemetrySpoolUsage,
 } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
-import type { Tasks } from "#base/tasks.ts";
-import type { Metrics } from "../port.ts";
-import { startReplay, type Replay } from "./spool/replay.ts";
+import type { Repetition, Tasks } from "#base/tasks.ts";
+import type { SpanScope } from "#model/telemetry/recorded-span.ts";
+import type { OtlpOptions, SpoolOptions } from "../telemetry-options.ts";
+import { startReplay } from "./spool/replay.ts";
 import type { SpoolPlace } from "./spool/signal-spool.ts";
 import { createSpoolFolder, type SpoolFolder } from "./spool/spool-folder.ts";
-import type { OtlpSignal } from "./destination.ts";
-import type { DestinationStatus, SpoolUsage } from "./destination-status.ts";
+import type { Destination, OtlpSignal } from "./destination.ts";
+import type { SpoolUsage } from "./destination-status.ts";
 import { createExporterSignals, type ExporterSignals, type ExporterSignalsOptions } from "./exporter-signals.ts";
-import { createSignalSender, type SignalSender, type SignalSenderTiming } from "./signal-sender.ts";
-import type { SendOutcome, Transport } from "./send-outcome.ts";
+import { createSignalSender, createTransport, type SignalSender } from "./signal-sender.ts";
+import type { Transport } from "./send-outcome.ts";
 
-export interface DestinationRoute {
+export interface RouteTarget {
+  readonly signal: OtlpSignal;
+  /** Index among the signal's destinations. */
+  readonly index: number;
+  readonly otlp: OtlpOptions;
+  readonly destination: Destination;
+}
+
+export interface DestinationRoute extends RouteTarget {
+  readonly transport: Transport;
   readonly sender: SignalSender;
   readonly signals: ExporterSignals;
+  /** Undefined: nothing is stored on disk. */
+  readonly folder: SpoolFolder | undefined;
   /** Starts to send what an earlier process left. */
   start(): void;
   /** Stops sending buffered data. */
   stopReplay(): Promise<void>;
-  /** Resolves when everything was delivered, stored or lost. */
-  close(): Promise<void>;
-  status(queue: DestinationStatus["queue"]): DestinationStatus;
-  /** Sends one request for the doctor over the existing connection. It is not counted. */
-  tryOut(request: Uint8Array, abort: AbortSignal): Promise<SendOutcome>;
 }
 
-export interface DestinationRouteOptions extends Omit<ExporterSignalsOptions, "now"> {
-  readonly index: number;
-  readonly transport: Transport;
-  /** Absent: nothing is stored on disk. */
-  readonly spool?: SpoolPlace | undefined;
-  /** New requests wait for the stored ones. */
-  readonly keepsOrder?: boolean;
+export interface RoutesOptions extends Pick<
+  ExporterSignalsOptions,
+  "metrics" | "stderrLogger" | "logger" | "onExported"
+> {
+  /** Absent: undelivered data waits in memory. */
+  readonly spool?: SpoolOptions | undefined;
+  readonly scope: SpanScope;
   readonly clock: Clock;
   readonly tasks: Tasks;
-  readonly random: () => number;
-  readonly timing?: SignalSenderTiming | undefined;
+  /** Whose data the routes carry, if not the node's. It becomes part of their names. */
+  readonly owner?: string;
 }
 
 /** A stored request that always fails delays new ones for at most this long. */
 const KEEP_ORDER_MS = 3_600_000;
 
-export function createDestinationRoute(options: DestinationRouteOptions): DestinationRoute {
-  const { destination, signal, clock, random, tasks } = options;
-  const signals = createExporterSignals({ ...options, now: () => clock.now() });
+export function createDestinationRoute(
+  target: RouteTarget,
+  options: RoutesOptions,
+  place?: SpoolPlace,
+): DestinationRoute {
+  const { destination, signal } = target;
+  const { clock, tasks, metrics, scope } = options;
+  const now = (): number => clock.now();
+  const signals = createExporterSignals({ ...options, ...target, now });
   const where = { "blixard.telemetry.destination": destination.display, "blixard.telemetry.signal": signal };
-  const { spool, metrics } = options;
-  const spoolSignals = spool === undefined ? undefined : createSpoolSignals(metrics, where);
-  const folder = spool === undefined ? undefined : createFolder(spool, spoolSignals);
-  const mustFollowStored = (): boolean =>
-    options.keepsOrder === true && (folder?.usage().oldestMs ?? -Infinity) > clock.now() - KEEP_ORDER_MS;
-  const sender = createSignalSender({ ...options, signals, keep: folder?.append, mustFollowStored });
-  let replay: Replay | undefined;
+  const folder = place && createFolder(place);
+  // Many backends refuse points that are older than their newest. Guests can send more than a replay delivers.
+  const keepsOrder = signal === "metrics" && options.owner === undefined;
+  const mustFollowStored = (): boolean => keepsOrder && (folder?.usage().oldestMs ?? -Infinity) > now() - KEEP_ORDER_MS;
+  const transport = createTransport(destination, signal, `${scope.name}/${scope.version}`);
+  const { random } = Math;
+  const sender = createSignalSender({ transport, signals, clock, random, keep: folder?.append, mustFollowStored });
+  let replay: Repetition | undefined;
 
-  function createFolder(place: SpoolPlace, own: SpoolSignals | undefined): SpoolFolder {
+  function countDropped(items: number, errorType: string): void {
+    metrics.bind(telemetrySpoolDropped, { ...where, "error.type": errorType }).add(items);
+  }
+
+  function createFolder(own: SpoolPlace): SpoolFolder {
+    let reported: SpoolUsage = { bytes: 0, limitBytes: 0, items: 0 };
     return createSpoolFolder({
-      ...place,
-      now: () => clock.now(),
+      ...own,
+      now,
       onLost(items, reason) {
-        own?.dropped(items, reason);
+        countDropped(items, reason);
         sender.abandon(items, reason);
       },
       onProblem: (error) =>
         options.stderrLogger.warn(`cannot keep ${signal} for ${destination.display} on disk`, where, error),
-      onUsage: (usage) => own?.usage(usage),
+      onUsage(usage) {
+        metrics.bind(telemetrySpoolUsage, where).add(usage.bytes - reported.bytes);
+        metrics.bind(telemetrySpoolLimit, where).add(usage.limitBytes - reported.limitBytes);
+        metrics.bind(telemetrySpoolItemCount, where).add(usage.items - reported.items);
+        reported = usage;
+      },
     });
   }
 
-  async function noteLeftovers(leftBehind: SpoolFolder): Promise<void> {
-    await leftBehind.open();
-    const { oldestMs } = leftBehind.usage();
-    if (oldestMs !== undefined) signals.waitingSince(oldestMs);
+  function start(): void {
+    if (folder === undefined) return;
+    tasks.run({ name: "telemetry_export" }, async () => {
+      await folder.open();
+      const { oldestMs } = folder.usage();
+      if (oldestMs !== undefined) signals.waitingSince(oldestMs);
+    });
+    const replayed = metrics.bind(telemetrySpoolReplayed, where);
+    const onReplayed = (items: number): void => replayed.add(items);
+    replay = startReplay({ folder, sender, clock, tasks, random, onReplayed, onGivenUp: countDropped });
   }
 
-  return {
-    sender,
-    signals,
-    start() {
-      if (folder === undefined || replay !== undefined) return;
-      tasks.run({ name: "telemetry_export" }, () => noteLeftovers(folder));
-      replay = startReplay({
-        folder,
-        sender,
-        clock,
-        tasks,
-        random,
-        backoff: options.timing?.backoff,
-        onReplayed: (items) => spoolSignals?.replayed(items),
-        onGivenUp: (items, errorType) => spoolSignals?.dropped(items, errorType),
-      });
-    },
-    stopReplay: async () => replay?.stop(),
-    tryOut: (request, abort) => options.transport.send(request, abort),
-    async close() {
-      options.transport.close();
-      await folder?.close();
-    },
-    status: (queue) => ({
-      destination: destination.display,
-      signal,
-      index: options.index,
-      ...signals.current(),
-      queue,
-      spool: folder?.usage(),
-    }),
-  };
-}
-
-interface SpoolSignals {
-  usage(usage: SpoolUsage): void;
-  replayed(items: number): void;
-  dropped(items: number, errorType: string): void;
-}
-
-function createSpoolSignals(
-  metrics: Metrics,
-  where: { readonly "blixard.telemetry.destination": string; readonly "blixard.telemetry.signal": OtlpSignal },
-): SpoolSignals {
-  const level = (cell: { add(value: number): void }): ((value: number) => void) => {
-    let last = 0;
-    return (value) => {
-      cell.add(value - last);
-      last = value;
-    };
-  };
-  const bytes = level(metrics.bind(telemetrySpoolUsage, where));
-  const limit = level(metrics.bind(telemetrySpoolLimit, where));
-  const items = level(metrics.bind(telemetrySpoolItemCount, where));
-  const replayed = metrics.bind(telemetrySpoolReplayed, where);
-  return {
-    usage(usage) {
-      bytes(usage.bytes);
-      limit(usage.limitBytes);
-      items(usage.items);
-    },
-    replayed: (count) => replayed.add(count),
-    dropped: (count, errorType) =>
-      metrics.bind(telemetrySpoolDropped, { ...where, "error.type": errorType }).add(count),
-  };
+  return { ...target, transport, sender, signals, folder, start, stopReplay: async () => replay?.stop() };
 }

@@ -14,10 +14,8 @@ export interface DestinationStatus {
   /** Index among the signal's destinations, from 0. Last part of `otel.component.name`. */
   readonly index: number;
   readonly state: DestinationState;
-  /** Time of the last change of `state`, Unix time in ms. */
-  readonly sinceMs: number;
   /** The last failure, even if exports work again. */
-  readonly lastError?: DestinationError;
+  readonly lastError?: ExportFailure;
   /** Absent for metrics, which have no queue. */
   readonly queue: { readonly items: number; readonly capacity: number };
   /** Absent if nothing is stored on disk. */
@@ -36,11 +34,6 @@ export interface ExportFailure {
   /** The explanation that people read. */
   readonly reason: string;
   readonly cause?: NetworkProblem;
-}
-
-export interface DestinationError extends ExportFailure {
-  /** Unix time in ms. */
-  readonly timeMs: number;
 }
 
 export interface SpoolUsage {

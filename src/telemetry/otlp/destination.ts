@@ -32,7 +32,7 @@ interface DestinationBase {
   readonly tls: ClientTls;
   readonly requestLimits: RequestLimits;
   /** Absent for direct connections. */
-  readonly proxy?: Proxy;
+  readonly proxy?: Proxy | undefined;
   /** The destination's name for humans and logs. Contains no secrets. */
   readonly display: string;
 }

@@ -1,12 +1,13 @@
 /** Parses responses of receivers: partial success, and error details with a retry delay. */
+import { AnySchema, durationMs, DurationSchema } from "@bufbuild/protobuf/wkt";
 import { create, fromBinary, fromJson, type DescMessage, type JsonValue, type MessageShape } from "@bufbuild/protobuf";
-import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
 import { ExportLogsServiceResponseSchema } from "#gen/otlp/opentelemetry/proto/collector/logs/v1/logs_service_pb.ts";
 import { ExportMetricsServiceResponseSchema } from "#gen/otlp/opentelemetry/proto/collector/metrics/v1/metrics_service_pb.ts";
 import { ExportTraceServiceResponseSchema } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
 import type { OtlpSignal } from "./destination.ts";
+import { WireReader } from "./encode/wire-reader.ts";
 import type { SendOutcome } from "./send-outcome.ts";
 
 /** A larger response is not read and counts as a refusal. Source: OTLP 1.x, "OTLP/HTTP Response". */
@@ -82,9 +83,9 @@ export function parseRpcStatus(bytes: Uint8Array): RpcStatus | undefined {
   try {
     let message = "";
     let retryDelayMs: number | undefined;
-    for (const field of readFields(bytes)) {
-      if (field.number === 2) message = Buffer.from(field.bytes).toString("utf8");
-      if (field.number === 3) retryDelayMs ??= readRetryDelayMs(field.bytes);
+    for (const status = new WireReader(Buffer.from(bytes)); status.next();) {
+      if (status.field === 2) message = status.text();
+      if (status.field === 3) retryDelayMs ??= readRetryDelayMs(status.value());
     }
     return { message, retryDelayMs };
   } catch {
@@ -101,38 +102,8 @@ export function parseRpcStatusMessage(bytes: Uint8Array): string | undefined {
 
 /** A `google.protobuf.Any` that may be a RetryInfo, whose field 1 is a Duration. */
 function readRetryDelayMs(any: Uint8Array): number | undefined {
-  let typeUrl = "";
-  let value: Uint8Array = new Uint8Array();
-  for (const field of readFields(any)) {
-    if (field.number === 1) typeUrl = Buffer.from(field.bytes).toString("utf8");
-    if (field.number === 2) value = field.bytes;
-  }
+  const { typeUrl, value } = fromBinary(AnySchema, any);
   if (!typeUrl.endsWith("/google.rpc.RetryInfo")) return undefined;
-  let delayMs = 0;
-  for (const duration of readFields(value)) {
-    if (duration.number !== 1) continue;
-    for (const part of readFields(duration.bytes)) {
-      if (part.number === 1) delayMs += part.integer * 1_000;
-      if (part.number === 2) delayMs += part.integer / 1e6;
-    }
-  }
-  return Math.max(0, delayMs);
-}
-
-interface WireField {
-  readonly number: number;
-  /** The value of a length-delimited field. */
-  readonly bytes: Uint8Array;
-  /** The value of a varint field. */
-  readonly integer: number;
-}
-
-function* readFields(bytes: Uint8Array): Generator<WireField> {
-  const reader = new BinaryReader(bytes);
-  while (reader.pos < reader.len) {
-    const [number, wireType] = reader.tag();
-    if (wireType === WireType.LengthDelimited) yield { number, bytes: reader.bytes(), integer: 0 };
-    else if (wireType === WireType.Varint) yield { number, bytes: new Uint8Array(), integer: Number(reader.int64()) };
-    else reader.skip(wireType, number);
-  }
+  const info = new WireReader(Buffer.from(value));
+  return info.find(1) ? Math.max(0, durationMs(fromBinary(DurationSchema, info.value()))) : 0;
 }

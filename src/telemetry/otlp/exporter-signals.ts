@@ -14,7 +14,7 @@ import {
   otelSdkExporterSpanInflight,
   telemetryDestinationState,
 } from "#gen/telemetry/metrics.ts";
-import type { GaugeCell, Logger, Metrics } from "../port.ts";
+import type { Logger, Metrics } from "../port.ts";
 import type { Destination, OtlpSignal } from "./destination.ts";
 import {
   destinationStates,
@@ -54,10 +54,12 @@ export interface ExporterSignalsOptions {
   /** Logs the event about an outage, which is also exported. Default: the other logger. */
   readonly logger?: () => Logger;
   /** Called for exported items, and with `errorType` for lost ones. */
-  readonly onExported?: ((destination: Destination, items: number, errorType?: string) => void) | undefined;
+  readonly onExported?: ((where: Where, items: number, errorType?: string) => void) | undefined;
   /** Unix time in ms. */
   readonly now: () => number;
 }
+
+type Where = { readonly "blixard.telemetry.destination": string; readonly "blixard.telemetry.signal": OtlpSignal };
 
 const SINGULAR: Readonly<Record<OtlpSignal, string>> = { traces: "span", metrics: "metric", logs: "log" };
 
@@ -72,26 +74,17 @@ export function createExporterSignals(options: ExporterSignalsOptions): Exporter
   const inflight = metrics.bind(inflightMetric[signal], component);
   const withError = (errorType?: string) =>
     errorType === undefined ? component : { ...component, "error.type": errorType };
-  const stateCells = new Map<DestinationState, GaugeCell>(
-    destinationStates.map((state) => [
-      state,
-      metrics.bind(telemetryDestinationState, { ...where, "blixard.telemetry.destination_state": state }),
-    ]),
-  );
-  const gap = createGapWatch(options);
-  const reportLoss = createLossReport(options);
+  const gap = createGapWatch(options, where);
+  const reportLoss = createLossReport(options, where);
   const remarked = new Set<string>();
-  let status: ExporterStatus = {
-    state: "starting",
-    sinceMs: now(),
-    exportedItems: 0,
-    failedItems: 0,
-    droppedItems: 0,
-  };
+  let status: ExporterStatus = { state: "starting", exportedItems: 0, failedItems: 0, droppedItems: 0 };
 
   function enter(state: DestinationState): void {
-    status = { ...status, state, sinceMs: now() };
-    for (const [candidate, cell] of stateCells) cell.set(candidate === state ? 1 : 0);
+    status = { ...status, state };
+    for (const candidate of destinationStates) {
+      const attributes = { ...where, "blixard.telemetry.destination_state": candidate };
+      metrics.bind(telemetryDestinationState, attributes).set(candidate === state ? 1 : 0);
+    }
   }
 
   function say(state: DestinationState, failure: ExportFailure | undefined): void {
@@ -110,7 +103,7 @@ export function createExporterSignals(options: ExporterSignalsOptions): Exporter
     inflight: (change) => inflight.add(change),
     exported(count, errorType, error) {
       metrics.bind(exportedMetric[signal], withError(errorType)).add(count);
-      options.onExported?.(destination, count, errorType);
+      options.onExported?.(where, count, errorType);
       if (errorType === undefined) status = { ...status, exportedItems: status.exportedItems + count };
       else {
         status = { ...status, failedItems: status.failedItems + count };
@@ -128,7 +121,7 @@ export function createExporterSignals(options: ExporterSignalsOptions): Exporter
       metrics.bind(otelSdkExporterOperationDuration, withError(errorType)).record(durationSeconds);
     },
     state(state, failure) {
-      if (failure !== undefined) status = { ...status, lastError: { ...failure, timeMs: now() } };
+      if (failure !== undefined) status = { ...status, lastError: failure };
       if (state === "failing") gap.opened(now());
       if (state !== status.state) {
         enter(state);
@@ -152,44 +145,33 @@ function describe(state: DestinationState, signal: OtlpSignal, display: string):
     : `${signal} are exported to ${display}`;
 }
 
-function createLossReport({ destination, signal, stderrLogger, now }: ExporterSignalsOptions) {
+function createLossReport({ signal, stderrLogger, now }: ExporterSignalsOptions, where: Where) {
   let lostItems = 0;
   let nextReportMs = 0;
   return (items: number, error?: unknown): void => {
     lostItems += items;
     if (now() < nextReportMs) return;
     nextReportMs = now() + LOSS_REPORT_INTERVAL_MS;
-    const attributes = {
-      "blixard.telemetry.destination": destination.display,
-      "blixard.telemetry.signal": signal,
-      "blixard.telemetry.item_count": lostItems,
-    };
+    const attributes = { ...where, "blixard.telemetry.item_count": lostItems };
     stderrLogger.warn(`${signal} were lost: they could not be exported`, attributes, error);
     lostItems = 0;
   };
 }
 
-interface GapWatch {
-  opened(fromMs: number): void;
-  lost(items: number): void;
-  closed(): void;
-}
-
 /** A gap lasts from the first failure (or the oldest item that an earlier process left) to the first success. */
-function createGapWatch(options: ExporterSignalsOptions): GapWatch {
+function createGapWatch(options: ExporterSignalsOptions, where: Where) {
   const { destination, signal, now } = options;
   let fromMs: number | undefined;
   let lostItems = 0;
   return {
-    opened: (timeMs) => void (fromMs = Math.min(fromMs ?? timeMs, timeMs)),
-    lost: (items) => void (lostItems += items),
+    opened: (timeMs: number) => void (fromMs = Math.min(fromMs ?? timeMs, timeMs)),
+    lost: (items: number) => void (lostItems += items),
     closed() {
       if (fromMs !== undefined) {
         const loss = lostItems === 0 ? "nothing was lost" : `${lostItems} were lost`;
         const logger = options.logger?.() ?? options.stderrLogger;
         logger.event(telemetryGap, `${signal} could not be exported to ${destination.display} for a while; ${loss}`, {
-          "blixard.telemetry.destination": destination.display,
-          "blixard.telemetry.signal": signal,
+          ...where,
           "blixard.telemetry.gap.from": new Date(fromMs).toISOString(),
           "blixard.telemetry.gap.to": new Date(now()).toISOString(),
           "blixard.telemetry.gap.lost": lostItems,

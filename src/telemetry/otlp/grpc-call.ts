@@ -21,8 +21,7 @@ export interface GrpcAnswer extends OddResponse {
   readonly details: string;
   /** `google.rpc.Status`, if present. */
   readonly statusDetails?: Buffer;
-  /** The response message; empty if there is none. */
-  readonly message: Buffer;
+  readonly message?: Buffer;
 }
 
 type ResponseHeaders = IncomingHttpHeaders & IncomingHttpStatusHeader;
@@ -66,7 +65,7 @@ export function callUnary(
       const announced = length < MESSAGE_HEAD_BYTES ? 0 : Buffer.concat(chunks, MESSAGE_HEAD_BYTES).readUInt32BE(1);
       if (Math.max(announced, length - MESSAGE_HEAD_BYTES) <= MAXIMUM_RESPONSE_BYTES) return;
       const details = `Received message larger than max (${announced} vs ${MAXIMUM_RESPONSE_BYTES})`;
-      resolve({ code: status.RESOURCE_EXHAUSTED, details, announcedBytes: announced, message: Buffer.alloc(0) });
+      resolve({ code: status.RESOURCE_EXHAUSTED, details, announcedBytes: announced });
       stream.close(constants.NGHTTP2_CANCEL);
     });
     stream.on("error", (error) => {
@@ -81,7 +80,7 @@ export function callUnary(
       if (session.destroyed) return reject(Object.assign(new Error("socket hang up"), { code: "ECONNRESET" }));
       const resetCode = stream.rstCode ?? 0;
       const details = `the call was reset with code ${resetCode}`;
-      return resolve({ code: RESET_STATUS[resetCode] ?? status.INTERNAL, details, message: Buffer.alloc(0) });
+      return resolve({ code: RESET_STATUS[resetCode] ?? status.INTERNAL, details });
     });
     stream.end(body);
   });
@@ -101,15 +100,10 @@ function readAnswer(response: ResponseHeaders, trailers: IncomingHttpHeaders, bo
   if (code === undefined && (httpStatus !== 200 || !isGrpc(response))) {
     const type = httpStatus === 200 ? ` with content-type ${response["content-type"] ?? "none"}` : "";
     const details = `Received HTTP status code ${httpStatus}${type}`;
-    return { code: HTTP_STATUS[httpStatus] ?? status.UNKNOWN, details, httpStatus, message: Buffer.alloc(0) };
+    return { code: HTTP_STATUS[httpStatus] ?? status.UNKNOWN, details, httpStatus };
   }
   if (code === undefined)
-    return {
-      code: status.INTERNAL,
-      details: "Call ended without gRPC status",
-      isUnfinished: true,
-      message: Buffer.alloc(0),
-    };
+    return { code: status.INTERNAL, details: "Call ended without gRPC status", isUnfinished: true };
   return {
     code: typeof code === "string" && /^\d{1,2}$/.test(code) ? Number(code) : status.UNKNOWN,
     details: typeof text === "string" ? (percentDecoded(text) ?? text) : "",

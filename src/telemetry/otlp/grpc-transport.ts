@@ -37,7 +37,7 @@ export function createGrpcTransport(
   keepalive: KeepaliveTiming = defaultKeepalive,
 ): Transport {
   const connection = createHttp2Connection(destination);
-  const suspicion = createTlsSuspicion(destination);
+  const explain = createTlsSuspicion(destination);
   const redact = (text: string): string => redactSecrets(destination, text);
   const compressed = destination.compression === "gzip";
   const headers = {
@@ -81,7 +81,7 @@ export function createGrpcTransport(
       } catch (error) {
         if (abort.aborted) return grpcOutcome(status.CANCELLED, "", undefined);
         if (timeout.aborted) return grpcOutcome(status.DEADLINE_EXCEEDED, `${destination.timeoutMs} ms`, undefined);
-        return suspicion.explain(redactOutcome(grpcConnectionOutcome(describeError(error)), redact), abort);
+        return explain(redactOutcome(grpcConnectionOutcome(describeError(error)), redact), abort);
       }
     },
     close: () => connection.close(),
@@ -117,7 +117,7 @@ function outcomeOf(signal: OtlpSignal, { code, details, statusDetails, message, 
     return grpcOutcome(code, details, retryDelayMs, odd);
   }
   try {
-    return parseExportResponse(signal, message);
+    return parseExportResponse(signal, message ?? Buffer.alloc(0));
   } catch {
     return { kind: "accepted", note: "the response is not OTLP" };
   }

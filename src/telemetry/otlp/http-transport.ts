@@ -3,14 +3,12 @@
  */
 import { Agent as HttpAgent, request as httpRequest, type IncomingMessage, type RequestOptions } from "node:http";
 import { Agent as HttpsAgent, request as httpsRequest } from "node:https";
-import type { Socket } from "node:net";
 import { callbackify, promisify } from "node:util";
 import { constants, gzip as gzipCallback } from "node:zlib";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
 import { Secret } from "#base/secret.ts";
 import { systemCodeOf } from "#base/system-error.ts";
-import { formatSocketAddress } from "#base/url-parts.ts";
-import { isForwarded, openProxy, openSocket, openTls, proxyHeaders } from "./connection.ts";
+import { addressRequest, openHttp } from "./connection.ts";
 import { redactSecrets, type HttpDestination, type OtlpSignal } from "./destination.ts";
 import { encodeJson } from "./encode/encode-json.ts";
 import {
@@ -44,19 +42,20 @@ const CONTENT_TYPE: Readonly<Record<BodyEncoding, string>> = {
 export function createHttpTransport(destination: HttpDestination, signal: OtlpSignal, userAgent: string): Transport {
   const agent = createAgent(destination);
   const encoding = destination.protocol === "http/json" ? "json" : "protobuf";
-  const suspicion = createTlsSuspicion(destination);
+  const explain = createTlsSuspicion(destination);
   const redact = (text: string): string => redactSecrets(destination, text);
+  const address = addressRequest(destination, destination.path);
   const options: RequestOptions = {
     agent,
-    ...wayOf(destination),
+    host: destination.host,
+    port: destination.port,
+    path: address.path,
     method: "POST",
     headers: {
       ...revealHeaders(destination),
       "content-type": CONTENT_TYPE[encoding],
       "user-agent": userAgent,
-      ...(isForwarded(destination)
-        ? { host: formatSocketAddress(destination), ...proxyHeaders(destination.proxy) }
-        : {}),
+      ...address.headers,
       ...(destination.compression === "gzip" ? { "content-encoding": "gzip" } : {}),
     },
   };
@@ -79,20 +78,10 @@ export function createHttpTransport(destination: HttpDestination, signal: OtlpSi
         if (timeout.aborted) {
           return connectionOutcome({ code: "timeout", message: `${destination.timeoutMs} ms` });
         }
-        return suspicion.explain(redactOutcome(connectionOutcome(describeError(error)), redact), abort);
+        return explain(redactOutcome(connectionOutcome(describeError(error)), redact), abort);
       }
     },
     close: () => agent.destroy(),
-  };
-}
-
-function wayOf(destination: HttpDestination): Pick<RequestOptions, "host" | "port" | "path"> {
-  const { host, port, path } = destination;
-  if (!isForwarded(destination)) return { host, port, path };
-  return {
-    host: destination.proxy.host,
-    port: destination.proxy.port,
-    path: `http://${formatSocketAddress(destination)}${path}`,
   };
 }
 
@@ -106,12 +95,7 @@ function createAgent(destination: HttpDestination): HttpAgent {
   if (destination.proxy !== undefined) {
     agent.createConnection = (_options, done) => {
       const signal = AbortSignal.timeout(destination.timeoutMs);
-      const open = (): Promise<Socket> => {
-        if (isForwarded(destination)) return openProxy(destination.proxy, signal);
-        if (!destination.secure) return openSocket(destination, signal);
-        return openTls(destination, { applications: ["http/1.1"], verify: true }, signal);
-      };
-      if (done !== undefined) callbackify(open)(done);
+      if (done !== undefined) callbackify(openHttp)(destination, true, signal, done);
       return undefined;
     };
   }

@@ -12,12 +12,11 @@ import { otelSdkMetricReaderCollectionDuration, telemetryTombstonesDropped } fro
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
-import type { EndedSeries, MetricFamily, MetricsReader, Series } from "../metrics/snapshot.ts";
+import type { EndedSeries, MetricFamily, MetricsReader } from "../metrics/snapshot.ts";
 import type { Metrics } from "../port.ts";
 import type { MetricTemporality } from "../telemetry-options.ts";
-import { DeltaTracker } from "./encode/delta-tracker.ts";
-import { encodeMetrics, type EncodedMetrics, type MetricsEncoderOptions } from "./encode/encode-metrics.ts";
-import { encodedAttributesOf } from "./encode/encode-points.ts";
+import { DeltaTracker, findSuccessors } from "./encode/delta-tracker.ts";
+import { encodeMetrics, type MetricsEncoderOptions } from "./encode/encode-metrics.ts";
 import { ProtobufWriter } from "./encode/protobuf-writer.ts";
 import type { SignalSender } from "./signal-sender.ts";
 
@@ -60,12 +59,9 @@ function createExport(options: MetricsExporterOptions): () => Promise<void> {
     "otel.component.name": `${COMPONENT_TYPE}/${options.index ?? 0}`,
   });
   const retryForMs = Math.min(options.intervalMs, options.timeoutMs ?? telemetryDefaults.metrics.exportTimeoutMs);
-  const scratch = new ProtobufWriter();
-  const identityOf = (series: Series): string => encodedAttributesOf(series, scratch);
   const deltas = new DeltaTracker({
     temporality: options.temporality ?? "cumulative",
     histogramAggregation: options.encoder.histogramAggregation ?? "explicit_bucket_histogram",
-    identityOf,
     maximumEnded: MAXIMUM_UNSENT,
     onForgotten: (count) => metrics.bind(telemetryTombstonesDropped, {}).add(count),
   });
@@ -81,8 +77,9 @@ function createExport(options: MetricsExporterOptions): () => Promise<void> {
   let left = 0;
 
   function takeUnsent(families: readonly MetricFamily[], ended: readonly EndedSeries[]): readonly EndedSeries[] {
+    const successors = findSuccessors(unsent, families);
     const candidates = [
-      ...withoutRevived(unsent, families, identityOf),
+      ...unsent.filter(({ series }) => !successors.has(series)),
       // Deltas need no final point.
       ...ended.filter(({ descriptor, series }) => !deltas.isDelta(descriptor, series)),
     ];
@@ -104,40 +101,30 @@ function createExport(options: MetricsExporterOptions): () => Promise<void> {
     left = ended.length + families.reduce((sum, { series }) => sum + series.length, 0);
     unsent = takeUnsent(families, ended);
     const requests = encodeMetrics(families, { series: unsent, deltas: deltas.takeEnded(families) }, encoder);
-    const sent = await sendAll(requests);
-    // Marks the rest as seen, in case these series end before the next export.
-    if (!sent.complete) deltas.enroll(families);
-    if (sent.ended.size > 0) unsent = unsent.filter((one) => !sent.ended.has(one));
-  }
-
-  /** Sends requests one after the other until one fails. */
-  async function sendAll(
-    requests: Generator<EncodedMetrics | undefined, void, void>,
-  ): Promise<{ readonly complete: boolean; readonly ended: ReadonlySet<EndedSeries> }> {
     const giveUpAtMs = clock.monotonicMs() + retryForMs;
-    const ended = new Set<EndedSeries>();
+    const delivered = new Set<EndedSeries>();
     let encodingMs = 0;
-    let complete = false;
     for (;;) {
       const startedMs = clock.monotonicMs();
       const { value: request, done } = requests.next();
       encodingMs += clock.monotonicMs() - startedMs;
-      if (done === true) {
-        complete = true;
-        break;
-      }
+      if (done === true) break;
       if (request === undefined) {
         await setImmediate();
         continue;
       }
       const delivery = await sender.deliver(request, Math.max(0, giveUpAtMs - clock.monotonicMs()));
-      if (delivery !== "delivered") break;
+      if (delivery !== "delivered") {
+        // Marks the rest as seen, in case these series end before the next export.
+        deltas.enroll(families);
+        break;
+      }
       left = Math.max(0, left - request.items);
       deltas.commit(request.deltas, request.timeMs);
-      for (const one of request.ended) ended.add(one);
+      for (const one of request.ended) delivered.add(one);
     }
     duration.record(encodingMs / 1_000);
-    return { complete, ended };
+    unsent = unsent.filter((one) => !delivered.has(one));
   }
 
   // An unexpected error costs one export, but neither the next one nor the process.
@@ -175,20 +162,4 @@ export function createMetricsExporter(options: MetricsExporterOptions): MetricsE
     },
     stop: () => stopped.abort(),
   };
-}
-
-/** Ended series whose attributes do not exist again. */
-function withoutRevived(
-  ended: readonly EndedSeries[],
-  families: readonly MetricFamily[],
-  identityOf: (series: Series) => string,
-): readonly EndedSeries[] {
-  if (ended.length === 0) return ended;
-  const names = new Set(ended.map(({ descriptor }) => descriptor.name));
-  const live = new Set<string>();
-  for (const { descriptor, series } of families) {
-    if (!names.has(descriptor.name)) continue;
-    for (const one of series) live.add(`${descriptor.name}/${identityOf(one)}`);
-  }
-  return ended.filter(({ descriptor, series }) => !live.has(`${descriptor.name}/${identityOf(series)}`));
 }

@@ -4,57 +4,47 @@
  */
 import { status } from "@grpc/grpc-js";
 
-/** Cause of a failure, as far as one attempt can tell. The same set for both transports. */
-export const networkProblems = [
+/** The causes of failures, as far as one attempt can tell, with the words that people read. */
+export const networkProblems = {
   // Connection
-  "name_not_found",
-  "connection_refused",
-  "unreachable",
-  "connection_reset",
-  "timeout",
-  "proxy_unreachable",
-  /** The proxy refused the connection or requires credentials. */
-  "proxy_refused",
+  name_not_found: "its name cannot be resolved",
+  connection_refused: "nothing listens at this address",
+  unreachable: "there is no route to the host",
+  connection_reset: "it closed the connection without a response",
+  timeout: "no response in time",
+  proxy_unreachable: "the proxy cannot be reached",
+  proxy_refused: "the proxy refused the connection",
   // TLS
-  "certificate_self_signed",
-  /** Signed by a certificate authority that is not trusted here. */
-  "certificate_untrusted",
-  "certificate_expired",
-  "certificate_not_yet_valid",
-  "certificate_wrong_host",
-  /** The server requires a client certificate, or another one. */
-  "client_certificate_refused",
-  "tls_to_plaintext_port",
-  "plaintext_to_tls_port",
-  "tls_failed",
+  certificate_self_signed: "its certificate is self-signed and not trusted",
+  certificate_untrusted: "its certificate authority is not trusted",
+  certificate_expired: "its certificate has expired",
+  certificate_not_yet_valid: "its certificate is not valid yet",
+  certificate_wrong_host: "its certificate is for another host",
+  client_certificate_refused: "it requires a client certificate, or refuses the configured one",
+  tls_to_plaintext_port: "the port uses plain text, but TLS was sent",
+  plaintext_to_tls_port: "the port needs TLS, but plain text was sent",
+  tls_failed: "the TLS handshake failed",
   // Wrong protocol
-  "grpc_to_http1_port",
-  "http_to_grpc_port",
+  grpc_to_http1_port: "the port does not support HTTP/2, which gRPC needs",
+  http_to_grpc_port: "the port needs gRPC, but HTTP/1.1 was sent",
   // Response of the server
-  /** 401, UNAUTHENTICATED. */
-  "unauthenticated",
-  /** 403, PERMISSION_DENIED. */
-  "forbidden",
-  /** 404, UNIMPLEMENTED: the path or service does not exist, so the server does not accept this signal. */
-  "signal_not_taken",
-  "redirected",
-  "throttled",
-  /** 502, 503, 504, UNAVAILABLE and similar: it may work later. */
-  "server_unavailable",
-  /** 500 and other server errors. */
-  "server_error",
-  /** 400, INVALID_ARGUMENT and other errors about the request. */
-  "request_refused",
-  "request_too_large",
+  unauthenticated: "authentication failed",
+  forbidden: "access is denied",
+  signal_not_taken: "it does not accept this signal",
+  redirected: "it redirects to another address",
+  throttled: "it limits the rate of requests",
+  server_unavailable: "it is temporarily unavailable",
+  server_error: "it failed",
+  request_refused: "it refused the request",
+  request_too_large: "the request is too large for it",
   // Invalid response
-  /** A web page, another content type, or bytes that cannot be parsed. */
-  "response_not_otlp",
-  "response_too_large",
-  /** Aborted because the node is stopping. */
-  "cancelled",
-  "other",
-] as const;
-export type NetworkProblem = (typeof networkProblems)[number];
+  response_not_otlp: "its response is not OTLP",
+  response_too_large: "its response is too large",
+  // The rest
+  cancelled: "given up",
+  other: "it cannot be reached",
+};
+export type NetworkProblem = keyof typeof networkProblems;
 
 /** The relevant fields of an error. */
 export interface ConnectionError {
@@ -204,47 +194,12 @@ function problemOfLargeResponse(length: number): NetworkProblem {
   return bytes.every((byte) => byte >= 0x20 && byte < 0x7f) ? "response_not_otlp" : "response_too_large";
 }
 
-/** People read these meanings instead of the original error text. */
-const WORDS: Readonly<Record<NetworkProblem, string>> = {
-  name_not_found: "its name cannot be resolved",
-  connection_refused: "nothing listens at this address",
-  unreachable: "there is no route to the host",
-  connection_reset: "it closed the connection without a response",
-  timeout: "no response in time",
-  proxy_unreachable: "the proxy cannot be reached",
-  proxy_refused: "the proxy refused the connection",
-  certificate_self_signed: "its certificate is self-signed and not trusted",
-  certificate_untrusted: "its certificate authority is not trusted",
-  certificate_expired: "its certificate has expired",
-  certificate_not_yet_valid: "its certificate is not valid yet",
-  certificate_wrong_host: "its certificate is for another host",
-  client_certificate_refused: "it requires a client certificate, or refuses the configured one",
-  tls_to_plaintext_port: "the port uses plain text, but TLS was sent",
-  plaintext_to_tls_port: "the port needs TLS, but plain text was sent",
-  tls_failed: "the TLS handshake failed",
-  grpc_to_http1_port: "the port does not support HTTP/2, which gRPC needs",
-  http_to_grpc_port: "the port needs gRPC, but HTTP/1.1 was sent",
-  unauthenticated: "authentication failed",
-  forbidden: "access is denied",
-  signal_not_taken: "it does not accept this signal",
-  redirected: "it redirects to another address",
-  throttled: "it limits the rate of requests",
-  server_unavailable: "it is temporarily unavailable",
-  server_error: "it failed",
-  request_refused: "it refused the request",
-  request_too_large: "the request is too large for it",
-  response_not_otlp: "its response is not OTLP",
-  response_too_large: "its response is too large",
-  cancelled: "given up",
-  other: "it cannot be reached",
-};
-
 const MAXIMUM_DETAIL_LENGTH = 200;
 
 /** One sentence with the problem and the original text, without memory addresses and times. */
 export function describeProblem(problem: NetworkProblem, detail: string): string {
   const cleaned = cleanDetail(detail);
-  return cleaned === "" ? WORDS[problem] : `${WORDS[problem]} (${cleaned})`;
+  return cleaned === "" ? networkProblems[problem] : `${networkProblems[problem]} (${cleaned})`;
 }
 
 /** The same failure must always give the same single line. */

@@ -273,7 +273,7 @@ test("log records that do not fit into the queue are counted, and the gap contai
   const receiver = await startReceiver(t);
   receiver.misbehave({ kind: "hang" }, { signal: "logs", times: 1 });
   const destinations = [{ endpoint: receiver.grpcEndpoint, timeoutMs: 1_000 }];
-  const node = startNode(t, { destinations, logBatch: { maximumQueueItems: 5, maximumBatchItems: 1 } });
+  const node = startNode(t, { destinations, logBatch: { queueSize: 5, batchSize: 1 } });
   node.telemetry.logger.info("the one that hangs");
   await receiver.waitFor(({ requests }) => requests.some(({ signal }) => signal === "logs"));
   for (let number = 0; number < 15; number++) node.telemetry.logger.info(`record ${number}`);

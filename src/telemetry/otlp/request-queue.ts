@@ -5,15 +5,9 @@
  * Consecutive items with the same resource and scope form a group. A request is complete before it would exceed a
  * limit.
  */
-import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
-import { writeResource, writeScope } from "./encode/encode-common.ts";
+import { type ItemOrigin, openGroup } from "./encode/encode-common.ts";
 import { type EncodedRequest, MAXIMUM_REQUEST_BYTES, type RequestLimits } from "./encode/encoded-request.ts";
 import { ProtobufWriter } from "./encode/protobuf-writer.ts";
-
-export interface ItemOrigin {
-  readonly resource: SpanResource;
-  readonly scope: SpanScope;
-}
 
 /** How the items of a signal are encoded. */
 export interface ItemEncoding<T> {
@@ -34,7 +28,7 @@ export class RequestQueue<T> {
   readonly #writer = new ProtobufWriter();
   #openItems = 0;
   /** The last group, while its messages are open. */
-  #group: { readonly origin: ItemOrigin; readonly resourceMark: number; readonly scopeMark: number } | undefined;
+  #group: { readonly origin: ItemOrigin; readonly close: () => void } | undefined;
   #items = 0;
 
   /** @param maximumItems of one request */
@@ -86,7 +80,7 @@ export class RequestQueue<T> {
     const before = this.#writer.length;
     let fits = false;
     try {
-      if (beginsGroup) this.#openGroup(origin);
+      if (beginsGroup) this.#group = { origin, close: openGroup(this.#writer, origin) };
       this.#encoding.write(this.#writer, 2, item);
       fits = this.#writer.length <= (this.#openItems === 0 ? this.#limits.maximumBytes : this.#limits.targetBytes);
     } finally {
@@ -98,27 +92,16 @@ export class RequestQueue<T> {
     return fits;
   }
 
-  #openGroup(origin: ItemOrigin): void {
-    const resourceMark = this.#writer.begin(1);
-    writeResource(this.#writer, 1, origin.resource);
-    const scopeMark = this.#writer.begin(2);
-    writeScope(this.#writer, origin.scope);
-    this.#group = { origin, resourceMark, scopeMark };
-  }
-
   #closeGroup(): void {
-    if (this.#group === undefined) return;
-    this.#writer.end(this.#group.scopeMark);
-    this.#writer.end(this.#group.resourceMark);
+    this.#group?.close();
     this.#group = undefined;
   }
 
   #completeRequest(): void {
     this.#closeGroup();
-    const bytes = this.#writer.toBytes();
+    const bytes = this.#writer.take();
     this.#complete.push({ bytes, items: this.#openItems });
     this.#completeBytes += bytes.length;
-    this.#writer.truncate(0);
     this.#openItems = 0;
   }
 }

@@ -251,7 +251,7 @@ test("a reason is one line, always the same for the same cause, without memory a
     reasonOf(grpcConnectionOutcome({ code: "ERR_HTTP2_ERROR", message: "Protocol error" })),
     "the port does not support HTTP/2, which gRPC needs (Protocol error)",
   );
-  for (const problem of networkProblems) {
+  for (const problem of Object.keys(networkProblems) as NetworkProblem[]) {
     const reason = describeProblem(problem, `a\u0000b\r\n\u001b[31m${"x".repeat(100_000)}`);
     assert.doesNotMatch(reason, /\p{Cc}/u);
     assert.ok(reason.length < 300);

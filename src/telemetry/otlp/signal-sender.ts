@@ -13,7 +13,6 @@
  */
 import type { Clock } from "#base/clock.ts";
 import { pause, type Backoff } from "#base/waiting.ts";
-import type { ExportFailure } from "./destination-status.ts";
 import type { Destination, OtlpSignal } from "./destination.ts";
 import type { EncodedRequest } from "./encode/encoded-request.ts";
 import type { ExporterSignals } from "./exporter-signals.ts";
@@ -142,10 +141,10 @@ function createAttempts(
       case "unsupported":
         suspendedUntilMs = clock.monotonicMs() + timing.unsupportedRetryMs;
         isProven = false;
-        signals.state("unsupported", failureOf(outcome));
+        signals.state("unsupported", outcome);
         return;
       case "refused":
-        signals.state("failing", failureOf(outcome));
+        signals.state("failing", outcome);
         signals.exported(request.items, outcome.errorType);
         return;
       case "retry":
@@ -194,7 +193,7 @@ export function createSignalSender(options: SignalSenderOptions): SignalSender {
         takenRequests++;
         return "delivered";
       }
-      if (!aborted.signal.aborted) signals.state("failing", failureOf(outcome));
+      if (!aborted.signal.aborted) signals.state("failing", outcome);
       const waitMs = retryDelayMs(++failures, timing.backoff, options.random, outcome.afterMs);
       if (options.keep !== undefined) {
         nextAttemptMs = clock.monotonicMs() + waitMs;
@@ -240,7 +239,7 @@ export function createSignalSender(options: SignalSenderOptions): SignalSender {
       // A single stored request that fails says little about a destination that accepts new ones.
       const acceptsNew = failures === 0 && takenRequests > 0 && !mustFollowStored();
       if (outcome.kind === "retry" && !aborted.signal.aborted && !acceptsNew) {
-        signals.state("failing", failureOf(outcome));
+        signals.state("failing", outcome);
       }
       const afterMs = outcome.kind === "retry" ? outcome.afterMs : undefined;
       return { kind: "later", errorType: outcome.errorType, ...(afterMs === undefined ? {} : { afterMs }) };
@@ -264,8 +263,4 @@ async function inFlight<T>(signals: ExporterSignals, request: EncodedRequest, wo
   } finally {
     signals.inflight(-request.items);
   }
-}
-
-function failureOf({ errorType, reason, cause }: ExportFailure): ExportFailure {
-  return { errorType, reason, ...(cause === undefined ? {} : { cause }) };
 }

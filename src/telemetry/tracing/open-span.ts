@@ -114,9 +114,9 @@ export class OpenSpan implements ManualSpan {
   }
 
   addLink({ context: { traceId, spanId }, relation }: SpanLink): void {
-    const { linkCount, attributePerLinkCount } = this.#environment.limits;
+    const { linkCount, attributesPerLink } = this.#environment.limits;
     if (this.#hasEnded || this.#links.length >= linkCount) return;
-    const attributes = this.#limited({ "blixard.link.relation": relation }, attributePerLinkCount);
+    const attributes = this.#limited({ "blixard.link.relation": relation }, attributesPerLink);
     this.#links = [...this.#links, { traceId, spanId, attributes }];
   }
 
@@ -129,7 +129,7 @@ export class OpenSpan implements ManualSpan {
     this.#status = { code: "error", message: errorMessageOf(error) };
     const event = exceptions?.record(error, { descriptor, name, context: this.context });
     if (event === undefined || this.#events.length >= limits.eventCount) return;
-    const attributes = this.#limited(event, limits.attributePerEventCount);
+    const attributes = this.#limited(event, limits.attributesPerEvent);
     this.#events = [...this.#events, { name: EXCEPTION_EVENT, timeUnixNano: toUnixNano(now()), attributes }];
   }
 

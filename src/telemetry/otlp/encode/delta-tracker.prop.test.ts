@@ -232,7 +232,6 @@ function tracker(temporality: MetricTemporality = "delta"): DeltaTracker {
   return new DeltaTracker({
     temporality,
     histogramAggregation: "explicit_bucket_histogram",
-    identityOf: () => "",
     maximumEnded: 2,
     onForgotten: () => {},
   });
@@ -311,4 +310,20 @@ test("ended series are kept until they are delivered, within a limit", () => {
   );
   assert.deepEqual(deltas.takeEnded([]), []);
   assert.equal(deltas.size, 0);
+});
+
+test("deltas of a histogram are exponential even if it was empty at the first export", async () => {
+  const clock = createManualClock();
+  const engine = createMetricsEngine({ clock });
+  const receiver = createReceiver(engine, clock, {
+    temporality: "delta",
+    aggregation: "base2_exponential_bucket_histogram",
+  });
+  const cell = engine.bind(histogram, { name: "late" });
+  await receiver.exporter.flush();
+  cell.record(3);
+  await clock.advance(1_000);
+  await receiver.exporter.flush();
+  assert.equal(receiver.points.find((point) => point.name === histogram.name)?.exponential?.scale, 8);
+  engine.stop();
 });

@@ -13,22 +13,9 @@
  */
 import type { MetricDescriptor } from "../../port.ts";
 import type { HistogramAggregation, MetricTemporality } from "../../telemetry-options.ts";
-import type { HistogramSeries, MetricFamily, NumberSeries, Series } from "../../metrics/snapshot.ts";
-import { addBuckets, emptyBuckets, subtractBuckets, type BucketDifference } from "./exponential-difference.ts";
-
-/** Source: OTLP metrics exporter specification, OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE. */
-export function isDelta(temporality: MetricTemporality, descriptor: MetricDescriptor, series: Series): boolean {
-  if (temporality === "cumulative") return false;
-  if (descriptor.instrument !== "counter" && descriptor.instrument !== "histogram") return false;
-  // `lowmemory`: values of observable groups are asynchronous instruments and stay cumulative. There are no
-  // asynchronous histograms.
-  return temporality === "delta" || descriptor.instrument === "histogram" || series.group === undefined;
-}
-
-/** Whether points of a histogram are exponential: this is configured, and the engine has such buckets. */
-export function isExponential(aggregation: HistogramAggregation, series: HistogramSeries): boolean {
-  return aggregation === "base2_exponential_bucket_histogram" && series.exponential !== undefined;
-}
+import type { EndedSeries, HistogramSeries, MetricFamily, NumberSeries, Series } from "../../metrics/snapshot.ts";
+import { encodedAttributesOf, type HistogramValues } from "./encode-points.ts";
+import { addBuckets, emptyBuckets, subtractBuckets } from "./exponential-difference.ts";
 
 /** State of one series at the destination. */
 interface DeltaBase {
@@ -87,12 +74,7 @@ export class NumberDelta implements DeltaBase {
 }
 
 /** Counted values, or their difference. */
-interface HistogramTotals {
-  readonly count: number;
-  readonly sum: number;
-  readonly bucketCounts: Float64Array;
-  readonly exponential: BucketDifference | undefined;
-}
+type HistogramTotals = Omit<HistogramValues, "bounds" | "exemplars">;
 
 export class HistogramDelta implements DeltaBase {
   readonly kind = "histogram";
@@ -109,7 +91,7 @@ export class HistogramDelta implements DeltaBase {
     this.series = series;
     this.sinceMs = series.startTimeMs;
     this.#startTimeMs = series.startTimeMs;
-    this.#exponential = isExponential(aggregation, series);
+    this.#exponential = aggregation === "base2_exponential_bucket_histogram";
     this.#sent = this.#nothing();
     this.#seen = this.#sent;
   }
@@ -127,10 +109,7 @@ export class HistogramDelta implements DeltaBase {
       count: series.count,
       sum: series.sum,
       bucketCounts: series.bucketCounts.slice(),
-      exponential:
-        this.#exponential && series.exponential !== undefined
-          ? addBuckets(emptyBuckets, series.exponential)
-          : undefined,
+      exponential: this.#exponential ? addBuckets(emptyBuckets, series.exponential ?? emptyBuckets) : undefined,
     };
     return difference(this.#seen, this.#sent);
   }
@@ -152,7 +131,7 @@ export class HistogramDelta implements DeltaBase {
   }
 
   #nothing(): HistogramTotals {
-    const bucketCounts = new Float64Array(this.series.bucketCounts.length);
+    const bucketCounts = this.series.bucketCounts.map(() => 0);
     return { count: 0, sum: 0, bucketCounts, exponential: this.#exponential ? emptyBuckets : undefined };
   }
 }
@@ -174,8 +153,6 @@ export type SeriesDelta = NumberDelta | HistogramDelta;
 export interface DeltaTrackerOptions {
   readonly temporality: MetricTemporality;
   readonly histogramAggregation: HistogramAggregation;
-  /** Identity of a series within its metric. */
-  readonly identityOf: (series: Series) => string;
   /** Maximum number of ended series with undelivered values. Above it, the oldest are dropped. */
   readonly maximumEnded: number;
   readonly onForgotten: (count: number) => void;
@@ -194,8 +171,14 @@ export class DeltaTracker {
     return this.#deltas.size;
   }
 
+  /** Source: OTLP metrics exporter specification, OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE. */
   isDelta(descriptor: MetricDescriptor, series: Series): boolean {
-    return isDelta(this.#options.temporality, descriptor, series);
+    const { temporality } = this.#options;
+    if (temporality === "cumulative") return false;
+    if (descriptor.instrument !== "counter" && descriptor.instrument !== "histogram") return false;
+    // `lowmemory`: values of observable groups are asynchronous instruments and stay cumulative. There are no
+    // asynchronous histograms.
+    return temporality === "delta" || descriptor.instrument === "histogram" || series.group === undefined;
   }
 
   /** Returns the state of a series with delta temporality and starts tracking it. */
@@ -223,15 +206,14 @@ export class DeltaTracker {
 
   /** Ended series with undelivered values. Where a new series has the same attributes, it takes over these values. */
   takeEnded(families: readonly MetricFamily[]): readonly SeriesDelta[] {
-    const ended: SeriesDelta[] = [];
-    for (const delta of this.#deltas.values()) if (delta.series.removed) ended.push(delta);
+    const ended = [...this.#deltas.values().filter(({ series }) => series.removed)];
     const owing: SeriesDelta[] = [];
-    const successors = ended.length === 0 ? undefined : this.#liveByIdentity(ended, families);
+    const successors = findSuccessors(ended, families);
     for (const delta of ended) {
-      const successor = successors?.get(this.#identityOf(delta));
+      const successor = successors.get(delta.series);
       if (delta.isSettled()) this.#deltas.delete(delta.series);
       else if (successor === undefined) owing.push(delta);
-      else this.#handOver(delta, successor);
+      else this.#handOver(delta, this.of(delta.descriptor, successor));
     }
     return this.#withinLimit(owing);
   }
@@ -259,22 +241,18 @@ export class DeltaTracker {
     this.#options.onForgotten(excess);
     return owing.slice(excess);
   }
+}
 
-  #identityOf({ descriptor, series }: SeriesDelta): string {
-    return `${descriptor.name}/${this.#options.identityOf(series)}`;
-  }
-
-  #liveByIdentity(ended: readonly SeriesDelta[], families: readonly MetricFamily[]): Map<string, SeriesDelta> {
-    const names = new Set(ended.map(({ descriptor }) => descriptor.name));
-    const live = new Map<string, SeriesDelta>();
-    for (const { descriptor, series } of families) {
-      if (!names.has(descriptor.name)) continue;
-      for (const one of series) {
-        if (one.removed || !this.isDelta(descriptor, one)) continue;
-        const delta = this.of(descriptor, one);
-        live.set(this.#identityOf(delta), delta);
-      }
+/** Maps ended series to live ones of the same metric with the same attributes. */
+export function findSuccessors(ended: readonly EndedSeries[], families: readonly MetricFamily[]): Map<Series, Series> {
+  const endedOf = Map.groupBy(ended, ({ descriptor }) => descriptor.name);
+  const successors = new Map<Series, Series>();
+  for (const family of families.filter(({ descriptor }) => endedOf.has(descriptor.name))) {
+    const live = new Map(family.series.map((series) => [encodedAttributesOf(series), series]));
+    for (const { series } of endedOf.get(family.descriptor.name) ?? []) {
+      const successor = live.get(encodedAttributesOf(series));
+      if (successor?.removed === false) successors.set(series, successor);
     }
-    return live;
   }
+  return successors;
 }

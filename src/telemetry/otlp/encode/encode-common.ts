@@ -48,25 +48,30 @@ function writeNumber(writer: ProtobufWriter, value: number, isDouble: boolean): 
   else writer.double(4, value);
 }
 
-const SCOPE_FIELD = 1;
-const SCHEMA_URL_FIELD = 3;
-
-/**
- * `Resource` as `field`, and its schema URL. ResourceSpans, ResourceMetrics and ResourceLogs use the same field
- * numbers.
- */
-export function writeResource(writer: ProtobufWriter, field: number, resource: SpanResource): void {
-  const mark = writer.begin(field);
-  writeAttributes(writer, 1, resource.attributes);
-  writer.end(mark);
-  if (resource.schemaUrl !== undefined) writer.string(SCHEMA_URL_FIELD, resource.schemaUrl);
+export interface ItemOrigin {
+  readonly resource: SpanResource;
+  readonly scope: SpanScope;
 }
 
-/** `InstrumentationScope` and its schema URL. ScopeSpans, ScopeMetrics and ScopeLogs use the same field numbers. */
-export function writeScope(writer: ProtobufWriter, scope: SpanScope): void {
-  const mark = writer.begin(SCOPE_FIELD);
+/**
+ * Opens the messages around the items of one resource and scope, which have the same field numbers for all signals.
+ * The result closes them.
+ */
+export function openGroup(writer: ProtobufWriter, { resource, scope }: ItemOrigin): () => void {
+  const resourceGroup = writer.begin(1);
+  const resourceMark = writer.begin(1);
+  writeAttributes(writer, 1, resource.attributes);
+  writer.end(resourceMark);
+  if (resource.schemaUrl !== undefined) writer.string(3, resource.schemaUrl);
+
+  const scopeGroup = writer.begin(2);
+  const scopeMark = writer.begin(1);
   writer.string(1, scope.name);
   if (scope.version !== undefined) writer.string(2, scope.version);
-  writer.end(mark);
-  if (scope.schemaUrl !== undefined) writer.string(SCHEMA_URL_FIELD, scope.schemaUrl);
+  writer.end(scopeMark);
+  if (scope.schemaUrl !== undefined) writer.string(3, scope.schemaUrl);
+  return () => {
+    writer.end(scopeGroup);
+    writer.end(resourceGroup);
+  };
 }

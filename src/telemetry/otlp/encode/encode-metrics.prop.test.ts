@@ -83,15 +83,13 @@ function familyOf(index: number): fc.Arbitrary<Case> {
           encodedAttributes: undefined,
           prefix: undefined,
         } as const;
-        const bucketCounts = Float64Array.from(member.counts.slice(0, bounds.length + 1), (each) =>
-          Math.floor(each / 8),
-        );
+        const bucketCounts = Array.from(member.counts.slice(0, bounds.length + 1), (each) => Math.floor(each / 8));
         const series: Series =
           instrument === "histogram"
             ? {
                 ...base,
                 kind: "histogram",
-                bounds: Float64Array.from(bounds.toSorted((left, right) => left - right)),
+                bounds: Array.from(bounds.toSorted((left, right) => left - right)),
                 bucketCounts,
                 count: bucketCounts.reduce((sum, each) => sum + each, 0),
                 sum: member.value,

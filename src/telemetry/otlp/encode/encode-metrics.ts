@@ -8,31 +8,22 @@
  * OTLP has no `info` and `stateset`: they are sent as non-monotonic sums, as the OpenMetrics compatibility
  * specification requires.
  */
-import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
-import type { EndedSeries, Exemplar, HistogramSeries, MetricFamily, Series } from "../../metrics/snapshot.ts";
-import type { MetricDescriptor } from "../../port.ts";
+import { type EndedSeries, type Exemplar, hasValue, type MetricFamily, type Series } from "../../metrics/snapshot.ts";
+import type { AttributeValue, MetricDescriptor } from "../../port.ts";
 import type { HistogramAggregation } from "../../telemetry-options.ts";
-import {
-  isExponential,
-  type DeltaTracker,
-  type HistogramDelta,
-  type NumberDelta,
-  type SeriesDelta,
-} from "./delta-tracker.ts";
-import { writeResource, writeScope } from "./encode-common.ts";
+import type { DeltaTracker, SeriesDelta } from "./delta-tracker.ts";
+import { type ItemOrigin, openGroup } from "./encode-common.ts";
 import {
   encodedAttributesOf,
+  type Point,
   writeEndedPoint,
-  writeExponentialPoint,
   writeHistogramPoint,
   writeNumberPoint,
 } from "./encode-points.ts";
 import { MAXIMUM_REQUEST_BYTES, type EncodedRequest } from "./encoded-request.ts";
 import { ProtobufWriter } from "./protobuf-writer.ts";
 
-export interface MetricsEncoderOptions {
-  readonly resource: SpanResource;
-  readonly scope: SpanScope;
+export interface MetricsEncoderOptions extends ItemOrigin {
   /** Unix time in ms. */
   readonly now: () => number;
   /** A request is complete at this size. Default 2 MiB: half of what receivers accept, and quick to write. */
@@ -110,7 +101,7 @@ export function* encodeMetrics(
   for (const { descriptor, series } of families) {
     // Iterate over a copy: series can be added or removed while a request is being sent.
     for (const one of series.slice()) {
-      if (one.removed || (one.kind === "number" && Number.isNaN(one.value))) continue;
+      if (one.removed || !hasValue(one)) continue;
       builder.addPoint(descriptor, one);
       points++;
       if (builder.isFull) yield builder.take();
@@ -123,14 +114,40 @@ export function* encodeMetrics(
   if (builder.items > 0) yield builder.take();
 }
 
+/** A value that no series of the engine holds. */
+export interface Measurement {
+  readonly descriptor: MetricDescriptor;
+  readonly value: number;
+  readonly attributes: Readonly<Record<string, AttributeValue>>;
+}
+
+export interface MeasurementOptions extends MetricsEncoderOptions {
+  readonly startTimeMs: number;
+  /** The points have no values, and end their series. */
+  readonly isEnd: boolean;
+}
+
+/** Encodes a few values as one request. */
+export function encodeMeasurements(measurements: readonly Measurement[], options: MeasurementOptions): EncodedRequest {
+  const builder = new MetricsRequestBuilder(options);
+  const common = { kind: "number", startTimeMs: options.startTimeMs, removed: false } as const;
+  const byMetric = Map.groupBy(measurements, ({ descriptor }) => descriptor);
+  for (const { descriptor, value, attributes } of [...byMetric.values()].flat()) {
+    const series = { ...common, value, attributes: Object.entries(attributes) };
+    if (options.isEnd) builder.addEnded({ descriptor, series });
+    else builder.addPoint(descriptor, series);
+  }
+  return builder.take();
+}
+
 class MetricsRequestBuilder {
   readonly #options: MetricsEncoderOptions;
   readonly #targetBytes: number;
   readonly #maximumPointBytes: number;
-  readonly #aggregation: HistogramAggregation;
   readonly #writer: ProtobufWriter;
-  readonly #scratch = new ProtobufWriter();
-  #open: OpenRequest | undefined;
+  #closeGroup: (() => void) | undefined;
+  /** All points of a request have this time. */
+  #timeMs = 0;
   #metric: OpenMetric | undefined;
   #ended: EndedSeries[] = [];
   #deltas: SeriesDelta[] = [];
@@ -141,7 +158,6 @@ class MetricsRequestBuilder {
     this.#options = options;
     this.#targetBytes = Math.min(options.targetBytes ?? DEFAULT_TARGET_BYTES, maximumBytes / 2);
     this.#maximumPointBytes = maximumBytes - this.#targetBytes - ENVELOPE_BYTES;
-    this.#aggregation = options.histogramAggregation ?? "explicit_bucket_histogram";
     this.#writer = options.writer ?? new ProtobufWriter();
     this.#writer.truncate(0);
   }
@@ -152,123 +168,69 @@ class MetricsRequestBuilder {
 
   addPoint(descriptor: MetricDescriptor, series: Series): void {
     const { deltas } = this.#options;
-    if (deltas?.isDelta(descriptor, series) === true) this.addDelta(deltas.of(descriptor, series));
-    else if (series.kind === "histogram") this.#addHistogram(descriptor, series);
-    else {
-      const attributes = this.#attributesOf(series, 0);
-      if (attributes === undefined) return;
-      const timeMs = this.#openMetric(descriptor, false, false);
-      const startMs = descriptor.instrument === "gauge" ? undefined : Math.min(series.startTimeMs, timeMs);
-      writeNumberPoint(this.#writer, descriptor, series.value, attributes, startMs, timeMs, series.exemplar);
-      this.items++;
-    }
+    if (deltas?.isDelta(descriptor, series) === true) return this.addDelta(deltas.of(descriptor, series));
+    const point = this.#prepare(descriptor, series);
+    if (point === undefined) return;
+    if (series.kind === "histogram") writeHistogramPoint(this.#writer, point, series);
+    else writeNumberPoint(this.#writer, point, series.value, series.exemplar);
   }
 
   /** Unchanged series are skipped. The interval of the next point begins where the last one ended. */
   addDelta(delta: SeriesDelta): void {
-    const added = delta.kind === "number" ? this.#addNumberDelta(delta) : this.#addHistogramDelta(delta);
-    if (!added) return;
+    const point = delta.isSettled() ? undefined : this.#prepare(delta.descriptor, delta.series, delta.sinceMs);
+    if (point === undefined) return;
+    const { startMs = 0 } = point;
+    const ifRecent = (exemplar?: Exemplar) => (exemplar && exemplar.timeMs >= startMs ? exemplar : undefined);
+    if (delta.kind === "number") writeNumberPoint(this.#writer, point, delta.read(), ifRecent(delta.series.exemplar));
+    else {
+      const { bounds, exemplars } = delta.series;
+      writeHistogramPoint(this.#writer, point, { ...delta.read(), bounds, exemplars: exemplars.map(ifRecent) });
+    }
     this.#deltas.push(delta);
-    this.items++;
   }
 
   addEnded(ended: EndedSeries): void {
-    const { descriptor, series } = ended;
-    const exponential = series.kind === "histogram" && isExponential(this.#aggregation, series);
     this.#ended.push(ended);
-    const attributes = this.#attributesOf(series, 0);
-    if (attributes === undefined) return;
-    const timeMs = this.#openMetric(descriptor, false, exponential);
-    const startMs = descriptor.instrument === "gauge" ? undefined : Math.min(series.startTimeMs, timeMs);
-    writeEndedPoint(this.#writer, series.kind, exponential, attributes, { startMs, timeMs });
-    this.items++;
+    const point = this.#prepare(ended.descriptor, ended.series);
+    if (point !== undefined) writeEndedPoint(this.#writer, point);
   }
 
   take(): EncodedMetrics {
     this.#closeMetric();
-    const timeMs = this.#open?.timeMs ?? this.#options.now();
-    if (this.#open !== undefined) {
-      this.#writer.end(this.#open.scopeMark);
-      this.#writer.end(this.#open.resourceMark);
-    }
-    const bytes = this.#writer.toBytes();
-    const request = { bytes, items: this.items, timeMs, ended: this.#ended, deltas: this.#deltas };
-    this.#writer.truncate(0);
-    this.#open = undefined;
+    this.#closeGroup?.();
+    const bytes = this.#writer.take();
+    const request = { bytes, items: this.items, timeMs: this.#timeMs, ended: this.#ended, deltas: this.#deltas };
     this.#ended = [];
     this.#deltas = [];
     this.items = 0;
     return request;
   }
 
-  #addHistogram(descriptor: MetricDescriptor, series: HistogramSeries): void {
-    const attributes = this.#attributesOf(series, series.bounds.length);
-    if (attributes === undefined) return;
-    const { exponential } = series;
-    const asExponential = isExponential(this.#aggregation, series);
-    const timeMs = this.#openMetric(descriptor, false, asExponential);
-    const interval = { startMs: Math.min(series.startTimeMs, timeMs), timeMs };
-    const { count, sum, exemplars } = series;
-    const values = { count, sum, exemplars, minimum: exponential?.minimum, maximum: exponential?.maximum };
-    if (asExponential && exponential !== undefined) {
-      writeExponentialPoint(this.#writer, values, exponential, attributes, interval);
-    } else {
-      writeHistogramPoint(this.#writer, values, series.bucketCounts, series.bounds, attributes, interval);
+  /**
+   * Counts a point, and opens the messages around it. Returns undefined if it is too large for any request.
+   * @param sinceMs is present if the point is a difference
+   */
+  #prepare(descriptor: MetricDescriptor, series: Series, sinceMs?: number): Point | undefined {
+    const buckets = series.kind === "histogram" ? series.bounds.length : 0;
+    if (encodedAttributesOf(series).length + buckets * BYTES_PER_BUCKET > this.#maximumPointBytes) {
+      this.#options.onOversized?.(1);
+      return undefined;
     }
-    this.items++;
+    if (this.items++ === 0) {
+      this.#closeGroup = openGroup(this.#writer, this.#options);
+      this.#timeMs = this.#options.now();
+    }
+    const timeMs = this.#timeMs;
+    const startMs = descriptor.instrument === "gauge" ? undefined : Math.min(sinceMs ?? series.startTimeMs, timeMs);
+    const isWanted = this.#options.histogramAggregation === "base2_exponential_bucket_histogram";
+    const isExponential = isWanted && series.kind === "histogram" && series.exponential !== undefined;
+    this.#openMetric(descriptor, sinceMs !== undefined, isExponential);
+    return { descriptor, series, isExponential, startMs, timeMs };
   }
 
-  #addNumberDelta(delta: NumberDelta): boolean {
-    const value = delta.read();
-    if (value === 0) return false;
-    const { descriptor, series } = delta;
-    const attributes = this.#attributesOf(series, 0);
-    if (attributes === undefined) return false;
-    const timeMs = this.#openMetric(descriptor, true, false);
-    const startMs = Math.min(delta.sinceMs, timeMs);
-    const exemplar = isWithin(series.exemplar, startMs) ? series.exemplar : undefined;
-    writeNumberPoint(this.#writer, descriptor, value, attributes, startMs, timeMs, exemplar);
-    return true;
-  }
-
-  #addHistogramDelta(delta: HistogramDelta): boolean {
-    const { count, sum, bucketCounts, exponential } = delta.read();
-    if (count === 0) return false;
-    const { descriptor, series } = delta;
-    const attributes = this.#attributesOf(series, series.bounds.length);
-    if (attributes === undefined) return false;
-    const timeMs = this.#openMetric(descriptor, true, exponential !== undefined);
-    const interval = { startMs: Math.min(delta.sinceMs, timeMs), timeMs };
-    const exemplars = series.exemplars.filter((exemplar) => isWithin(exemplar, interval.startMs));
-    // The engine knows minimum and maximum only since the start of the series, not for this interval.
-    const values = { count, sum, exemplars, minimum: undefined, maximum: undefined };
-    if (exponential === undefined) {
-      writeHistogramPoint(this.#writer, values, bucketCounts, series.bounds, attributes, interval);
-    } else writeExponentialPoint(this.#writer, values, exponential, attributes, interval);
-    return true;
-  }
-
-  /** Undefined if the point is too large for any request; it is then counted. */
-  #attributesOf(series: Series, buckets: number): string | undefined {
-    const attributes = encodedAttributesOf(series, this.#scratch);
-    if (attributes.length + buckets * BYTES_PER_BUCKET <= this.#maximumPointBytes) return attributes;
-    this.#options.onOversized?.(1);
-    return undefined;
-  }
-
-  /** Opens the messages that are not open yet, down to the metric. Returns the time of the request. */
-  #openMetric(descriptor: MetricDescriptor, delta: boolean, exponential: boolean): number {
-    this.#open ??= this.#openRequest();
-    const { timeMs } = this.#open;
+  #openMetric(descriptor: MetricDescriptor, delta: boolean, exponential: boolean): void {
     const open = this.#metric;
-    if (
-      open !== undefined &&
-      open.descriptor === descriptor &&
-      open.delta === delta &&
-      open.exponential === exponential
-    ) {
-      return timeMs;
-    }
+    if (open?.descriptor === descriptor && open.delta === delta && open.exponential === exponential) return;
     this.#closeMetric();
     const writer = this.#writer;
     const metricMark = writer.begin(2);
@@ -277,15 +239,6 @@ class MetricsRequestBuilder {
     writer.string(3, descriptor.unit);
     const dataMark = writer.begin(exponential ? EXPONENTIAL_DATA_FIELD : DATA_FIELD[descriptor.instrument]);
     this.#metric = { descriptor, delta, exponential, metricMark, dataMark };
-    return timeMs;
-  }
-
-  #openRequest(): OpenRequest {
-    const resourceMark = this.#writer.begin(1);
-    writeResource(this.#writer, 1, this.#options.resource);
-    const scopeMark = this.#writer.begin(2);
-    writeScope(this.#writer, this.#options.scope);
-    return { resourceMark, scopeMark, timeMs: this.#options.now() };
   }
 
   #closeMetric(): void {
@@ -299,21 +252,10 @@ class MetricsRequestBuilder {
   }
 }
 
-interface OpenRequest {
-  readonly resourceMark: number;
-  readonly scopeMark: number;
-  /** Time of all points in this request. */
-  readonly timeMs: number;
-}
-
 interface OpenMetric {
   readonly descriptor: MetricDescriptor;
   readonly delta: boolean;
   readonly exponential: boolean;
   readonly metricMark: number;
   readonly dataMark: number;
-}
-
-function isWithin(exemplar: Exemplar | undefined, startMs: number): boolean {
-  return exemplar !== undefined && exemplar.timeMs >= startMs;
 }

@@ -1,33 +1,39 @@
 /** Encodes data points of metrics. Field numbers: opentelemetry/proto/metrics/v1. */
-import type { Exemplar, ExponentialBuckets, Series } from "../../metrics/snapshot.ts";
+import type { Exemplar, ExponentialBuckets, HistogramSeries, Series } from "../../metrics/snapshot.ts";
 import type { MetricDescriptor } from "../../port.ts";
 import { writeAttribute } from "./encode-common.ts";
-import type { ProtobufWriter } from "./protobuf-writer.ts";
+import type { BucketDifference } from "./exponential-difference.ts";
+import { ProtobufWriter } from "./protobuf-writer.ts";
 
 const POINT_FIELD = 1;
-export const NO_RECORDED_VALUE = 1;
+const NO_RECORDED_VALUE = 1;
 const NUMBER_ATTRIBUTES_FIELD = 7;
-const HISTOGRAM_ATTRIBUTES_FIELD = 9;
-const EXPONENTIAL_ATTRIBUTES_FIELD = 1;
+const EXPLICIT = { attributes: 9, exemplar: 8, minimum: 11, maximum: 12 };
+const EXPONENTIAL = { attributes: 1, exemplar: 11, minimum: 12, maximum: 13 };
 
-/** Interval of a point. */
-export interface Interval {
+/** Every kind of point has these. */
+export interface Point {
+  readonly descriptor: MetricDescriptor;
+  readonly series: Series;
+  readonly isExponential: boolean;
   /** Unix time in ms. Gauges have none. */
   readonly startMs: number | undefined;
   readonly timeMs: number;
 }
 
+const scratch = new ProtobufWriter();
+
 /**
  * Encoded attributes of a series, including tags, one character per byte. They never change and are cached on the
  * series. They are strings because 200,000 buffers would slow down every garbage collection.
  */
-export function encodedAttributesOf(series: Series, scratch: ProtobufWriter): string {
-  series.encodedAttributes ??= encodeAttributes(series, scratch);
+export function encodedAttributesOf(series: Series): string {
+  series.encodedAttributes ??= encodeAttributes(series);
   return series.encodedAttributes;
 }
 
-function encodeAttributes(series: Series, scratch: ProtobufWriter): string {
-  const field = series.kind === "histogram" ? HISTOGRAM_ATTRIBUTES_FIELD : NUMBER_ATTRIBUTES_FIELD;
+function encodeAttributes(series: Series): string {
+  const field = series.kind === "histogram" ? EXPLICIT.attributes : NUMBER_ATTRIBUTES_FIELD;
   scratch.truncate(0);
   for (const [key, value] of series.attributes) writeAttribute(scratch, field, key, value);
   return scratch.toByteText();
@@ -38,102 +44,65 @@ function isInt({ instrument, valueType }: MetricDescriptor): boolean {
   return valueType === "int" || instrument === "info" || instrument === "stateset";
 }
 
-/** Takes plain arguments, because there are many of these points. */
-export function writeNumberPoint(
-  writer: ProtobufWriter,
-  descriptor: MetricDescriptor,
-  value: number,
-  attributes: string,
-  startMs: number | undefined,
-  timeMs: number,
-  exemplar: Exemplar | undefined,
-): void {
-  const mark = writer.begin(POINT_FIELD);
-  if (startMs !== undefined) writer.integer64(2, startMs * 1e6);
-  writer.integer64(3, timeMs * 1e6);
-  const asInt = isInt(descriptor);
+export function writeNumberPoint(writer: ProtobufWriter, point: Point, value: number, exemplar?: Exemplar): void {
+  const mark = beginPoint(writer, point);
+  const asInt = isInt(point.descriptor);
   if (asInt && Number.isSafeInteger(value)) writer.integer64(6, value);
   else writer.double(4, value);
-  writer.raw(attributes);
   if (exemplar !== undefined) writeExemplar(writer, 5, exemplar, asInt);
   writer.end(mark);
 }
 
-export interface HistogramValues {
-  readonly count: number;
-  readonly sum: number;
-  /** Undefined if minimum and maximum of the interval are unknown. */
-  readonly minimum: number | undefined;
-  readonly maximum: number | undefined;
-  readonly exemplars: readonly (Exemplar | undefined)[];
+export interface HistogramValues extends Pick<
+  HistogramSeries,
+  "count" | "sum" | "bucketCounts" | "bounds" | "exemplars"
+> {
+  /** The engine knows minimum and maximum only since the start of the series, so a difference has none. */
+  readonly exponential: (BucketDifference & Partial<ExponentialBuckets>) | undefined;
 }
 
-export function writeHistogramPoint(
-  writer: ProtobufWriter,
-  values: HistogramValues,
-  bucketCounts: ArrayLike<number>,
-  bounds: ArrayLike<number>,
-  attributes: string,
-  interval: Interval,
-): void {
-  const mark = writer.begin(POINT_FIELD);
-  writeInterval(writer, interval);
+export function writeHistogramPoint(writer: ProtobufWriter, point: Point, values: HistogramValues): void {
+  const { exponential, exemplars } = values;
+  const fields = point.isExponential ? EXPONENTIAL : EXPLICIT;
+  const mark = beginPoint(writer, point);
   writer.integer64(4, values.count);
   writer.double(5, values.sum);
-  writer.packedFixed64(6, bucketCounts);
-  writer.packedDouble(7, bounds);
-  for (const exemplar of values.exemplars) if (exemplar !== undefined) writeExemplar(writer, 8, exemplar, false);
-  writer.raw(attributes);
-  writeExtreme(writer, 11, values.minimum);
-  writeExtreme(writer, 12, values.maximum);
+  if (point.isExponential && exponential !== undefined) writeExponentialBuckets(writer, exponential);
+  else {
+    writer.packedFixed64(6, values.bucketCounts);
+    writer.packedDouble(7, values.bounds);
+  }
+  for (const exemplar of exemplars) if (exemplar !== undefined) writeExemplar(writer, fields.exemplar, exemplar, false);
+  writeExtreme(writer, fields.minimum, exponential?.minimum);
+  writeExtreme(writer, fields.maximum, exponential?.maximum);
   writer.end(mark);
 }
 
-export function writeExponentialPoint(
-  writer: ProtobufWriter,
-  values: HistogramValues,
-  buckets: Omit<ExponentialBuckets, "minimum" | "maximum">,
-  attributes: string,
-  interval: Interval,
-): void {
-  const mark = writer.begin(POINT_FIELD);
-  writer.rawAs(EXPONENTIAL_ATTRIBUTES_FIELD, attributes);
-  writeInterval(writer, interval);
-  writer.integer64(4, values.count);
-  writer.double(5, values.sum);
+function writeExponentialBuckets(writer: ProtobufWriter, buckets: BucketDifference): void {
   writer.sint32(6, buckets.scale);
   writer.integer64(7, buckets.zeroCount);
-  if (buckets.positiveCounts.length > 0) {
-    const positive = writer.begin(8);
-    writer.sint32(1, buckets.positiveOffset);
-    writer.packedVarint(2, buckets.positiveCounts);
-    writer.end(positive);
-  }
-  for (const exemplar of values.exemplars) if (exemplar !== undefined) writeExemplar(writer, 11, exemplar, false);
-  writeExtreme(writer, 12, values.minimum);
-  writeExtreme(writer, 13, values.maximum);
-  writer.end(mark);
+  if (buckets.positiveCounts.length === 0) return;
+  const positive = writer.begin(8);
+  writer.sint32(1, buckets.positiveOffset);
+  writer.packedVarint(2, buckets.positiveCounts);
+  writer.end(positive);
 }
 
 /** A point without a value: the series has ended. */
-export function writeEndedPoint(
-  writer: ProtobufWriter,
-  kind: Series["kind"],
-  exponential: boolean,
-  attributes: string,
-  interval: Interval,
-): void {
-  const mark = writer.begin(POINT_FIELD);
-  writeInterval(writer, interval);
-  if (exponential) writer.rawAs(EXPONENTIAL_ATTRIBUTES_FIELD, attributes);
-  else writer.raw(attributes);
-  writer.uint(kind === "histogram" ? 10 : 8, NO_RECORDED_VALUE);
+export function writeEndedPoint(writer: ProtobufWriter, point: Point): void {
+  const mark = beginPoint(writer, point);
+  writer.uint(point.series.kind === "histogram" ? 10 : 8, NO_RECORDED_VALUE);
   writer.end(mark);
 }
 
-function writeInterval(writer: ProtobufWriter, { startMs, timeMs }: Interval): void {
+function beginPoint(writer: ProtobufWriter, { series, isExponential, startMs, timeMs }: Point): number {
+  const mark = writer.begin(POINT_FIELD);
   if (startMs !== undefined) writer.integer64(2, startMs * 1e6);
   writer.integer64(3, timeMs * 1e6);
+  // The cached attributes have the field number of explicit histograms.
+  if (!isExponential) writer.raw(encodedAttributesOf(series));
+  else for (const [key, value] of series.attributes) writeAttribute(writer, EXPONENTIAL.attributes, key, value);
+  return mark;
 }
 
 function writeExtreme(writer: ProtobufWriter, field: number, value: number | undefined): void {

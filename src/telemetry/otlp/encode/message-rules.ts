@@ -24,6 +24,7 @@ const roles = [
 ] as const;
 
 export interface MessageRule {
+  readonly schema: DescMessage;
   readonly role: (typeof roles)[number][0] | "other";
   /** It is only there for the items in it. */
   readonly isGroup: boolean;
@@ -62,6 +63,7 @@ function ruleOf(message: DescMessage): MessageRule {
   if (existing !== undefined) return existing;
   const role = roles.find(([, pattern]) => pattern.test(message.name))?.[0] ?? "other";
   const rule = {
+    schema: message,
     role,
     isGroup: ["resourceGroup", "scopeGroup", "metric", "data"].includes(role),
     isItem: ["span", "log", "point"].includes(role),

@@ -2,6 +2,8 @@
  * Writes protobuf into one reusable buffer, without objects between a value and its bytes. The length of a nested
  * message is filled in when the message is closed.
  */
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+
 const INITIAL_BYTES = 64 * 1024;
 const MAXIMUM_VARINT_BYTES = 10;
 const MAXIMUM_COPIED_LENGTH = 64;
@@ -21,9 +23,11 @@ export class ProtobufWriter {
     this.#length = Math.min(length, this.#length);
   }
 
-  /** Returns a copy of the written bytes. */
-  toBytes(): Buffer {
-    return Buffer.copyBytesFrom(this.#buffer, 0, this.#length);
+  /** Returns a copy of the written bytes, and begins again. */
+  take(): Buffer {
+    const bytes = Buffer.copyBytesFrom(this.#buffer, 0, this.#length);
+    this.#length = 0;
+    return bytes;
   }
 
   /** Returns the written bytes as text, one character per byte. */
@@ -116,10 +120,9 @@ export class ProtobufWriter {
   }
 
   /** Packed repeated fixed64 of counts, each below 2^53. */
-  packedFixed64(field: number, values: ArrayLike<number>): void {
+  packedFixed64(field: number, values: readonly number[]): void {
     this.#packed(field, values.length);
-    for (let index = 0; index < values.length; index++) {
-      const value = values[index] ?? 0;
+    for (const value of values) {
       const high = Math.floor(value / 2 ** 32);
       this.#view.setUint32(this.#length, value - high * 2 ** 32, true);
       this.#view.setUint32(this.#length + 4, high, true);
@@ -127,10 +130,10 @@ export class ProtobufWriter {
     }
   }
 
-  packedDouble(field: number, values: ArrayLike<number>): void {
+  packedDouble(field: number, values: readonly number[]): void {
     this.#packed(field, values.length);
-    for (let index = 0; index < values.length; index++) {
-      this.#view.setFloat64(this.#length, values[index] ?? 0, true);
+    for (const value of values) {
+      this.#view.setFloat64(this.#length, value, true);
       this.#length += 8;
     }
   }
@@ -141,10 +144,10 @@ export class ProtobufWriter {
   }
 
   /** Packed repeated uint64 as varints, each below 2^53. */
-  packedVarint(field: number, values: ArrayLike<number>): void {
+  packedVarint(field: number, values: readonly number[]): void {
     this.#reserve(MAXIMUM_VARINT_BYTES * (values.length + 1));
     const mark = this.begin(field);
-    for (let index = 0; index < values.length; index++) this.#varint(values[index] ?? 0);
+    for (const value of values) this.#varint(value);
     this.end(mark);
   }
 
@@ -194,25 +197,6 @@ export class ProtobufWriter {
     this.#length += this.#buffer.write(byteText, this.#length, "latin1");
   }
 
-  /**
-   * Like `raw`, but changes the number of length-delimited fields (below 16). The same attributes have different field
-   * numbers in different kinds of points.
-   */
-  rawAs(field: number, byteText: string): void {
-    const start = this.#length;
-    this.raw(byteText);
-    for (let at = start; at < this.#length;) {
-      this.#buffer[at++] = field * 8 + 2;
-      let size = 0;
-      for (let scale = 1; ; scale *= 0x80) {
-        const byte = this.#buffer[at++] ?? 0;
-        size += (byte & 0x7f) * scale;
-        if (byte < 0x80) break;
-      }
-      at += size;
-    }
-  }
-
   #packed(field: number, count: number): void {
     this.#reserve(2 * MAXIMUM_VARINT_BYTES + 8 * count);
     this.#tag(field, 2);
@@ -241,7 +225,12 @@ export class ProtobufWriter {
   }
 }
 
-export function varintSize(value: number): number {
+/** @param value below 2^32 */
+export function varintOf(value: number): Buffer {
+  return Buffer.from(new BinaryWriter().uint32(value).finish());
+}
+
+function varintSize(value: number): number {
   let size = 1;
   for (let rest = value; rest > 0x7f; rest = Math.floor(rest / 0x80)) size++;
   return size;

@@ -2,7 +2,7 @@
 import type { OtlpSignal } from "../destination.ts";
 import type { EncodedRequest } from "./encoded-request.ts";
 import { type MessageRule, requestRules } from "./message-rules.ts";
-import { varintSize } from "./protobuf-writer.ts";
+import { varintOf } from "./protobuf-writer.ts";
 import { WireReader, wireTypes } from "./wire-reader.ts";
 
 interface Piece {
@@ -63,8 +63,6 @@ function piecesOf(rule: MessageRule, reader: WireReader, targetBytes: number): P
 
 /** @param field below 16 */
 function asField(field: number, { parts, bytes, items }: Piece): Piece {
-  const size = varintSize(bytes);
-  const length = Array.from({ length: size }, (_, at) => ((bytes >>> (7 * at)) & 0x7f) | (at < size - 1 ? 0x80 : 0));
-  const prefix = Uint8Array.of(field * 8 + wireTypes.delimited, ...length);
+  const prefix = Uint8Array.of(field * 8 + wireTypes.delimited, ...varintOf(bytes));
   return { parts: [prefix, ...parts], bytes: prefix.length + bytes, items };
 }

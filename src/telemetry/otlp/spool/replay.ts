@@ -7,7 +7,7 @@
  * counted.
  */
 import type { Clock } from "#base/clock.ts";
-import type { Tasks } from "#base/tasks.ts";
+import type { Repetition, Tasks } from "#base/tasks.ts";
 import type { Backoff } from "#base/waiting.ts";
 import { retryDelayMs } from "../send-outcome.ts";
 import type { SignalSender } from "../signal-sender.ts";
@@ -27,17 +27,12 @@ export interface ReplayOptions {
   readonly maximumBytesPerSecond?: number;
 }
 
-export interface Replay {
-  /** Stops after the current request. Resolves when none is running. */
-  stop(): Promise<void>;
-}
-
 const DEFAULT_BACKOFF: Backoff = { initialMs: 1_000, maximumMs: 30_000 };
 const DEFAULT_BYTES_PER_SECOND = 8 * 1024 * 1024;
 /** Failures of one request, each followed by the success of a new one. */
 const MAXIMUM_SOLE_FAILURES = 5;
 
-export function startReplay(options: ReplayOptions): Replay {
+export function startReplay(options: ReplayOptions): Repetition {
   const { folder, sender, clock } = options;
   const backoff = options.backoff ?? DEFAULT_BACKOFF;
   const bytesPerSecond = options.maximumBytesPerSecond ?? DEFAULT_BYTES_PER_SECOND;
@@ -62,26 +57,15 @@ export function startReplay(options: ReplayOptions): Replay {
     const startedMs = clock.monotonicMs();
     const result = await sender.replay(request);
     const tookMs = clock.monotonicMs() - startedMs;
-    switch (result.kind) {
-      case "delivered":
-        options.onReplayed(request.items);
-        return settled(request, tookMs);
-      case "refused":
-        options.onGivenUp(request.items, result.errorType);
-        return settled(request, tookMs);
-      case "later": {
-        if (failures > 0 && sender.takenRequests > takenAtFailure) soleFailures++;
-        takenAtFailure = sender.takenRequests;
-        postpone(result.afterMs);
-        if (soleFailures < MAXIMUM_SOLE_FAILURES) return;
-        sender.abandon(request.items, result.errorType);
-        options.onGivenUp(request.items, result.errorType);
-        return settled(request, tookMs);
-      }
+    if (result.kind === "later") {
+      if (failures > 0 && sender.takenRequests > takenAtFailure) soleFailures++;
+      takenAtFailure = sender.takenRequests;
+      postpone(result.afterMs);
+      if (soleFailures < MAXIMUM_SOLE_FAILURES) return;
+      sender.abandon(request.items, result.errorType);
     }
-  }
-
-  async function settled(request: SpooledRequest, tookMs: number): Promise<void> {
+    if (result.kind === "delivered") options.onReplayed(request.items);
+    else options.onGivenUp(request.items, result.errorType);
     failures = 0;
     soleFailures = 0;
     notBeforeMs = clock.monotonicMs() + Math.max(tookMs, (request.bytes.length / bytesPerSecond) * 1_000);

@@ -15,7 +15,6 @@ import { isDiskFull, systemCodeOf } from "#base/system-error.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { EncodedRequest } from "../encode/encoded-request.ts";
 import type { SpoolUsage } from "../destination-status.ts";
-import { createDiskQueue } from "./disk-queue.ts";
 import { OwnedQueue } from "./owned-queue.ts";
 import type { SpoolDisk } from "./spool-disk.ts";
 import { isIntact, parseSpooledFile, spaceOf, type SpooledFile, spooledFileOf } from "./spooled-file.ts";
@@ -62,7 +61,7 @@ export interface SpoolFolderOptions {
 export const MAXIMUM_AGE_MS = 7 * 24 * 60 * 60_000;
 const MAXIMUM_READ_FAILURES = 3;
 
-/** Reads and writes the files of a folder, and keeps their index. Calls must not overlap. */
+/** Reads and writes the files of a folder, and keeps their index. Call its functions within `serially`. */
 function createSpooledFiles(options: SpoolFolderOptions) {
   const { directory, limitBytes, disk, now } = options;
   /** Oldest first. */
@@ -71,6 +70,9 @@ function createSpooledFiles(options: SpoolFolderOptions) {
   let items = 0;
   let nextItem = 0;
   let readFailures = 0;
+  let isLoaded = false;
+  let isFailing = false;
+  let last: Promise<unknown> = Promise.resolve();
   const oldest = (): SpooledFile | undefined => files.values().next().value;
 
   function usage(): SpoolUsage {
@@ -81,6 +83,27 @@ function createSpooledFiles(options: SpoolFolderOptions) {
       items,
       ...(first === undefined ? {} : { oldestMs: first.timeMs }),
     };
+  }
+
+  /** Runs disk operations one after the other. If one fails, it reports the error and resolves with `fallback`. */
+  function serially<T>(work: () => Promise<T>, fallback: T): Promise<T> {
+    const result = last.then(async () => {
+      try {
+        if (!isLoaded) await load();
+        isLoaded = true;
+        const value = await work();
+        isFailing = false;
+        return value;
+      } catch (error) {
+        if (!isFailing) options.onProblem(error);
+        isFailing = true;
+        return fallback;
+      } finally {
+        options.onUsage?.(usage());
+      }
+    });
+    last = result;
+    return result;
   }
 
   async function load(): Promise<void> {
@@ -135,33 +158,19 @@ function createSpooledFiles(options: SpoolFolderOptions) {
     }
   }
 
-  return { files, owned, oldest, usage, load, remove, write, read };
+  return { files, owned, oldest, usage, serially, remove, write, read };
 }
 
 export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
   const { limitBytes, now } = options;
-  const { files, owned, oldest, usage, load, remove, write, read } = createSpooledFiles(options);
+  const { files, owned, oldest, usage, serially, remove, write, read } = createSpooledFiles(options);
   /** The file whose request `next` returned. It may have been dropped since. */
   let out: SpooledFile | undefined;
-  let loaded = false;
   let waiting = Promise.withResolvers<void>();
-
-  const queue = createDiskQueue({ onProblem: options.onProblem, onDone: () => options.onUsage?.(usage()) });
-
-  const serially = <T>(work: () => Promise<T>, fallback: T): Promise<T> =>
-    queue.run(async () => {
-      if (!loaded) await load();
-      loaded = true;
-      return work();
-    }, fallback);
-
-  function lose(count: number, reason: SpoolLossReason): void {
-    if (count > 0) options.onLost(count, reason);
-  }
 
   async function drop(file: SpooledFile, reason: SpoolLossReason): Promise<void> {
     // The request that is being sent does not count as lost yet.
-    if (file !== out) lose(file.items, reason);
+    if (file !== out) options.onLost(file.items, reason);
     await remove(file);
   }
 
@@ -176,7 +185,7 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
 
   async function readNext(): Promise<SpooledRequest | undefined> {
     // It was dropped while it was being sent, which failed.
-    if (out !== undefined && !files.has(out)) lose(out.items, "spool_full");
+    if (out !== undefined && !files.has(out)) options.onLost(out.items, "spool_full");
     out = undefined;
     for (let file = oldest(); file !== undefined; file = oldest()) {
       if (file.timeMs < now() - MAXIMUM_AGE_MS) {
