@@ -13,10 +13,15 @@ export function filesOf(volume: VolumeObject): readonly DiskSet[] {
   return completeFilesOf(dataOf(volume));
 }
 
-/** An empty volume gets the file that a restore has written. */
-export function withFile(volume: VolumeObject, file: Pick<DiskSet, "id" | "nodeId" | "timeMs">): VolumeObject {
-  const set = newDiskSet({ ...file, ownerId: volume.metadata.id, state: "current", reason: "a backup was restored" });
-  return withData(volume, { hasData: true, diskSets: [set] });
+/** An empty volume gets the file that a restore writes. */
+export function withFile(
+  volume: VolumeObject,
+  file: Pick<DiskSet, "id" | "nodeId" | "timeMs">,
+  state: "receiving" | "current",
+): VolumeObject {
+  const set = newDiskSet({ ...file, ownerId: volume.metadata.id, state, reason: "a backup was restored" });
+  const others = dataOf(volume).diskSets.filter(({ nodeId }) => nodeId !== file.nodeId);
+  return withData(volume, { hasData: state === "current", diskSets: [...others, set] });
 }
 
 /** A volume in the trash is not found. */

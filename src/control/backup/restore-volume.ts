@@ -14,9 +14,10 @@ export async function fillVolume(run: JobRun, { project, restore }: RestoreJob):
   const id = createdVolumes(run)[0]?.metadata.id ?? "";
   const volume = requireVolume(run.cache.snapshot(), project, id);
   const { sizeBytes } = volume.spec;
-  // The node never changes, so a job that fails knows where it may have left a file.
   const nodeId = restore.nodeId || chooseNode(run.cache.snapshot(), Number(sizeBytes));
   await report(run, { restore: { ...restore, nodeId } });
+  // Nodes delete only the files that the store knows, so the record comes first.
+  await recordFile(run, id, nodeId, "receiving");
   const [part = ""] = Object.keys(restore.volumes);
   const place = {
     nodeId,
@@ -33,15 +34,19 @@ export async function fillVolume(run: JobRun, { project, restore }: RestoreJob):
       statusOf: () => ({ state: "unavailable", message: `${nodeId} does not answer` }),
     });
   }
-  await recordFile(run, id, nodeId);
+  await recordFile(run, id, nodeId, "current");
 }
 
-/** A job that fails does this too, because nodes delete only the files that the store knows. */
-export async function recordFile(run: JobRun, volumeId: string, nodeId: string): Promise<void> {
-  await changeVolume(run, volumeId, "fill", (view, volume) => {
+async function recordFile(
+  run: JobRun,
+  volumeId: string,
+  nodeId: string,
+  state: "receiving" | "current",
+): Promise<void> {
+  await changeVolume(run, volumeId, state === "current" ? "fill" : "prepare", (view, volume) => {
     if (hasData(volume) || userOf(view, volume) !== undefined)
       throw new BlixardError("OBJECT_IN_USE", `a VM has taken volume ${volume.metadata.name} before it had its data`);
-    return withFile(volume, { nodeId, id: diskSetIdOf(run), timeMs: run.clock.now() });
+    return withFile(volume, { nodeId, id: diskSetIdOf(run), timeMs: run.clock.now() }, state);
   });
 }
 

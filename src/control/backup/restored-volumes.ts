@@ -122,6 +122,6 @@ function requestOf({ job }: JobRun) {
 }
 
 /** A user has changed the volume meanwhile, or a quota is reached. The job must end all the same. */
-export function ignoreRefusal(error: unknown): void {
+function ignoreRefusal(error: unknown): void {
   if (toBlixardError(error).fault !== "user") throw error;
 }

@@ -44,8 +44,8 @@ import {
 } from "./plan-restore.ts";
 import { requireShownGrants } from "./restore-grants.ts";
 import { describeChanges, namesOfTest } from "./plan-names.ts";
-import { fillVolume, recordFile } from "./restore-volume.ts";
-import { createdVolumes, createVolumes, deleteReplaced, ignoreRefusal, removeVolumes } from "./restored-volumes.ts";
+import { fillVolume } from "./restore-volume.ts";
+import { createdVolumes, createVolumes, deleteReplaced, removeVolumes } from "./restored-volumes.ts";
 
 export async function restoreBackup(run: JobRun): Promise<void> {
   if (!jobOf(run).restore.isComplete) await (jobOf(run).restore.name === "" ? restoreVolume(run) : restoreVm(run));
@@ -206,9 +206,6 @@ export async function removeRestored(run: JobRun): Promise<void> {
   const vm = cache.snapshot().vm(vmId);
   if (vm !== undefined) await deleteRestoredVm(run, vm.intent, signal);
   await waitFor(run, signal, (view) => view.vm(vmId) === undefined || undefined);
-  const { nodeId } = jobOf(run).restore;
-  const [volume] = createdVolumes(run);
-  if (nodeId !== "" && volume !== undefined) await recordFile(run, volume.metadata.id, nodeId).catch(ignoreRefusal);
   await removeVolumes(run);
   const image = cache
     .snapshot()

@@ -195,3 +195,17 @@ scenario("a detached volume is backed up and restored without a VM", async (scen
   await scene.createVm("reader", { volumes: ["pgdata", "copy"] });
   assert.deepEqual([scene.foundOn("pgdata"), scene.foundOn("copy")], [content, content]);
 });
+
+scenario("a volume that a user deletes while it is restored leaves no file", async (scene) => {
+  const { restore, finish } = await withDatabase(scene);
+  const listFiles = () =>
+    scene.machines.flatMap(({ host }) => host.storedDisks()).filter(({ path }) => path.startsWith("volumes/"));
+  const job = await restore({ volume: "pgdata", name: "copy" });
+  await scene.pass(1000);
+  const { assigned } = await scene.volumes.getVolume({ name: "copy" });
+  assert.partialDeepStrictEqual(assigned, { hasData: false, diskSets: [{ state: "receiving" }] });
+  await scene.volumes.deleteVolume({ name: "copy" });
+  assert.equal((await finish(job)).failure?.detail?.code, "OBJECT_NOT_FOUND");
+  await scene.pass();
+  assert.deepEqual(listFiles(), []);
+});
