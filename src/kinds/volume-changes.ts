@@ -6,8 +6,10 @@ import {
   changeDiskSets,
   type DiskSet,
   enterDiskState,
+  isDiskSetId,
   isLive,
   isRestorable,
+  MAXIMUM_FOUND_SETS_PER_NODE,
   newDiskSet,
   retireDiskSet,
 } from "#model/disks/disk-set.ts";
@@ -127,13 +129,13 @@ function checkDeletion(view: KindView, user: VolumeUser): void {
   );
 }
 
-/** Only a lost volume may go back to an older file. @throws BlixardError VM_STATE_CONFLICT */
-export function requireLostVolume(view: KindView, volume: VolumeObject): void {
+/** Only a lost volume may go back to an older file. A found one may be newer. @throws BlixardError VM_STATE_CONFLICT */
+export function checkVolumeRestore(view: KindView, volume: VolumeObject, set: DiskSet): void {
   const { name } = volume.metadata;
   const { state, vm } = statusOfVolume(view, volume);
   const refusal = (problem: string, hint: string): BlixardError =>
     new BlixardError("VM_STATE_CONFLICT", `volume ${name} ${problem}`, { field: "item", hint });
-  if (state !== "lost") {
+  if (state !== "lost" && set.state !== "found") {
     const hint =
       "Only a lost volume goes back. If the machine with its data is destroyed, remove its node with --force.";
     throw refusal(`is ${state}, and its present data would be lost`, hint);
@@ -143,14 +145,16 @@ export function requireLostVolume(view: KindView, volume: VolumeObject): void {
   throw refusal(`is among the disks of VM ${vm}`, `Detach it first: \`blixard volume detach ${name} --wait\`.`);
 }
 
-/** The files with this ID have the volume's present data from now on. */
-export function continueVolumeFrom(volume: VolumeObject, diskSetId: string, timeMs: number): VolumeObject {
+/** The files with this one's ID have the volume's present data from now on. */
+export function continueVolumeFrom(volume: VolumeObject, chosen: DiskSet, timeMs: number): VolumeObject {
   const cause = { reason: "the volume went back to an older file", timeMs };
   const diskSets = changeDiskSets(dataOf(volume).diskSets, (set) => {
-    if (set.id !== diskSetId) return retireDiskSet(set, cause);
+    if (set.id !== chosen.id) return retireDiskSet(set, cause);
+    // Any node can say that it has found a file with this ID.
+    if (set.state === "found" && chosen.state !== "found") return set;
     return isRestorable(set) ? enterDiskState(set, "current", cause) : set;
   });
-  return withData(volume, { diskSets, vmId: "" });
+  return withData(volume, { diskSets, vmId: "", hasData: true });
 }
 
 function conflict(message: string, hint: string): BlixardError {
@@ -187,7 +191,9 @@ export function followVmReport(
   const next = { ...placement, volumes };
   const data = dataOf(volume);
   if (change.kind === "unplugged") {
-    const diskSets = [...data.diskSets, releasedFileOf(disk, { nodeId, timeMs })];
+    // A recovered store may have found the file of this very detach.
+    const others = data.diskSets.filter((set) => set.nodeId !== nodeId || set.id !== change.diskSetId);
+    const diskSets = [...others, releasedFileOf(disk, { nodeId, timeMs })];
     return { placement: next, volume: withData(volume, { diskSets }) };
   }
   // A copy that counts as complete would lack this disk.
@@ -219,6 +225,7 @@ export function followFileReport(
 ): VolumeObject | undefined {
   const { diskSets } = dataOf(volume);
   const file = diskSets.find((set) => set.nodeId === nodeId && set.id === change.diskSetId);
+  if (change.kind === "found") return file ? undefined : withFoundFile(volume, change.diskSetId, { nodeId, timeMs });
   if (file === undefined) return undefined;
   const others = diskSets.filter((set) => set !== file);
   if (!isLive(file)) return change.kind === "absent" ? withData(volume, { diskSets: others }) : volume;
@@ -227,4 +234,13 @@ export function followFileReport(
   if (file.state === state) return volume;
   const reason = state === "current" ? "the file is complete" : "the file has vanished";
   return withData(volume, { diskSets: [...others, enterDiskState(file, state, { reason, timeMs })] });
+}
+
+function withFoundFile(volume: VolumeObject, id: string, where: Reporter): VolumeObject | undefined {
+  const { diskSets } = dataOf(volume);
+  const recorded = diskSets.filter(({ nodeId }) => nodeId === where.nodeId);
+  if (!isDiskSetId(id) || recorded.length >= MAXIMUM_FOUND_SETS_PER_NODE) return undefined;
+  const reason = "the cluster has no record of this file, so it may be newer than the volume's data";
+  const found = newDiskSet({ ...where, id, ownerId: volume.metadata.id, state: "found", reason });
+  return withData(volume, { diskSets: [...diskSets, found] });
 }

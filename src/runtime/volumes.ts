@@ -29,6 +29,7 @@ export interface Volumes extends VolumeFiles {
 
 /** Detached volumes. A file is complete or absent, also after a crash. */
 export interface VolumeFiles {
+  list(): Promise<readonly VolumeFile[]>;
   has(file: VolumeFile): Promise<boolean>;
   /** Yields pieces of at most 1 MiB. @throws BlixardError DISK_MISSING */
   read(file: VolumeFile): AsyncIterable<Uint8Array>;

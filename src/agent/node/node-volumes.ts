@@ -104,6 +104,17 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
   }
 }
 
+/** Tells the store of the files that it has forgotten. Resolves with the delay before the next search. */
+export async function reportFoundFiles(options: Omit<NodeVolumesOptions, "peerNodes">): Promise<number> {
+  const { nodeId, objects, files, controlPlane } = options;
+  for (const file of await files.list()) {
+    const sets = objects.list(volumeKind).get(file.volumeId)?.assigned?.diskSets ?? [];
+    const isRecorded = sets.some((set) => set.nodeId === nodeId && set.id === file.diskSetId);
+    if (!isRecorded) await controlPlane.changeVolume({ ...file, kind: "found" });
+  }
+  return CHECK_MS;
+}
+
 /** Returns the addresses of the nodes that have the present data. */
 function sourcesOf(volume: VolumeObject): readonly string[] {
   const data = dataOf(volume);

@@ -33,7 +33,7 @@ import { planLogDestination } from "./plan-log-destination.ts";
 import type { PortRoutes } from "./port-routes.ts";
 import type { ObjectDelivery } from "../objects/object-delivery.ts";
 import { nameOf } from "#kinds/kind.ts";
-import { volumeKind } from "#kinds/volume.ts";
+import { userOf, volumeKind } from "#kinds/volume.ts";
 import type { VolumeRepository } from "#store/repositories/volume-repository.ts";
 
 export interface NodeGatewayOptions {
@@ -180,6 +180,10 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     },
     async changeVolume(change) {
       const volume = cache.snapshot().objectById(volumeKind, change.volumeId);
+      // After an attach, the file outlives its record until the VM's disk has replaced it.
+      const user = volume && userOf(cache.snapshot(), volume);
+      const isReplaced = user?.vm.placement?.nodeId === nodeId && user.disk.volume.sourceSetId === change.diskSetId;
+      if (change.kind === "found" && isReplaced) return false;
       return (
         volume !== undefined &&
         options.volumes.change(nameOf(volumeKind, volume), change, { nodeId, timeMs: clock.now() })

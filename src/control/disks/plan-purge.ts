@@ -25,7 +25,7 @@ export function planPurge(view: StoreView, entry: TrashEntry, operation: Admitte
   if (entry.kind === "volume") {
     const { volume } = entry;
     const { state } = statusOfVolume(view, volume);
-    if (answer.state !== "deleted" && (state === "lost" || state === "unavailable")) throw mayBeLast(answer, state);
+    if (!dataOf(volume).deletion && (state === "lost" || state === "unavailable")) throw mayBeLast(answer, state);
     return {
       kind: "volume",
       answer,

@@ -1,7 +1,7 @@
 /** Decides how an item of the trash comes back. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { objectNameTaken } from "#kinds/object-errors.ts";
-import { continueVolumeFrom, requireLostVolume } from "#kinds/volume-changes.ts";
+import { checkVolumeRestore, continueVolumeFrom } from "#kinds/volume-changes.ts";
 import { dataOf, statusOfVolume, userOf, volumeKind, withData } from "#kinds/volume.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import type { Principal } from "#model/access/principal.ts";
@@ -41,17 +41,17 @@ export function planTrashRestore(view: StoreView, entry: TrashEntry, restore: Tr
   const set = sets.at(-1);
   if (set === undefined) throw new BlixardError("INTERNAL", "an item of the trash has no disk set");
   if (entry.kind === "vm" && entry.intent.isDeletionComplete === true) return restoreVm(view, entry, set, restore);
-  if (entry.kind === "volume" && answer.state === "deleted") return restoreVolume(view, entry, set, restore);
+  if (entry.kind === "volume" && dataOf(entry.volume).deletion) return restoreVolume(view, entry, set, restore);
   if (restore.newName !== undefined) {
     throw invalid("newName", `${answer.name} still exists, and keeps its name`, "Leave out --as.");
   }
   if (entry.kind === "volume") {
-    requireLostVolume(view, entry.volume);
+    checkVolumeRestore(view, entry.volume, set);
     return {
       kind: "volume",
       answer,
       before: entry.volume,
-      after: continueVolumeFrom(entry.volume, set.id, restore.timeMs),
+      after: continueVolumeFrom(entry.volume, set, restore.timeMs),
     };
   }
   const vm = findVm(view, entry.intent.id, entry.intent.project);
@@ -72,7 +72,7 @@ function restoreVolume(
     throw new BlixardError(code, message, { field: "newName", hint: OTHER_NAME });
   }
   const kept = withData(volume, { deletion: undefined, diskSets: expireWithOwner(dataOf(volume).diskSets, undefined) });
-  const after = { ...continueVolumeFrom(kept, set.id, timeMs), metadata: { ...volume.metadata, project, name } };
+  const after = { ...continueVolumeFrom(kept, set, timeMs), metadata: { ...volume.metadata, project, name } };
   return { kind: "volume", answer: { ...item, name }, before: volume, after };
 }
 

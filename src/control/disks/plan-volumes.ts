@@ -14,8 +14,10 @@ import {
   changeDiskSets,
   type DiskSet,
   type DiskSetState,
+  enterDiskState,
   hasExpired,
   isLive,
+  isRestorable,
   newDiskSet,
   planDeletions,
   retireDiskSet,
@@ -87,7 +89,12 @@ function planFiles(
   const added = targets
     .filter((nodeId) => !hasRecord(nodeId, id))
     .map((nodeId) => ({ ...newDiskSet({ id, nodeId, ownerId, state: "receiving", ...cause }), expiryTimeMs }));
-  return [...changeDiskSets(data.diskSets, (set) => (isNeeded(set) ? set : retireDiskSet(set, cause))), ...added];
+  function follow(set: DiskSet): DiskSet {
+    if (!isNeeded(set)) return retireDiskSet(set, cause);
+    // A node that still has the file only needs to confirm that.
+    return set.id === id && isRestorable(set) ? { ...enterDiskState(set, "receiving", cause), expiryTimeMs } : set;
+  }
+  return [...changeDiskSets(data.diskSets, follow), ...added];
 }
 
 /** The node of a VM that waits for it, then those that have it or are getting it, then the emptiest. */

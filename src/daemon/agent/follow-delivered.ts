@@ -4,7 +4,7 @@ import { followObjects, type NodeObjects } from "#agent/node/node-objects.ts";
 import type { ServerLink } from "../cluster/server-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
-import { followVolumeFiles } from "#agent/node/node-volumes.ts";
+import { followVolumeFiles, reportFoundFiles } from "#agent/node/node-volumes.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
 
@@ -26,6 +26,7 @@ export function followDelivered(
     tasks.repeat({ name: "volume_files", ...lasting }, (signal) =>
       followVolumeFiles({ ...volumes, peerNodes: createPeerNodes(peers) }, signal).then(() => "done"),
     ),
+    tasks.repeat({ name: "volume_files", subject: "files without a record", clock }, () => reportFoundFiles(volumes)),
   ];
   if (egressGuard !== undefined) {
     following.push(

@@ -31,7 +31,7 @@ function deletedOf(sets: readonly DiskSet[], successor: Successor, nowMs = NOW):
 
 test("a set enters a state only from those that may come before it", () => {
   const sources: readonly (readonly [Exclude<DiskSetState, "obsolete">, readonly DiskSetState[]])[] = [
-    ["receiving", ["current"]],
+    ["receiving", ["current", "older", "found"]],
     ["current", ["receiving", "older", "differing", "found"]],
     ["older", ["current"]],
     ["differing", ["current"]],

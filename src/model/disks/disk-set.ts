@@ -25,12 +25,12 @@ const TRANSITIONS = {
   receiving: ["current", "abandoned"],
   /** It has the present data of its owner. The file of a volume goes back to `receiving` if it vanishes. */
   current: ["older", "differing", "receiving", "found", "obsolete"],
-  /** It was complete, and gets no more writes. */
-  older: ["current", "found", "obsolete"],
+  /** It was complete, and gets no more writes. The file of a volume goes back to `receiving` if it is needed again. */
+  older: ["current", "receiving", "found", "obsolete"],
   /** It is older, but a scrub has found that it differs from its successor. Either may be the right one. */
   differing: ["current", "found", "obsolete"],
   /** The store had no record of it, or none of a guest that ran on it. It may be newer than the current set. */
-  found: ["current", "obsolete"],
+  found: ["current", "receiving", "obsolete"],
   /** Its transfer has ended before it was complete. */
   abandoned: ["found", "obsolete"],
   /** Its node deletes it. The record ends when the node reports that. */
@@ -72,6 +72,8 @@ export interface Successor {
 
 /** The deletion of a VM or a volume can be undone for this long. */
 export const TRASH_MS = 24 * 3_600_000;
+/** Nothing can confirm the report of a node, so it must not make a record too large to store. */
+export const MAXIMUM_FOUND_SETS_PER_NODE = 16;
 /** The first older sets have proved good, and the last ones have the newest data. */
 const KEPT_AT_EACH_END = 4;
 

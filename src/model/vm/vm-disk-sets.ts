@@ -7,6 +7,7 @@ import {
   isDiskSetId,
   isLive,
   isRestorable,
+  MAXIMUM_FOUND_SETS_PER_NODE,
   newDiskSet,
   retireDiskSet,
   type Successor,
@@ -20,9 +21,6 @@ import type { Vm, VmSpec, VmStatus } from "./vm.ts";
 export const COPY_DAMAGED = "copy_damaged";
 /** A VM has this reason if it should start from a damaged copy. No guest has run on it, and none starts without a request. */
 export const COPY_UNUSABLE = "copy_unusable";
-
-/** Nothing can confirm the report of a node, so it must not make the placement too large to store. */
-const MAXIMUM_FOUND_SETS_PER_NODE = 16;
 
 export function hasLastingData(spec: Pick<VmSpec, "rootDisk" | "disks">): boolean {
   return keptDisk(spec) !== undefined;

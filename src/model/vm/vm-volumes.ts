@@ -32,9 +32,9 @@ export interface VolumeFile {
 export type VolumeChange = VolumeFile &
   (
     | { readonly kind: "taken" | "unplugged"; readonly vmId: string; readonly epoch: number }
-    | { readonly kind: "stored" | "absent" }
+    | { readonly kind: "stored" | "absent" | "found" }
   );
-export const volumeChangeKinds = ["taken", "unplugged", "stored", "absent"] as const;
+export const volumeChangeKinds = ["taken", "unplugged", "stored", "absent", "found"] as const;
 
 /** The volumes of a VM follow from these parts of it. */
 interface VolumeSource {

@@ -12,6 +12,7 @@ import { diskMissing, type Host } from "./host-state.ts";
 import { adoptSnapshots, openSnapshotDisks } from "./snapshots.ts";
 
 const nameOf = ({ volumeId, diskSetId }: VolumeFile): string => `${volumeId}-${diskSetId}`;
+const fileNamed = (name: string): VolumeFile => ({ volumeId: name.slice(0, -13), diskSetId: name.slice(-12) });
 
 /** @param withDisks does `work` when nothing else uses the files of the VM's disks */
 export function createVolumes(
@@ -107,6 +108,7 @@ function createVolumeFiles(daemon: Daemon): VolumeFiles {
   const { host } = daemon;
   const { files } = host;
   return {
+    list: async () => Array.from(files.volumes.keys(), fileNamed),
     has: (file) => daemon.wait("call").then(() => files.volumes.has(nameOf(file))),
     async *read(named) {
       const file = requireFile(host, named);

@@ -71,7 +71,8 @@ function* listSets(
   const isReachable = ({ nodeId }: DiskSet): boolean => !isGone(view.node(nodeId));
   const single = all.filter((set) => isRestorable(set) && isReachable(set) && (!isDeleted || set.state === "found"));
   // The files of a volume can share their ID.
-  for (const sets of Map.groupBy(single, ({ id }) => id).values()) if (sets[0]) yield toListed(owner, sets, sets[0]);
+  const groups = Map.groupBy(single, ({ id, state }) => `${state} ${id}`);
+  for (const sets of groups.values()) if (sets[0]) yield toListed(owner, sets, sets[0]);
   if (!isDeleted) return;
   const rankOf = (set: DiskSet): number => (isReachable(set) ? 2 : 0) + (set.state === "current" ? 1 : 0);
   const sets = all

@@ -28,7 +28,7 @@ export async function deleteEverything(scene: Scene): Promise<void> {
 
 function findLeftovers({ cluster }: Scene): readonly string[] {
   const view = cluster.view();
-  // Nodes do not report files of volumes that a recovered store has forgotten. They keep them.
+  // Nodes keep the files of volumes that a recovered store does not know at all, and nothing lists them.
   const isListable = ({ path }: StoredDisk): boolean => !cluster.wasRecovered || !path.startsWith("volumes/");
   const machines = cluster.machines.filter(({ power }) => power === "on");
   return [

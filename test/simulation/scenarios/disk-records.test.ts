@@ -7,7 +7,7 @@ import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import { TRASH_MS } from "#model/disks/disk-set.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { listOlderDisks, restoreFromTrash, saveStore } from "./recovery.ts";
+import { listItems, listOlderDisks, restoreFromTrash, saveStore } from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1 };
@@ -117,3 +117,29 @@ scenario(
     await scene.until("a copy after the recovery", async () => copyOf() !== undefined);
   },
 );
+
+for (const was of ["empty", "attached", "detached"]) {
+  scenario(
+    `a volume that was ${was} in a restored snapshot gets its latest data back from the trash`,
+    async (scene) => {
+      const attach = () => scene.settle(scene.vms.updateVm({ vm: "db", spec: { volumes: ["data"] } }));
+      const detach = () => scene.settle(scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] }));
+      await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+      const { nodeId } = await scene.createVm("db");
+      if (was !== "empty") await attach();
+      if (was === "detached") await detach();
+      const recover = await saveStore(scene);
+      await attach();
+      await detach();
+      const latest = contentsOn(scene.machine(nodeId));
+      await recover();
+      for (const machine of scene.machines) machine.start();
+      await scene.pass(80_000);
+      if (was === "attached") await detach();
+      const [found] = await listItems(scene, "found");
+      await restoreFromTrash(scene, found?.id ?? assert.fail("the trash lacks the file"));
+      await attach();
+      assert.deepEqual([scene.foundOn("data")], latest);
+    },
+  );
+}

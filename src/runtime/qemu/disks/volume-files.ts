@@ -3,9 +3,10 @@
  * attaching and detaching it copies nothing.
  */
 import { createReadStream } from "node:fs";
-import { link, mkdir, open, rename, rm } from "node:fs/promises";
+import { link, mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
+import { unlessMissing } from "#base/system-error.ts";
 import { isDiskSetId } from "#model/disks/disk-set.ts";
 import { isObjectId } from "#model/names.ts";
 import { withDiskTags } from "#model/vm/vm-snapshot.ts";
@@ -61,6 +62,13 @@ export async function moveToVolumeFile(vmsDir: string, file: VolumeFile, source:
 
 export function createVolumeFiles(vmsDir: string): VolumeFiles {
   return {
+    async list() {
+      const names = (await unlessMissing(readdir(folderOf(vmsDir)))) ?? [];
+      return names.flatMap((name) => {
+        const [, volumeId, diskSetId] = /^(.+)-(\w+)\.qcow2$/.exec(name) ?? [];
+        return volumeId && diskSetId ? { volumeId, diskSetId } : [];
+      });
+    },
     has: async (file) => exists(pathOf(vmsDir, file)),
     async *read(file) {
       yield* createReadStream(await requireFile(pathOf(vmsDir, file)), { highWaterMark: PIECE_BYTES });

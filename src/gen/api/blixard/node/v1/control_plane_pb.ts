@@ -807,7 +807,7 @@ export type ChangeVolumeRequest = Message<"blixard.node.v1.ChangeVolumeRequest">
   volumeId: string;
 
   /**
-   * About a VM: "taken" or "unplugged". About a file: "stored" or "absent".
+   * About a VM: "taken" or "unplugged". About a file: "stored", "absent" or "found".
    *
    * @generated from field: string kind = 2;
    */
