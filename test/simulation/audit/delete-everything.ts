@@ -8,28 +8,28 @@ import { LOOK_MS } from "./settle.ts";
 
 /** Each deletion can uncover the next one: a VM leaves its volume, which then goes to the trash. */
 const ROUNDS = 20;
+/** In this time, each node has looked for files that have no record. */
+const SEARCH_MS = 65_000;
 
 export async function deleteEverything(scene: Scene): Promise<void> {
   const { cluster, ledger } = scene;
   for (const disk of ledger.disks.values()) disk.isGivenUp = true;
-  // A node finds the trash that a recovered store has forgotten only when its daemon starts.
-  for (const machine of cluster.wasRecovered ? cluster.machines : []) {
-    machine.killDaemon();
-    machine.start();
-  }
-  for (let round = 1; round <= ROUNDS && findLeftovers(scene).length > 0; round++) {
+  if (cluster.wasRecovered) await cluster.clock.delay(SEARCH_MS);
+  // Nodes keep the files of volumes that a recovered store does not know at all, and nothing lists them.
+  const known = [...cluster.view().objects(volumeKind)].map(({ metadata }) => metadata.id);
+  const isListable = ({ path }: StoredDisk): boolean =>
+    !cluster.wasRecovered || !path.startsWith("volumes/") || known.some((id) => path.includes(id));
+  for (let round = 1; round <= ROUNDS && findLeftovers(scene, isListable).length > 0; round++) {
     await deleteWhatIsListed(scene);
     await cluster.clock.delay(LOOK_MS * round);
   }
-  const [left] = findLeftovers(scene);
+  const [left] = findLeftovers(scene, isListable);
   const id = /[0-9a-f-]{36}/.exec(left ?? "")?.[0] ?? "";
   if (left !== undefined) cluster.history.violate(`${left} is left after everything was deleted`, id);
 }
 
-function findLeftovers({ cluster }: Scene): readonly string[] {
+function findLeftovers({ cluster }: Scene, isListable: (disk: StoredDisk) => boolean): readonly string[] {
   const view = cluster.view();
-  // Nodes keep the files of volumes that a recovered store does not know at all, and nothing lists them.
-  const isListable = ({ path }: StoredDisk): boolean => !cluster.wasRecovered || !path.startsWith("volumes/");
   const machines = cluster.machines.filter(({ power }) => power === "on");
   return [
     ...view.intents.keys().map((id) => `VM ${id}`),

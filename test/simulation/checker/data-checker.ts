@@ -28,7 +28,7 @@ import {
 export interface DataChecker {
   /** Call this after a fault has destroyed data, which is not the cluster's doing. */
   acceptDamage(): void;
-  /** Whether a fault has ever destroyed a copy of its content. */
+  /** Whether a fault has destroyed a copy of its content, and no later write has reached a complete copy. */
   isDamaged(disk: LedgerDisk): boolean;
   /** Call this when a clock has jumped past the time for which the trash keeps things. */
   letTrashExpire(): void;
@@ -47,7 +47,8 @@ export const REPLACEABLE: Permit = { accepts: (content) => content === EMPTY };
 
 export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecker {
   const { history } = cluster;
-  const damaged = new Set<LedgerDisk>();
+  /** Each has the last write before its damage. */
+  const damaged = new Map<LedgerDisk, number>();
   let holders = new Map<LedgerDisk, Holders>();
   let hasDayPassed = false;
   const mayHaveExpired = (disk: LedgerDisk): boolean => hasDayPassed && copiesWanted(cluster, disk) === 0;
@@ -80,6 +81,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
     const stored = contentsOf(copy);
     for (const disk of disks) {
       const known = ledger.diskOf(vmId, disk);
+      if (stored.has(disk.content) && disk.content > (damaged.get(known) ?? Infinity)) damaged.delete(known);
       if (stored.has(disk.content)) known.protectedSince = disk.content;
       else if (!damaged.has(known) && disk.content !== GARBAGE && copiesWanted(cluster, known) > 0) {
         const message = `write ${disk.content} to ${known.key} is confirmed, but the complete copy on ${copy.id} lacks it`;
@@ -118,7 +120,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
     acceptDamage() {
       const before = holders;
       holders = countHolders(cluster, ledger);
-      for (const [disk, { present }] of holders) if (present < (before.get(disk)?.present ?? 0)) damaged.add(disk);
+      for (const [disk, { present }] of holders) if (present < (before.get(disk)?.present ?? 0)) damaged.set(disk, Math.max(...disk.past));
     },
     isDamaged: (disk) => damaged.has(disk),
     letTrashExpire: () => void (hasDayPassed = true),
