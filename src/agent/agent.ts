@@ -24,7 +24,6 @@ import {
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, AssignmentEvent, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
 import { type AssignedVms, createAssignedVms } from "./assigned-vms.ts";
-import { createFencing } from "./node/fencing.ts";
 import { createHeartbeats } from "./node/heartbeat.ts";
 import type { ImageSource } from "./image-source.ts";
 import { createLogCourier, type LogCourier } from "./log/log-courier.ts";
@@ -204,7 +203,7 @@ function createControlLink(
   const heartbeats = createHeartbeats({
     controlPlane,
     registration: () => ({ ...registration, ...(hasFoundGuests ? {} : { emptyInstanceId: options.instanceId }) }),
-    fencing: createFencing(runtime),
+    runtime,
     async onLeaseLost() {
       registered = Promise.withResolvers();
       watch.abort();

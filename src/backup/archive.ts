@@ -89,3 +89,16 @@ export interface PruneResult {
   /** False: it gave way. A later call removes the rest. */
   readonly isComplete: boolean;
 }
+
+/** Lets `adapt` change or refuse the target of each call. */
+export function adaptTargets(archive: Archive, adapt: (target: TargetAccess) => TargetAccess): Archive {
+  return {
+    prepare: async (target, call) => archive.prepare(adapt(target), call),
+    list: async (target, call) => archive.list(adapt(target), call),
+    get: async (target, id, call) => archive.get(adapt(target), id, call),
+    write: async (target, request, call) => archive.write(adapt(target), request, call),
+    restore: async (target, request, call) => archive.restore(adapt(target), request, call),
+    delete: async (target, ids, call) => archive.delete(adapt(target), ids, call),
+    prune: async (target, call) => archive.prune(adapt(target), call),
+  };
+}

@@ -28,13 +28,9 @@ export interface DirectArchiveOptions {
 
 const PROGRESS_INTERVAL_MS = 1_000;
 
-export function createDirectArchive({
-  clock,
-  tasks,
-  host = ownHost,
-  openStore = openTargetStore,
-  chunksInRound,
-}: DirectArchiveOptions): Archive {
+export function createDirectArchive(options: DirectArchiveOptions): Archive {
+  const { clock, tasks, host = ownHost, openStore = openTargetStore, chunksInRound } = options;
+
   async function runJob<T>(target: TargetAccess, call: ArchiveCall, work: (job: Job) => Promise<T>): Promise<T> {
     const { signal, onProgress } = call;
     const codec = createCodec(target.key);

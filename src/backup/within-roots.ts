@@ -2,10 +2,10 @@
 import { lstat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { BlixardError } from "#base/errors.ts";
-import { createSlots } from "#base/slots.ts";
+import { createQueue } from "#base/slots.ts";
 import { succeeds, unlessAborted } from "#base/waiting.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
-import type { Archive } from "./archive.ts";
+import { adaptTargets, type Archive, type ArchiveCall } from "./archive.ts";
 import { openTargetFolder } from "./stores/folder-store.ts";
 import { nestedTarget, TARGET_FILE } from "./stores/object-store.ts";
 
@@ -19,37 +19,26 @@ export interface FolderRoots {
 /** Methods also throw BlixardError BACKUP_TARGET_REFUSED, and `prepare` throws BACKUP_TARGET_TAKEN. */
 export function withinRoots(archive: Archive, roots: FolderRoots): Archive {
   /** A file system that hangs then keeps only one thread of the daemon. */
-  const searches = createSlots(1);
+  const inOrder = createQueue();
 
-  function checked<Rest extends unknown[], T>(method: (target: TargetAccess, ...rest: Rest) => Promise<T>) {
-    return async (target: TargetAccess, ...rest: Rest): Promise<T> => {
-      if (target.location.kind === "folder") requireRoot(target.location.path, roots);
-      return method(target, ...rest);
-    };
+  /** The worker sees only the target's own folder. */
+  async function lookAbove({ location }: TargetAccess, { signal }: ArchiveCall): Promise<void> {
+    if (location.kind !== "folder") return;
+    const search = inOrder(() => refuseTargetAbove(location.path), signal);
+    await unlessAborted(search, signal);
   }
 
-  return {
-    prepare: checked(async (target, call) => {
-      const { location } = target;
-      // The worker sees only the target's own folder.
-      const lookAbove = async (): Promise<void> => {
-        if (location.kind !== "folder") return;
-        const search = searches.run(call.signal, () => refuseTargetAbove(location.path));
-        await unlessAborted(search, call.signal);
-      };
-      await lookAbove();
-      const result = await archive.prepare(target, call);
-      // Another request may have made one meanwhile.
-      await lookAbove();
-      return result;
-    }),
-    list: checked((target, call) => archive.list(target, call)),
-    get: checked((target, id, call) => archive.get(target, id, call)),
-    write: checked((target, request, call) => archive.write(target, request, call)),
-    restore: checked((target, request, call) => archive.restore(target, request, call)),
-    delete: checked((target, ids, call) => archive.delete(target, ids, call)),
-    prune: checked((target, call) => archive.prune(target, call)),
+  const prepare: Archive["prepare"] = async (target, call) => {
+    await lookAbove(target, call);
+    const result = await archive.prepare(target, call);
+    // Another request may have made one meanwhile.
+    await lookAbove(target, call);
+    return result;
   };
+  return adaptTargets({ ...archive, prepare }, (target) => {
+    if (target.location.kind === "folder") requireRoot(target.location.path, roots);
+    return target;
+  });
 }
 
 /** Comparing the texts is enough, because the store follows no link in a target's path. */

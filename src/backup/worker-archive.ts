@@ -11,7 +11,7 @@ import type { Tasks } from "#base/tasks.ts";
 import { atMost, unlessAborted, withDeadline } from "#base/waiting.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import type { ForeignFolder } from "#process/foreign-folder.ts";
-import { createLineSplitter } from "#process/line-splitter.ts";
+import { readLines } from "#process/line-splitter.ts";
 import type { ChildHandle } from "#process/spawn.ts";
 import type { Archive, ArchiveCall } from "./archive.ts";
 import { holderOf, ownHost } from "./jobs/job-host.ts";
@@ -119,23 +119,21 @@ async function awaitResult(
 ): Promise<unknown> {
   const outcome = Promise.withResolvers<unknown>();
   let silentHeartbeats = 0;
-  const lines = createLineSplitter({
-    maximumBytes: MAXIMUM_LINE_BYTES,
-    onLine(line) {
-      silentHeartbeats = 0;
-      // A library may print something else.
-      const message = matchJson(workerMessageSchema, line);
-      if (message?.kind === "isRunning") answerQuestion(ownHost.isRunning(message)).catch(outcome.reject);
-      if (message?.kind === "progress") onProgress?.(message.progress);
-      if (message?.kind === "result") outcome.resolve(message.result);
-      if (message?.kind === "error") outcome.reject(toError(message));
-    },
-  });
+  function onLine(line: string): void {
+    silentHeartbeats = 0;
+    // A library may print something else.
+    const message = matchJson(workerMessageSchema, line);
+    if (message?.kind === "isRunning") answerQuestion(ownHost.isRunning(message)).catch(outcome.reject);
+    if (message?.kind === "progress") onProgress?.(message.progress);
+    if (message?.kind === "result") outcome.resolve(message.result);
+    if (message?.kind === "error") outcome.reject(toError(message));
+  }
   async function answerQuestion(isRunning: Promise<boolean>): Promise<void> {
     if (worker.stdin?.write(`${await isRunning}\n`) === false) throw invalidAnswer("it does not read its input");
   }
+  if (worker.stdout !== undefined) readLines(worker.stdout, MAXIMUM_LINE_BYTES, onLine);
   // All its output has been read then.
-  worker.stdout?.on("data", lines.push).once("close", () => {
+  worker.stdout?.once("close", () => {
     worker.exited.then(({ code, signal: endSignal }) => {
       const cause = worker.stderrTail() === "" ? undefined : new Error(worker.stderrTail());
       const message = `the worker of the backup ended with ${endSignal ?? `exit code ${code}`}`;
@@ -152,11 +150,8 @@ async function awaitResult(
   return await unlessAborted(outcome.promise, signal);
 }
 
-function toError({
-  code,
-  chain: [message = "", ...causes],
-  hint,
-}: Extract<WorkerMessage, { kind: "error" }>): BlixardError {
+function toError({ code, chain, hint }: Extract<WorkerMessage, { kind: "error" }>): BlixardError {
+  const [message = "", ...causes] = chain;
   const cause = causes.reduceRight<Error | undefined>((inner, text) => new Error(text, { cause: inner }), undefined);
   return new BlixardError(Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : "INTERNAL", message, { cause, hint });
 }

@@ -66,3 +66,9 @@ export function createSlots(maximum: number): Slots {
     },
   };
 }
+
+/** Returns a function that does one piece of work after the other. Its signal ends only the wait. */
+export function createQueue(): <T>(work: () => Promise<T>, signal?: AbortSignal) => Promise<T> {
+  const slot = createSlots(1);
+  return (work, signal = new AbortController().signal) => slot.run(signal, work);
+}

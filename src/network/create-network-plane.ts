@@ -10,22 +10,21 @@ import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { Repetition } from "#base/tasks.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { connectGuests } from "./connect-guests.ts";
 import { tapNameOf } from "./guest-interface.ts";
-import { createNetworkTools } from "./host/network-tools.ts";
+import { createNetworkTools, type NetworkHost } from "./host/network-tools.ts";
 import { ensureWireGuardKeys, testHost } from "./host/test-host.ts";
-import { createTunnels, type Tunnels } from "./host/tunnels.ts";
-import { keepNetwork, type KeptNetwork } from "./keep-network.ts";
+import { createTunnels, type TunnelsOptions } from "./host/tunnels.ts";
+import { KeptNetwork } from "./keep-network.ts";
 import type { Edge } from "./edge/edge.ts";
-import { observeNetworks } from "./network-metrics.ts";
+import { type NetworkMetrics, observeNetworks } from "./network-metrics.ts";
 import type { NetworkChange, NetworkPlane, NetworkReport, NetworkSupport } from "./network-plane.ts";
 import { readRecords, writePeersRecord } from "./network-records.ts";
 import type { Neighbors } from "./plan/neighbors.ts";
-import { createNetworkState, type NetworkView } from "./plan/network-state.ts";
+import { createNetworkState, type NetworkState, type NetworkView } from "./plan/network-state.ts";
 import type { ConnectionLimits } from "./plan/plan-filter.ts";
 import { flowsOf, readTable } from "./router/read-router.ts";
 
@@ -55,84 +54,39 @@ export interface NetworkPlaneOptions {
 const DEFAULT_CHECK_INTERVAL_MS = 10_000;
 
 export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
-  const { nodeId, edge, tools: search, clock, telemetry, checkIntervalMs = DEFAULT_CHECK_INTERVAL_MS } = options;
+  const { nodeId, edge, tools, clock, telemetry, checkIntervalMs = DEFAULT_CHECK_INTERVAL_MS } = options;
   const { logger, tasks } = telemetry;
   const directory = join(options.runDir, "networks");
-  const toolsIn = createNetworkTools(search, directory);
+  const host = { ...options, directory, toolsIn: createNetworkTools(tools, directory), checkIntervalMs, logger, tasks };
   const state = createNetworkState(nodeId);
   const networks = new Map<string, KeptNetwork>();
   /** Networks that are being removed. They still need their tunnels. */
   const leaving = new Map<KeptNetwork, Promise<void>>();
-  const stopping = new AbortController();
-  const hostChanged = createWakeSignal(clock);
+  let isStopping = false;
   let updated = Promise.withResolvers<void>();
   let support: NetworkSupport | undefined;
   let privateKey: string | undefined;
   let hasHeardFromCluster = false;
-  /** Created with the first network. */
-  let active: ReturnType<typeof activate> | undefined;
-
-  function activate() {
-    const all = (): KeptNetwork[] => [...networks.values(), ...leaving.keys()];
-    const tunnels = createTunnels({
-      nodeId,
-      port: options.tunnel.vxlan,
-      privateKey,
-      directory,
-      search,
-      toolsIn,
-      logger,
-      host: toolsIn(options.hostNamespacePath),
-      neighbors: () => state.neighbors,
-      isNeeded: (isEncrypted) => all().some(({ view }) => view.network.isEncrypted === isEncrypted),
-    });
-    const loop = keepHost(tunnels);
-    loop.start(checkIntervalMs / 2);
-    return { tunnels, metrics: observeNetworks(networks, telemetry, checkIntervalMs), loop };
-  }
-
-  function keepHost(tunnels: Tunnels): Repetition {
-    let recorded: Neighbors | undefined;
-    const intervalMs = checkIntervalMs / 2;
-    const warning = "could not check the tunnels of private networks";
-    const task = {
-      name: "network_tunnels",
-      warning,
-      clock,
-      backoff: intervalMs,
-      wake: hostChanged,
-      signal: stopping.signal,
-    } as const;
-    return tasks.repeat(task, async () => {
-      const { neighbors } = state;
-      if (neighbors !== recorded) await writePeersRecord(directory, neighbors);
-      recorded = neighbors;
-      await tunnels.check();
-      return networks.size + leaving.size === 0 ? Infinity : intervalMs;
-    });
-  }
+  /** These two are created with the first network. */
+  let carrier: ReturnType<typeof keepTunnels> | undefined;
+  let metrics: NetworkMetrics | undefined;
 
   function add(view: NetworkView): KeptNetwork {
-    const { tunnels, metrics } = (active ??= activate());
+    carrier ??= keepTunnels({ ...host, privateKey }, state, () => [...networks.values(), ...leaving.keys()]);
+    metrics ??= observeNetworks(networks, telemetry, checkIntervalMs);
     const { id, tunnelId } = view.network;
     const inTheWay = [...leaving].filter(
       ([{ view: old }]) => old.network.id === id || old.network.tunnelId === tunnelId,
     );
-    const network = keepNetwork(view, {
-      ...options,
-      directory,
-      tunnels,
-      search,
-      toolsIn,
-      checkIntervalMs,
-      logger,
-      whenFree: Promise.all(inTheWay.map(([, removal]) => removal)).then(() => undefined),
+    const network = new KeptNetwork(view, {
+      ...host,
+      tunnels: carrier.tunnels,
+      whenFree: Promise.all(inTheWay.map(([, removal]) => removal)),
       onApplied() {
         updated.resolve();
         updated = Promise.withResolvers();
       },
       onFailure: metrics.countFailure,
-      tasks,
     });
     networks.set(id, network);
     return network;
@@ -146,14 +100,14 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       .catch((error: unknown) => logger.warn(`network ${name}: could not be removed from this node`, {}, error))
       .finally(() => {
         leaving.delete(network);
-        hostChanged.wake();
+        carrier?.wake();
       });
     leaving.set(network, removal);
   }
 
   function update(change: NetworkChange): void {
     hasHeardFromCluster ||= change.isComplete;
-    if (support?.kind !== "supported" || !hasHeardFromCluster || stopping.signal.aborted) return;
+    if (support?.kind !== "supported" || !hasHeardFromCluster || isStopping) return;
     const touched = [...state.apply(change)].map(([id, vmIds]) => ({ id, vmIds, view: state.view(id) }));
     edge?.update(change);
     for (const { id, view } of touched) {
@@ -163,13 +117,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
     for (const { id, vmIds, view } of touched) {
       if (view !== undefined) (networks.get(id) ?? add(view)).want(view, vmIds);
     }
-    if (touched.some(({ vmIds }) => vmIds === "all")) hostChanged.wake();
-  }
-
-  function requireOpen(networkId: string) {
-    const open = networks.get(networkId)?.open;
-    if (open === undefined) throw new BlixardError("NETWORK_UNAVAILABLE", `${nodeId} does not have the network`);
-    return open;
+    if (touched.some(({ vmIds }) => vmIds === "all")) carrier?.wake();
   }
 
   return {
@@ -179,7 +127,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       await mkdir(directory, { recursive: true, mode: 0o700 });
       const left = [...state.apply(await readRecords(directory)).keys()].flatMap((id) => state.view(id) ?? []);
       await Promise.all(left.map((view) => telemetry.tracing.run(undefined, () => add(view).adopt())));
-      hostChanged.wake();
+      carrier?.wake();
       return support;
     },
     update: (change) => telemetry.tracing.run(undefined, () => update(change)),
@@ -191,27 +139,61 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       nextUpdate: () => updated.promise,
       unsupported: () => (support?.kind === "unsupported" ? support.reason : undefined),
     }),
-    onChecks: (listener) => edge?.onChecks(listener) ?? new DisposableStack(),
+    onChecks: (listener) => edge?.onChecks(listener),
     async inspect(networkId) {
       const network = networks.get(networkId);
       await network?.settled();
-      return network && networks.has(networkId) && !stopping.signal.aborted ? inspect(network, edge) : undefined;
+      return network && networks.has(networkId) && !isStopping ? inspect(network, edge) : undefined;
     },
-    probePath: async (networkId, target, signal) => requireOpen(networkId).paths.probe(target, signal),
+    async probePath(networkId, target, signal) {
+      const open = networks.get(networkId)?.open;
+      if (open === undefined) throw new BlixardError("NETWORK_UNAVAILABLE", `${nodeId} does not have the network`);
+      return open.paths.probe(target, signal);
+    },
     probePort: async (vmId, port, signal) => edge?.probePort(vmId, port, signal) ?? "silent",
     async stop() {
-      stopping.abort();
+      isStopping = true;
       for (const network of networks.values()) if (hasHeardFromCluster && isUnused(network)) remove(network);
       await Promise.all([
         ...leaving.values(),
         ...networks.values().map((network) => network.letGo()),
-        active?.loop.stop(),
+        carrier?.loop.stop(),
       ]);
-      active?.metrics[Symbol.dispose]();
-      await active?.tunnels.check().catch(() => undefined);
-      await Promise.all([active?.tunnels.letGo(), edge?.stop()]);
+      metrics?.[Symbol.dispose]();
+      await carrier?.tunnels.check().catch(() => undefined);
+      await Promise.all([carrier?.tunnels.letGo(), edge?.stop()]);
     },
   };
+}
+
+/** Keeps the tunnels that the networks need, and records the nodes for the next daemon. */
+function keepTunnels(
+  options: NetworkPlaneOptions & NetworkHost & Pick<TunnelsOptions, "privateKey">,
+  state: NetworkState,
+  networks: () => readonly KeptNetwork[],
+) {
+  const { clock, checkIntervalMs = DEFAULT_CHECK_INTERVAL_MS } = options;
+  const tunnels = createTunnels({
+    ...options,
+    port: options.tunnel.vxlan,
+    host: options.toolsIn(options.hostNamespacePath),
+    neighbors: () => state.neighbors,
+    isNeeded: (isEncrypted) => networks().some(({ view }) => view.network.isEncrypted === isEncrypted),
+  });
+  let recorded: Neighbors | undefined;
+  const intervalMs = checkIntervalMs / 2;
+  const changed = createWakeSignal(clock);
+  const warning = "could not check the tunnels of private networks";
+  const task = { name: "network_tunnels", warning, clock, backoff: intervalMs, wake: changed } as const;
+  const loop = options.tasks.repeat(task, async () => {
+    const { neighbors } = state;
+    if (neighbors !== recorded) await writePeersRecord(options.directory, neighbors);
+    recorded = neighbors;
+    await tunnels.check();
+    return networks().length === 0 ? Infinity : intervalMs;
+  });
+  loop.start(intervalMs);
+  return { tunnels, loop, wake: changed.wake };
 }
 
 async function findSupport({ tunnel, tools, isRoot, dataDir, telemetry }: NetworkPlaneOptions) {

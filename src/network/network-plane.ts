@@ -23,7 +23,7 @@ export interface NetworkPlane {
    */
   update(change: NetworkChange): void;
   /** Called when the result of a health check of a guest on this node changes, with all results of that VM. */
-  onChecks(listener: (vmId: string, results: readonly CheckResult[]) => void): Disposable;
+  onChecks(listener: (vmId: string, results: readonly CheckResult[]) => void): void;
   /** Waits for earlier changes. Undefined: this node does not have the network. */
   inspect(networkId: string): Promise<NetworkReport | undefined>;
   /** Sends small and full packets to another node, through the tunnel that the network uses. */

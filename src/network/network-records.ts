@@ -2,12 +2,13 @@
  * What the next daemon must know to serve this node's guests before it reaches the cluster. The kernel has the rest.
  * The files are in the run directory, because they describe namespaces, which end with the machine.
  */
-import { readdir, readFile, rm } from "node:fs/promises";
+import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
 import type { NetworkMember, PrivateNetwork } from "#model/network/network.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
+import { readOrEmpty } from "#process/read-file.ts";
 import type { NetworkChange } from "./network-plane.ts";
 import type { Neighbors } from "./plan/neighbors.ts";
 
@@ -40,14 +41,9 @@ export async function writeNetworkRecord(
   network: PrivateNetwork,
   locals: Iterable<NetworkMember>,
 ): Promise<void> {
-  const members = [...locals].map(({ id, name, address, nodeId, nextNodeId }) => ({
-    id,
-    name,
-    address,
-    nodeId,
-    nextNodeId,
-  }));
-  await replaceVolatileFile(pathOfNetwork(directory, network.id, NETWORK), JSON.stringify({ network, members }));
+  // The schema leaves out the fields that the next daemon does not need.
+  const record = networkSchema.parse({ network, members: [...locals] });
+  await replaceVolatileFile(pathOfNetwork(directory, network.id, NETWORK), JSON.stringify(record));
 }
 
 export async function removeNetworkRecord(directory: string, id: string): Promise<void> {
@@ -60,20 +56,14 @@ export async function writePeersRecord(directory: string, neighbors: Neighbors):
 
 /** The networks with their local members, and the nodes. */
 export async function readRecords(directory: string): Promise<NetworkChange> {
-  const read = (name: string): Promise<string> => readFile(join(directory, name), "utf8").catch(() => "");
+  const read = (name: string): Promise<string> => readOrEmpty(join(directory, name));
   const names = (await readdir(directory).catch(() => [])).filter((name) => name.endsWith(NETWORK));
   const records = (await Promise.all(names.map(read))).flatMap((json) => matchJson(networkSchema, json) ?? []);
   const peers = records.length === 0 ? [] : (matchJson(peersSchema, await read(PEERS)) ?? []);
   const byId = <Value extends { id: string }>(values: readonly Value[]) => new Map(values.map((one) => [one.id, one]));
-  const unknown = { labels: {}, epoch: 0, serviceIds: [] };
+  const unknown = { labels: {}, epoch: 0, serviceIds: [], nodeId: undefined, nextNodeId: undefined };
   const members = records.flatMap(({ network, members: locals }) =>
-    locals.map(({ nodeId, nextNodeId, ...rest }) => ({
-      ...rest,
-      ...unknown,
-      networkId: network.id,
-      nodeId,
-      nextNodeId,
-    })),
+    locals.map((member) => ({ ...unknown, ...member, networkId: network.id })),
   );
   return {
     isComplete: true,

@@ -20,7 +20,7 @@ export function createSimulatedPlane(nodeId: string, endpoint: TunnelEndpoint): 
       forgetConnections: refuse,
       remove: () => Promise.resolve(),
     },
-    onChecks: () => new DisposableStack(),
+    onChecks: () => undefined,
     inspect: (networkId) => Promise.resolve(state.view(networkId) && report),
     probePath: refuse,
     probePort: refuse,

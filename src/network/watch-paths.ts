@@ -1,8 +1,6 @@
 /** Watches the paths to the nodes that have VMs of a network. */
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { Tasks } from "#base/tasks.ts";
-import type { FindToolOptions } from "#process/find-tool.ts";
+import type { NetworkHost } from "./host/network-tools.ts";
 import type { PathReport } from "./network-plane.ts";
 import type { NetworkView } from "./plan/network-state.ts";
 import { createPathProbes, describePath, judgePath, ROUNDS_FOR_VERDICT } from "./router/path-probes.ts";
@@ -17,12 +15,9 @@ export interface PathWatch {
   stop(): Promise<void>;
 }
 
-export interface PathWatchOptions {
+export interface PathWatchOptions extends NetworkHost {
   readonly namespacePath: string;
   readonly view: () => NetworkView;
-  readonly search: FindToolOptions;
-  readonly clock: Clock;
-  readonly tasks: Tasks;
   /** It is also called for the first verdict about a node, unless that is good. */
   readonly onChange: (report: PathReport) => void;
 }
@@ -32,8 +27,8 @@ const ROUND_MS = 1_000;
 const QUICK_ROUND_MS = 300;
 const RETRY_MS = 30_000;
 
-export function watchPaths({ namespacePath, view, search, clock, tasks, onChange }: PathWatchOptions): PathWatch {
-  const probes = createPathProbes(namespacePath, search, clock);
+export function watchPaths({ namespacePath, view, tools, clock, tasks, onChange }: PathWatchOptions): PathWatch {
+  const probes = createPathProbes(namespacePath, tools, clock);
   const stopped = new AbortController();
   let reports = new Map<string, PathReport>();
   let history = new Map<string, readonly PathReport["state"][]>();
@@ -57,12 +52,9 @@ export function watchPaths({ namespacePath, view, search, clock, tasks, onChange
   }
 
   const subject = `network ${view().network.name}`;
-  const task = {
-    name: "network_paths",
-    subject,
-    warning: `${subject}: cannot probe the paths to other nodes`,
-  } as const;
-  const repetition = tasks.repeat({ ...task, clock, backoff: RETRY_MS }, (signal) => pass(signal).then(() => 0));
+  const warning = `${subject}: cannot probe the paths to other nodes`;
+  const task = { name: "network_paths", subject, warning, clock, backoff: RETRY_MS } as const;
+  const repetition = tasks.repeat(task, (signal) => pass(signal).then(() => 0));
 
   return {
     start: () => repetition.start(),

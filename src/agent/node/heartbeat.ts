@@ -7,19 +7,20 @@
 import { nodeHeartbeatMissed } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import { toBlixardError } from "#base/errors.ts";
-import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
+import { planFenceDeadline, PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
 import { atMost, retryWhile, untilNextIntervalMs } from "#base/waiting.ts";
+import type { Runtime } from "#runtime/runtime.ts";
 import type { Logger, Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, ControlPlane, Heartbeat } from "../control-plane.ts";
-import type { Fencing } from "./fencing.ts";
 
 export interface HeartbeatOptions {
   readonly controlPlane: Pick<ControlPlane, "register" | "heartbeat">;
   /** When its `server` or what it offers to guests changes, the node registers again. */
   readonly registration: () => AgentRegistration;
-  readonly fencing: Fencing;
+  /** At the deadline, the guardian ends the guests that may start on another node, even if this process is dead. */
+  readonly runtime: Pick<Runtime, "setDeadline">;
   /** The lease was lost, and VMs may have moved to other nodes. The node registers again when this has resolved. */
   readonly onLeaseLost: () => Promise<void>;
   readonly onGrant: (grant: LeaseGrant) => void;
@@ -53,8 +54,7 @@ const LEASE_ENDS_WITHIN_RETRIES = 30;
 const FAREWELL_TIMEOUT_MS = 2_000;
 
 export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
-  const { controlPlane, registration, fencing, clock, readUptimeMs, telemetry } = options;
-  const stopped = new AbortController();
+  const { controlPlane, registration, runtime, clock, readUptimeMs, telemetry } = options;
   let last: Heartbeat | undefined;
   let leaseId: string | undefined;
   /** The lease was lost, and the steps after a registration are not complete yet. */
@@ -64,6 +64,8 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
    * set before the cluster knows, and removed after.
    */
   let isKnownAsFenced = false;
+  /** An earlier daemon may have set one. */
+  let mayHaveDeadline = true;
   let knownAs = "";
   let startMs = 0;
   let misses = 0;
@@ -74,7 +76,9 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     leaseId = grant.leaseId;
     last = { ...sent, ttlMs: grant.ttlMs };
     options.onGrant(grant);
-    await fencing.follow(grant.mustFence || isKnownAsFenced, last);
+    const mustFence = grant.mustFence || isKnownAsFenced;
+    if (mustFence || mayHaveDeadline) await runtime.setDeadline(mustFence ? planFenceDeadline(last) : undefined);
+    mayHaveDeadline = mustFence;
     options.onConfirmed();
     return grant;
   }
@@ -105,16 +109,13 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   }
 
   const warning = "a heartbeat was not confirmed";
-  const loop = telemetry.tasks.repeat(
-    { name: "heartbeat", warning, clock, backoff: heartbeatTiming.retryMs, signal: stopped.signal },
-    pass,
-  );
+  const loop = telemetry.tasks.repeat({ name: "heartbeat", warning, clock, backoff: heartbeatTiming.retryMs }, pass);
 
-  async function pass(): Promise<number> {
+  async function pass(stopped: AbortSignal): Promise<number> {
     try {
       await beat();
     } catch (error) {
-      stopped.signal.throwIfAborted();
+      stopped.throwIfAborted();
       const failure = toBlixardError(error);
       telemetry.metrics.bind(nodeHeartbeatMissed, { "error.type": failure.code }).add(1);
       misses++;
@@ -141,7 +142,6 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
       return last;
     },
     async stop() {
-      stopped.abort();
       await loop.stop();
       if (!isKnownAsFenced || leaseId === undefined) return;
       const farewell = register(true, PLANNED_ABSENCE_MS);
@@ -174,12 +174,6 @@ function judgeFirstFailures(logger: Logger): (error: unknown) => boolean {
 /** The rest of what a node offers follows from these. */
 function changingPartOf(registration: AgentRegistration): string {
   const { server, acceleratorReason, hypervisorVersion, processor, missingLimits, addresses } = registration;
-  return JSON.stringify([
-    server,
-    acceleratorReason,
-    hypervisorVersion,
-    processor === undefined,
-    missingLimits,
-    addresses,
-  ]);
+  const knowsProcessor = processor !== undefined;
+  return JSON.stringify([server, acceleratorReason, hypervisorVersion, knowsProcessor, missingLimits, addresses]);
 }

@@ -33,11 +33,7 @@ export function createLaunchGate(slots: Slots): LaunchGate {
   async function attempt<T>(signal: AbortSignal, launch: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const work = launch(signal);
     underWay.add(work);
-    try {
-      return await work;
-    } finally {
-      underWay.delete(work);
-    }
+    return work.finally(() => underWay.delete(work));
   }
 
   return {

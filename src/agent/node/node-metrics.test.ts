@@ -22,7 +22,6 @@ for (const [found, value] of [
       schedulable: () => true,
       clock: createManualClock(),
       telemetry,
-      readPressure: async () => [],
     });
     await telemetry.collect();
     assert.equal(telemetry.value(nodeKvmUsable, {}), value);

@@ -22,7 +22,7 @@ import { resourcesOf } from "#model/cluster/vm-resources.ts";
 import type { Observer, Telemetry } from "#telemetry/port.ts";
 import type { AgentVm } from "../agent.ts";
 import type { Heartbeat } from "../control-plane.ts";
-import { type PressureSample, readPressure } from "./node-pressure.ts";
+import { readPressure } from "./node-pressure.ts";
 import type { MeasuredResources } from "./node-resources.ts";
 
 export interface NodeMetricsOptions {
@@ -35,19 +35,15 @@ export interface NodeMetricsOptions {
   readonly schedulable: () => boolean | undefined;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
-  readonly readPressure?: () => Promise<readonly PressureSample[]>;
-  /** Default 5 s. */
-  readonly intervalMs?: number;
 }
 
-const DEFAULT_INTERVAL_MS = 5000;
+const INTERVAL_MS = 5000;
 
 export function observeNode(options: NodeMetricsOptions): Disposable {
   const { resources, clock } = options;
-  const pressureOf = options.readPressure ?? (() => readPressure());
 
   async function collect(observer: Observer): Promise<void> {
-    const pressure = await pressureOf();
+    const pressure = await readPressure();
     observeResources(observer, resources, allocatedTo(options.vms()));
     const schedulable = options.schedulable();
     if (schedulable !== undefined) observer.observe(nodeSchedulable, schedulable ? 1 : 0, {});
@@ -85,7 +81,7 @@ export function observeNode(options: NodeMetricsOptions): Disposable {
       nodeKvmUsable,
       nodePressure,
     ],
-    intervalMs: options.intervalMs ?? DEFAULT_INTERVAL_MS,
+    intervalMs: INTERVAL_MS,
     timeoutMs: 2000,
     collect,
   });

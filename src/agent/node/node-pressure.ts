@@ -13,14 +13,11 @@ export interface PressureSample {
 }
 
 const RESOURCES = ["cpu", "memory", "io"] as const;
+const WINDOWS = ["10s", "60s", "300s"] as const;
 
 export async function readPressure(procDirectory = "/proc"): Promise<readonly PressureSample[]> {
-  const samples = await Promise.all(
-    RESOURCES.map(async (resource) => {
-      const text = await readFile(`${procDirectory}/pressure/${resource}`, "utf8").catch(() => "");
-      return parsePressure(resource, text);
-    }),
-  );
+  const read = (resource: string) => readFile(`${procDirectory}/pressure/${resource}`, "utf8").catch(() => "");
+  const samples = await Promise.all(RESOURCES.map(async (resource) => parsePressure(resource, await read(resource))));
   return samples.flat();
 }
 
@@ -30,12 +27,6 @@ export function parsePressure(resource: PressureSample["resource"], text: string
     const match = /^(some|full) avg10=([\d.]+) avg60=([\d.]+) avg300=([\d.]+) /.exec(line);
     if (match === null) return [];
     const kind = match[1] === "full" ? "full" : "some";
-    const sample = (window: PressureSample["window"], percent: string | undefined): PressureSample => ({
-      resource,
-      kind,
-      window,
-      share: Number(percent) / 100,
-    });
-    return [sample("10s", match[2]), sample("60s", match[3]), sample("300s", match[4])];
+    return WINDOWS.map((window, index) => ({ resource, kind, window, share: Number(match[index + 2]) / 100 }));
   });
 }

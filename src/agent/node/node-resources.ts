@@ -35,26 +35,18 @@ const MEBIBYTE = 1024 ** 2;
 export async function measureNodeResources(options: NodeResourcesOptions): Promise<MeasuredResources> {
   const { configured = {}, reserved, vcpusPerProcessor } = options;
   const cgroup = options.cgroupDirectory ?? "/sys/fs/cgroup";
-  const [meminfo, cpuMax, memoryMax, cpuQuotaV1, cpuPeriodV1, memoryLimitV1, disk] = await Promise.all([
-    readFile(`${options.procDirectory ?? "/proc"}/meminfo`, "utf8"),
-    readOptional(`${cgroup}/cpu.max`),
-    readOptional(`${cgroup}/memory.max`),
-    readOptional(`${cgroup}/cpu/cpu.cfs_quota_us`),
-    readOptional(`${cgroup}/cpu/cpu.cfs_period_us`),
-    readOptional(`${cgroup}/memory/memory.limit_in_bytes`),
-    statfs(options.vmsDirectory),
-  ]);
-  const processors = Math.min(
-    configured.vcpus ?? availableParallelism(),
-    parseCpuLimit(cpuMax) ?? parseCpuLimit(`${cpuQuotaV1 ?? ""} ${cpuPeriodV1 ?? ""}`) ?? Number.POSITIVE_INFINITY,
-  );
-  const memoryBytes = Math.min(
-    parseMemoryTotal(meminfo),
-    parseMemoryLimit(memoryMax) ?? parseMemoryLimit(memoryLimitV1) ?? Number.POSITIVE_INFINITY,
-  );
+  const read = (name: string): Promise<string> => readFile(`${cgroup}/${name}`, "utf8").catch(() => "");
+  const meminfo = await readFile(`${options.procDirectory ?? "/proc"}/meminfo`, "utf8");
+  const disk = await statfs(options.vmsDirectory);
+  // The second of each pair is the form of cgroup v1.
+  const cpuLimit =
+    parseCpuLimit(await read("cpu.max")) ??
+    parseCpuLimit(`${await read("cpu/cpu.cfs_quota_us")} ${await read("cpu/cpu.cfs_period_us")}`);
+  const memoryLimit =
+    parseMemoryLimit(await read("memory.max")) ?? parseMemoryLimit(await read("memory/memory.limit_in_bytes"));
   return planNodeResources({
-    processors,
-    memoryBytes: configured.memoryBytes ?? memoryBytes,
+    processors: Math.min(configured.vcpus ?? availableParallelism(), cpuLimit ?? Infinity),
+    memoryBytes: configured.memoryBytes ?? Math.min(parseMemoryTotal(meminfo), memoryLimit ?? Infinity),
     // VMs are counted with the full size of their disks, so the space that these already use must be added.
     diskBytes: configured.diskBytes ?? disk.bavail * disk.bsize + options.vmBytes,
     vcpusPerProcessor,
@@ -111,8 +103,4 @@ export function parseMemoryLimit(text: string | undefined): number | undefined {
 
 function wholeMebibytes(bytes: number): number {
   return Math.max(0, Math.floor(bytes / MEBIBYTE) * MEBIBYTE);
-}
-
-function readOptional(path: string): Promise<string | undefined> {
-  return readFile(path, "utf8").catch(() => undefined);
 }

@@ -52,7 +52,7 @@ export interface UsageRecorder extends UsageReader {
   measure(signal: AbortSignal): Promise<void>;
   /** Returns the last reading of the guest that runs now. */
   lastReading(vm: MeasuredVm): VmReading | undefined;
-  onReading(listener: (reading: VmReading) => void): Disposable;
+  onReading(listener: (reading: VmReading) => void): void;
 }
 
 /** The measurements of one run of a guest. */
@@ -161,10 +161,7 @@ export function createUsageRecorder({ vms, readHost, earlier, clock }: UsageReco
       forgetAbsentVms(histories, assigned(), clock.now());
     },
     lastReading: ({ machine }) => machine && runs.get(machine)?.last,
-    onReading(listener) {
-      listeners.add(listener);
-      return { [Symbol.dispose]: () => void listeners.delete(listener) };
-    },
+    onReading: (listener) => void listeners.add(listener),
     async currentVms(vmIds, signal) {
       const selected = assigned().filter(({ vmId }) => vmIds.has(vmId));
       // A VM that has just started should not be missing until the next measurement.

@@ -76,14 +76,9 @@ export function damagedManifest(id: string, problem: string): BlixardError {
   });
 }
 
-export function summaryOf({
-  version: _version,
-  mark: _mark,
-  settings: _settings,
-  parts,
-  ...rest
-}: Manifest): BackupSummary {
-  return { ...rest, parts: parts.map(({ name, kind, sizeBytes }) => ({ name, kind, sizeBytes })) };
+/** The schema leaves out the other fields. */
+export function summaryOf(manifest: Manifest): BackupSummary {
+  return summarySchema.parse(manifest);
 }
 
 export function chunkCountOf(sizeBytes: number): number {

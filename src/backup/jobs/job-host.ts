@@ -4,12 +4,9 @@ import { readlinkSync } from "node:fs";
 import { open, rename, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { syncDirectory } from "#process/durable-file.ts";
-import { isAlive, readBootId, readIdentity } from "#process/identity.ts";
+import { isAlive, type ProcessIdentity, readBootId, readIdentity } from "#process/identity.ts";
 
-export interface HostProcess {
-  readonly pid: number;
-  readonly startTicks: number;
-}
+export type HostProcess = Omit<ProcessIdentity, "bootId">;
 
 export interface LockHolder extends HostProcess {
   /** Equal for processes whose nodes see each other's PIDs. */

@@ -121,7 +121,8 @@ async function writePart(
     signal.throwIfAborted();
     throw new BlixardError("BACKUP_INTERRUPTED", `cannot read ${kind} ${name}`, { cause, hint: "Try again." });
   };
-  await using reader = await openPart(source, before, job).catch(unreadable);
+  await using opened = new AsyncDisposableStack();
+  const reader = await openPart(job, source, before, opened).catch(unreadable);
   const pages: string[] = [];
   for (let page = 0; page * CHUNKS_IN_PAGE < chunkCountOf(sizeBytes); page++) {
     const places = placesIn(sizeBytes, page);
@@ -153,34 +154,26 @@ async function writePart(
 }
 
 /** Chunks are given by their index. */
-interface PartReader extends AsyncDisposable {
+interface PartReader {
   mayHaveData(index: number): boolean;
   isUnchanged(index: number): boolean;
   read(offset: number, length: number): Promise<Buffer>;
 }
 
 async function openPart(
+  job: Job,
   { from, sizeBytes }: PartSource,
   before: ManifestPart | undefined,
-  job: Job,
+  opened: AsyncDisposableStack,
 ): Promise<PartReader> {
-  await using opening = new AsyncDisposableStack();
-  const opened = (reader: Omit<PartReader, typeof Symbol.asyncDispose>): PartReader => {
-    const kept = opening.move();
-    return { ...reader, [Symbol.asyncDispose]: () => kept.disposeAsync() };
-  };
   switch (from.kind) {
     case "zeros":
-      return opened({
-        mayHaveData: () => false,
-        isUnchanged: () => false,
-        read: async (_, length) => Buffer.alloc(length),
-      });
+      return { mayHaveData: () => false, isUnchanged: () => false, read: async (_, length) => Buffer.alloc(length) };
     case "file": {
-      const { fd } = opening.use(await job.host.openFile(from.path));
+      const { fd } = opened.use(await job.host.openFile(from.path));
       if ((await promisify(fstat)(fd)).size !== sizeBytes)
         throw new Error(`${from.path} does not have ${sizeBytes} bytes`);
-      return opened({
+      return {
         mayHaveData: () => true,
         isUnchanged: () => from.sha256 !== undefined && from.sha256 === before?.sha256,
         async read(offset, length) {
@@ -188,20 +181,20 @@ async function openPart(
           if (bytesRead < length) throw new Error(`${from.path} was truncated`);
           return buffer;
         },
-      });
+      };
     }
     case "nbd": {
       const changes = before === undefined || from.bitmap === undefined ? undefined : bitmapContext(from.bitmap);
       const contexts = changes === undefined ? [ALLOCATION] : [ALLOCATION, changes];
-      const disk = opening.use(await openDisk(from, { sizeBytes, contexts }, job));
+      const disk = opened.use(await openDisk(from, { sizeBytes, contexts }, job));
       // A trim marks all free space as changed, so ranges without data are not read.
       const data = await disk.findData();
       const changed = changes === undefined ? undefined : await disk.findChanges(changes);
-      return opened({
+      return {
         mayHaveData: (index) => data[index] === 1,
         isUnchanged: (index) => changed?.[index] === 0,
         read: disk.read,
-      });
+      };
     }
   }
 }

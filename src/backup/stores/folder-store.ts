@@ -40,18 +40,14 @@ export function createFolderStore(root: string): ObjectStore {
     unsynced.add(".");
   }
 
-  async function guarded<T>(work: () => Promise<T>): Promise<T> {
-    try {
-      return await work();
-    } catch (error) {
-      throw toTargetError(error, root);
-    }
+  function fail(error: unknown): never {
+    throw toTargetError(error, root);
   }
 
   /** Each request opens the folder again, because one that was unmounted or moved is not the target any more. */
   async function inFolder<T>(folder: string, work: (opened: ForeignFolder) => Promise<T>): Promise<T | undefined> {
-    await using opened = await unlessMissing(openTargetFolder(join(root, folder)));
-    return opened && (await unlessMissing(work(opened)));
+    await using opened = await unlessMissing(openTargetFolder(join(root, folder))).catch(fail);
+    return opened && (await unlessMissing(work(opened)).catch(fail));
   }
 
   /** An empty mount point must not look like an empty target, and must not be filled. */
@@ -64,69 +60,64 @@ export function createFolderStore(root: string): ObjectStore {
     return await target.openFolder(folder, FOLDER_MODE);
   }
 
+  async function put(key: string, data: Buffer, signal: AbortSignal): Promise<void> {
+    await using temporary = await makeFolder(TEMPORARY_FOLDER, key);
+    if (data.length > SMALL_BYTES) await requireRoom(temporary, root, data.length);
+    await temporary.at(randomUUID(), async (partial) => {
+      try {
+        await writeFile(partial, data, { flag: "wx", mode: 0o600, flush: true });
+        signal.throwIfAborted();
+        await using folder = await makeFolder(dirname(key), key);
+        await folder.at(basename(key), (path) => rename(partial, path));
+        noteFolder(dirname(key));
+      } catch (error) {
+        await succeeds(unlink(partial));
+        throw error;
+      }
+    });
+  }
+
   return {
     name: root,
     isRemote: false,
     get: (key) =>
-      guarded(() =>
-        inFolder(dirname(key), async (folder) => {
-          await using file = await folder.openFile(basename(key));
-          if ((await file.stat()).size > MAXIMUM_OBJECT_BYTES) throw tooLarge(key);
-          return await file.readFile();
-        }),
-      ),
-    sizeOf: (key) =>
-      guarded(async () => {
-        const found = await inFolder(dirname(key), (folder) => findEntry(folder, basename(key)));
-        // Links, pipes and devices are not objects.
-        if (found?.isFile() !== true) return undefined;
-        noteFolder(dirname(key));
-        return found.size;
+      inFolder(dirname(key), async (folder) => {
+        await using file = await folder.openFile(basename(key));
+        if ((await file.stat()).size > MAXIMUM_OBJECT_BYTES) throw tooLarge(key);
+        return await file.readFile();
       }),
-    put: (key, data, signal) =>
-      guarded(async () => {
-        await using temporary = await makeFolder(TEMPORARY_FOLDER, key);
-        if (data.length > SMALL_BYTES) await requireRoom(temporary, root, data.length);
-        await temporary.at(randomUUID(), async (partial) => {
-          try {
-            await writeFile(partial, data, { flag: "wx", mode: 0o600, flush: true });
-            signal.throwIfAborted();
-            await using folder = await makeFolder(dirname(key), key);
-            await folder.at(basename(key), (path) => rename(partial, path));
-            noteFolder(dirname(key));
-          } catch (error) {
-            await succeeds(unlink(partial));
-            throw error;
-          }
+    async sizeOf(key) {
+      const found = await inFolder(dirname(key), (folder) => findEntry(folder, basename(key)));
+      // Links, pipes and devices are not objects.
+      if (found?.isFile() !== true) return undefined;
+      noteFolder(dirname(key));
+      return found.size;
+    },
+    put: (key, data, signal) => put(key, data, signal).catch(fail),
+    async delete(key) {
+      await inFolder(dirname(key), (folder) => folder.at(basename(key), unlink));
+      noteFolder(dirname(key));
+    },
+    async list(path) {
+      const objects: StoredObject[] = [];
+      const folders: string[] = [];
+      await inFolder(path, async (folder) => {
+        await forEachConcurrently(await folder.list(), CONCURRENCY, async (name) => {
+          const found = await findEntry(folder, name);
+          if (found?.isFile() === true) objects.push({ name, sizeBytes: found.size, modifiedMs: found.mtimeMs });
+          if (found?.isDirectory() === true) folders.push(name);
         });
-      }),
-    delete: (key) =>
-      guarded(async () => {
-        await inFolder(dirname(key), (folder) => folder.at(basename(key), unlink));
-        noteFolder(dirname(key));
-      }),
-    list: (path) =>
-      guarded(async () => {
-        const objects: StoredObject[] = [];
-        const folders: string[] = [];
-        await inFolder(path, async (folder) => {
-          await forEachConcurrently(await folder.list(), CONCURRENCY, async (name) => {
-            const found = await findEntry(folder, name);
-            if (found?.isFile() === true) objects.push({ name, sizeBytes: found.size, modifiedMs: found.mtimeMs });
-            if (found?.isDirectory() === true) folders.push(name);
-          });
-          noteFolder(path || ".");
-        });
-        return { objects, folders, next: undefined };
-      }),
-    flush: () =>
-      guarded(async () => {
-        const paths = [...unsynced];
-        await forEachConcurrently(paths, CONCURRENCY, (path) =>
-          inFolder(path, (folder) => folder.at(".", syncDirectory)),
-        );
-        for (const path of paths) unsynced.delete(path);
-      }),
+        noteFolder(path || ".");
+      });
+      return { objects, folders, next: undefined };
+    },
+    async flush() {
+      const paths = [...unsynced];
+      await forEachConcurrently(paths, CONCURRENCY, (path) =>
+        inFolder(path, (folder) => folder.at(".", syncDirectory)),
+      );
+      for (const path of paths) unsynced.delete(path);
+    },
     [Symbol.dispose]() {},
   };
 }

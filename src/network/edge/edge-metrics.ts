@@ -19,8 +19,7 @@ export interface EdgeMetrics extends Disposable {
   countRestart(role: ProgramSpec["role"]): void;
 }
 
-interface Reading {
-  readonly program: Program;
+interface Reading extends Program {
   readonly status: ProgramStatus | undefined;
 }
 
@@ -45,56 +44,39 @@ export function observeEdge(
     async collect(observer) {
       // Counters begin at 0 when the node has such a program.
       for (const { spec } of list().flatMap(({ programs }) => programs)) restarts(spec.role);
-      const read = async (program: Program): Promise<Reading> => ({
-        program,
-        status: await program.kept?.readStatus(),
-      });
       await Promise.all(
-        list().map(async ({ network, programs }) =>
-          observeNetwork(observer, network, await Promise.all(programs.map(read))),
-        ),
+        list().map(async ({ network, programs }) => observeNetwork(observer, network, await readPrograms(programs))),
       );
     },
   });
   return { countRestart: (role) => restarts(role).add(1), [Symbol.dispose]: () => group[Symbol.dispose]() };
 }
 
+export function readPrograms(programs: readonly Program[]): Promise<readonly Reading[]> {
+  return Promise.all(programs.map(async (program) => ({ ...program, status: await program.kept?.readStatus() })));
+}
+
 function observeNetwork(observer: Observer, network: PrivateNetwork, readings: readonly Reading[]): void {
   const ofNetwork = { "blixard.project.name": network.project, "blixard.network.name": network.name };
-  for (const [role, same] of Map.groupBy(readings, ({ program }) => program.spec.role)) {
-    const isUp = same.every(({ program }) => program.kept?.problem() === undefined);
+  for (const [role, same] of Map.groupBy(readings, ({ spec }) => spec.role)) {
+    const isUp = same.every(({ kept }) => kept?.problem() === undefined);
     observer.observe(networkProgramUp, Number(isUp), { ...ofNetwork, "blixard.network.program": role });
   }
-  for (const {
-    program: { spec },
-    status,
-  } of readings) {
+  for (const { spec, status } of readings) {
     if (status === undefined || spec.role === "egress") continue;
     const { counts, startTimeMs } = status;
     if (spec.role === "responder") {
       for (const result of dnsResults) {
-        observer.observe(
-          networkDnsQueries,
-          counts[`dns.${result}`] ?? 0,
-          { ...ofNetwork, "blixard.network.dns.result": result },
-          startTimeMs,
-        );
+        const attributes = { ...ofNetwork, "blixard.network.dns.result": result };
+        observer.observe(networkDnsQueries, counts[`dns.${result}`] ?? 0, attributes, startTimeMs);
       }
       for (const result of dhcpResults) {
-        observer.observe(
-          networkDhcpRequests,
-          counts[`dhcp.${result}`] ?? 0,
-          { ...ofNetwork, "blixard.network.dhcp.result": result },
-          startTimeMs,
-        );
+        const attributes = { ...ofNetwork, "blixard.network.dhcp.result": result };
+        observer.observe(networkDhcpRequests, counts[`dhcp.${result}`] ?? 0, attributes, startTimeMs);
       }
       for (const result of ["passed", "failed"] as const) {
-        observer.observe(
-          networkCheckRuns,
-          counts[`check.${result}`] ?? 0,
-          { ...ofNetwork, "blixard.network.check.result": result },
-          startTimeMs,
-        );
+        const attributes = { ...ofNetwork, "blixard.network.check.result": result };
+        observer.observe(networkCheckRuns, counts[`check.${result}`] ?? 0, attributes, startTimeMs);
       }
       continue;
     }
@@ -108,12 +90,8 @@ function observeNetwork(observer: Observer, network: PrivateNetwork, readings: r
       "blixard.network.published.address": `${spec.listener.address}:${spec.listener.port}`,
     };
     for (const result of proxyResults) {
-      observer.observe(
-        networkPublishedConnections,
-        counts[result] ?? 0,
-        { ...ofListener, "blixard.network.published.result": result },
-        startTimeMs,
-      );
+      const attributes = { ...ofListener, "blixard.network.published.result": result };
+      observer.observe(networkPublishedConnections, counts[result] ?? 0, attributes, startTimeMs);
     }
   }
 }

@@ -13,10 +13,7 @@ export function createMemberChecks(
 ) {
   const checkKey = ({ vmId, serviceId }: Pick<CheckEntry, "vmId" | "serviceId">): string =>
     `check ${vmId} ${serviceId}`;
-  const leftChecks = responder.journal
-    .keys()
-    .map((key) => responder.journal.get(key))
-    .filter((entry) => entry?.kind === "check");
+  const leftChecks = responder.journal.entries.values().filter((entry) => entry.kind === "check");
   const checks = new Map<string, readonly CheckEntry[]>(Map.groupBy(leftChecks, ({ vmId }) => vmId));
   let verdicts: Readonly<Record<string, Verdict>> = {};
   const reported = new Map<string, string>();

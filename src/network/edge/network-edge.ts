@@ -68,19 +68,13 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
   function applyMember({ members, services }: NetworkState, vmId: string): void {
     const member = members.get(vmId);
     const key = `vm ${vmId}`;
-    responder.journal.set(
-      key,
-      member && { kind: "vm", name: member.name, address: member.address, macAddress: guestMacAddress(vmId) },
-    );
+    const entry = member && ({ kind: "vm", id: vmId, name: member.name, address: member.address } as const);
+    responder.journal.set(key, entry && { ...entry, macAddress: guestMacAddress(vmId) });
     // Checks of an earlier daemon go on until `endChecks`, because this one learns only later which guests run.
     const runsHere = member?.nodeId === nodeId && (options.isRunning(vmId) || checks.has(vmId));
     checks.set(vmId, runsHere ? checks.plan(member, services.values()) : []);
     for (const { spec, journal } of programs.list()) {
-      if (spec.role !== "proxy") continue;
-      journal.set(
-        key,
-        member?.serviceIds.includes(spec.serviceId) ? { kind: "member", address: member.address } : undefined,
-      );
+      if (spec.role === "proxy") journal.set(key, member?.serviceIds.includes(spec.serviceId) ? entry : undefined);
     }
     changed.wake();
   }
@@ -94,7 +88,7 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
       ...[...services.values()].flatMap((service) => publish(options, programs, service, peers)),
     ];
     programs.keepOnly(wanted);
-    const known = wanted.flatMap((program) => idsOf("vm", program));
+    const known = wanted.flatMap(({ journal }) => idsOf("vm", journal));
     for (const vmId of new Set([...known, ...members.keys()])) applyMember(state, vmId);
     isApplied = true;
     changed.wake();
@@ -144,20 +138,12 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
   };
 }
 
-function writeNames(responder: Program, { network, services }: NetworkState): void {
+function writeNames({ journal }: Program, { network, services }: NetworkState): void {
   const upstream = network.egress ? { upstream: egressAddresses.nameServer } : {};
-  responder.journal.set("settings", {
-    kind: "settings",
-    domain: domainOf(network.name),
-    range: network.range,
-    ...upstream,
-  });
-  for (const id of new Set([...idsOf("service", responder), ...services.keys()])) {
+  journal.set("settings", { kind: "settings", domain: domainOf(network.name), range: network.range, ...upstream });
+  for (const id of new Set([...idsOf("service", journal), ...services.keys()])) {
     const service = services.get(id);
-    responder.journal.set(
-      `service ${id}`,
-      service && { kind: "service", name: service.name, address: service.address },
-    );
+    journal.set(`service ${id}`, service && { kind: "service", id, name: service.name, address: service.address });
   }
 }
 
@@ -178,13 +164,13 @@ function publish(
   const floating = programs.want({ role: "floating", serviceId, serviceName, address });
   const { journal } = floating;
   journal.set("settings", { kind: "settings", address, nodeId, proxyDir: proxies.at(-1)?.dir ?? "", tools });
-  for (const id of new Set([...idsOf("peer", floating), ...peers.keys()])) {
+  for (const id of new Set([...idsOf("peer", journal), ...peers.keys()])) {
     const peer = peers.get(id);
     journal.set(`peer ${id}`, peer && { kind: "peer", id, address: peer.address, isHealthy: peer.isHealthy });
   }
   return [...proxies, floating];
 }
 
-function idsOf(kind: "vm" | "service" | "peer", { journal }: Program): string[] {
-  return journal.keys().flatMap((key) => (key.startsWith(`${kind} `) ? [key.slice(kind.length + 1)] : []));
+function idsOf(kind: "vm" | "service" | "peer", { entries }: Program["journal"]): string[] {
+  return [...entries.values()].flatMap((entry) => (entry.kind === kind ? entry.id : []));
 }

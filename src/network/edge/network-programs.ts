@@ -1,10 +1,11 @@
 /** The programs of one network on this node: starts, updates and ends them so that they match a list. */
-import { createHash } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync, renameSync } from "node:fs";
+import { hash } from "node:crypto";
+import { existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { type OwnPorts, requireNotReserved } from "#model/cluster/own-ports.ts";
+import { replaceVolatileFileSync } from "#process/durable-file.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
 import { jailProgram, type JailRules } from "#process/jail/jail.ts";
@@ -95,7 +96,7 @@ export function readCodeVersion(): string {
 }
 
 export function shortDigest(text: string): string {
-  return createHash("sha256").update(text).digest("hex").slice(0, 12);
+  return hash("sha256", text).slice(0, 12);
 }
 
 /** Ends all programs in the directory of a network, and deletes it. Idempotent. */
@@ -110,7 +111,7 @@ function programDirsOf(networkDir: string): string[] {
 
 /** Starts each kind of program in its jail, and removes what it leaves behind. */
 function createLauncher(networkDir: string, namespacePath: string, host: ProgramHost) {
-  const { tools, clock, logger, tasks } = host;
+  const { tools, logger } = host;
   const toolsIn = createNetworkTools(tools, networkDir);
   const egressLink = { namespacePath, temporaryName: `out${shortDigest(networkDir)}`, toolsIn };
   const namespaceInode = statSync(namespacePath).ino;
@@ -161,6 +162,7 @@ function createLauncher(networkDir: string, namespacePath: string, host: Program
       });
     }
     return keepProgram({
+      ...host,
       dir,
       title: titleOf(spec),
       // An upgrade does not end the connections of egress, which runs none of our code.
@@ -168,9 +170,6 @@ function createLauncher(networkDir: string, namespacePath: string, host: Program
       answers: !isEgress,
       launch: (start) => launch(program, start),
       onRestart: () => host.onRestart(spec.role),
-      clock,
-      tasks,
-      logger,
     });
   }
 
@@ -222,8 +221,7 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
         const { spec, dir, journal, kept } = program;
         if (kept === undefined) {
           makeProgramDirectory(dir, host.users.userOf(dir).gid);
-          writeFileSync(join(dir, `${SPEC_NAME}.new`), JSON.stringify(spec));
-          renameSync(join(dir, `${SPEC_NAME}.new`), join(dir, SPEC_NAME));
+          replaceVolatileFileSync(join(dir, SPEC_NAME), JSON.stringify(spec));
         }
         if (journal.flush()) host.tasks.run({ name: "network_programs" }, async () => kept?.readStatus());
         program.kept ??= launcher.keep(program);

@@ -8,7 +8,8 @@ import { startNameServer } from "../names/name-server.ts";
 import { createZone, type Host, type ZoneSettings } from "../names/zone.ts";
 import type { Role } from "../programs/role.ts";
 
-export type ResponderEntry = ({ readonly kind: "settings" } & ZoneSettings) | Host | CheckEntry;
+export type ResponderEntry = ({ readonly kind: "settings" } & ZoneSettings) | HostEntry | CheckEntry;
+type HostEntry = { readonly id: string } & Host;
 export type CheckEntry = { readonly kind: "check"; readonly vmId: string; readonly serviceId: string } & WantedCheck;
 
 export function createResponder(clock: Clock, tasks: Tasks): Role<ResponderEntry> {

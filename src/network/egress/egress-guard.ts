@@ -10,19 +10,20 @@
  * regularly while they are needed. A file has the cluster's addresses for a daemon that starts without a server.
  */
 import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
-import { readFile, rename, writeFile } from "node:fs/promises";
 import { isIPv4 } from "node:net";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, unlessThrown } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
+import { createQueue } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { ClusterAddresses } from "#model/network/egress.ts";
+import { replaceVolatileFile } from "#process/durable-file.ts";
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
+import { readOrEmpty, readOrEmptySync } from "#process/read-file.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { EGRESS_TABLE, planEgressRules } from "./plan-egress-rules.ts";
@@ -87,8 +88,10 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
   const programs = new Map<string, EgressProgram>();
   /** The kernel may have ranges for these groups from an earlier program. */
   const changedGroups = new Set<number>();
-  let cluster = readCluster(path);
-  let lastApply: Promise<unknown> = Promise.resolve();
+  // The file is missing if no daemon has run since the machine has booted.
+  let cluster: ClusterAddresses | undefined = matchJson(clusterSchema, readOrEmptySync(path));
+  /** Older rules must never replace newer ones. */
+  const inOrder = createQueue();
 
   function runNft(args: readonly string[], input?: string): Promise<RunResult> {
     const command = findTool("nft", tools);
@@ -97,7 +100,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
   }
 
   async function writeRules(): Promise<void> {
-    const nameServers = parseNameServers(await readFile(resolverPath, "utf8").catch(() => ""));
+    const nameServers = parseNameServers(await readOrEmpty(resolverPath));
     const groups = [...changedGroups];
     const ranges = new Map([...groups.map((id) => [id, []] as const), ...rangesByGroup(programs.values())]);
     const known = cluster ?? { nodeAddresses: [], tunnelPorts: [], floatingPorts: [] };
@@ -111,18 +114,11 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
     }
   }
 
-  /** One after the other, so that older rules never replace newer ones. */
-  function apply(): Promise<void> {
-    const applied = lastApply.then(writeRules, writeRules);
-    lastApply = applied;
-    return applied;
-  }
-
   const warning = "guests with egress may reach nodes and private ranges";
   const task = { name: "egress_rules", warning, isUrgent: true, clock, backoff: intervalMs } as const;
   const watch = tasks.repeat({ ...task, wake: changed, signal: stopped.signal }, async () => {
     const { stdout } = await runNft(["list", "chain", ...EGRESS_TABLE.split(" "), `output_${suffix}`]);
-    await apply();
+    await inOrder(writeRules);
     if (!stdout.includes("jump")) logger.warn("restored the firewall rules that keep guests away from nodes");
     return intervalMs;
   });
@@ -151,7 +147,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
       if (program.ranges.length > 0 && !rangesByGroup(programs.values()).has(groupId))
         logger.warn("a guest does not reach its private ranges, because it shares its group with other guests");
       if (isRunning) watch.start(intervalMs);
-      await apply();
+      await inOrder(writeRules);
       watch.start(intervalMs);
     },
     release(owner) {
@@ -164,8 +160,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
     async follow(next) {
       cluster = next;
       changed.wake();
-      await writeFile(`${path}.new`, JSON.stringify(next), { mode: 0o600 });
-      await rename(`${path}.new`, path);
+      await replaceVolatileFile(path, JSON.stringify(next));
     },
     stop: () => stopped.abort(),
   };
@@ -178,11 +173,6 @@ function rangesByGroup(programs: Iterable<EgressProgram>): ReadonlyMap<number, r
     return [groupId, common ?? []] as const;
   });
   return new Map(groups.filter(([, ranges]) => ranges.length > 0));
-}
-
-function readCluster(path: string): ClusterAddresses | undefined {
-  // The file is missing if no daemon has run since the machine has booted.
-  return unlessThrown(() => matchJson(clusterSchema, readFileSync(path, "utf8")));
 }
 
 function unprotected(why: string): BlixardError {

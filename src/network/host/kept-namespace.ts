@@ -9,16 +9,17 @@
  */
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { type FileHandle, open, readdir, readFile, readlink, rm } from "node:fs/promises";
+import { type FileHandle, open, readdir, readlink, rm } from "node:fs/promises";
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
-import { matchJson } from "#base/json.ts";
+import { pathOfDescriptor } from "#process/child-listener.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
-import { findTool, type FindToolOptions } from "#process/find-tool.ts";
-import { isAlive, type ProcessIdentity } from "#process/identity.ts";
+import { findTool } from "#process/find-tool.ts";
+import { identitySchema, isAlive, type ProcessIdentity } from "#process/identity.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
+import { readJsonFile } from "#process/read-file.ts";
 import { spawnProcess } from "#process/spawn.ts";
-import type { NetworkTools, ToolsIn } from "./network-tools.ts";
+import type { NetworkHost, NetworkTools } from "./network-tools.ts";
 
 export interface KeptNamespace extends NetworkTools {
   /** Valid until `letGo` or `remove`. */
@@ -33,24 +34,19 @@ export interface KeptNamespace extends NetworkTools {
   remove(): Promise<void>;
 }
 
-export interface KeptNamespaceOptions {
+export interface KeptNamespaceOptions extends NetworkHost {
   readonly recordPath: string;
-  readonly search: FindToolOptions;
-  readonly toolsIn: ToolsIn;
 }
 
-const recordSchema = z.object({
-  id: z.string(),
-  inode: z.number(),
-  holder: z.object({ pid: z.int(), startTicks: z.int(), bootId: z.string() }),
-});
+const recordSchema = z.object({ id: z.string(), inode: z.number(), holder: identitySchema });
+
 type NamespaceRecord = z.output<typeof recordSchema>;
 
 const HOLD = 'echo; exec >/dev/null 2>&1; while sleep 10 && [ -e "$1" ]; do :; done';
 
 /** Undefined: no earlier daemon has left one. */
 export async function findNamespace(options: KeptNamespaceOptions): Promise<KeptNamespace | undefined> {
-  const record = matchJson(recordSchema, await readFile(options.recordPath, "utf8").catch(() => ""));
+  const record = await readJsonFile(recordSchema, options.recordPath);
   if (record === undefined) return undefined;
   // Somebody may have ended our process. Guests also keep the namespace alive.
   const pids = isAlive(record.holder) ? [record.holder.pid] : await findProcessesIn(record.inode);
@@ -68,8 +64,10 @@ export async function findNamespace(options: KeptNamespaceOptions): Promise<Kept
 }
 
 /** @throws BlixardError TOOL_MISSING, TOOL_FAILED */
-export async function createNamespace(options: KeptNamespaceOptions): Promise<KeptNamespace> {
-  const holder = await startHolder([findTool("unshare", options.search), "--net"], options);
+export async function ensureNamespace(options: KeptNamespaceOptions): Promise<KeptNamespace> {
+  const found = await findNamespace(options);
+  if (found !== undefined) return found;
+  const holder = await startHolder([findTool("unshare", options.tools), "--net"], options);
   const handle = await open(`/proc/${holder.pid}/ns/net`);
   const record = { id: randomUUID(), inode: (await handle.stat()).ino, holder };
   const namespace = toNamespace(handle, record, options);
@@ -84,7 +82,7 @@ export async function createNamespace(options: KeptNamespaceOptions): Promise<Ke
 }
 
 function toNamespace(handle: FileHandle, record: NamespaceRecord, options: KeptNamespaceOptions): KeptNamespace {
-  const path = `/proc/${process.pid}/fd/${handle.fd}`;
+  const path = pathOfDescriptor(handle.fd);
   let { holder } = record;
   // The number of a closed descriptor is soon used again, perhaps for another network.
   const running = new Set<Promise<string>>();
@@ -109,7 +107,7 @@ function toNamespace(handle: FileHandle, record: NamespaceRecord, options: KeptN
     id: record.id,
     async keep() {
       if (isAlive(holder)) return;
-      holder = await startHolder([findTool("nsenter", options.search), `--net=${path}`], options);
+      holder = await startHolder([findTool("nsenter", options.tools), `--net=${path}`], options);
       await replaceVolatileFile(options.recordPath, JSON.stringify({ ...record, holder }));
     },
     letGo: close,
@@ -133,10 +131,10 @@ function signalGroup(leader: ProcessIdentity): void {
 /** Resolves when the process is in the namespace. @param enter the command that puts it there */
 async function startHolder(
   [command = "", ...enter]: readonly string[],
-  { recordPath, search }: KeptNamespaceOptions,
+  { recordPath, tools }: KeptNamespaceOptions,
 ): Promise<ProcessIdentity> {
-  const unprivileged = [findTool("setpriv", search), "--no-new-privs", "--bounding-set=-all", "--inh-caps=-all", "--"];
-  const args = [...enter, "--", ...unprivileged, findTool("sh", search), "-c", HOLD, "blixard-namespace", recordPath];
+  const unprivileged = [findTool("setpriv", tools), "--no-new-privs", "--bounding-set=-all", "--inh-caps=-all", "--"];
+  const args = [...enter, "--", ...unprivileged, findTool("sh", tools), "-c", HOLD, "blixard-namespace", recordPath];
   const child = await spawnProcess({ command, args, cwd: "/", stdout: "pipe", detached: true });
   const isIn = child.stdout && (await Promise.race([once(child.stdout, "data"), child.exited.then(() => false)]));
   if (!isIn) throw new BlixardError("TOOL_FAILED", `cannot create a network namespace: ${child.stderrTail().trim()}`);

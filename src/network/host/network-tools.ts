@@ -2,9 +2,11 @@
 import { randomUUID } from "node:crypto";
 import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import type { Clock } from "#base/clock.ts";
 import { createSlots } from "#base/slots.ts";
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
+import type { Telemetry } from "#telemetry/port.ts";
 
 /** Each method throws BlixardError TOOL_MISSING or TOOL_FAILED. Without lines, it starts no program. */
 export interface NetworkTools {
@@ -27,6 +29,15 @@ export type ToolsIn = (
   namespacePath: string | undefined,
   whileValid?: (run: () => Promise<string>) => Promise<string>,
 ) => NetworkTools;
+
+/** What all parts of the data plane need of their node. */
+export interface NetworkHost extends Pick<Telemetry, "logger" | "tasks"> {
+  /** It has the records of namespaces and networks. */
+  readonly directory: string;
+  readonly tools: FindToolOptions;
+  readonly toolsIn: ToolsIn;
+  readonly clock: Clock;
+}
 
 const TIMEOUT_MS = 30_000;
 const MAXIMUM_OUTPUT_BYTES = 128 * 2 ** 20;

@@ -6,13 +6,11 @@
  */
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
-import { createSlots } from "#base/slots.ts";
-import type { FindToolOptions } from "#process/find-tool.ts";
-import type { Logger } from "#telemetry/port.ts";
+import { createQueue } from "#base/slots.ts";
 import { INNER_RANGE, type Neighbor, type Neighbors } from "../plan/neighbors.ts";
 import { guardTableOf, planTunnelGuard, planWireGuard, WIREGUARD, WIREGUARD_MTU_BYTES } from "../plan/plan-tunnels.ts";
-import { createNamespace, findNamespace, type KeptNamespace } from "./kept-namespace.ts";
-import type { NetworkTools, ToolsIn } from "./network-tools.ts";
+import { ensureNamespace, findNamespace, type KeptNamespace } from "./kept-namespace.ts";
+import type { NetworkHost, NetworkTools } from "./network-tools.ts";
 
 export interface Tunnels {
   /**
@@ -26,7 +24,7 @@ export interface Tunnels {
   letGo(): Promise<void>;
 }
 
-export interface TunnelsOptions {
+export interface TunnelsOptions extends NetworkHost {
   readonly nodeId: string;
   readonly neighbors: () => Neighbors;
   /** Whether this node has a network of that kind. */
@@ -35,11 +33,7 @@ export interface TunnelsOptions {
   readonly port: number;
   /** Undefined: this node has no WireGuard. */
   readonly privateKey: string | undefined;
-  readonly directory: string;
   readonly host: NetworkTools;
-  readonly search: FindToolOptions;
-  readonly toolsIn: ToolsIn;
-  readonly logger: Logger;
 }
 
 /** @throws BlixardError NETWORK_UNAVAILABLE */
@@ -51,8 +45,7 @@ export function requireSelf(neighbors: Neighbors, nodeId: string): Neighbor {
 
 export function createTunnels(options: TunnelsOptions): Tunnels {
   const { host, isNeeded } = options;
-  const slot = createSlots(1);
-  const inTurn = <T>(work: () => Promise<T>): Promise<T> => slot.run(new AbortController().signal, work);
+  const inTurn = createQueue();
   const guard = createGuard(options);
   const wireGuard = createWireGuard(options);
   return {
@@ -104,8 +97,9 @@ function createGuard({ nodeId, neighbors, port, host, logger }: TunnelsOptions) 
   };
 }
 
-function createWireGuard({ nodeId, neighbors, privateKey, directory, host, search, toolsIn }: TunnelsOptions) {
-  const place = { recordPath: join(directory, "wireguard.namespace"), search, toolsIn };
+function createWireGuard(options: TunnelsOptions) {
+  const { nodeId, neighbors, privateKey, directory, host } = options;
+  const place = { ...options, recordPath: join(directory, "wireguard.namespace") };
   let namespace: KeptNamespace | undefined;
   let installed: Neighbors | undefined;
 
@@ -118,7 +112,7 @@ function createWireGuard({ nodeId, neighbors, privateKey, directory, host, searc
         hint: "Install the Debian package wireguard-tools, run `modprobe wireguard`, and restart the node.",
       });
     }
-    namespace ??= (await findNamespace(place)) ?? (await createNamespace(place));
+    namespace ??= await ensureNamespace(place);
     // The device keeps its socket in the namespace in which it was created.
     if (!(await hasDevice(namespace))) await host.ip([`link add ${WIREGUARD} netns ${namespace.path} type wireguard`]);
     await namespace.nft(planTunnelGuard(wanted, self, { isEncrypted: true }));

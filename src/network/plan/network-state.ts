@@ -36,9 +36,9 @@ export interface NetworkState {
 export function createNetworkState(nodeId: string): NetworkState {
   const networks = new Map<string, PrivateNetwork>();
   const peers = new Map<string, NetworkPeer>();
-  const members = createTable<NetworkMember>();
-  const rules = createTable<NetworkRule>();
-  const services = createTable<NetworkService>();
+  const members = createNetworkTable<NetworkMember>();
+  const rules = createNetworkTable<NetworkRule>();
+  const services = createNetworkTable<NetworkService>();
   let neighbors: Neighbors = new Map();
 
   function apply(change: NetworkChange): Touched {
@@ -75,7 +75,8 @@ export function createNetworkState(nodeId: string): NetworkState {
   };
 }
 
-function createTable<Value extends { readonly id: string; readonly networkId: string }>() {
+/** Keeps objects by their ID, and by their network. */
+export function createNetworkTable<Value extends { readonly id: string; readonly networkId: string }>() {
   const all = new Map<string, Value>();
   const byNetwork = new Map<string, Map<string, Value>>();
   return {
@@ -96,7 +97,7 @@ function createTable<Value extends { readonly id: string; readonly networkId: st
 }
 
 /** Returns what has really changed: each old value, followed by its new one. */
-function applyChanges<Value>(values: Map<string, Value>, changes: Changed<Value>, isComplete: boolean): Value[] {
+export function applyChanges<Value>(values: Map<string, Value>, changes: Changed<Value>, isComplete: boolean): Value[] {
   const changed: Value[] = [];
   for (const id of isComplete ? new Set([...values.keys(), ...changes.keys()]) : changes.keys()) {
     const before = values.get(id);

@@ -146,9 +146,6 @@ export function planTargets(
   const reachable = all.filter(({ nodeId }) => !blockedNodeIds.has(nodeId ?? ""));
   const chosen = reachable.length > 0 ? reachable : all;
   const start = chosen.length > MAXIMUM_TARGETS ? offset % chosen.length : 0;
-  const rotated = [
-    ...chosen.slice(start, start + MAXIMUM_TARGETS),
-    ...chosen.slice(0, Math.min(start, MAXIMUM_TARGETS)),
-  ];
+  const rotated = [...chosen.slice(start), ...chosen.slice(0, start)];
   return rotated.slice(0, MAXIMUM_TARGETS).map(({ address }) => address);
 }

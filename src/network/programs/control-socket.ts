@@ -8,7 +8,7 @@ import { matchJson, parseJson } from "#base/json.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
 import { listenAtPath } from "#process/child-listener.ts";
-import { createLineSplitter } from "#process/line-splitter.ts";
+import { readLines } from "#process/line-splitter.ts";
 
 const questionSchema = z.union([
   /** Read the journal, and answer with the status. */
@@ -45,18 +45,14 @@ export async function serveQuestions(
 ): Promise<Server> {
   const server = createServer((socket) => {
     const left = new AbortController();
-    const splitter = createLineSplitter({
-      maximumBytes: MAXIMUM_LINE_BYTES,
-      onLine(line) {
-        const question = matchJson(questionSchema, line);
-        if (question === undefined) return void socket.destroy();
-        answer(question, left.signal).then(
-          (value) => socket.end(`${JSON.stringify(value ?? null)}\n`),
-          () => socket.destroy(),
-        );
-      },
+    readLines(socket, MAXIMUM_LINE_BYTES, (line) => {
+      const question = matchJson(questionSchema, line);
+      if (question === undefined) return void socket.destroy();
+      answer(question, left.signal).then(
+        (value) => socket.end(`${JSON.stringify(value ?? null)}\n`),
+        () => socket.destroy(),
+      );
     });
-    socket.on("data", (chunk: Buffer) => splitter.push(chunk));
     socket.on("error", () => {}).on("close", () => left.abort());
   });
   await once(server.listen({ fd: QUESTIONS_DESCRIPTOR }), "listening");
@@ -80,8 +76,7 @@ export async function askProgram<Schema extends z.ZodMiniType>(
   const socket = connect(`/proc/self/fd/${found.fd}`);
   try {
     const { promise, resolve, reject } = Promise.withResolvers<string>();
-    const splitter = createLineSplitter({ maximumBytes: MAXIMUM_LINE_BYTES, onLine: resolve });
-    socket.on("data", (chunk: Buffer) => splitter.push(chunk));
+    readLines(socket, MAXIMUM_LINE_BYTES, resolve);
     socket.on("error", reject).on("close", () => reject(refuse("it is empty")));
     socket.write(`${JSON.stringify(question)}\n`);
     return parseJson(schema, await unlessAborted(promise, signal), refuse);

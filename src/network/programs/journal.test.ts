@@ -57,7 +57,7 @@ test("one change among 10,000 entries writes one line, and the file does not gro
   journal.flush();
   assert.equal(statSync(path).size - size, '["5",1]\n'.length);
   for (let round = 2; round < 9; round++) {
-    for (const key of journal.keys()) journal.set(key, round);
+    for (const key of journal.entries.keys()) journal.set(key, round);
     journal.flush();
     assert.ok(statSync(path).size < 3 * size);
   }

@@ -2,28 +2,20 @@
  * Keeps one program running that outlives the daemon. Its directory has a record of the process, so the next daemon
  * takes it over. The program is started again when it ends or hangs, and replaced when its version differs.
  */
-import {
-  chmodSync,
-  chownSync,
-  closeSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { chmodSync, chownSync, closeSync, mkdirSync, openSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, messageWithHint, unlessThrown } from "#base/errors.ts";
+import { BlixardError, messageWithHint } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { atMost, backoffMs, pause, succeeds, withDeadline } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
-import { isAlive, type ProcessIdentity } from "#process/identity.ts";
+import { replaceVolatileFileSync } from "#process/durable-file.ts";
+import { identitySchema, isAlive, type ProcessIdentity } from "#process/identity.ts";
 import type { JailedProgram } from "#process/jail/jail.ts";
 import { endProcess, signalProcess } from "#process/kill-ladder.ts";
+import { readOrEmptySync } from "#process/read-file.ts";
 import { type SpawnOptions, spawnProcess, type ChildHandle } from "#process/spawn.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { askProgram, type ProgramStatus, statusSchema } from "./control-socket.ts";
@@ -58,7 +50,7 @@ export interface KeepProgramOptions {
 }
 
 const recordSchema = z.object({
-  identity: z.object({ pid: z.int(), startTicks: z.number(), bootId: z.string() }),
+  identity: identitySchema,
   /** Empty until the set-up is complete. */
   version: z.string(),
 });
@@ -89,8 +81,7 @@ export function keepProgram(options: KeepProgramOptions): KeptProgram {
 
   function write(identity: ProcessIdentity, recordedVersion: string): void {
     record = { identity, version: recordedVersion };
-    writeFileSync(join(dir, "record.new"), JSON.stringify(record));
-    renameSync(join(dir, "record.new"), join(dir, "record"));
+    replaceVolatileFileSync(join(dir, "record"), JSON.stringify(record));
   }
 
   const start: StartProcess = async (program) => {
@@ -205,13 +196,9 @@ export async function removeProgram(dir: string): Promise<void> {
 }
 
 function readRecord(dir: string): z.output<typeof recordSchema> | undefined {
-  return matchJson(recordSchema, readOrEmpty(join(dir, "record")));
+  return matchJson(recordSchema, readOrEmptySync(join(dir, "record")));
 }
 
 function lastErrorLine(dir: string): string {
-  return readOrEmpty(join(dir, "stderr")).trim().split("\n").at(-1)?.slice(-300) || "it wrote no reason";
-}
-
-function readOrEmpty(path: string): string {
-  return unlessThrown(() => readFileSync(path, "utf8")) ?? "";
+  return readOrEmptySync(join(dir, "stderr")).trim().split("\n").at(-1)?.slice(-300) || "it wrote no reason";
 }

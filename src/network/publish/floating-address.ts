@@ -7,6 +7,7 @@ import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, messageWithHint } from "#base/errors.ts";
 import { matchJson, omittable } from "#base/json.ts";
+import { createQueue } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { rangeContains, readRange } from "#model/address-range.ts";
 import type { NetworkPeer } from "#model/network/network.ts";
@@ -53,11 +54,10 @@ function createAddressLease(clock: Clock, settings: () => FloatingSettings) {
   let renewedAtMs = 0;
   let isRemoved = false;
   // A renewal that ended after a release would add the address again.
-  let lastChange = Promise.resolve();
+  const inOrder = createQueue();
 
   function change(wanted: () => string | undefined): Promise<void> {
-    const changed = (async () => {
-      await lastChange;
+    return inOrder(async () => {
       const before = held;
       const { address, tools } = settings();
       held = isRemoved ? undefined : wanted();
@@ -71,9 +71,7 @@ function createAddressLease(clock: Clock, settings: () => FloatingSettings) {
       await runCommandOrThrow(
         commandOf(["ip", "address", "replace", `${address}/32`, "dev", held, ...lifetime], tools),
       );
-    })();
-    lastChange = changed.catch(() => {});
-    return changed;
+    });
   }
 
   /** After a freeze, the kernel has removed the address, and another node may have it. */

@@ -5,6 +5,7 @@ import { createServer } from "node:net";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
+import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
 import { descriptorOf } from "#process/child-listener.ts";
 import type { NetworkService } from "#model/network/network.ts";
 import type { NetworkTools } from "../host/network-tools.ts";
@@ -18,8 +19,6 @@ export interface HostListener {
   /** Another listener of the same service has this port. */
   readonly sharesPort: boolean;
 }
-
-const ANY_ADDRESS = "0.0.0.0";
 
 /** The last one serves the floating address, if the service has one. */
 export function planListeners({ protocol, port, published, floatingAddress }: NetworkService): readonly HostListener[] {

@@ -11,7 +11,7 @@ import { probePort } from "../checks/probes.ts";
 import type { Role } from "../programs/role.ts";
 import { createMemberChoice, type MemberChoice } from "./member-choice.ts";
 
-export type ProxyEntry = ProxySettings | { readonly kind: "member"; readonly address: string };
+export type ProxyEntry = ProxySettings | { readonly kind: "vm"; readonly id: string; readonly address: string };
 
 interface ProxySettings {
   readonly kind: "settings";

@@ -5,7 +5,6 @@
 import { Socket } from "node:dgram";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { pause } from "#base/waiting.ts";
 import { GUEST_MTU_BYTES } from "#model/network/network.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { spawnProcess } from "#process/spawn.ts";
@@ -64,7 +63,7 @@ export function createPathProbes(namespacePath: string, search: FindToolOptions,
           for (const packet of [SMALL, FULL]) socket?.send(packet, PROBE_PORT, innerAddress, () => undefined);
           if ((index + 1) % BATCH.size === 0) await clock.delay(BATCH.pauseMs, signal);
         }
-        await pause(clock, waitMs, signal);
+        await clock.delay(waitMs, signal);
         signal.throwIfAborted();
       } finally {
         rounds.delete(sizes);
