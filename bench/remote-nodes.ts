@@ -4,7 +4,6 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { connect } from "node:tls";
-import { createClient } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { createCertificateIssuer } from "#control/access/certificate-issuer.ts";
@@ -23,6 +22,7 @@ import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
+import { createNodeClient } from "#wire/rpc-error.ts";
 import { inParallel, nodeIdAt, registrationOf } from "./stored-cluster.ts";
 
 export interface RemoteNodes extends AsyncDisposable {
@@ -68,7 +68,7 @@ export async function startRemoteNodes(store: KeyValueStore, address: string, co
       membership.certifyOwnNode({ nodeId, addresses: ["127.0.0.1"], requestPem }),
     );
     const connection = connectAs(material, clusterId, address);
-    const client = createClient(ControlPlaneService, connection.transport);
+    const client = createNodeClient(ControlPlaneService, connection.transport);
     const controlPlane = createRemoteControlPlane({
       client,
       instanceId: `run-of-${nodeId}`,

@@ -1,6 +1,6 @@
 /**
  * What the API needs from the node of a VM. The agent implements it for the VMs of its own node, and
- * `peer/cluster-machines.ts` for those of any node. Every method throws VM_NOT_ON_NODE if the VM is not there.
+ * `peer/remote-machines.ts` for those of another node. Every method throws VM_NOT_ON_NODE if the VM is not there.
  */
 import type { NodeUsage, UsagePoint, VmUsage } from "#model/usage.ts";
 import type { EarlierStay, LogPosition } from "#model/vm/vm-log.ts";

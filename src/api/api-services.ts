@@ -27,75 +27,36 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { forwardCalls, type ForwardCallsOptions } from "#peer/forward-calls.ts";
 import { nameCaller } from "./call/forwarded-caller.ts";
-import { type AccessHandlerOptions, createAccessHandler } from "./handlers/access-handler.ts";
-import { type ApplyHandlerOptions, createApplyHandler } from "./handlers/apply-handler.ts";
-import { type BackupHandlerOptions, createBackupHandler } from "./handlers/backup/backup-handler.ts";
-import { createNodeBackupHandler, type NodeBackupHandlerOptions } from "./handlers/backup/node-backup-handler.ts";
-import { createClusterHandler, type ClusterHandlerOptions } from "./handlers/cluster-handler.ts";
-import {
-  type ConnectionHandlerOptions,
-  createConnectionHandler,
-  createNodeNetworkHandler,
-  type NodeNetworkHandlerOptions,
-} from "./handlers/connection-handler.ts";
-import { type ControlPlaneHandlerOptions, createControlPlaneHandler } from "./handlers/control-plane-handler.ts";
+import { createAccessHandler } from "./handlers/access-handler.ts";
+import { createApplyHandler } from "./handlers/apply-handler.ts";
+import { createBackupHandler } from "./handlers/backup/backup-handler.ts";
+import { createNodeBackupHandler } from "./handlers/backup/node-backup-handler.ts";
+import { createClusterHandler } from "./handlers/cluster-handler.ts";
+import { createConnectionHandler, createNodeNetworkHandler } from "./handlers/connection-handler.ts";
+import { createControlPlaneHandler } from "./handlers/control-plane-handler.ts";
 import { createExplainHandler } from "./handlers/explain-handler.ts";
-import {
-  createGuestHandler,
-  createNodeGuestHandler,
-  type GuestHandlerOptions,
-  type NodeGuestHandlerOptions,
-} from "./handlers/guest/guest-handler.ts";
-import { createImageHandler, type ImageHandlerOptions } from "./handlers/image-handler.ts";
-import { createMachineHandler, type MachineHandlerOptions } from "./handlers/machine-handler.ts";
-import { createMembershipHandler, type MembershipHandlerOptions } from "./handlers/membership-handler.ts";
-import { createNodeHandler, type NodeHandlerOptions } from "./handlers/node-handler.ts";
-import { createObjectHandler, type ObjectHandlerOptions } from "./handlers/object-handler.ts";
-import {
-  createNodeTelemetryHandler,
-  createTelemetryHandler,
-  type NodeTelemetryHandlerOptions,
-  type TelemetryHandlerOptions,
-} from "./handlers/telemetry-handler.ts";
-import { createTemplateHandler, type TemplateHandlerOptions } from "./handlers/template-handler.ts";
-import { createNodeUsageHandler, createUsageHandler, type NodeUsageHandlerOptions } from "./handlers/usage-handler.ts";
-import { createVmHandler, type VmHandlerOptions } from "./handlers/vm-handler.ts";
+import { createGuestHandler, createNodeGuestHandler } from "./handlers/guest/guest-handler.ts";
+import { createImageHandler } from "./handlers/image-handler.ts";
+import { createMachineHandler } from "./handlers/machine-handler.ts";
+import { createMembershipHandler } from "./handlers/membership-handler.ts";
+import { createNodeHandler } from "./handlers/node-handler.ts";
+import { createObjectHandler } from "./handlers/object-handler.ts";
+import { createNodeTelemetryHandler, createTelemetryHandler } from "./handlers/telemetry-handler.ts";
+import { createTemplateHandler } from "./handlers/template-handler.ts";
+import { createNodeUsageHandler, createUsageHandler } from "./handlers/usage-handler.ts";
+import { createVmHandler } from "./handlers/vm-handler.ts";
 import type { ServedService } from "./routes.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
-import { createTrashHandler, type TrashHandlerOptions } from "./handlers/disks/trash-handler.ts";
+import { createTrashHandler } from "./handlers/disks/trash-handler.ts";
+import type { NodePorts, ServerPorts } from "./ports.ts";
 
-/** Every node needs these options for the methods that are about itself. */
-export type LocalServicesOptions = MachineHandlerOptions &
-  NodeTelemetryHandlerOptions &
-  NodeNetworkHandlerOptions &
-  NodeGuestHandlerOptions &
-  NodeUsageHandlerOptions &
-  NodeBackupHandlerOptions;
-
-export type ApiServicesOptions = LocalServicesOptions &
-  VmHandlerOptions &
-  GuestHandlerOptions &
-  ImageHandlerOptions &
-  TemplateHandlerOptions &
-  ClusterHandlerOptions &
-  TelemetryHandlerOptions &
-  TrashHandlerOptions &
-  ConnectionHandlerOptions &
-  ObjectHandlerOptions &
-  BackupHandlerOptions &
-  ApplyHandlerOptions &
-  AccessHandlerOptions &
-  MembershipHandlerOptions &
-  NodeHandlerOptions &
-  ControlPlaneHandlerOptions;
-
-export type AgentServicesOptions = LocalServicesOptions & Pick<ForwardCallsOptions, "peers" | "servers">;
+type AgentPorts = NodePorts & Pick<ForwardCallsOptions, "peers" | "servers">;
 
 interface ApiService<S extends DescService = DescService> {
   readonly descriptor: S;
-  readonly onServer: (options: ApiServicesOptions) => ServiceImpl<S>;
+  readonly onServer: (ports: ServerPorts) => ServiceImpl<S>;
   /** The methods that an agent answers itself. */
-  readonly onAgent: (options: AgentServicesOptions) => Partial<ServiceImpl<S>>;
+  readonly onAgent: (ports: AgentPorts) => Partial<ServiceImpl<S>>;
 }
 
 function service<S extends DescService>(
@@ -112,7 +73,7 @@ export const apiServices: readonly ApiService[] = [
   service(UsageService, createUsageHandler),
   service(ImageService, createImageHandler),
   service(TemplateService, createTemplateHandler),
-  ...allKinds.map((kind) => service(kind.service, (options) => createObjectHandler(kind, options))),
+  ...allKinds.map((kind) => service(kind.service, (ports) => createObjectHandler(kind, ports))),
   service(BackupService, createBackupHandler),
   service(ApplyService, createApplyHandler),
   service(NodeService, createNodeHandler),
@@ -134,14 +95,14 @@ export const apiServices: readonly ApiService[] = [
 ];
 
 /** The services of a server. */
-export function createApiServices(options: ApiServicesOptions): readonly ServedService[] {
-  return apiServices.map(({ descriptor, onServer }) => ({ descriptor, implementation: onServer(options) }));
+export function createApiServices(ports: ServerPorts): readonly ServedService[] {
+  return apiServices.map(({ descriptor, onServer }) => ({ descriptor, implementation: onServer(ports) }));
 }
 
-export function createAgentServices(options: AgentServicesOptions): readonly ServedService[] {
+export function createAgentServices(ports: AgentPorts): readonly ServedService[] {
   return apiServices.map(({ descriptor, onAgent }) => {
-    const own = onAgent(options);
-    const implementation = { ...forwardCalls(descriptor, { ...options, headersOf: nameCaller }), ...own };
+    const own = onAgent(ports);
+    const implementation = { ...forwardCalls(descriptor, { ...ports, headersOf: nameCaller }), ...own };
     const forwarded = new Set(Object.keys(implementation).filter((name) => !(name in own)));
     return { descriptor, implementation, forwarded };
   });

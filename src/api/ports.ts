@@ -2,14 +2,121 @@
  * Interfaces that the handlers need from the rest of the node. The composition root passes the agent, the image store,
  * the recorder etc., which match structurally.
  */
-import type { DescService } from "@bufbuild/protobuf";
+import type { DescService, Message } from "@bufbuild/protobuf";
 import type { Client } from "@connectrpc/connect";
+import type { NodeBackups } from "#agent/backups.ts";
+import type { ControlPlane } from "#agent/control-plane.ts";
+import type { Guests, Machines, UsageReader } from "#agent/machines.ts";
+import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
+import type { Access } from "#control/access/access.ts";
+import type { AuthorityReplacer } from "#control/access/authority-replacer.ts";
+import type { BackupRequests } from "#control/backup/backup-requests.ts";
+import type { Membership } from "#control/cluster/membership.ts";
+import type { NodeAdmission } from "#control/cluster/node-admission.ts";
+import type { ServerAdmission } from "#control/cluster/server-admission.ts";
+import type { Trash } from "#control/disks/trash.ts";
+import type { PlacementRequests } from "#control/moves/placement-requests.ts";
+import type { ObjectAdmission } from "#control/objects/object-admission.ts";
+import type { TraceRules } from "#control/trace-rules.ts";
+import type { VmAdmission } from "#control/vm/vm-admission.ts";
+import type { DiagnoseResponse } from "#gen/api/blixard/node/v1/machine_pb.ts";
+import type {
+  DiagnoseTelemetryResponse,
+  GetCardinalityRequest,
+  GetCardinalityResponse,
+} from "#gen/api/blixard/v1/telemetry_pb.ts";
+import type { ImageStore } from "#image/image-store.ts";
 import type { MemberReport } from "#model/cluster/consensus.ts";
+import type { LoopPass } from "#model/cluster/loop-pass.ts";
+import type { NodeLink } from "#model/cluster/node-link.ts";
+import type { CatalogImage } from "#model/image/image.ts";
 import type { TraceQuery, TraceSummary } from "#model/telemetry/trace-search.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import type { LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { GuestState } from "#runtime/runtime.ts";
 import type { VolumeFile } from "#model/vm/vm-volumes.ts";
+import type { NetworkPlane, NodePlanes } from "#network/network-plane.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
+import type { ImageRepository } from "#store/repositories/image-repository.ts";
+import type { LogLevel, Telemetry } from "#telemetry/port.ts";
+
+/** Every node has these ports, for the methods that are about itself. */
+export interface NodePorts extends MachinePorts {
+  readonly guests: Guests;
+  readonly usage: UsageReader;
+  readonly localPlane: Pick<NetworkPlane, "inspect" | "probePath" | "probePort">;
+  readonly localBackups: NodeBackups;
+  readonly logLevel: { logLevel(): LogLevel; setLogLevel(level: LogLevel): void };
+  /** Yields each result, and a summary at the end. @throws BlixardError TOO_MANY_REQUESTS while another diagnosis runs */
+  readonly diagnoseTelemetry: (timeoutMs: number, signal: AbortSignal) => AsyncIterable<DiagnoseTelemetryResponse>;
+  readonly readCardinality: (request: Omit<GetCardinalityRequest, keyof Message>) => GetCardinalityResponse;
+}
+
+/** MachineService needs only these. */
+export interface MachinePorts {
+  readonly nodeId: string;
+  readonly clock: Clock;
+  readonly tasks: Tasks;
+  readonly localMachines: Machines & GuestReceiver;
+  readonly traces: TraceReader;
+  readonly images: Pick<ImageStore, "readChunk" | "keptManifests">;
+  readonly peerRights: PeerRights;
+  /** An agent runs no control loops. */
+  readonly controlLoops?: () => readonly LoopPass[];
+  /** Runs both doctors on this node. */
+  readonly diagnose: (signal: AbortSignal) => Promise<Omit<DiagnoseResponse, keyof Message>>;
+}
+
+/** A server also has the store, the admission of requests, and the way to other nodes. */
+export interface ServerPorts extends NodePorts {
+  readonly cache: WatchCache;
+  readonly telemetry: Pick<Telemetry, "tracing">;
+  readonly newOperationId: () => string;
+  readonly contact: ClusterContact;
+  readonly maximumVmsPerNode: number;
+
+  readonly admission: VmAdmission;
+  readonly placements: PlacementRequests;
+  readonly objects: ObjectAdmission;
+  readonly applyLocks: ApplyLocks;
+  readonly trash: Trash;
+  readonly backups: BackupRequests;
+  readonly traceRules: TraceRules;
+  readonly images: ImageStore;
+  readonly manifests: ImageRepository;
+  /** The catalog is read for each call, so that changes apply immediately. */
+  readonly listCatalog: () => Promise<readonly CatalogImage[]>;
+
+  readonly access: Access;
+  readonly membership: Membership;
+  readonly replacer: AuthorityReplacer;
+  readonly nodeAdmission: NodeAdmission;
+  readonly servers: ServerAdmission;
+  readonly consensus: ConsensusReader;
+  /** Yields a file with everything in the store, in chunks. */
+  readonly saveSnapshot: (signal: AbortSignal) => AsyncIterable<Uint8Array<ArrayBuffer>>;
+  /** Returns the same port that this node's own agent uses. */
+  readonly controlPlaneFor: (nodeId: string, instanceId: string) => ControlPlane;
+
+  readonly nodeClient: NodeClients;
+  /** Returns the links from this node to others. */
+  readonly nodeLinks: () => readonly NodeLink[];
+  /** Finds the node of a VM, which may be this one. @throws BlixardError VM_NOT_ON_NODE */
+  readonly machinesOf: (vmId: string) => Machines;
+  readonly nodeBackups: (nodeId: string) => NodeBackups;
+  readonly planes: NodePlanes;
+}
+
+interface ClusterContact {
+  readonly clusterId: string;
+  readonly clusterName: string;
+  /** `host:port` of this node's API for other machines. */
+  readonly ownAddress: () => string;
+  /** `host:port` of all servers, including this node. */
+  readonly serverAddresses: () => string[];
+}
 
 /**
  * Returns a client for another node.
@@ -70,72 +177,4 @@ export interface ConsensusMember extends Omit<MemberReport, "nodeId" | "timeMs">
   readonly nodeId: string | undefined;
   /** Time of the member's last report. Undefined if there is none. */
   readonly reportTimeMs: number | undefined;
-}
-
-/** Checks this node's telemetry: the doctor. */
-export interface TelemetryDoctor {
-  /**
-   * Yields each result when it is available, and a summary at the end.
-   * @throws BlixardError TOO_MANY_REQUESTS while another diagnosis runs
-   */
-  diagnose(options: { readonly timeoutMs: number; readonly signal: AbortSignal }): AsyncIterable<TelemetryDoctorEvent>;
-}
-
-export type TelemetryDoctorEvent =
-  | { readonly kind: "check"; readonly check: TelemetryCheck }
-  | { readonly kind: "summary"; readonly summary: TelemetrySummary };
-
-type TelemetryCheckOutcome = "ok" | "warning" | "failed" | "skipped";
-
-export interface TelemetryCheck {
-  readonly target: string;
-  readonly signal?: string;
-  readonly step: string;
-  readonly outcome: TelemetryCheckOutcome;
-  readonly durationMs: number;
-  readonly message: string;
-  readonly finding?: string;
-  readonly fix?: string;
-}
-
-export interface TelemetrySummary {
-  readonly outcome: TelemetryCheckOutcome;
-  readonly ok: number;
-  readonly warnings: number;
-  readonly failed: number;
-  readonly skipped: number;
-  readonly traceId: string;
-}
-
-/** Number of series of this node's metrics. */
-export interface CardinalityReader {
-  read(options: { readonly additionalVms: number; readonly additionalAttributeValues: number }): CardinalityReading;
-}
-
-export interface CardinalityReading {
-  readonly metrics: readonly MetricCardinality[];
-  readonly series: number;
-  readonly samples: number;
-  /** Current number of VMs, on which the forecast is based. */
-  readonly vms: number;
-  readonly forecast: CardinalityForecast;
-}
-
-export interface MetricCardinality {
-  readonly name: string;
-  readonly prometheusName: string;
-  readonly instrument: string;
-  readonly series: number;
-  readonly samples: number;
-  readonly limit: number;
-  readonly overflows: number;
-  readonly attributes: readonly { readonly name: string; readonly distinctValues: number }[];
-  readonly perVm: boolean;
-  readonly forecast: CardinalityForecast;
-}
-
-export interface CardinalityForecast {
-  readonly seriesWithAdditionalVms: number;
-  readonly seriesWithAdditionalAttribute: number;
-  readonly vmsUntilLimit: number | undefined;
 }

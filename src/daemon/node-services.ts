@@ -1,11 +1,16 @@
 /** Creates the API's services for the node's present role. `start-api.ts` puts the listeners in front of it. */
-import { createAgentServices, type LocalServicesOptions } from "#api/api-services.ts";
+import { createAgentServices } from "#api/api-services.ts";
 import type { ClusterNews } from "#api/call/call-interceptor.ts";
+import type { NodePorts } from "#api/ports.ts";
 import type { ServedService } from "#api/routes.ts";
+import { GetCardinalityResponseSchema } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import { projectDirectoryOf } from "#store/cache/project-directory.ts";
+import type { Doctor } from "#telemetry/doctor/doctor.ts";
+import { mapModel } from "#wire/mapping.ts";
 import type { LocalNode, ServerLink } from "./cluster/server-link.ts";
 import type { StartEnvironment } from "./node-environment.ts";
+import { diagnosisToMessage } from "./telemetry/diagnosis-message.ts";
 import { createCardinalityReader } from "./telemetry/telemetry-inspection.ts";
 
 export interface ServiceParts extends LocalNode {
@@ -18,7 +23,7 @@ export function createNodeServices(
   { link, images, ...node }: ServiceParts,
 ): readonly ServedService[] {
   const { agent } = node;
-  const local: LocalServicesOptions = {
+  const local: NodePorts = {
     nodeId: identity.nodeId,
     localMachines: agent,
     guests: agent,
@@ -27,13 +32,15 @@ export function createNodeServices(
     localBackups: node.backups,
     peerRights: node.peerRights,
     images,
-    doctor: node.doctor,
     diagnose: node.diagnose,
     clock,
     tasks: telemetry.tasks,
     traces: telemetry.traces,
     logLevel: telemetry,
-    cardinality: createCardinalityReader(telemetry, () => agent.vms.length),
+    ...inspectTelemetry(
+      node.doctor,
+      createCardinalityReader(telemetry, () => agent.vms.length),
+    ),
   };
   if (link.server !== undefined) return link.server.services(local, node.ownAddress);
   return createAgentServices({ ...local, peers: link.peers, servers: link.servers });
@@ -46,4 +53,17 @@ export function readClusterNews({ link, ownAddress }: Pick<ServiceParts, "link" 
     refusedKeys: () => link.server?.view().authorities.removedServers.flatMap((each) => each.keyFingerprints) ?? [],
     projects: () => link.server && projectDirectoryOf(link.server.view()),
   };
+}
+
+export type CardinalityReader = ReturnType<typeof createCardinalityReader>;
+
+const cardinalityToMessage = mapModel<ReturnType<CardinalityReader["read"]>>().oneWayTo(GetCardinalityResponseSchema);
+
+export function inspectTelemetry(doctor: Doctor, cardinality: CardinalityReader) {
+  return {
+    async *diagnoseTelemetry(timeoutMs, signal) {
+      for await (const event of doctor.diagnose({ timeoutMs, signal })) yield diagnosisToMessage(event);
+    },
+    readCardinality: (request) => cardinalityToMessage(cardinality.read(request)),
+  } satisfies Partial<NodePorts>;
 }

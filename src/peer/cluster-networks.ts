@@ -2,23 +2,19 @@
 import type { Client } from "@connectrpc/connect";
 import type { NodeNetworkService, ProbePathResponse } from "#gen/api/blixard/node/v1/network_pb.ts";
 import type { NetworkFlow, NetworkPlane, NodePlanes, PathReport } from "#network/network-plane.ts";
-import { translateRpcErrors } from "#wire/rpc-error.ts";
-
-export interface ClusterNetworksOptions {
-  readonly nodeId: string;
-  readonly local: Pick<NetworkPlane, "inspect" | "probePath" | "probePort">;
-  /** @throws BlixardError NODE_UNREACHABLE */
-  readonly clientOf: (nodeId: string) => Client<typeof NodeNetworkService>;
-}
 
 /** A probe that gets no answer takes a few seconds. */
 const timeoutMs = 8_000;
 
-export function createClusterNetworks({ nodeId: ownId, local, clientOf }: ClusterNetworksOptions): NodePlanes {
+export function createClusterNetworks(
+  ownId: string,
+  local: Pick<NetworkPlane, "inspect" | "probePath" | "probePort">,
+  clientOf: (nodeId: string) => Client<typeof NodeNetworkService>,
+): NodePlanes {
   return {
     async inspect(nodeId, networkId, signal) {
       if (nodeId === ownId) return local.inspect(networkId);
-      const report = await translateRpcErrors(() => clientOf(nodeId).readNetwork({ networkId }, { signal, timeoutMs }));
+      const report = await clientOf(nodeId).readNetwork({ networkId }, { signal, timeoutMs });
       const flows = report.flows.map(({ protocol, verdict, ...flow }): NetworkFlow => ({
         ...flow,
         protocol: protocol === "udp" || protocol === "icmp" ? protocol : "tcp",
@@ -29,15 +25,11 @@ export function createClusterNetworks({ nodeId: ownId, local, clientOf }: Cluste
     async probePath(nodeId, networkId, toNodeId, signal) {
       if (nodeId === ownId) return local.probePath(networkId, toNodeId, signal);
       const request = { networkId, nodeId: toNodeId };
-      return pathFromMessage(
-        await translateRpcErrors(() => clientOf(nodeId).probePath(request, { signal, timeoutMs })),
-      );
+      return pathFromMessage(await clientOf(nodeId).probePath(request, { signal, timeoutMs }));
     },
     async probePort(nodeId, vmId, port, signal) {
       if (nodeId === ownId) return local.probePort(vmId, port, signal);
-      const { state } = await translateRpcErrors(() =>
-        clientOf(nodeId).probePort({ vmId, port }, { signal, timeoutMs }),
-      );
+      const { state } = await clientOf(nodeId).probePort({ vmId, port }, { signal, timeoutMs });
       return state === "listening" || state === "refused" ? state : "silent";
     },
   };

@@ -13,6 +13,7 @@ import {
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import { CallerRole, rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { streamOf } from "#base/streams.ts";
 import { PROOF_HEADER } from "#trust/call-proof.ts";
 import { readDataTime, writeDataTime } from "#wire/data-time.ts";
 import { toRepeatableRequest } from "#wire/repeatable-request.ts";
@@ -76,7 +77,7 @@ function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
   ): AsyncGenerator<MessageInitShape<DescMethod["output"]>> {
     const headers = headersOf(context);
     const server = servers.current;
-    const messages = Symbol.asyncIterator in input ? input : onlyOne(input);
+    const messages = Symbol.asyncIterator in input ? input : streamOf(input);
     // A server without a quorum would send no changes, without an error. Callers can begin a watch again.
     const isWatch = method.name.startsWith("Watch");
     const signal = isWatch ? AbortSignal.any([context.signal, servers.untilGivenUp(server)]) : context.signal;
@@ -101,8 +102,4 @@ function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
 /** With this code, callers try their next server. */
 export function notAServer(): BlixardError {
   return new BlixardError("SHUTTING_DOWN", "the node is not a server now", { hint: "Call another server." });
-}
-
-async function* onlyOne(message: Message): AsyncGenerator<Message> {
-  yield message;
 }

@@ -10,10 +10,9 @@ import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
 import { verifyChecksum } from "#wire/checked-pieces.ts";
-import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import { savedMachineMapping } from "#wire/template-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
-import { acceptTunnels, formatGreeting, readGreeting, type TunnelListener } from "./tunnel.ts";
+import { acceptTunnels, formatGreeting, localEnd, readGreeting, type TunnelListener } from "./tunnel.ts";
 import { logPartMapping, logPieceMapping } from "./log-messages.ts";
 
 const GUEST_TUNNEL_PROTOCOL = "blixard-guest";
@@ -27,7 +26,7 @@ const MAXIMUM_CONNECTIONS = 4_096;
 export function createPeerNodes(peers: PeerConnections): PeerNodes {
   return {
     async ping(address, signal) {
-      await translateRpcErrors(() => peers.transferClient(MachineService, address).ping({}, { signal }));
+      await peers.transferClient(MachineService, address).ping({}, { signal });
     },
     async prepareMigration(vmId, { toAddress, epoch }, { machine, bootMs }, signal) {
       const request = {
@@ -37,20 +36,16 @@ export function createPeerNodes(peers: PeerConnections): PeerNodes {
         bootMs: Math.round(bootMs),
       };
       const { receiveGuest } = peers.transferClient(MachineService, toAddress);
-      await translateRpcErrors(() => receiveGuest(request, { signal, timeoutMs: PREPARATION_TIMEOUT_MS }));
+      await receiveGuest(request, { signal, timeoutMs: PREPARATION_TIMEOUT_MS });
     },
     async *readVolume(address, { volumeId, diskSetId }, signal) {
       const { readVolume } = peers.transferClient(MachineService, address);
-      try {
-        yield* verifyChecksum(readVolume({ volumeId, diskSetId }, { signal }));
-      } catch (error) {
-        throw fromRpcError(error);
-      }
+      yield* verifyChecksum(readVolume({ volumeId, diskSetId }, { signal }));
     },
     async appendLog(vmId, address, piece, signal) {
       const request = { vmId, piece: piece && logPieceMapping.toWire(piece) };
       const { appendLog } = peers.client(MachineService, address);
-      const { parts } = await translateRpcErrors(() => appendLog(request, { signal, timeoutMs: APPEND_TIMEOUT_MS }));
+      const { parts } = await appendLog(request, { signal, timeoutMs: APPEND_TIMEOUT_MS });
       return parts.map(logPartMapping.fromWire);
     },
     connect:
@@ -74,8 +69,7 @@ export function createGuestTarget(
     async open(encrypted, nodeId) {
       const target = await readGreeting(encrypted);
       if (target === undefined) throw new BlixardError("INVALID_ARGUMENT", "the connection does not name a VM");
-      const near = await openChannel(target.vmId, nodeId, target.channel);
-      return { socket: near, reset: () => void near.destroy() };
+      return localEnd(await openChannel(target.vmId, nodeId, target.channel));
     },
   });
 }

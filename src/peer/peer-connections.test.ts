@@ -4,10 +4,9 @@ import { createSecureServer } from "node:http2";
 import { type AddressInfo, createServer as createTcpServer, type Socket } from "node:net";
 import { createServer, type TLSSocket } from "node:tls";
 import { test, type TestContext } from "node:test";
-import type { Machines } from "#agent/machines.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { BlixardError } from "#base/errors.ts";
+import { type BlixardError, causeChain } from "#base/errors.ts";
 import type { VmMigration } from "#model/vm/vm-placement.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aSavedMachine } from "#test/support/store-fixtures.ts";
@@ -16,10 +15,10 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { identityOptions } from "#trust/tls-options.ts";
 import { createTrustedConnections } from "#trust/trusted-connections.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
-import { createClusterMachines } from "./cluster-machines.ts";
 import { createPeerNodes } from "./guest-tunnel.ts";
 import { createPeerConnections, type PeerConnections } from "./peer-connections.ts";
 import { createRemoteBackups } from "./remote-backups.ts";
+import { createRemoteMachines } from "./remote-machines.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -101,7 +100,7 @@ const volumeFile = { volumeId: "volume-1", diskSetId: "set-1" };
 
 function beginLongCalls(peers: PeerConnections, address: string, signal: AbortSignal): Promise<unknown>[] {
   const nodes = createPeerNodes(peers);
-  const machines = createClusterMachines({ local: {} as Machines, peers, locate: () => address });
+  const machines = createRemoteMachines(peers, address);
   const migration = { toAddress: address, epoch: 1 } as VmMigration;
   return [
     peers.client(NodeService, address, signal).listNodes({}, { timeoutMs: 0 }),
@@ -130,7 +129,9 @@ test("a user's long call, a migration and a transfer outlast a busy peer that ot
   const answered = beginLongCalls(peers, address, context.signal).map((call) =>
     assert.rejects(call, (error) => fromRpcError(error).code === "UNIMPLEMENTED"),
   );
-  await assert.rejects(peers.client(NodeService, address).listNodes({}), /took too long/);
+  await assert.rejects(peers.client(NodeService, address).listNodes({}), (error) =>
+    /took too long/.test(causeChain(error).join()),
+  );
   for (const socket of waiting) server.emit("connection", socket);
   await Promise.all(answered);
 });

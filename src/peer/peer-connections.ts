@@ -1,14 +1,14 @@
 /**
  * Connections to the API of other nodes, over HTTP/2 with mutual TLS. There is one per address, opened by the first
  * call, one for transfers, and more for the long calls of users. Pings detect a lost peer within seconds, even while a
- * stream is idle. Callers handle errors.
+ * stream is idle. Clients throw `BlixardError`.
  */
 import { X509Certificate } from "node:crypto";
 import type { Http2Session } from "node:http2";
 import { connect as connectTcp, Socket } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
 import type { DescService } from "@bufbuild/protobuf";
-import { type Client, Code, ConnectError, createClient, type Interceptor, type Transport } from "@connectrpc/connect";
+import { type Client, Code, ConnectError, type Interceptor, type Transport } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { getOption } from "@bufbuild/protobuf";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
@@ -20,7 +20,7 @@ import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import type { TrustedConnections } from "#trust/trusted-connections.ts";
-import { deferRefusals, fromRpcError } from "#wire/rpc-error.ts";
+import { createNodeClient, fromRpcError } from "#wire/rpc-error.ts";
 import { type CallPool, type CallSession, createCallPool } from "./call-pool.ts";
 
 export interface PeerConnectionsOptions {
@@ -80,7 +80,7 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
     new PeerSession(requireAddress(address), options, silenceMs);
 
   function transportOn(sessionManager: CallSession, address: string, deadline?: typeof DEFAULT_DEADLINE): Transport {
-    const transport = createGrpcTransport({
+    return createGrpcTransport({
       baseUrl: BASE_URL,
       sessionManager,
       readMaxBytes: MAXIMUM_MESSAGE_BYTES,
@@ -89,7 +89,6 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
       interceptors: [traceCalls(options.telemetry, requireAddress(address))],
       ...deadline,
     });
-    return deferRefusals(transport);
   }
 
   function open(address: string) {
@@ -107,10 +106,10 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
 
   return {
     transport: transportTo,
-    client: (service, address, until) => createClient(service, transportTo(address, until)),
+    client: (service, address, until) => createNodeClient(service, transportTo(address, until)),
     transferClient(service, address) {
       const session = transfers.getOrInsertComputed(address, () => openSession(address, peerTiming.longCallSilenceMs));
-      return createClient(service, transportOn(session, address));
+      return createNodeClient(service, transportOn(session, address));
     },
     openTunnel({ id, address }, protocol) {
       // Callers are event handlers, where an error about another node's address would end the daemon.

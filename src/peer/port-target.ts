@@ -13,19 +13,13 @@ export interface PortTargetOptions {
   /** Addresses on which a VM of this node listens. */
   readonly publishedPorts: (vmId: string) => readonly PublishedPort[];
   readonly telemetry: Telemetry;
-  /** Default 4,096. */
-  readonly maximumConnections?: number;
 }
 
 export const PORT_TUNNEL_PROTOCOL = "blixard-port";
 
-const DEFAULT_MAXIMUM_CONNECTIONS = 4096;
+const MAXIMUM_CONNECTIONS = 4096;
 
-export function createPortTarget({
-  publishedPorts,
-  telemetry,
-  maximumConnections = DEFAULT_MAXIMUM_CONNECTIONS,
-}: PortTargetOptions): TunnelListener {
+export function createPortTarget({ publishedPorts, telemetry }: PortTargetOptions): TunnelListener {
   const failed = (code: ErrorCode): void =>
     telemetry.metrics.bind(peerPortConnectionFailures, { "error.type": code }).add(1);
 
@@ -43,5 +37,10 @@ export function createPortTarget({
     return tunnelEnd(guest);
   }
 
-  return acceptTunnels({ protocol: PORT_TUNNEL_PROTOCOL, maximumConnections, open, onRefused: failed });
+  return acceptTunnels({
+    protocol: PORT_TUNNEL_PROTOCOL,
+    maximumConnections: MAXIMUM_CONNECTIONS,
+    open,
+    onRefused: failed,
+  });
 }

@@ -1,7 +1,6 @@
 /** Backups on another node, by calls to its API. */
 import type { NodeBackups } from "#agent/backups.ts";
 import { NodeBackupService } from "#gen/api/blixard/node/v1/backup_pb.ts";
-import { translateRpcErrors, translateStreamErrors } from "#wire/rpc-error.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
 const TIMEOUT_MS = 60_000;
@@ -11,17 +10,13 @@ export function createRemoteBackups(peers: PeerConnections, address: string): No
   const client = peers.client(NodeBackupService, address);
   return {
     async checkTarget(target, project, signal) {
-      await translateRpcErrors(() =>
-        client.checkTarget({ target, targetProject: project }, { signal, timeoutMs: TIMEOUT_MS }),
-      );
+      await client.checkTarget({ target, targetProject: project }, { signal, timeoutMs: TIMEOUT_MS });
     },
-    runTransfer: (transfer, signal) => translateStreamErrors(client.runTransfer(transfer, { signal, timeoutMs: 0 })),
+    runTransfer: (transfer, signal) => client.runTransfer(transfer, { signal, timeoutMs: 0 }),
     async stopTransfer(jobId) {
-      await translateRpcErrors(() => client.stopTransfer({ jobId }));
+      await client.stopTransfer({ jobId });
     },
     exportDisks: (vmId, disks, signal) =>
-      translateStreamErrors(
-        peers.transferClient(NodeBackupService, address).exportDisks({ vmId, disks: [...disks] }, { signal }),
-      ),
+      peers.transferClient(NodeBackupService, address).exportDisks({ vmId, disks: [...disks] }, { signal }),
   };
 }

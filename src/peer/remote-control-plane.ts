@@ -14,7 +14,7 @@ import { unlessAborted } from "#base/waiting.ts";
 import type { Tracing } from "#telemetry/port.ts";
 import { diskCopyChangeMapping, migrationEndMapping, volumeChangeMapping } from "#wire/report-codec.ts";
 import { traceContextToMessage } from "#wire/common-codec.ts";
-import { translateRpcErrors, translateStreamErrors } from "#wire/rpc-error.ts";
+import { translateRpcErrors } from "#wire/rpc-error.ts";
 import type { DeliveredObject, ObjectUpdate } from "#kinds/delivered-object.ts";
 import { assignmentMapping } from "#wire/vm-codec.ts";
 import { deletedImageMapping, imageMapping } from "#wire/image-codec.ts";
@@ -24,6 +24,7 @@ import { vmStatusMapping } from "#wire/vm-status-codec.ts";
 import { streamRequests } from "./request-stream.ts";
 
 export interface RemoteControlPlaneOptions {
+  /** It comes from `createNodeClient`. */
   readonly client: Client<typeof ControlPlaneService>;
   /** The ID is new for every start of the daemon. */
   readonly instanceId: string;
@@ -39,16 +40,11 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
   const reportStatus = streamRequests(client.reportStatus, clock, REPORT_TIMEOUT_MS);
 
   return {
-    register: (registration, fenced, absenceMs = 0) =>
-      translateRpcErrors(async () => {
-        const message = registrationMapping.toWire({ ...registration, fenced });
-        const { grant } = await client.registerNode({
-          instanceId,
-          registration: message,
-          absenceMs: BigInt(absenceMs),
-        });
-        return readPart(leaseGrantMapping, grant);
-      }),
+    async register(node, fenced, absenceMs = 0) {
+      const registration = registrationMapping.toWire({ ...node, fenced });
+      const { grant } = await client.registerNode({ instanceId, registration, absenceMs: BigInt(absenceMs) });
+      return readPart(leaseGrantMapping, grant);
+    },
     heartbeat: (leaseId) =>
       translateRpcErrors(async () => readPart(leaseGrantMapping, (await renewLease({ leaseId })).grant)),
     watchAssignments: (signal) => toEvents(watch(client.watchAssignments, signal)),
@@ -62,35 +58,23 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
       }),
     async endMigration(vmId, epoch, end) {
       const request = { vmId, epoch: BigInt(epoch), end: migrationEndMapping.toWire(end) };
-      return (await translateRpcErrors(() => client.endMigration(request))).stays;
+      return (await client.endMigration(request)).stays;
     },
     async changeDiskCopy(vmId, change) {
       const request = { vmId, change: diskCopyChangeMapping.toWire(change) };
-      return (await translateRpcErrors(() => client.changeDiskCopy(request))).accepted;
+      return (await client.changeDiskCopy(request)).accepted;
     },
     async changeVolume(change) {
-      return (await translateRpcErrors(() => client.changeVolume(volumeChangeMapping.toWire(change)))).accepted;
+      return (await client.changeVolume(volumeChangeMapping.toWire(change))).accepted;
     },
     async findLogDestination(vmId) {
-      const { kind, address } = await translateRpcErrors(() => client.findLogDestination({ vmId }));
+      const { kind, address } = await client.findLogDestination({ vmId });
       if (kind === "owner" || kind === "relay") return { kind, address };
       return { kind: kind === "discard" ? kind : "later" };
     },
-    resolveImage: (name) =>
-      translateRpcErrors(async () => {
-        const { image } = await client.resolveImage({ name });
-        return readPart(imageMapping, image);
-      }),
-    listImageDeletions: () =>
-      translateRpcErrors(async () => (await client.listImageDeletions({})).images.map(deletedImageMapping.fromWire)),
-    listImages: () =>
-      translateRpcErrors(async () => {
-        const images = [];
-        for await (const { image } of client.listImages({})) {
-          if (image !== undefined) images.push(imageMapping.fromWire(image));
-        }
-        return images;
-      }),
+    resolveImage: async (name) => readPart(imageMapping, (await client.resolveImage({ name })).image),
+    listImageDeletions: async () => (await client.listImageDeletions({})).images.map(deletedImageMapping.fromWire),
+    listImages: () => Array.fromAsync(client.listImages({}), ({ image }) => readPart(imageMapping, image)),
     watchObjects: (signal) => toUpdates(watch(client.watchObjects, signal)),
     async *watchPortRoutes(signal) {
       for await (const { routes } of watch(client.watchPortRoutes, signal)) {
@@ -102,7 +86,7 @@ export function createRemoteControlPlane(options: RemoteControlPlaneOptions): Co
 
 /** A watch has no deadline, and begins when it is first read. */
 async function* watch<T>(begin: (request: object, options: CallOptions) => AsyncIterable<T>, signal: AbortSignal) {
-  yield* translateStreamErrors(begin({}, { signal, timeoutMs: 0 }));
+  yield* begin({}, { signal, timeoutMs: 0 });
 }
 
 /** A large update arrives in several messages. */

@@ -5,12 +5,13 @@
  *
  *   store client ─► socket of the relay ═══ TLS ═══► target ─► client socket of that server's member
  */
+import { once } from "node:events";
 import { mkdir, rm } from "node:fs/promises";
 import { connect, createServer, type Socket } from "node:net";
 import { dirname } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { PeerConnections } from "./peer-connections.ts";
-import { acceptTunnels, joinEnds, type TunnelEnd, tunnelEnd, type TunnelListener } from "./tunnel.ts";
+import { acceptTunnels, joinEnds, localEnd, tunnelEnd, type TunnelListener } from "./tunnel.ts";
 
 const STORE_TUNNEL_PROTOCOL = "blixard-store";
 
@@ -70,10 +71,9 @@ export async function startStoreRelay({ socketPath, peers, servers }: StoreRelay
   await mkdir(dirname(socketPath), { recursive: true, mode: 0o700 });
   await rm(socketPath, { force: true });
   const listener = createServer({ allowHalfOpen: true, pauseOnConnect: true }, accept);
-  await new Promise<void>((resolve, reject) => {
-    // It stays, because a later error must not end the daemon.
-    listener.on("error", reject).listen(socketPath, resolve);
-  });
+  await once(listener.listen(socketPath), "listening");
+  // A later error must not end the daemon.
+  listener.on("error", () => undefined);
   return {
     get server() {
       return currentServer();
@@ -110,9 +110,4 @@ export function createStoreTarget({ memberSocketPath, isServer }: StoreTargetOpt
       return member;
     },
   });
-}
-
-/** Unix sockets cannot be reset. For the other side, an end without the rest of a message means the same. */
-function localEnd(socket: Socket): TunnelEnd {
-  return { socket, reset: () => void socket.destroy() };
 }

@@ -87,6 +87,11 @@ export function tunnelEnd(socket: Socket, raw: Socket = socket): TunnelEnd {
   };
 }
 
+/** Unix sockets cannot be reset. For the other side, an end without the rest of a message means the same. */
+export function localEnd(socket: Duplex): TunnelEnd {
+  return { socket, reset: () => void socket.destroy() };
+}
+
 /** Accepts the tunnels of one protocol from other nodes. */
 export interface TunnelListener {
   readonly protocol: string;

@@ -1,32 +1,42 @@
-/** Converts an image to the API's message. */
-import { create } from "@bufbuild/protobuf";
-import { DiskFirmware, DiskFormat, ImageSchema, type Image as ImageMessage } from "#gen/api/blixard/v1/image_pb.ts";
-import type { ImageManifest } from "#model/image/image.ts";
+/** Converts an image or a template to the API's message. */
+import { type Image as ImageMessage, ImageFileSchema, ImageSchema } from "#gen/api/blixard/v1/image_pb.ts";
+import { TemplateSchema } from "#gen/api/blixard/v1/template_pb.ts";
+import type { ImageFile, ImageManifest, SavedGuest } from "#model/image/image.ts";
 import { SHARED } from "#model/project.ts";
-import { timeToMessage } from "./common-codec.ts";
 import { diskFirmwareCodec, diskFormatCodec, imageFileRoleCodec } from "./enum-codec.ts";
+import { mapModel } from "./mapping.ts";
+import { savedMachineMapping } from "./template-codec.ts";
+import { vmSpecToReply } from "./vm-spec-codec.ts";
+
+const fileToMessage = mapModel<ImageFile & { readonly chunkCount: number }>().oneWayTo(ImageFileSchema, {
+  role: imageFileRoleCodec,
+  diskFormat: diskFormatCodec,
+  firmware: diskFirmwareCodec,
+});
+
+const shownImageToMessage = mapModel<ReturnType<typeof show>>().oneWayTo(ImageSchema, {
+  files: {
+    toWire: (file: ImageFile) =>
+      fileToMessage({ ...file, chunkCount: Math.ceil(file.sizeBytes / file.chunkSizeBytes) }),
+  },
+});
+
+const shownTemplateToMessage = mapModel<ReturnType<typeof show> & SavedGuest>().oneWayTo(TemplateSchema, {
+  spec: { toWire: vmSpecToReply },
+  machine: savedMachineMapping,
+  bootDuration: { property: "bootMs" },
+});
 
 /** @param usedBy names of VMs */
 export function imageToMessage(image: ImageManifest, usedBy: readonly string[], shared = false): ImageMessage {
-  return create(ImageSchema, {
-    project: image.project === SHARED ? "" : image.project,
-    shared,
-    name: image.name,
-    digest: image.digest,
-    files: image.files.map((file) => ({
-      role: imageFileRoleCodec.toWire(file.role),
-      sizeBytes: BigInt(file.sizeBytes),
-      sha256: file.sha256,
-      diskFormat: file.diskFormat === undefined ? DiskFormat.UNSPECIFIED : diskFormatCodec.toWire(file.diskFormat),
-      firmware: file.firmware === undefined ? DiskFirmware.UNSPECIFIED : diskFirmwareCodec.toWire(file.firmware),
-      virtualSizeBytes: BigInt(file.virtualSizeBytes ?? 0),
-      chunkCount: Math.ceil(file.sizeBytes / file.chunkSizeBytes),
-    })),
-    commandLine: image.commandLine,
-    sizeBytes: BigInt(image.files.reduce((bytes, file) => bytes + file.sizeBytes, 0)),
-    createTime: timeToMessage(image.createTimeMs),
-    guestAgent: image.guestAgent,
-    source: image.source,
-    usedBy: [...usedBy],
-  });
+  return shownImageToMessage(show(image, usedBy, shared));
+}
+
+export function templateToMessage(image: ImageManifest, guest: SavedGuest, usedBy: readonly string[], shared = false) {
+  return shownTemplateToMessage({ ...guest, ...show(image, usedBy, shared) });
+}
+
+function show(image: ImageManifest, usedBy: readonly string[], shared: boolean) {
+  const sizeBytes = image.files.reduce((bytes, file) => bytes + file.sizeBytes, 0);
+  return { ...image, project: image.project === SHARED ? "" : image.project, sizeBytes, usedBy, shared };
 }

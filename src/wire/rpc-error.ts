@@ -1,5 +1,6 @@
 /** Converts the error of a call to a `BlixardError` with the code, causes and hint from the node. */
-import { Code, ConnectError, type Transport } from "@connectrpc/connect";
+import type { DescService } from "@bufbuild/protobuf";
+import { type Client, Code, ConnectError, createClient, type Transport } from "@connectrpc/connect";
 import { type ErrorDetail, ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
 import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
@@ -37,8 +38,19 @@ export async function translateRpcErrors<T>(work: () => Promise<T>): Promise<T> 
   }
 }
 
-/** Does the same for the messages of a stream. */
-export async function* translateStreamErrors<T>(messages: AsyncIterable<T>): AsyncGenerator<T> {
+/** The calls of this client throw `BlixardError`. */
+export function createNodeClient<S extends DescService>(service: S, transport: Transport): Client<S> {
+  const translating: Transport = {
+    unary: (...call) => translateRpcErrors(() => transport.unary(...call)),
+    async stream(...call) {
+      const response = await translateRpcErrors(() => transport.stream(...call));
+      return { ...response, message: translateStreamErrors(response.message) };
+    },
+  };
+  return createClient(service, deferRefusals(translating));
+}
+
+async function* translateStreamErrors<T>(messages: AsyncIterable<T>): AsyncGenerator<T> {
   try {
     yield* messages;
   } catch (error) {

@@ -1,16 +1,8 @@
 /** Converts the guests of templates between model and messages. */
 import { create } from "@bufbuild/protobuf";
-import { durationFromMs } from "@bufbuild/protobuf/wkt";
-import {
-  type SavedMachine as SavedMachineMessage,
-  SavedMachineSchema,
-  type Template,
-  TemplateSchema,
-} from "#gen/api/blixard/v1/template_pb.ts";
-import type { ImageManifest, SavedGuest, SavedMachine } from "#model/image/image.ts";
+import { type SavedMachine as SavedMachineMessage, SavedMachineSchema } from "#gen/api/blixard/v1/template_pb.ts";
+import type { SavedMachine } from "#model/image/image.ts";
 import { invalid } from "#model/names.ts";
-import { timeToMessage } from "./common-codec.ts";
-import { vmSpecToReply } from "./vm-spec-codec.ts";
 import { machineTypeCodec } from "./vm-status-codec.ts";
 import { mapModel } from "./mapping.ts";
 import { omitEmpty, oneOf, orElse, required } from "./field-rules.ts";
@@ -39,19 +31,4 @@ export function parseSavedMachine(message: SavedMachineMessage | undefined): Sav
     throw invalid("machine.hypervisorVersion", "the guest's node has sent an invalid version", hint);
   if (!CPU.test(machine.cpu)) throw invalid("machine.cpu", "the guest's node has sent an invalid processor", hint);
   return machine;
-}
-
-/** @param usedBy names of VMs */
-export function templateToMessage(image: ImageManifest, guest: SavedGuest, usedBy: readonly string[]): Template {
-  return create(TemplateSchema, {
-    name: image.name,
-    digest: image.digest,
-    sizeBytes: BigInt(image.files.reduce((bytes, file) => bytes + file.sizeBytes, 0)),
-    createTime: timeToMessage(image.createTimeMs),
-    spec: vmSpecToReply(guest.spec),
-    machine: savedMachineMapping.toWire(guest.machine),
-    bootDuration: durationFromMs(guest.bootMs),
-    usedBy: [...usedBy],
-    fromImage: guest.fromImage,
-  });
 }

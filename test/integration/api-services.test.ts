@@ -1,6 +1,7 @@
 /** Each service of the API, with a store in memory and a real socket. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { connect } from "node:net";
 import { readFile, readdir } from "node:fs/promises";
 import { join } from "node:path";
@@ -28,6 +29,8 @@ import {
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { ErrorCode } from "#base/errors.ts";
 import { vmKey } from "#store/kv/keys.ts";
+import { CONTROL_ROLE, createLeadership } from "#store/writes/leadership.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
 import { noMachines, startApi, type ApiFixture, type ApiFixtureOptions } from "#test/support/api-server.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { anImage, aRegistration } from "#test/support/store-fixtures.ts";
@@ -404,7 +407,18 @@ test("nodes are listed with their total and used resources, and can be cordoned"
 
 test("the cluster's status has the store's members and the leader's control loops", async (context) => {
   const api = await start(context);
+  const leadership = createLeadership({
+    ...api.telemetry,
+    store: api.store,
+    clock: createSystemClock(),
+    random: Math.random,
+    nodeId: "node-1",
+    instanceId: "a",
+  });
+  leadership.start(({ signal }) => once(signal, "abort").then(() => undefined));
+  await waitFor("a leader", () => api.cache.snapshot().leader(CONTROL_ROLE) !== undefined);
   const answer = await api.client(ClusterService).getClusterStatus({});
+  await leadership.stop();
   assert.equal(answer.storeKind, "embedded");
   assert.equal(answer.storeVersion, "3.4.23");
   assert.equal(answer.members[0]?.leader, true);

@@ -4,8 +4,8 @@ import { test } from "node:test";
 import { createClient, createRouterTransport } from "@connectrpc/connect";
 import { createMachineHandler } from "#api/handlers/machine-handler.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
-import { createClusterMachines } from "#peer/cluster-machines.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
+import { createRemoteMachines } from "#peer/remote-machines.ts";
 import { createRuntimeWithDisks } from "#test/support/simulated-hosts.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { noMachines, noPeerRights, traceReaderOf } from "#test/support/api-server.ts";
@@ -27,11 +27,7 @@ test("the snapshots of a VM are changed and listed on its node", async () => {
   });
   const transport = createRouterTransport(({ service }) => service(MachineService, handler));
   const client: PeerConnections["client"] = (service) => createClient(service, transport);
-  const machines = createClusterMachines({
-    local: noMachines,
-    peers: { client, transferClient: client },
-    locate: () => "node-2:7100",
-  });
+  const machines = createRemoteMachines({ client, transferClient: client }, "node-2:7100");
   const made = await machines.changeSnapshots("vm-1", { kind: "create", name: "one", operationId: "a" });
   await machines.changeSnapshots("vm-1", { kind: "create", name: "two", operationId: "b" });
   await machines.changeSnapshots("vm-1", { kind: "restore", name: "one", operationId: "c" });

@@ -24,7 +24,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { PROOF_LIFETIME_MS, signCalls } from "#trust/call-proof.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
-import { deferRefusals, fromRpcError } from "#wire/rpc-error.ts";
+import { createNodeClient, deferRefusals, fromRpcError } from "#wire/rpc-error.ts";
 
 /** The methods that it may call at all. A new method is closed to it until somebody adds it here. */
 const OPEN_METHODS = {
@@ -62,7 +62,7 @@ async function stealAgent(context: TestContext) {
     createClient(service, transport(interceptors));
   const tracing = scene.api.telemetry.tracing;
   const controlPlane = createRemoteControlPlane({
-    client: client(ControlPlaneService),
+    client: createNodeClient(ControlPlaneService, transport()),
     instanceId: "first",
     clock: createSystemClock(),
     tracing,

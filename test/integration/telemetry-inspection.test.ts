@@ -4,9 +4,10 @@ import { test, type TestContext } from "node:test";
 import { connect } from "node:net";
 import { Code, ConnectError, createClient, type Client } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
-import type { CardinalityReader, TelemetryDoctor } from "#api/ports.ts";
 import { CheckOutcome, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import type { CardinalityReader } from "#daemon/node-services.ts";
+import type { Doctor } from "#telemetry/doctor/doctor.ts";
 import { startApi, type ApiFixtureOptions } from "#test/support/api-server.ts";
 
 async function startClient(context: TestContext, options: ApiFixtureOptions): Promise<Client<typeof TelemetryService>> {
@@ -20,7 +21,7 @@ async function startClient(context: TestContext, options: ApiFixtureOptions): Pr
 test("each check is reported when it is done, with its duration, and the diagnosis follows at the end", async (context) => {
   const goOn = Promise.withResolvers<void>();
   const given: number[] = [];
-  const doctor: TelemetryDoctor = {
+  const doctor: Doctor = {
     async *diagnose({ timeoutMs }) {
       given.push(timeoutMs);
       const check = {
@@ -63,7 +64,7 @@ test("each check is reported when it is done, with its duration, and the diagnos
 
 test("a diagnosis needs a valid time limit, and ends when its caller disconnects", async (context) => {
   const ended = Promise.withResolvers<void>();
-  const doctor: TelemetryDoctor = {
+  const doctor: Doctor = {
     async *diagnose({ signal }) {
       const check = { target: "node", step: "send", message: "", durationMs: 0 } as const;
       yield { kind: "check", check: { ...check, outcome: "ok" } };
@@ -91,7 +92,13 @@ test("the cardinality contains a forecast for the requested numbers of VMs and v
   const cardinality: CardinalityReader = {
     read(options) {
       asked.push(options);
-      const metric = { name: "blixard.a", prometheusName: "blixard_a", instrument: "gauge", series: 2, samples: 2 };
+      const metric = {
+        name: "blixard.a",
+        prometheusName: "blixard_a",
+        instrument: "gauge" as const,
+        series: 2,
+        samples: 2,
+      };
       const attributes = [{ name: "blixard.b", distinctValues: 2 }];
       const more = { limit: 10, overflows: 3, perVm: true, attributes, forecast: { ...forecast, vmsUntilLimit: 7 } };
       return { metrics: [{ ...metric, ...more }], series: 2, samples: 2, vms: 1, forecast };

@@ -12,16 +12,8 @@ import {
 } from "#api/api-server.ts";
 import { loadImageCatalog } from "#config/image-catalog.ts";
 import { createApiServices } from "#api/api-services.ts";
-import type { LogLevelControl } from "#api/handlers/log-level-handler.ts";
 import type { Guests, Machines, UsageReader } from "#agent/machines.ts";
-import type {
-  CardinalityReader,
-  ConsensusReader,
-  GuestReceiver,
-  NodeClients,
-  TelemetryDoctor,
-  TraceReader,
-} from "#api/ports.ts";
+import type { ConsensusReader, GuestReceiver, NodeClients, NodePorts, TraceReader } from "#api/ports.ts";
 import { type Access, createAccess } from "#control/access/access.ts";
 import { createAuthorityReplacer } from "#control/access/authority-replacer.ts";
 import { createReplacementRepository } from "#store/repositories/replacement-repository.ts";
@@ -75,9 +67,10 @@ import { createPlacementRepository } from "#store/repositories/placement-reposit
 import { createObjectDelivery, type ObjectDelivery } from "#control/objects/object-delivery.ts";
 import { createTrash } from "#control/disks/trash.ts";
 import { createPlacementRequests } from "#control/moves/placement-requests.ts";
+import { type CardinalityReader, inspectTelemetry } from "#daemon/node-services.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
-import { loopToMessage } from "#wire/node-message.ts";
+import type { Doctor } from "#telemetry/doctor/doctor.ts";
 import { type BackupFixtureOptions, backupServices } from "./no-backups.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
@@ -112,7 +105,7 @@ export interface ApiFixtureOptions extends BackupFixtureOptions {
   readonly nodeClient?: NodeClients;
   readonly planes?: NodePlanes;
   readonly propagators?: readonly PropagatorName[];
-  readonly doctor?: TelemetryDoctor;
+  readonly doctor?: Doctor;
   readonly cardinality?: CardinalityReader;
   readonly tls?: ApiTlsOptions;
   /** Instead of the spans in `telemetry` and `traces`. */
@@ -164,7 +157,7 @@ export const noPlane = {
 
 export const noPeerRights = { needsChunk: () => false, needsVolume: () => false, sendsGuest: () => false };
 
-export const noDoctor: TelemetryDoctor = {
+export const noDoctor: Doctor = {
   async *diagnose() {
     yield { kind: "summary", summary: { outcome: "ok", ok: 0, warnings: 0, failed: 0, skipped: 0, traceId: "" } };
   },
@@ -386,9 +379,8 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       }),
     contact: { clusterId: CLUSTER_ID, clusterName: "test", ownAddress, serverAddresses: () => [ownAddress()] },
     nodeLinks: () => [],
-    imagesAt: async () => [],
     maximumVmsPerNode: 1000,
-    machines,
+    machinesOf: () => machines,
     guests: options.guests ?? noGuests,
     usage: options.usage ?? noUsage,
     nodeClient: options.nodeClient ?? noNodes,
@@ -400,14 +392,10 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     images,
     listCatalog: () => loadImageCatalog(undefined),
     traces: options.recording?.traces ?? traceReaderOf(parts.traces),
-    otherTraces: { read: noOtherNodes, search: noOtherNodes },
     logLevel: createLogLevel(),
-    doctor: options.doctor ?? noDoctor,
+    ...inspectTelemetry(options.doctor ?? noDoctor, options.cardinality ?? noSeries),
     diagnose: noDiagnosis,
-    diagnoseNode: noDiagnosis,
-    cardinality: options.cardinality ?? noSeries,
-    controlLoops: () => [],
-    leaderLoops: async () => [loopToMessage(aLoopPass)],
+    controlLoops: () => [aLoopPass],
     consensus: oneMember,
     servers: createServerAdmission({
       ...writing,
@@ -424,12 +412,10 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
   });
 }
 
-function createLogLevel(): LogLevelControl {
+function createLogLevel(): NodePorts["logLevel"] {
   let level: LogLevel = "info";
   return { logLevel: () => level, setLogLevel: (next) => void (level = next) };
 }
-
-const noOtherNodes = async () => ({ parts: [], silentNodeIds: [] });
 
 export function traceReaderOf(traces: Map<string, RecordedSpan[]>): TraceReader {
   return {

@@ -11,6 +11,7 @@ import { createAgentServices } from "#api/api-services.ts";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { openContextFiles } from "#cli/client/contexts.ts";
 import { runCli } from "#cli/run-cli.ts";
+import { inspectTelemetry } from "#daemon/node-services.ts";
 import { checkKeys } from "#peer/check-keys.ts";
 import { joinCluster } from "#peer/join-cluster.ts";
 import { createPeerConnections } from "#peer/peer-connections.ts";
@@ -178,9 +179,8 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
           peerRights: noPeerRights,
           localBackups: noBackups,
           images: api.images,
-          doctor: noDoctor,
+          ...inspectTelemetry(noDoctor, noSeries),
           diagnose: noDiagnosis,
-          cardinality: noSeries,
           traces: traceReaderOf(new Map()),
           logLevel: { logLevel: () => "info", setLogLevel: () => undefined },
           tasks: strictTasks(),

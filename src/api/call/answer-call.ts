@@ -6,6 +6,7 @@ import { createContextValues } from "@connectrpc/connect";
 import { universalRequestFromNodeRequest } from "@connectrpc/connect-node";
 import type { UniversalHandler, UniversalServerRequest, UniversalServerResponse } from "@connectrpc/connect/protocol";
 import { BlixardError } from "#base/errors.ts";
+import { streamOf } from "#base/streams.ts";
 import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
 import { type Call, CALL_ENDED, callKey } from "./call.ts";
@@ -148,11 +149,7 @@ function describeRefusal(call: Call, response: UniversalServerResponse): Univers
   const header = new Headers(response.header);
   header.set("content-type", "application/json");
   const body = Buffer.from(JSON.stringify({ code: "invalid_argument", message }));
-  return { status: response.status, header, body: onePiece(body) };
-}
-
-async function* onePiece(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield bytes;
+  return { status: response.status, header, body: streamOf(body) };
 }
 
 // --- Deadlines of callers that are too far away for a timer.

@@ -10,52 +10,28 @@ import {
   UserSchema,
 } from "#gen/api/blixard/v1/access_pb.ts";
 import type { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import type { Access } from "#control/access/access.ts";
 import { type AccessToken, type TokenRole, tokenRoles, type User } from "#model/access/access.ts";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
 import { type UserRole, userRoles } from "#model/access/principal.ts";
 import { readBack } from "#store/cache/read-back.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { optionalTimeToMessage, timeToMessage } from "#wire/common-codec.ts";
 import { grantsToMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
 import { mapModel } from "#wire/mapping.ts";
 import { callingKey, callKey } from "../call/call.ts";
+import type { ServerPorts } from "../ports.ts";
+import { certificateToMessage, welcomeMessage } from "./membership-handler.ts";
 
-export interface ClusterContact {
-  readonly clusterId: string;
-  readonly clusterName: string;
-  /** `host:port` of this node's API for other machines. */
-  readonly ownAddress: () => string;
-  /** `host:port` of all servers, including this node. */
-  readonly serverAddresses: () => readonly string[];
-}
-
-export interface AccessHandlerOptions {
-  readonly access: Access;
-  readonly contact: ClusterContact;
-  readonly cache: Pick<WatchCache, "waitForRevision">;
-  readonly clock: Clock;
-}
-
-export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<typeof AccessService> {
-  const { access, contact, cache, clock } = options;
+export function createAccessHandler(ports: ServerPorts): ServiceImpl<typeof AccessService> {
+  const { access, contact, cache, clock } = ports;
   const secretOf = (text: { reveal(): string }): string => `${text.reveal()}@${contact.ownAddress()}`;
   const userToMessage = (user: User): UserMessage => toUserMessage(user, clock.now());
 
   const hasAdmin = (): boolean => access.listUsers().some(({ role }) => role === "admin");
   return {
     async createToken({ role, projects, rights, neverServer, name, lifetime, operationId }, { signal }) {
-      const lifetimeMs = lifetime === undefined ? undefined : durationMs(lifetime);
-      const input = {
-        role: parseTokenRole(role),
-        projects,
-        rights,
-        neverServer,
-        name: name === "" ? undefined : name,
-        lifetimeMs,
-      };
+      const lifetimeMs = lifetime && durationMs(lifetime);
+      const input = { role: parseTokenRole(role), projects, rights, neverServer, name: name || undefined, lifetimeMs };
       const { text, token } = await access.createToken(input, { operationId, signal });
       return { token: toTokenMessage(token), secret: secretOf(text) };
     },
@@ -65,7 +41,7 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
       return {};
     },
     async createUser({ name, role, projects, rights, tokenLifetime, operationId }, { signal }) {
-      const lifetimeMs = tokenLifetime === undefined ? undefined : durationMs(tokenLifetime);
+      const lifetimeMs = tokenLifetime && durationMs(tokenLifetime);
       const hadAdmin = hasAdmin();
       const created = await access.createUser(
         { name, role: parseUserRole(role), projects, rights, lifetimeMs },
@@ -89,14 +65,7 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
       const login = await access.login({ token, requestPem: certificateRequest, proposedName }, { signal });
       // The user's next call follows at once.
       await readBack(cache, clock, login.revision, signal);
-      return {
-        certificate: login.certificatePem,
-        authorities: login.authoritiesPem,
-        clusterId: contact.clusterId,
-        clusterName: contact.clusterName,
-        user: userToMessage(login.user),
-        servers: [...contact.serverAddresses()],
-      };
+      return { ...welcomeMessage(ports, login), user: userToMessage(login.user) };
     },
     async moveLogin({ name, publicKey, signature }, { signal }) {
       const moved = await access.move(name, { publicKey, signature }, { signal });
@@ -116,11 +85,7 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
       const key = certificateRequest || new X509Certificate(certificate).publicKey;
       const renewed = await access.renew(principal.name, callingKey(values), key, { signal });
       await readBack(cache, clock, renewed.revision, signal);
-      return {
-        certificate: renewed.certificatePem,
-        authorities: renewed.authoritiesPem,
-        servers: [...contact.serverAddresses()],
-      };
+      return { ...certificateToMessage(renewed), servers: contact.serverAddresses() };
     },
   };
 }

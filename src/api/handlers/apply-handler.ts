@@ -9,12 +9,11 @@ import {
   type DiffRequest,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { splitFirst } from "#base/streams.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import { createApplier } from "#control/apply/applier.ts";
 import { exportProject } from "#control/apply/export-project.ts";
 import { type ApplyInput, MAXIMUM_OBJECTS, type Plan } from "#control/apply/plan-apply.ts";
-import type { ObjectAdmission } from "#control/objects/object-admission.ts";
-import type { VmAdmission } from "#control/vm/vm-admission.ts";
 import type { Kind, Verb } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/project.ts";
 import {
@@ -27,36 +26,24 @@ import {
 } from "#model/access/principal.ts";
 import { invalid } from "#model/names.ts";
 import { projectNotFound } from "#model/not-found.ts";
+import type { ProjectObject } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
 import { listedVmToMessage } from "#wire/vm-message.ts";
 import { principalOf } from "../call/call.ts";
 import { rulesOf } from "../call/method-rules.ts";
-import { createImageDeletion, type ImageHandlerOptions } from "./image-handler.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
-
-export interface ApplyHandlerOptions extends Omit<ImageHandlerOptions, "listCatalog"> {
-  readonly admission: VmAdmission;
-  readonly objects: ObjectAdmission;
-  readonly applyLocks: ApplyLocks;
-}
+import type { ServerPorts } from "../ports.ts";
+import { deleteImage } from "./image-handler.ts";
 
 const MAXIMUM_REQUEST_BYTES = 16 * 2 ** 20;
 const DECLARATIONS_PER_MESSAGE = 100;
 
-export function createApplyHandler(options: ApplyHandlerOptions): ServiceImpl<typeof ApplyService> {
-  const { admission, objects, applyLocks, cache, clock } = options;
-  const deleteImage = createImageDeletion(options);
-  const applier = createApplier({
-    writers: {
-      vms: admission,
-      objects,
-      deleteImage: (image, signal) => deleteImage({ ...image, operationId: "" }, signal),
-    },
-    locks: applyLocks,
-    cache,
-    clock,
-  });
+export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof ApplyService> {
+  const { admission, objects, applyLocks, cache, clock } = ports;
+  const deleteUndeclared = ({ project, name }: ProjectObject, signal: AbortSignal) =>
+    deleteImage(ports, { project, name }, signal);
+  const writers = { vms: admission, objects, deleteImage: deleteUndeclared };
+  const applier = createApplier({ writers, locks: applyLocks, cache, clock });
 
   async function answer({ steps, problems, targets, unchanged, appliedFrom, prunedVmIds }: Plan, signal: AbortSignal) {
     const view = cache.snapshot();
@@ -75,21 +62,12 @@ export function createApplyHandler(options: ApplyHandlerOptions): ServiceImpl<ty
     apply: async (requests, context) =>
       answer(await applier.apply(await readInput(requests, context), context.signal), context.signal),
     async *export({ project, allProjects }, { values, signal }) {
-      const all = cache
-        .snapshot()
-        .objects(projectKind)
-        .map(({ metadata }) => metadata.name);
-      const names = all
-        .filter((name) => (allProjects ? hasRole(principalOf(values), "operator", name) : name === project))
-        .toArray();
+      const principal = principalOf(values);
+      const all = Array.from(cache.snapshot().objects(projectKind), ({ metadata }) => metadata.name);
+      const names = all.filter((name) => (allProjects ? hasRole(principal, "operator", name) : name === project));
       if (names.length === 0) throw projectNotFound(project);
       for (const name of names) {
-        const declarations = await exportProject(
-          cache.snapshot(),
-          name,
-          principalOf(values),
-          createTurns(clock, signal),
-        );
+        const declarations = await exportProject(cache.snapshot(), name, principal, createTurns(clock, signal));
         for (let start = 0; start < declarations.length; start += DECLARATIONS_PER_MESSAGE) {
           yield { declarations: declarations.slice(start, start + DECLARATIONS_PER_MESSAGE) };
         }
@@ -114,13 +92,11 @@ async function readInput(
   const wrongOrder = (): BlixardError =>
     invalid("header", "it must be the first message, and only that", "Send the header, then the declarations.");
   const declarations: Declaration[] = [];
-  let first = undefined as DiffRequest | ApplyRequest | undefined;
+  const { first, rest } = await splitFirst(requests);
+  if (first?.message.case !== "header") throw wrongOrder();
   let bytes = 0;
-  for await (const request of requests) {
-    const { message } = request;
-    if (message.case !== (first === undefined ? "header" : "declarations")) throw wrongOrder();
-    first ??= request;
-    if (message.case !== "declarations") continue;
+  for await (const { message } of rest) {
+    if (message.case !== "declarations") throw wrongOrder();
     declarations.push(...message.value.items);
     bytes += 1 + toBinary(DeclarationsSchema, message.value).length;
     if (declarations.length > MAXIMUM_OBJECTS || bytes > MAXIMUM_REQUEST_BYTES) {
@@ -129,7 +105,6 @@ async function readInput(
       });
     }
   }
-  if (first?.message.case !== "header") throw wrongOrder();
   const principal = principalOf(values);
   const project = first.project || defaultProjectOf(principal);
   const authorize: ApplyInput["authorize"] = (kind, verb, name) => requireCall(principal, kind, verb, name);

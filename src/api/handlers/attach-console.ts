@@ -1,7 +1,9 @@
 /** Connects a guest's serial console to a bidirectional stream. */
 import { BlixardError } from "#base/errors.ts";
+import { splitFirst } from "#base/streams.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { MachineConsole } from "#runtime/runtime.ts";
+import { limitData } from "./streamed-requests.ts";
 
 const MAXIMUM_INPUT_BYTES = 64 * 1024;
 
@@ -18,9 +20,8 @@ export async function* attachConsole(
   signal: AbortSignal,
   open: (request: { readonly vm: string; readonly project: string }, signal: AbortSignal) => Promise<MachineConsole>,
 ): AsyncGenerator<{ output: Uint8Array }> {
-  const input = requests[Symbol.asyncIterator]();
-  const first = await input.next();
-  const { message, project = "" } = first.done === true ? {} : first.value;
+  const { first, rest: input } = await splitFirst(requests);
+  const { message, project = "" } = first ?? {};
   const vm = message?.value;
   if (typeof vm !== "string") {
     throw new BlixardError("INVALID_ARGUMENT", "the first message does not name the VM", {
@@ -46,20 +47,12 @@ export async function* attachConsole(
 }
 
 /** Ends when the caller closes its side. The output continues. */
-async function forwardInput(input: AsyncIterator<ConsoleRequest>, console: MachineConsole): Promise<void> {
-  for (;;) {
-    const next = await input.next();
-    if (next.done === true) return;
-    const data = next.value.message.value;
+async function forwardInput(input: AsyncIterable<ConsoleRequest>, console: MachineConsole): Promise<void> {
+  for await (const { message } of input) {
+    const data = message.value;
     if (typeof data !== "object") {
       throw new BlixardError("INVALID_ARGUMENT", "only the first message names a VM", { hint: "Send input." });
     }
-    if (data.length > MAXIMUM_INPUT_BYTES) {
-      throw new BlixardError("REQUEST_TOO_LARGE", `${data.length} bytes of input in one message are too many`, {
-        field: "input",
-        hint: `Send at most ${MAXIMUM_INPUT_BYTES} bytes in one message.`,
-      });
-    }
-    await console.write(data);
+    await console.write(limitData(data, "input", MAXIMUM_INPUT_BYTES));
   }
 }

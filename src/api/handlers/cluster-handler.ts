@@ -1,40 +1,25 @@
 /** ClusterService: leader and members of the store, the certificate authorities, and changes to them. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { ClusterService, ControlLoop } from "#gen/api/blixard/v1/cluster_pb.ts";
-import type { Clock } from "#base/clock.ts";
-import type { AuthorityReplacer } from "#control/access/authority-replacer.ts";
 import { missedNodes, pendingNodes, pendingUsers, stepDescriptions } from "#control/access/replacement-progress.ts";
 import { type AuthorityState, replacementSteps } from "#model/access/authority.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import { fingerprintOfAuthority } from "#trust/join-token.ts";
-import type { ServerAdmission } from "#control/cluster/server-admission.ts";
 import { toleratedLosses } from "#model/cluster/consensus.ts";
 import { toBlixardError } from "#base/errors.ts";
 import { parseNodeId } from "#model/names.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
-import { optionalTimeToMessage, timeToMessage } from "#wire/common-codec.ts";
-import type { ConsensusMember, ConsensusReader } from "../ports.ts";
+import { optionalTimeToMessage } from "#wire/common-codec.ts";
+import type { ConsensusMember, ConsensusReader, ServerPorts } from "../ports.ts";
+import { machineServiceOf, NODE_TIMEOUT_MS } from "./ask-nodes.ts";
 
-export interface ClusterHandlerOptions {
-  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
-  readonly clock: Clock;
-  readonly replacer: Pick<AuthorityReplacer, "begin">;
-  readonly consensus: ConsensusReader;
-  readonly servers: ServerAdmission;
-  /** Reads the loops of the leader, whichever node it is. @throws if it does not answer */
-  readonly leaderLoops: (signal: AbortSignal) => Promise<readonly ControlLoop[]>;
-  /** Snapshot file with everything in the store, in chunks. */
-  readonly saveSnapshot: (signal: AbortSignal) => AsyncIterable<Uint8Array<ArrayBuffer>>;
-}
-
-export function createClusterHandler(options: ClusterHandlerOptions): ServiceImpl<typeof ClusterService> {
-  const { cache, clock, consensus, servers } = options;
+export function createClusterHandler(ports: ServerPorts): ServiceImpl<typeof ClusterService> {
+  const { cache, clock, consensus, servers } = ports;
   return {
     async getClusterStatus(_request, context) {
       const [{ members, storeError }, controlLoops] = await Promise.all([
         readMembers(consensus, context.signal),
-        options.leaderLoops(context.signal).catch(() => []),
+        readLeaderLoops(ports, context.signal).catch(() => []),
       ]);
       const view = cache.snapshot();
       const voters = members.filter(({ learner }) => !learner);
@@ -47,7 +32,7 @@ export function createClusterHandler(options: ClusterHandlerOptions): ServiceImp
         members: members.map(toMessage),
         toleratedLosses: toleratedLosses(voters.length, voters.filter(({ healthy }) => healthy).length),
         nodeCount: view.registrations.size,
-        controlLoops: [...controlLoops],
+        controlLoops,
         storeError,
         removedServers: removedServerIds(view.authorities),
       };
@@ -61,7 +46,7 @@ export function createClusterHandler(options: ClusterHandlerOptions): ServiceImp
       return {};
     },
     async replaceAuthorities({ operationId }, { signal }) {
-      const revision = await options.replacer.begin({ operationId, signal });
+      const revision = await ports.replacer.begin({ operationId, signal });
       await readBack(cache, clock, revision, signal);
       return { revision };
     },
@@ -85,9 +70,16 @@ export function createClusterHandler(options: ClusterHandlerOptions): ServiceImp
       };
     },
     async *saveSnapshot(_request, context) {
-      for await (const data of options.saveSnapshot(context.signal)) yield { data };
+      for await (const data of ports.saveSnapshot(context.signal)) yield { data };
     },
   };
+}
+
+async function readLeaderLoops(ports: ServerPorts, signal: AbortSignal): Promise<ControlLoop[]> {
+  const leader = ports.cache.snapshot().leader(CONTROL_ROLE);
+  if (leader === undefined) return [];
+  const client = machineServiceOf(ports, leader.nodeId);
+  return (await client.listControlLoops({}, { signal, timeoutMs: NODE_TIMEOUT_MS })).controlLoops;
 }
 
 function removedServerIds({ removedServers }: AuthorityState): string[] {
@@ -95,10 +87,7 @@ function removedServerIds({ removedServers }: AuthorityState): string[] {
 }
 
 /** People ask for the status when something is wrong, so a store that does not answer is part of the answer. */
-async function readMembers(
-  consensus: ConsensusReader,
-  signal: AbortSignal,
-): Promise<{ readonly members: readonly ConsensusMember[]; readonly storeError: string }> {
+async function readMembers(consensus: ConsensusReader, signal: AbortSignal) {
   try {
     return { members: await consensus.members(signal), storeError: "" };
   } catch (error) {
@@ -107,11 +96,6 @@ async function readMembers(
   }
 }
 
-function toMessage({ alarms, nodeId, reportTimeMs, ...member }: ConsensusMember) {
-  return {
-    ...member,
-    nodeId: nodeId ?? "",
-    alarms: [...alarms],
-    ...(reportTimeMs === undefined ? {} : { reportTime: timeToMessage(reportTimeMs) }),
-  };
+function toMessage({ alarms, nodeId = "", reportTimeMs, ...member }: ConsensusMember) {
+  return { ...member, nodeId, alarms: [...alarms], reportTime: optionalTimeToMessage(reportTimeMs) };
 }

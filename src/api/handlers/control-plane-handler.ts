@@ -2,23 +2,18 @@
  * ControlPlaneService: the agents' port for nodes that are not servers. The caller's certificate identifies the node.
  */
 import { Readable } from "node:stream";
-import { create } from "@bufbuild/protobuf";
+import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
-import {
-  type ControlPlaneService,
-  type ReportStatusRequest,
-  type ReportStatusResponse,
-  ReportStatusResponseSchema,
-  type WatchAssignmentsResponse,
+import type {
+  ControlPlaneService,
+  ReportStatusRequest,
   WatchAssignmentsResponseSchema,
 } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid, parseVmReference } from "#model/names.ts";
 import { createTurnQueue } from "#base/turns.ts";
-import type { Telemetry } from "#telemetry/port.ts";
 import { diskCopyChangeMapping, migrationEndMapping, volumeChangeMapping } from "#wire/report-codec.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
 import { requireValidTunnel } from "#model/network/tunnel-endpoint.ts";
@@ -29,13 +24,10 @@ import { leaseGrantMapping, portRouteMapping, registrationMapping } from "#wire/
 import { vmStatusMapping } from "#wire/vm-status-codec.ts";
 import { callingNode, callKey, isCalledByServer } from "../call/call.ts";
 import { toConnectError } from "../call/errors.ts";
+import type { ServerPorts } from "../ports.ts";
 
-export interface ControlPlaneHandlerOptions {
-  /** Returns the same port that this node's own agent uses. */
-  readonly controlPlaneFor: (nodeId: string, instanceId: string) => ControlPlane;
-  readonly telemetry: Pick<Telemetry, "tracing">;
-  readonly clock: Clock;
-}
+type AssignmentMessage = MessageInitShape<typeof WatchAssignmentsResponseSchema>;
+type ControlPlanePorts = Pick<ServerPorts, "controlPlaneFor" | "telemetry" | "clock">;
 
 /** Keeps each message of a snapshot well below the clients' limit. */
 const RECORDS_PER_MESSAGE = 500;
@@ -47,13 +39,11 @@ const MAXIMUM_DIFFERENCES = 64;
 const MAXIMUM_DISK_NAME_LENGTH = 64;
 const INSTANCE_ID = /^[\w-]{1,64}$/;
 
-export function createControlPlaneHandler(
-  options: ControlPlaneHandlerOptions,
-): ServiceImpl<typeof ControlPlaneService> {
-  const answerReport = createReportReceiver(options);
+export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl<typeof ControlPlaneService> {
+  const answerReport = createReportReceiver(ports);
 
   function portOf(context: HandlerContext, instanceId = ""): ControlPlane {
-    return options.controlPlaneFor(callingNode(context.values), instanceId);
+    return ports.controlPlaneFor(callingNode(context.values), instanceId);
   }
 
   return {
@@ -65,11 +55,8 @@ export function createControlPlaneHandler(
       if (node.tunnel !== undefined) requireValidTunnel(node.tunnel, "registration.tunnel");
       // Users and nodes would trust a node that calls itself a server.
       const server = node.server && isCalledByServer(context.values);
-      return {
-        grant: leaseGrantMapping.toWire(
-          await portOf(context, instanceId).register({ ...node, server }, fenced, Number(absenceMs)),
-        ),
-      };
+      const grant = await portOf(context, instanceId).register({ ...node, server }, fenced, Number(absenceMs));
+      return { grant: leaseGrantMapping.toWire(grant) };
     },
     async *renewLease(requests, context) {
       for await (const { leaseId } of requests) {
@@ -81,7 +68,7 @@ export function createControlPlaneHandler(
       const events = portOf(context).watchAssignments(context.signal)[Symbol.asyncIterator]();
       let isOver = false;
       // The variable of a `for await` would keep a node's snapshot in memory while the node waits for its next event.
-      const nextMessages = async (): Promise<Iterable<WatchAssignmentsResponse>> => {
+      const nextMessages = async (): Promise<Iterable<AssignmentMessage>> => {
         const { done, value } = await events.next();
         isOver = done === true;
         return done === true ? [] : toMessages(value);
@@ -134,7 +121,7 @@ export function createControlPlaneHandler(
 }
 
 /** Returns a function that stores one status report in its turn, and answers it. */
-function createReportReceiver({ controlPlaneFor, telemetry, clock }: ControlPlaneHandlerOptions) {
+function createReportReceiver({ controlPlaneFor, telemetry, clock }: ControlPlanePorts) {
   /** After the loss of many nodes, thousands of reports arrive at once. */
   const reportTurns = createTurnQueue(clock);
 
@@ -151,17 +138,17 @@ function createReportReceiver({ controlPlaneFor, telemetry, clock }: ControlPlan
     );
   }
 
-  return async (request: ReportStatusRequest, context: HandlerContext): Promise<ReportStatusResponse> => {
+  return async (request: ReportStatusRequest, context: HandlerContext) => {
     await reportTurns.enter();
     try {
       await storeReport(request, context);
-      return create(ReportStatusResponseSchema);
+      return {};
     } catch (error) {
       if (!(error instanceof BlixardError)) throw error;
       // The call continues, because other reports have nothing to do with it.
       const failure = toConnectError(error);
       const [detail] = failure.findDetails(ErrorDetailSchema);
-      return create(ReportStatusResponseSchema, { error: detail, errorMessage: failure.rawMessage });
+      return { error: detail, errorMessage: failure.rawMessage };
     }
   };
 }
@@ -195,15 +182,13 @@ function* toParts(objects: readonly DeliveredObject[]): Generator<{ objects: Del
   yield { objects: part, complete: true };
 }
 
-function* toMessages(event: AssignmentEvent): Generator<WatchAssignmentsResponse> {
+function* toMessages(event: AssignmentEvent): Generator<AssignmentMessage> {
   switch (event.kind) {
     case "assigned":
-      yield create(WatchAssignmentsResponseSchema, {
-        event: { case: "assigned", value: assignmentMapping.toWire(event.assignment) },
-      });
+      yield { event: { case: "assigned", value: assignmentMapping.toWire(event.assignment) } };
       return;
     case "withdrawn":
-      yield create(WatchAssignmentsResponseSchema, { event: { case: "withdrawn", value: event.vmId } });
+      yield { event: { case: "withdrawn", value: event.vmId } };
       return;
     case "snapshot": {
       const { assignments, statuses } = event;
@@ -217,7 +202,7 @@ function* toMessages(event: AssignmentEvent): Generator<WatchAssignmentsResponse
           statuses: part(statuses).map(vmStatusMapping.toWire),
           complete: index === parts,
         };
-        yield create(WatchAssignmentsResponseSchema, { event: { case: "snapshot", value } });
+        yield { event: { case: "snapshot", value } };
       }
     }
   }

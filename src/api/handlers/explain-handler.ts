@@ -7,10 +7,11 @@ import { explainVm } from "#control/explain/explain-vm.ts";
 import { inOrder, type TimelineEntry } from "#control/explain/timeline.ts";
 import { findNode, findVm } from "#store/cache/find.ts";
 import { mapModel } from "#wire/mapping.ts";
-import { type DrainSource, readDrain } from "./read-drain.ts";
+import type { ServerPorts } from "../ports.ts";
+import { readDrain } from "./read-drain.ts";
 
-export function createExplainHandler(source: DrainSource): ServiceImpl<typeof ExplainService> {
-  const { cache } = source;
+export function createExplainHandler(ports: ServerPorts): ServiceImpl<typeof ExplainService> {
+  const { cache } = ports;
   return {
     explainVm({ vm: reference, project }) {
       const view = cache.snapshot();
@@ -23,7 +24,7 @@ export function createExplainHandler(source: DrainSource): ServiceImpl<typeof Ex
       const view = cache.snapshot();
       const node = findNode(view, reference);
       const { summary, entries } = explainNode(view, node);
-      const drain = node.draining && !node.removed ? await readDrain(source, node.id, signal) : undefined;
+      const drain = node.draining && !node.removed ? await readDrain(ports, node.id, signal) : undefined;
       return { nodeId: node.id, summary, entries: entries.map(toMessage), switchOff: drain?.switchOff };
     },
   };

@@ -6,7 +6,7 @@ import { createSystemClock } from "#telemetry/system-clock.ts";
 import { followVmLog, type FollowVmLogOptions } from "./follow-vm-log.ts";
 
 type Cache = FollowVmLogOptions["cache"];
-type ReadLog = FollowVmLogOptions["machines"]["readLog"];
+type ReadLog = ReturnType<FollowVmLogOptions["machinesOf"]>["readLog"];
 
 /** A cluster with one VM. */
 function aCluster() {
@@ -49,7 +49,7 @@ test("a followed log continues when the VM moves to another node, and ends when 
     if (nodeId === "node-1") throw new BlixardError("CANCELLED", "the call has ended");
   };
   const clock = { ...createSystemClock(), delay: () => Promise.resolve() };
-  const options = { vmId: "vm", tail: { tailBytes: 0, tailLines: 5 }, machines: { readLog }, cache, clock };
+  const options = { vmId: "vm", tail: { tailBytes: 0, tailLines: 5 }, machinesOf: () => ({ readLog }), cache, clock };
   const log = followVmLog(options, new AbortController().signal);
   const read = async (): Promise<string> => String((await log.next()).value?.data);
   assert.equal(await read(), "node-1 5");
@@ -72,7 +72,13 @@ test("a followed log waits while its node does not answer, and continues where i
     yield { data: Buffer.from(`after ${after?.offset}`), skippedBytes: 0 };
   };
   const clock = { ...createSystemClock(), delay: () => Promise.resolve() };
-  const options = { vmId: "vm", tail: { tailBytes: 0 }, machines: { readLog }, cache: aCluster().cache, clock };
+  const options = {
+    vmId: "vm",
+    tail: { tailBytes: 0 },
+    machinesOf: () => ({ readLog }),
+    cache: aCluster().cache,
+    clock,
+  };
   const chunks = await Array.fromAsync(followVmLog(options, new AbortController().signal));
   assert.deepEqual(
     chunks.map(({ data }) => String(data)),
@@ -88,7 +94,10 @@ test("a log that cannot be read at first is an error, and one that its reader le
   };
   const reader = new AbortController();
   const read = (readLog: ReadLog) =>
-    followVmLog({ vmId: "vm", tail: { tailBytes: 0 }, machines: { readLog }, cache, clock }, reader.signal).next();
+    followVmLog(
+      { vmId: "vm", tail: { tailBytes: 0 }, machinesOf: () => ({ readLog }), cache, clock },
+      reader.signal,
+    ).next();
   await assert.rejects(read(refuse), { code: "VM_NOT_ON_NODE" });
   const left = read(async function* (_vmId, _options, signal) {
     yield* await once(signal, "abort").then(() => []);

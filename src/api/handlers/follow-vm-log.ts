@@ -10,7 +10,7 @@ export interface FollowVmLogOptions {
   readonly vmId: string;
   /** How much of the stored log comes first. */
   readonly tail: { readonly tailBytes: number; readonly tailLines?: number };
-  readonly machines: Pick<Machines, "readLog">;
+  readonly machinesOf: (vmId: string) => Pick<Machines, "readLog">;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
   readonly clock: Clock;
 }
@@ -24,13 +24,13 @@ export function readStoredLog(source: FollowVmLogOptions, signal: AbortSignal): 
 }
 
 function readOnNode(
-  { vmId, machines, cache, clock }: FollowVmLogOptions,
+  { vmId, machinesOf, cache, clock }: FollowVmLogOptions,
   options: ReadLogOptions,
   signal: AbortSignal,
 ) {
   const view = cache.snapshot();
   const earlier = earlierStays(view.placements.get(vmId)?.value, (id) => view.node(id)?.alive === true, clock.now());
-  return machines.readLog(vmId, { ...options, ...(earlier.length > 0 && { earlier }) }, signal);
+  return machinesOf(vmId).readLog(vmId, { ...options, ...(earlier.length > 0 && { earlier }) }, signal);
 }
 
 /**

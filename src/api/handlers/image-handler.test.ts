@@ -7,13 +7,14 @@ import { BlixardError } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createStoreTables } from "#store/cache/store-tables.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
-import { createImageHandler, type ImageHandlerOptions } from "./image-handler.ts";
+import type { ServerPorts } from "../ports.ts";
+import { createImageHandler } from "./image-handler.ts";
 
 test("an image keeps its content if its caller leaves at the moment when it is registered", async () => {
   const caller = new AbortController();
   const manifest = anImage();
   let isDiscarded = false;
-  const images: Partial<ImageHandlerOptions["images"]> = {
+  const images: Partial<ServerPorts["images"]> = {
     import: () =>
       Promise.resolve({
         manifest,
@@ -21,7 +22,7 @@ test("an image keeps its content if its caller leaves at the moment when it is r
         [Symbol.dispose]: () => undefined,
       }),
   };
-  const manifests: Partial<ImageHandlerOptions["manifests"]> = {
+  const manifests: Partial<ServerPorts["manifests"]> = {
     create(image, { signal } = {}) {
       caller.abort();
       // The store has received the write, and applies it.
@@ -35,13 +36,13 @@ test("an image keeps its content if its caller leaves at the moment when it is r
     },
   };
   const handler = createImageHandler({
-    images: images as ImageHandlerOptions["images"],
-    manifests: manifests as ImageHandlerOptions["manifests"],
+    images,
+    manifests,
     cache: { snapshot: () => createStoreTables(() => 0).view, waitForRevision: () => Promise.resolve() },
     listCatalog: () => Promise.resolve([]),
     clock: createSystemClock(),
     newOperationId: () => "op",
-  });
+  } as unknown as ServerPorts);
   async function* requests() {
     const value = { name: "demo", files: [{ role: ImageFileRole.KERNEL, sizeBytes: 1n }] };
     yield create(ImportImageRequestSchema, { project: "default", message: { case: "header", value } });

@@ -4,16 +4,8 @@ import { LogLevel as LogLevelMessage, type TelemetryService } from "#gen/api/bli
 import { invalid, parseOperationId } from "#model/names.ts";
 import { operationIdReused } from "#store/writes/operations.ts";
 import type { LogLevel } from "#telemetry/port.ts";
-
-/** Logger of this node. */
-export interface LogLevelControl {
-  logLevel(): LogLevel;
-  setLogLevel(level: LogLevel): void;
-}
-
-export interface LogLevelHandlerOptions {
-  readonly logLevel: LogLevelControl;
-}
+import { createEnumCodec } from "#wire/enum-codec.ts";
+import type { NodePorts } from "../ports.ts";
 
 interface LevelChange {
   readonly level: LogLevel;
@@ -22,16 +14,11 @@ interface LevelChange {
 
 const MAXIMUM_REMEMBERED_CHANGES = 10_000;
 
-const levels = [
-  ["debug", LogLevelMessage.DEBUG],
-  ["info", LogLevelMessage.INFO],
-  ["warn", LogLevelMessage.WARN],
-  ["error", LogLevelMessage.ERROR],
-] as const satisfies readonly (readonly [LogLevel, LogLevelMessage])[];
+const { toWire: toMessage, fromWire: fromMessage } = createEnumCodec(LogLevelMessage);
 
 export function createLogLevelHandler({
   logLevel,
-}: LogLevelHandlerOptions): Pick<ServiceImpl<typeof TelemetryService>, "getLogLevel" | "setLogLevel"> {
+}: NodePorts): Pick<ServiceImpl<typeof TelemetryService>, "getLogLevel" | "setLogLevel"> {
   /**
    * Results by operation ID. They are in memory, like the level: a store that is down is a reason to change the level,
    * and a restart resets both.
@@ -40,7 +27,7 @@ export function createLogLevelHandler({
   return {
     getLogLevel: () => ({ level: toMessage(logLevel.logLevel()) }),
     setLogLevel(request) {
-      const level = levels.find(([, message]) => message === request.level)?.[0];
+      const level = fromMessage(request.level);
       if (level === undefined) throw invalid("level", "this is not a log level", "Use DEBUG, INFO, WARN or ERROR.");
       const operationId = parseOperationId(request.operationId);
       const earlier = operationId === undefined ? undefined : changes.get(operationId);
@@ -60,8 +47,4 @@ export function createLogLevelHandler({
     const [oldest] = changes.keys();
     if (changes.size > MAXIMUM_REMEMBERED_CHANGES && oldest !== undefined) changes.delete(oldest);
   }
-}
-
-function toMessage(level: LogLevel): LogLevelMessage {
-  return levels.find(([name]) => name === level)?.[1] ?? LogLevelMessage.UNSPECIFIED;
 }

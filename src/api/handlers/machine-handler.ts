@@ -1,45 +1,23 @@
 /** MachineService: guests and traces of this node, for servers, and for nodes that share a VM or a volume with it. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import { type MachineService, SavedFileSchema, SaveGuestHeaderSchema } from "#gen/api/blixard/node/v1/machine_pb.ts";
-import type { ImageStore } from "#image/image-store.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { parseSavedMachine, savedMachineMapping } from "#wire/template-codec.ts";
 import { projectsFromMessage, spanToMessage, traceSummaryMapping } from "#wire/span-message.ts";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { withChecksum } from "#wire/checked-pieces.ts";
-import type { Tasks } from "#base/tasks.ts";
-import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import type { TraceQuery } from "#model/telemetry/trace-search.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { snapshotChangeKinds } from "#model/vm/vm-snapshot.ts";
 import { loopToMessage, taskToMessage } from "#wire/node-message.ts";
-import type { Machines } from "#agent/machines.ts";
-import type { NodeDiagnosis } from "#peer/node-doctor.ts";
 import { vmSnapshotMapping } from "#wire/vm-snapshot-codec.ts";
 import { logChunkMapping, logPartMapping, logPieceMapping, readLogMapping } from "#peer/log-messages.ts";
+import type { GuestSave } from "#runtime/runtime.ts";
 import { mapModel } from "#wire/mapping.ts";
-import type { GuestReceiver, PeerRights, TraceReader } from "../ports.ts";
 import { callingNode, isCalledByServer } from "../call/call.ts";
+import type { MachinePorts } from "../ports.ts";
 import { attachConsole } from "./attach-console.ts";
-
-export interface MachineHandlerOptions {
-  /** The guests on this node. */
-  readonly localMachines: Machines & GuestReceiver;
-  readonly traces: Omit<TraceReader, "ingest">;
-  readonly images: Pick<ImageStore, "readChunk" | "keptManifests">;
-  readonly peerRights: PeerRights;
-  /** An agent runs no control loops. */
-  readonly controlLoops?: () => readonly LoopPass[];
-  /** Runs both doctors on this node. */
-  readonly diagnose: (signal: AbortSignal) => Promise<NodeDiagnosis>;
-  readonly tasks: Pick<Tasks, "failing">;
-  readonly nodeId: string;
-  readonly clock: Pick<Clock, "now">;
-}
-
-type GuestSave = Awaited<ReturnType<Machines["saveGuest"]>>;
 
 const fileToMessage = mapModel<GuestSave["files"][number]>().oneWayTo(SavedFileSchema, { role: imageFileRoleCodec });
 const headerToMessage = mapModel<GuestSave & GuestSave["guest"]>().oneWayTo(SaveGuestHeaderSchema, {
@@ -47,11 +25,11 @@ const headerToMessage = mapModel<GuestSave & GuestSave["guest"]>().oneWayTo(Save
   files: { toWire: fileToMessage },
 });
 
-export function createMachineHandler(options: MachineHandlerOptions): ServiceImpl<typeof MachineService> {
-  const { localMachines: machines, traces, images, peerRights } = options;
+export function createMachineHandler(ports: MachinePorts): ServiceImpl<typeof MachineService> {
+  const { localMachines: machines, traces, images, peerRights } = ports;
   return {
-    listFailingTasks: () => ({ tasks: options.tasks.failing().map(taskToMessage) }),
-    listControlLoops: () => ({ controlLoops: options.controlLoops?.().map(loopToMessage) ?? [] }),
+    listFailingTasks: () => ({ tasks: ports.tasks.failing().map(taskToMessage) }),
+    listControlLoops: () => ({ controlLoops: ports.controlLoops?.().map(loopToMessage) ?? [] }),
     async *readLog(request, { signal }) {
       const { vmId, ...wanted } = readLogMapping.fromWire(request);
       for await (const chunk of machines.readLog(vmId, wanted, signal)) yield logChunkMapping.toWire(chunk);
@@ -74,21 +52,20 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
     }),
     async changeSnapshots({ vmId, kind, name, operationId }) {
       const known = parseChoice(kind, snapshotChangeKinds, "kind") ?? "create";
-      return {
-        snapshot: vmSnapshotMapping.toWire(await machines.changeSnapshots(vmId, { kind: known, name, operationId })),
-      };
+      const snapshot = await machines.changeSnapshots(vmId, { kind: known, name, operationId });
+      return { snapshot: vmSnapshotMapping.toWire(snapshot) };
     },
     async receiveGuest({ vmId, epoch, machine, bootMs }, { values }) {
       const sender = callingNode(values);
       // With this code, the sender tries again: it may have got its assignment first.
       if (!peerRights.sendsGuest(sender, vmId)) {
-        throw new BlixardError("VM_NOT_ON_NODE", `node ${options.nodeId} does not expect VM ${vmId} from ${sender}`);
+        throw new BlixardError("VM_NOT_ON_NODE", `node ${ports.nodeId} does not expect VM ${vmId} from ${sender}`);
       }
       await machines.receiveGuest(vmId, Number(epoch), { machine: parseSavedMachine(machine), bootMs });
       return {};
     },
-    diagnose: (_request, { signal }) => options.diagnose(signal),
-    ping: () => ({ nodeId: options.nodeId, unixTimeMs: options.clock.now() }),
+    diagnose: (_request, { signal }) => ports.diagnose(signal),
+    ping: () => ({ nodeId: ports.nodeId, unixTimeMs: ports.clock.now() }),
     async readChunk({ sha256 }, { values }) {
       const caller = callingNode(values);
       if (isCalledByServer(values) || peerRights.needsChunk(caller, sha256))
@@ -104,7 +81,7 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
       yield* withChecksum(machines.readVolume(file));
     },
     listKeptImages: async () => ({ digests: (await images.keptManifests()).map(({ digest }) => digest) }),
-    readTrace: ({ traceId, guests }) => readTrace(options, traceId, projectsFromMessage(guests)),
+    readTrace: ({ traceId, guests }) => readTrace(ports, traceId, projectsFromMessage(guests)),
     async findTraces(request) {
       const query = { ...request, projects: projectsFromMessage(request.projects) };
       return { traces: (await traces.search(query)).map(traceSummaryMapping.toWire) };
@@ -113,11 +90,7 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
 }
 
 /** This node's part of a trace. */
-export async function readTrace(
-  { traces, nodeId }: Pick<MachineHandlerOptions, "traces" | "nodeId">,
-  traceId: string,
-  guests: TraceQuery["projects"],
-) {
+export async function readTrace({ traces, nodeId }: MachinePorts, traceId: string, guests: TraceQuery["projects"]) {
   const { spans = [], droppedSpans = 0, exported = false } = traces.trace(traceId) ?? {};
   const ofGuests = await traces.guestTrace(traceId, guests);
   return {

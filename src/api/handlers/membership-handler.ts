@@ -3,65 +3,47 @@ import type { ServiceImpl } from "@connectrpc/connect";
 import type { MembershipService, PresentedKey } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { roleOfKey } from "#control/access/role-of-key.ts";
-import type { Membership } from "#control/cluster/membership.ts";
 import { accessLimits } from "#model/access/access.ts";
-import type { Clock } from "#base/clock.ts";
 import { invalid } from "#model/names.ts";
 import { readBack } from "#store/cache/read-back.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { IssuedCertificate } from "#trust/certificate-renewer.ts";
 import type { PeerIdentity } from "#trust/spiffe-id.ts";
 import { grantsToMessage } from "#wire/enum-codec.ts";
 import { callingKey, callingNode } from "../call/call.ts";
-import type { ClusterContact } from "./access-handler.ts";
+import type { ServerPorts } from "../ports.ts";
 
-export interface MembershipHandlerOptions {
-  readonly membership: Membership;
-  readonly contact: ClusterContact;
-  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
-  readonly clock: Clock;
-}
-
-export function createMembershipHandler(options: MembershipHandlerOptions): ServiceImpl<typeof MembershipService> {
-  const { membership, contact, cache, clock } = options;
+export function createMembershipHandler(ports: ServerPorts): ServiceImpl<typeof MembershipService> {
+  const { membership, contact, cache, clock } = ports;
   return {
     async join({ token, nodeId, certificateRequest, addresses, version }, { signal }) {
       const input = { token, nodeId, addresses, version, requestPem: certificateRequest };
-      const { certificatePem, authoritiesPem, revision } = await membership.join(input, { signal });
+      const joined = await membership.join(input, { signal });
       // The node's next call follows at once.
-      await readBack(cache, clock, revision, signal);
-      return {
-        certificate: certificatePem,
-        authorities: authoritiesPem,
-        clusterId: contact.clusterId,
-        clusterName: contact.clusterName,
-        servers: [...contact.serverAddresses()],
-      };
+      await readBack(cache, clock, joined.revision, signal);
+      return welcomeMessage(ports, joined);
     },
     async renew({ certificateRequest, addresses }, { signal, values }) {
       const input = { nodeId: callingNode(values), addresses, requestPem: certificateRequest };
-      return toMessage(await membership.renew({ ...input, heldKey: callingKey(values) }, { signal }));
+      return certificateToMessage(await membership.renew({ ...input, heldKey: callingKey(values) }, { signal }));
     },
     async certifyMember({ certificateRequest, addresses }, { signal, values }) {
       const input = { nodeId: callingNode(values), addresses, requestPem: certificateRequest };
-      return toMessage(await membership.certifyMember(input, { signal }));
+      return certificateToMessage(await membership.certifyMember(input, { signal }));
     },
     async reportTrust({ trust = { bundle: "", issuer: "" } }, { signal, values }) {
       await membership.reportTrust(callingNode(values), "trust", trust, { signal });
       return {};
     },
-    listServers: () => ({ servers: [...contact.serverAddresses()] }),
+    listServers: () => ({ servers: contact.serverAddresses() }),
     checkKeys({ keys }) {
       if (keys.length > accessLimits.checkedKeys) {
         throw invalid("keys", `${keys.length} keys are too many`, `Send at most ${accessLimits.checkedKeys}.`);
       }
       const view = cache.snapshot();
       const grants = keys.map(({ owner, fingerprint }) => {
-        const access = roleOfKey(view, { identity: identityOf(owner), fingerprint }, clock.now()) ?? {
-          role: undefined,
-        };
+        const access = roleOfKey(view, { identity: identityOf(owner), fingerprint }, clock.now());
         if (access === "server") return { role: CallerRole.SERVER };
-        return access === "node" ? { role: CallerRole.NODE } : grantsToMessage(access);
+        return access === "node" ? { role: CallerRole.NODE } : grantsToMessage(access ?? { role: undefined });
       });
       return { grants, accessRevision: view.accessRevision };
     },
@@ -72,6 +54,12 @@ function identityOf(owner: PresentedKey["owner"]): PeerIdentity {
   return owner.case === "nodeId" ? { kind: "node", nodeId: owner.value } : { kind: "user", name: owner.value ?? "" };
 }
 
-function toMessage({ certificatePem, authoritiesPem }: IssuedCertificate) {
+export function certificateToMessage({ certificatePem, authoritiesPem }: IssuedCertificate) {
   return { certificate: certificatePem, authorities: authoritiesPem };
+}
+
+/** A node that joins and a user who logs in get the same facts about the cluster. */
+export function welcomeMessage({ contact }: ServerPorts, issued: IssuedCertificate) {
+  const { clusterId, clusterName } = contact;
+  return { ...certificateToMessage(issued), clusterId, clusterName, servers: contact.serverAddresses() };
 }

@@ -1,35 +1,30 @@
 /** NodeService: passes changes of nodes to admission, and reads from the cache. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
+import { BlixardError } from "#base/errors.ts";
 import type { Node as NodeMessage, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
-import type { NodeAdmission } from "#control/cluster/node-admission.ts";
-import type { Clock } from "#base/clock.ts";
 import { joiningNode, type Node } from "#model/cluster/node.ts";
-import { compareClocks, type NodeLink } from "#model/cluster/node-link.ts";
+import { compareClocks } from "#model/cluster/node-link.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
-import type { NodeDiagnosis } from "#peer/node-doctor.ts";
+import { hasRole, type Principal } from "#model/access/principal.ts";
 import { joiningNodeToMessage, nodeToMessage } from "#wire/node-message.ts";
 import { findNode } from "#store/cache/find.ts";
 import { processorMapping } from "#wire/node-codec.ts";
 import { callerOf, principalOf } from "../call/call.ts";
-import { type DrainSource, hideOtherProjects, readDrain } from "./read-drain.ts";
-import { readFailingTasks, type TaskSource } from "./read-failing-tasks.ts";
+import type { ServerPorts } from "../ports.ts";
+import { machineServiceOf, NODE_TIMEOUT_MS } from "./ask-nodes.ts";
+import { hideOtherProjects, readDrain } from "./read-drain.ts";
 
-export interface NodeHandlerOptions extends DrainSource, Omit<TaskSource, "cache"> {
-  readonly nodeAdmission: NodeAdmission;
-  readonly clock: Clock;
-  /** Returns the links from this node to others. */
-  readonly nodeLinks: () => readonly NodeLink[];
-  readonly diagnoseNode: (node: Node, signal: AbortSignal) => Promise<NodeDiagnosis>;
-}
+/** The node gives up after two minutes. */
+const DIAGNOSIS_TIMEOUT_MS = 150_000;
 
-export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<typeof NodeService> {
-  const { nodeAdmission: admission, cache, clock } = options;
+export function createNodeHandler(ports: ServerPorts): ServiceImpl<typeof NodeService> {
+  const { nodeAdmission: admission, cache, clock } = ports;
 
   /** One converter serves many nodes at once, because clocks are compared with each other. */
   function createConverter(): (node: Node) => NodeMessage {
-    const links = options.nodeLinks();
+    const links = ports.nodeLinks();
     const roundTripsMs = new Map(links.map(({ nodeId, roundTripMs }) => [nodeId, roundTripMs]));
-    const clocks = links.length === 0 ? undefined : compareClocks(options.nodeId, links);
+    const clocks = links.length === 0 ? undefined : compareClocks(ports.nodeId, links);
     return (node) => {
       const view = cache.snapshot();
       const measured = { roundTripMs: roundTripsMs.get(node.id), clockOffsetMs: clocks?.get(node.id) };
@@ -58,7 +53,7 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
   return {
     async getNode(request, { signal, values }) {
       const node = isJoining(request.node) ? joiningNode(request.node) : findNode(cache.snapshot(), request.node);
-      const tasks = await readFailingTasks(options, node, principalOf(values), signal);
+      const tasks = await readFailingTasks(ports, node, principalOf(values), signal).catch(() => undefined);
       return {
         // The processor is too large for lists.
         node: { ...toMessage(node), processor: node.processor && processorMapping.toWire(node.processor) },
@@ -78,11 +73,22 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
       return { node: toMessage(await admission.drainNode({ node, operationId, caller: callerOf(values) }, signal)) };
     },
     async getDrain(request, { signal, values }) {
-      const drain = await readDrain(options, request.node, signal);
+      const drain = await readDrain(ports, request.node, signal);
       const { node, remaining, switchOff } = hideOtherProjects(drain, principalOf(values), cache.snapshot());
       return { node: toMessage(node), vms: remaining.map((vm) => ({ ...vm, refusals: [...vm.refusals] })), switchOff };
     },
-    diagnoseNode: ({ node }, { signal }) => options.diagnoseNode(findNode(cache.snapshot(), node), signal),
+    async diagnoseNode({ node }, { signal }) {
+      const { id, alive, apiAddress } = findNode(cache.snapshot(), node);
+      if (id !== ports.nodeId && (!alive || apiAddress === undefined)) {
+        const why = alive ? "has no address for other nodes" : "does not respond";
+        throw new BlixardError("NODE_UNREACHABLE", `${id} ${why}`, {
+          hint: "Run `blixard node doctor` on its machine. The command needs no running node.",
+        });
+      }
+      const options = { signal, timeoutMs: DIAGNOSIS_TIMEOUT_MS };
+      const { hostChecks, telemetryChecks } = await machineServiceOf(ports, id).diagnose({}, options);
+      return { hostChecks, telemetryChecks };
+    },
     async removeNode({ node, operationId, force, revoke }, { signal, values }) {
       const input = { node, operationId, force, revoke, caller: callerOf(values) };
       const removed = await admission.removeNode(input, signal);
@@ -90,4 +96,17 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
       return { node: toMessage(removed), wasServer };
     },
   };
+}
+
+/** Returns undefined if the node is down. @throws if it does not answer */
+async function readFailingTasks(ports: ServerPorts, { id, alive }: Node, principal: Principal, signal: AbortSignal) {
+  if (!alive && id !== ports.nodeId) return undefined;
+  const { tasks } = await machineServiceOf(ports, id).listFailingTasks({}, { signal, timeoutMs: NODE_TIMEOUT_MS });
+  // Even an error about the node itself may name a VM of any project.
+  if (!hasRole(principal, "viewer")) return tasks.map((task) => ({ ...task, subject: "", vmId: "", error: "" }));
+  return tasks.map((task) => {
+    if (task.vmId === "") return task;
+    const intent = ports.cache.snapshot().intents.get(task.vmId)?.value;
+    return { ...task, subject: `VM ${intent === undefined ? task.vmId : `${intent.project}/${intent.name}`}` };
+  });
 }

@@ -1,8 +1,7 @@
 /** The service of any kind: passes changes to admission, and reads from the cache. */
 import { type DescService, equals, toBinary } from "@bufbuild/protobuf";
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
-import type { ObjectAdmission, ObjectVerb } from "#control/objects/object-admission.ts";
-import type { Clock } from "#base/clock.ts";
+import type { ObjectVerb } from "#control/objects/object-admission.ts";
 import { pause } from "#base/waiting.ts";
 import { maySee } from "#model/access/principal.ts";
 import { parseLabels } from "#model/names.ts";
@@ -11,33 +10,21 @@ import type { ObjectCalls, ObjectEvent, ObjectFilter } from "#kinds/object-calls
 import { objectNotFound } from "#kinds/object-errors.ts";
 import { findObject, projectOf, withStatus } from "#kinds/plan-object.ts";
 import { withoutSecrets } from "#kinds/spec.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { callerOf, principalOf } from "../call/call.ts";
+import type { ServerPorts } from "../ports.ts";
 import { parsePageRequest, readPage } from "./pages.ts";
-
-export interface ObjectHandlerOptions {
-  readonly objects: ObjectAdmission;
-  readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
-  readonly clock: Clock;
-}
 
 /** A status may depend on anything, so a watch computes all of them again, at most this often. */
 const STATUS_INTERVAL_MS = 250;
 
-export function createObjectHandler(
-  kind: Kind,
-  { objects, cache, clock }: ObjectHandlerOptions,
-): ServiceImpl<DescService> {
+export function createObjectHandler(kind: Kind, { objects, cache, clock }: ServerPorts): ServiceImpl<DescService> {
   const present = (object: ObjectOf): ObjectOf => withoutSecrets(kind, withStatus(cache.snapshot(), kind, object));
 
   const change =
     (verb: ObjectVerb): ObjectCalls<HandlerContext>["update"] =>
     async (request, { values, signal }) => {
-      const object = await objects[verb](
-        kind,
-        { ...request, caller: callerOf(values), principal: principalOf(values) },
-        signal,
-      );
+      const input = { ...request, caller: callerOf(values), principal: principalOf(values) };
+      const object = await objects[verb](kind, input, signal);
       // A status may need what the object uses, which may be gone after a deletion or before a repeated request.
       const exists =
         cache.snapshot().objectById(kind, object.metadata.id)?.metadata.project === object.metadata.project;
@@ -45,15 +32,12 @@ export function createObjectHandler(
     };
 
   /** `project`: undefined for all projects. */
-  function select(
-    filter: ObjectFilter,
-    { values }: HandlerContext,
-  ): { project: string | undefined; matches(object: ObjectOf): boolean } {
+  function select(filter: ObjectFilter, { values }: HandlerContext) {
     const labels = Object.entries(parseLabels(filter.labels));
     const project = kind.isProject || filter.allProjects ? undefined : projectOf(kind, { ...filter, name: "" });
     return {
       project,
-      matches: ({ metadata }) =>
+      matches: ({ metadata }: ObjectOf) =>
         metadata.project !== TRASH &&
         (project === undefined ? maySee(principalOf(values), metadata.project) : metadata.project === project) &&
         labels.every(([key, value]) => metadata.labels[key] === value),
@@ -107,7 +91,7 @@ export function createObjectHandler(
         nameOf: (object) => pathOf(nameOf(kind, object)),
         bytesOf: (object) => toBinary(kind.schema, object).length,
       });
-      return { items: [...page.items], nextPageToken: page.nextToken };
+      return { items: page.items, nextPageToken: page.nextToken };
     },
     watch,
   };

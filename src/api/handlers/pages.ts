@@ -1,5 +1,5 @@
 /** Pagination by name: a page begins after the last name of the previous one. Pure. */
-import { BlixardError } from "#base/errors.ts";
+import { invalid } from "#model/names.ts";
 import type { ProjectObject } from "#model/project.ts";
 
 export interface PageRequest {
@@ -9,7 +9,7 @@ export interface PageRequest {
 }
 
 export interface Page<T> {
-  readonly items: readonly T[];
+  readonly items: T[];
   /** Empty on the last page. */
   readonly nextToken: string;
 }
@@ -20,10 +20,7 @@ const MAXIMUM_NAME_LENGTH = 256;
 /** @throws BlixardError INVALID_ARGUMENT */
 export function parsePageRequest(request: { readonly pageSize: number; readonly pageToken: string }): PageRequest {
   if (request.pageSize > MAXIMUM_PAGE_SIZE) {
-    throw new BlixardError("INVALID_ARGUMENT", `pageSize: ${request.pageSize} is too large`, {
-      field: "pageSize",
-      hint: `Use 1 to ${MAXIMUM_PAGE_SIZE}.`,
-    });
+    throw invalid("pageSize", `${request.pageSize} is too large`, `Use 1 to ${MAXIMUM_PAGE_SIZE}.`);
   }
   return {
     size: request.pageSize === 0 ? MAXIMUM_PAGE_SIZE : request.pageSize,
@@ -76,12 +73,9 @@ export function selectPage<T>(items: Iterable<T>, page: PageRequest, rules: Page
   const named = [...items].map((item) => ({ item, name: rules.nameOf(item) }));
   const rest = named
     .filter(({ name }) => page.after === undefined || name > page.after)
-    .toSorted((left, right) => (left.name < right.name ? -1 : 1));
-  return readPage(
-    rest.map(({ item }) => item),
-    page,
-    rules,
-  );
+    .toSorted((left, right) => (left.name < right.name ? -1 : 1))
+    .map(({ item }) => item);
+  return readPage(rest, page, rules);
 }
 
 /** Returns a name that sorts by project, then by name. A space comes before every character of a name. */
@@ -96,8 +90,6 @@ function tokenOf(name: string): string {
 function nameOfToken(token: string): string {
   const name = Buffer.from(token, "base64url").toString("utf8");
   if (name !== "" && name.length <= MAXIMUM_NAME_LENGTH && tokenOf(name) === token) return name;
-  throw new BlixardError("INVALID_ARGUMENT", "pageToken: this page token does not belong to this list", {
-    field: "pageToken",
-    hint: "Send the nextPageToken of the previous page unchanged, or none for the first page.",
-  });
+  const hint = "Send the nextPageToken of the previous page unchanged, or none for the first page.";
+  throw invalid("pageToken", "this page token does not belong to this list", hint);
 }

@@ -3,23 +3,12 @@ import { create } from "@bufbuild/protobuf";
 import { type SwitchOff, SwitchOffSchema } from "#gen/api/blixard/v1/node_pb.ts";
 import { judgeSwitchOff, stayingServers } from "#control/moves/judge-switch-off.ts";
 import { explainDrain, type RemainingVm } from "#control/moves/plan-drain.ts";
-import type { ImageStore } from "#image/image-store.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { hasRole, maySee, type Principal } from "#model/access/principal.ts";
 import { findNode } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { ConsensusReader } from "../ports.ts";
-
-export interface DrainSource {
-  readonly cache: Pick<WatchCache, "snapshot" | "outdatedSinceMs">;
-  readonly consensus: ConsensusReader;
-  readonly nodeId: string;
-  readonly maximumVmsPerNode: number;
-  readonly images: Pick<ImageStore, "keptManifests">;
-  /** Digests of the images on the node with this API address. @throws if it does not answer */
-  readonly imagesAt: (address: string, signal: AbortSignal) => Promise<readonly string[]>;
-}
+import type { ServerPorts } from "../ports.ts";
+import { machineServiceOf, NODE_TIMEOUT_MS } from "./ask-nodes.ts";
 
 export interface Drain {
   readonly node: Node;
@@ -31,26 +20,22 @@ export interface Drain {
 const MAXIMUM_ASKED_SERVERS = 5;
 
 /** @throws BlixardError NODE_NOT_FOUND */
-export async function readDrain(source: DrainSource, reference: string, signal: AbortSignal): Promise<Drain> {
-  const { cache, consensus } = source;
+export async function readDrain(ports: ServerPorts, reference: string, signal: AbortSignal): Promise<Drain> {
+  const { cache, consensus } = ports;
   const drained = findNode(cache.snapshot(), reference);
   const { id } = drained;
   const servers = stayingServers(cache.snapshot(), id).slice(0, MAXIMUM_ASKED_SERVERS);
   const [listed, own, ...others] = await Promise.all([
     consensus.kind === "external" ? [] : consensus.members(signal).catch(() => undefined),
-    ...[drained, ...servers].map((asked) => readImages(source, asked, signal)),
+    ...[drained, ...servers].map((asked) => readImages(ports, asked, signal)),
   ]);
   const images = { here: own?.digests, onServers: others.map(({ digests }) => digests) };
   const view = cache.snapshot();
   const node = findNode(view, id);
-  const remaining = explainDrain(view, id, source.maximumVmsPerNode);
+  const remaining = explainDrain(view, id, ports.maximumVmsPerNode);
   const members = cache.outdatedSinceMs === undefined ? listed : undefined;
-  const { safe, obstacles, warnings } = judgeSwitchOff(view, node, {
-    remaining,
-    answers: own?.answers === true,
-    members,
-    images,
-  });
+  const answers = own?.answers === true;
+  const { safe, obstacles, warnings } = judgeSwitchOff(view, node, { remaining, answers, members, images });
   const switchOff = create(SwitchOffSchema, { safe, obstacles: [...obstacles], warnings: [...warnings] });
   return { node, remaining, switchOff };
 }
@@ -72,15 +57,14 @@ export function hideOtherProjects(drain: Drain, principal: Principal, view: Stor
   };
 }
 
-async function readImages(source: DrainSource, { id, alive, apiAddress }: Node, signal: AbortSignal) {
-  if (id === source.nodeId) {
-    return { answers: true, digests: (await source.images.keptManifests()).map(({ digest }) => digest) };
-  }
-  if (apiAddress === undefined) return { answers: true, digests: undefined };
+async function readImages(ports: ServerPorts, { id, alive, apiAddress }: Node, signal: AbortSignal) {
   const silent = { answers: false, digests: [] };
-  if (!alive) return silent;
-  return source.imagesAt(apiAddress, signal).then(
-    (digests) => ({ answers: true, digests }),
-    () => silent,
-  );
+  if (id !== ports.nodeId && apiAddress === undefined) return { answers: true, digests: undefined };
+  if (id !== ports.nodeId && !alive) return silent;
+  try {
+    const { digests } = await machineServiceOf(ports, id).listKeptImages({}, { signal, timeoutMs: NODE_TIMEOUT_MS });
+    return { answers: true, digests };
+  } catch {
+    return silent;
+  }
 }

@@ -1,5 +1,13 @@
 /** gRPC server reflection. */
-import { create, createRegistry, fromBinary, toBinary, type DescFile, type DescService } from "@bufbuild/protobuf";
+import {
+  create,
+  createRegistry,
+  type DescFile,
+  type DescService,
+  fromBinary,
+  type MessageInitShape,
+  toBinary,
+} from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
 import { Code, type ServiceImpl } from "@connectrpc/connect";
 import {
@@ -15,13 +23,7 @@ import {
   type ServerReflection as OldServerReflection,
 } from "#gen/grpc/grpc/reflection/v1alpha/reflection_pb.ts";
 
-export interface ReflectionHandler {
-  readonly v1: ServiceImpl<typeof ServerReflection>;
-  /** This service has the same messages under their older name, which most clients still use. */
-  readonly v1alpha: ServiceImpl<typeof OldServerReflection>;
-}
-
-export function createReflectionHandler(services: readonly DescService[]): ReflectionHandler {
+export function createReflectionHandler(services: readonly DescService[]) {
   const answer = createAnswers(services);
   const respond = (request: ServerReflectionRequest): ServerReflectionResponse =>
     create(ServerReflectionResponseSchema, {
@@ -30,25 +32,25 @@ export function createReflectionHandler(services: readonly DescService[]): Refle
       messageResponse: answer(request.messageRequest),
     });
 
-  return {
-    v1: {
-      async *serverReflectionInfo(requests) {
-        for await (const request of requests) yield respond(request);
-      },
-    },
-    v1alpha: {
-      async *serverReflectionInfo(requests) {
-        for await (const old of requests) {
-          const request = fromBinary(ServerReflectionRequestSchema, toBinary(OldRequestSchema, old));
-          yield fromBinary(OldResponseSchema, toBinary(ServerReflectionResponseSchema, respond(request)));
-        }
-      },
+  const v1: ServiceImpl<typeof ServerReflection> = {
+    async *serverReflectionInfo(requests) {
+      for await (const request of requests) yield respond(request);
     },
   };
+  /** This service has the same messages under their older name, which most clients still use. */
+  const v1alpha: ServiceImpl<typeof OldServerReflection> = {
+    async *serverReflectionInfo(requests) {
+      for await (const old of requests) {
+        const request = fromBinary(ServerReflectionRequestSchema, toBinary(OldRequestSchema, old));
+        yield fromBinary(OldResponseSchema, toBinary(ServerReflectionResponseSchema, respond(request)));
+      }
+    },
+  };
+  return { v1, v1alpha };
 }
 
 type Question = ServerReflectionRequest["messageRequest"];
-type Answer = ServerReflectionResponse["messageResponse"];
+type Answer = NonNullable<MessageInitShape<typeof ServerReflectionResponseSchema>["messageResponse"]>;
 
 function createAnswers(services: readonly DescService[]): (question: Question) => Answer {
   const files = new Map<string, DescFile>();
@@ -59,7 +61,7 @@ function createAnswers(services: readonly DescService[]): (question: Question) =
   return (question) => {
     switch (question.case) {
       case "listServices":
-        return listing(serviceNames);
+        return { case: "listServicesResponse", value: { service: serviceNames.map((name) => ({ name })) } };
       case "fileByFilename":
         return fileAnswer(files.get(question.value), question.value);
       case "fileContainingSymbol":
@@ -90,32 +92,12 @@ function fileAnswer(file: DescFile | undefined, asked: string): Answer {
   if (file === undefined) return notFound(`the node does not know ${JSON.stringify(asked.slice(0, 128))}`);
   const files = new Map<string, DescFile>();
   collectFiles(file, files);
-  return {
-    case: "fileDescriptorResponse",
-    value: {
-      $typeName: "grpc.reflection.v1.FileDescriptorResponse",
-      fileDescriptorProto: [...files.values()]
-        .toReversed()
-        .map(({ proto }) => toBinary(FileDescriptorProtoSchema, proto)),
-    },
-  };
-}
-
-function listing(names: readonly string[]): Answer {
-  return {
-    case: "listServicesResponse",
-    value: {
-      $typeName: "grpc.reflection.v1.ListServiceResponse",
-      service: names.map((name) => ({ $typeName: "grpc.reflection.v1.ServiceResponse", name })),
-    },
-  };
+  const encoded = Array.from(files.values(), ({ proto }) => toBinary(FileDescriptorProtoSchema, proto));
+  return { case: "fileDescriptorResponse", value: { fileDescriptorProto: encoded.toReversed() } };
 }
 
 const notFound = (message: string): Answer => failure(Code.NotFound, message);
 
 function failure(errorCode: Code, errorMessage: string): Answer {
-  return {
-    case: "errorResponse",
-    value: { $typeName: "grpc.reflection.v1.ErrorResponse", errorCode, errorMessage },
-  };
+  return { case: "errorResponse", value: { errorCode, errorMessage } };
 }

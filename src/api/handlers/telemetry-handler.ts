@@ -1,10 +1,8 @@
 /** TelemetryService: traces from the memory of the nodes, and spans from clients. */
-import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
+import type { ServiceImpl } from "@connectrpc/connect";
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import {
-  GetCardinalityResponseSchema,
   type GetTraceRequest,
-  type RecordSpansRequest,
   type SearchTracesRequest,
   type TelemetryService,
   TraceRuleSchema,
@@ -15,55 +13,58 @@ import { invalid } from "#model/names.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { newest } from "#kinds/backup-view.ts";
 import { findVm } from "#store/cache/find.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
-import { spansFromRequest, traceSummaryMapping } from "#wire/span-message.ts";
-import type { TraceRules } from "#control/trace-rules.ts";
+import { projectsToMessage, spansFromRequest, traceSummaryMapping } from "#wire/span-message.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import { joinSummaries, type TraceQuery, traceSearchLimits } from "#model/telemetry/trace-search.ts";
-import type { OtherTraces } from "#peer/other-traces.ts";
 import { hasRole, ownProjects, type Principal, selectProjects } from "#model/access/principal.ts";
 import { mapModel } from "#wire/mapping.ts";
 import { callerOf, principalOf, requestOf } from "../call/call.ts";
-import type { CardinalityReader, TraceReader } from "../ports.ts";
-import { createDiagnoseTelemetry, type DiagnoseTelemetryOptions } from "./diagnose-telemetry.ts";
-import { createLogLevelHandler, type LogLevelHandlerOptions } from "./log-level-handler.ts";
+import type { NodePorts, ServerPorts } from "../ports.ts";
+import { askNodes, machineServiceOf } from "./ask-nodes.ts";
+import { createLogLevelHandler } from "./log-level-handler.ts";
 import { readTrace } from "./machine-handler.ts";
 import { visibleSpans, withoutCommands } from "./visible-spans.ts";
-
-export interface NodeTelemetryHandlerOptions
-  extends LogLevelHandlerOptions, DiagnoseTelemetryOptions, CardinalityHandlerOptions {
-  readonly traces: TraceReader;
-}
-
-export interface TelemetryHandlerOptions extends NodeTelemetryHandlerOptions, TraceRulesHandlerOptions {
-  readonly cache: Pick<WatchCache, "snapshot">;
-  readonly otherTraces: OtherTraces;
-  readonly nodeId: string;
-}
 
 const TRACE_ID = /^(?!0{32})[0-9a-f]{32}$/;
 const MAXIMUM_SPANS = 256;
 const MAXIMUM_GUEST_SPANS = 4_000;
+const DEFAULT_DIAGNOSIS_MS = 30_000;
+const MINIMUM_DIAGNOSIS_MS = 1_000;
+const MAXIMUM_DIAGNOSIS_MS = 5 * 60_000;
+const DEFAULT_ADDITIONAL_VMS = 1_000;
+const DEFAULT_ADDITIONAL_ATTRIBUTE_VALUES = 10;
+
+type TelemetryMethods = Partial<ServiceImpl<typeof TelemetryService>>;
 
 /** Methods about the node that is called. */
-export function createNodeTelemetryHandler(options: NodeTelemetryHandlerOptions) {
+export function createNodeTelemetryHandler(ports: NodePorts) {
   return {
-    ...createLogLevelHandler(options),
-    ...createDiagnoseTelemetry(options),
-    ...createCardinalityHandler(options),
-    recordSpans(request: RecordSpansRequest, { values }: HandlerContext) {
+    ...createLogLevelHandler(ports),
+    async *diagnoseTelemetry({ timeout }, { signal }) {
+      const timeoutMs = timeout === undefined ? DEFAULT_DIAGNOSIS_MS : durationMs(timeout);
+      if (!(timeoutMs >= MINIMUM_DIAGNOSIS_MS && timeoutMs <= MAXIMUM_DIAGNOSIS_MS)) {
+        throw invalid("timeout", "the timeout is out of range", "Use 1 s to 5 minutes.");
+      }
+      yield* ports.diagnoseTelemetry(timeoutMs, signal);
+    },
+    getCardinality: (request) =>
+      ports.readCardinality({
+        additionalVms: request.additionalVms || DEFAULT_ADDITIONAL_VMS,
+        additionalAttributeValues: request.additionalAttributeValues || DEFAULT_ADDITIONAL_ATTRIBUTE_VALUES,
+      }),
+    recordSpans(request, { values }) {
       const { spans } = request;
       if (spans.length > MAXIMUM_SPANS) {
         throw invalid("spans", `${spans.length} spans are too many`, `Send at most ${MAXIMUM_SPANS} at a time.`);
       }
       const source = { serviceName: CLIENT_SERVICE_NAME, caller: callerOf(values) };
-      return { accepted: options.traces.ingest(spansFromRequest(request), source).accepted };
+      return { accepted: ports.traces.ingest(spansFromRequest(request), source).accepted };
     },
-  };
+  } satisfies TelemetryMethods;
 }
 
-export function createTelemetryHandler(options: TelemetryHandlerOptions): ServiceImpl<typeof TelemetryService> {
-  const { traces, cache } = options;
+export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof TelemetryService> {
+  const { traces, cache } = ports;
 
   /** A guest can choose the ID of any trace, so only its own project sees it in the trace of a VM. */
   function subjectOf({ subject, operation, project }: GetTraceRequest, principal: Principal) {
@@ -116,40 +117,42 @@ export function createTelemetryHandler(options: TelemetryHandlerOptions): Servic
   }
 
   return {
-    ...createTraceRulesHandler(options),
-    ...createNodeTelemetryHandler(options),
+    ...createTraceRulesHandler(ports),
+    ...createNodeTelemetryHandler(ports),
     async getTrace(request, { signal, values }) {
       const principal = principalOf(values);
       const { traceId, guests } = subjectOf(request, principal);
-      const own = await readTrace(options, traceId, guests);
-      const others = await options.otherTraces.read(traceId, guests, signal);
-      const parts = [own, ...others.parts];
+      const parts = [await readTrace(ports, traceId, guests)];
+      const wanted = { traceId, guests: projectsToMessage(guests) };
+      const silentNodes = await askNodes(ports, otherLiveNodes(ports), signal, async (nodeId, options) => {
+        parts.push(await machineServiceOf(ports, nodeId).readTrace(wanted, options));
+      });
       const projectOfVm = (vmId: string) => cache.snapshot().intents.get(vmId)?.value.project;
+      const ofNodes = parts.flatMap((part) => part.spans);
+      const ofGuests = parts.flatMap((part) => part.guestSpans);
       // Spans of guests have no say in what else the caller sees.
-      const spans = [
-        ...visibleSpans(
-          parts.flatMap((part) => part.spans),
-          principal,
-          projectOfVm,
-        ),
-        ...parts.flatMap((part) => part.guestSpans).slice(0, MAXIMUM_GUEST_SPANS),
-      ];
-      if (spans.length === 0) throw unknownTrace(traceId, others.silentNodeIds);
-      const excess = parts.reduce((sum, part) => sum + part.guestSpans.length, -MAXIMUM_GUEST_SPANS);
+      const spans = [...visibleSpans(ofNodes, principal, projectOfVm), ...ofGuests.slice(0, MAXIMUM_GUEST_SPANS)];
+      if (spans.length === 0) throw unknownTrace(traceId, silentNodes);
+      const excess = ofGuests.length - MAXIMUM_GUEST_SPANS;
       return {
         traceId,
         spans: spans
           .map((span) => withoutCommands(span, principal))
           .toSorted((left, right) => Number(left.startTimeUnixNano - right.startTimeUnixNano)),
         droppedSpans: BigInt(parts.reduce((sum, part) => sum + part.droppedSpans, Math.max(0, excess))),
-        silentNodes: [...others.silentNodeIds],
+        silentNodes,
       };
     },
     async searchTraces(request, { signal, values }) {
       const query = queryOf(request, principalOf(values));
-      const [own, others] = await Promise.all([traces.search(query), options.otherTraces.search(query, signal)]);
-      const found = joinSummaries([own, ...others.parts].flat(), query.limit);
-      return { traces: found.map(traceSummaryMapping.toWire), silentNodes: [...others.silentNodeIds] };
+      const summaries = [...(await traces.search(query))];
+      const wanted = { ...query, projects: projectsToMessage(query.projects) };
+      const silentNodes = await askNodes(ports, otherLiveNodes(ports), signal, async (nodeId, options) => {
+        const answer = await machineServiceOf(ports, nodeId).findTraces(wanted, options);
+        summaries.push(...answer.traces.map(traceSummaryMapping.fromWire));
+      });
+      const found = joinSummaries(summaries, query.limit);
+      return { traces: found.map(traceSummaryMapping.toWire), silentNodes };
     },
   };
 }
@@ -172,43 +175,12 @@ function traceIdOfOperation(intent: VmIntent, operation: string): string | undef
   return intent.operations.find((known) => known.operationId === operation)?.trace?.traceId;
 }
 
-// --- TelemetryService: number of series per metric, and a forecast.
-
-interface CardinalityHandlerOptions {
-  readonly cardinality: CardinalityReader;
+/** Each node stores its own spans of a trace. */
+function otherLiveNodes({ cache, nodeId }: ServerPorts): string[] {
+  return [...cache.snapshot().heartbeats.keys()].filter((id) => id !== nodeId);
 }
 
-const DEFAULT_ADDITIONAL_VMS = 1_000;
-const DEFAULT_ADDITIONAL_ATTRIBUTE_VALUES = 10;
-
-function createCardinalityHandler({
-  cardinality,
-}: CardinalityHandlerOptions): Pick<ServiceImpl<typeof TelemetryService>, "getCardinality"> {
-  return {
-    getCardinality(request) {
-      const report = cardinality.read({
-        additionalVms: request.additionalVms || DEFAULT_ADDITIONAL_VMS,
-        additionalAttributeValues: request.additionalAttributeValues || DEFAULT_ADDITIONAL_ATTRIBUTE_VALUES,
-      });
-      return cardinalityToMessage(report);
-    },
-  };
-}
-
-const cardinalityToMessage = mapModel<ReturnType<CardinalityReader["read"]>>().oneWayTo(GetCardinalityResponseSchema);
-
-// --- TelemetryService: trace rules. `control/` makes all decisions.
-
-interface TraceRulesHandlerOptions {
-  readonly traceRules: TraceRules;
-}
-
-type TraceRulesHandler = Pick<
-  ServiceImpl<typeof TelemetryService>,
-  "createTraceRule" | "listTraceRules" | "deleteTraceRule"
->;
-
-function createTraceRulesHandler({ traceRules }: TraceRulesHandlerOptions): TraceRulesHandler {
+function createTraceRulesHandler({ traceRules }: ServerPorts) {
   return {
     async createTraceRule({ vm, duration, ...request }, context) {
       if (duration === undefined) throw invalid("duration", "the duration is missing", "Use 1 s to 24 h.");
@@ -217,18 +189,14 @@ function createTraceRulesHandler({ traceRules }: TraceRulesHandlerOptions): Trac
     },
     listTraceRules(request, { values }) {
       const isSelected = selectProjects(principalOf(values), request);
-      return {
-        rules: traceRules
-          .list()
-          .filter(({ project }) => isSelected(project))
-          .map(ruleToMessage),
-      };
+      const rules = traceRules.list().filter(({ project }) => isSelected(project));
+      return { rules: rules.map(ruleToMessage) };
     },
     async deleteTraceRule({ ruleId, ...request }, context) {
       await traceRules.delete(ruleId, requestOf(request, context));
       return {};
     },
-  };
+  } satisfies TelemetryMethods;
 }
 
 const ruleToMessage = mapModel<TraceRule>().oneWayTo(TraceRuleSchema, { ruleId: { property: "id" } });

@@ -6,36 +6,25 @@ import { imageOfVm } from "#model/image/image.ts";
 import { parseOrigin } from "#model/applied.ts";
 import { parseImageName, parseOperationId, parseVmReference } from "#model/names.ts";
 import { templateNotFound } from "#model/not-found.ts";
-import { qualifiedName, SHARED } from "#model/project.ts";
-import type { ImageRepository } from "#store/repositories/image-repository.ts";
+import { qualifiedName } from "#model/project.ts";
 import { checkImport } from "#store/cache/check-quota.ts";
 import { readBack } from "#store/cache/read-back.ts";
-import { templateToMessage } from "#wire/template-codec.ts";
-import type { Machines } from "#agent/machines.ts";
 import { principalOf } from "../call/call.ts";
 import { findVm, lookUpImage } from "#store/cache/find.ts";
-import type { ImageHandlerOptions } from "./image-handler.ts";
+import { templateToMessage } from "#wire/image-message.ts";
+import type { ServerPorts } from "../ports.ts";
 import { pageNameOf, parsePageRequest, selectPage } from "./pages.ts";
 import { registerImage, selectImages, showImage, type ShownImage } from "./register-image.ts";
-
-export interface TemplateHandlerOptions extends Omit<ImageHandlerOptions, "manifests" | "listCatalog"> {
-  readonly machines: Machines;
-  readonly manifests: Pick<ImageRepository, "createTemplate" | "createdTemplate">;
-}
 
 const REPEATED_IDS =
   "A program in the guest has already sent telemetry. In all VMs from this template, it will use the same trace and span IDs. Save the guest before the program starts, or restart it in each VM with --renew-command.";
 
-export function createTemplateHandler(options: TemplateHandlerOptions): ServiceImpl<typeof TemplateService> {
-  const { machines, images, manifests, cache, clock } = options;
+export function createTemplateHandler(ports: ServerPorts): ServiceImpl<typeof TemplateService> {
+  const { machinesOf, images, manifests, cache, clock } = ports;
 
   function toMessage({ image, usedBy, shared }: ShownImage): Template {
     if (image.guest === undefined) throw templateNotFound(image.name, "name", true);
-    return {
-      ...templateToMessage(image, image.guest, usedBy),
-      project: image.project === SHARED ? "" : image.project,
-      shared,
-    };
+    return templateToMessage(image, image.guest, usedBy, shared);
   }
 
   /** Call this before the guest is disturbed. */
@@ -52,7 +41,7 @@ export function createTemplateHandler(options: TemplateHandlerOptions): ServiceI
       const { project } = request;
       const name = parseImageName(request.name);
       const vm = parseVmReference(request.vm);
-      const operationId = parseOperationId(request.operationId) ?? options.newOperationId();
+      const operationId = parseOperationId(request.operationId) ?? ports.newOperationId();
       const appliedFrom = parseOrigin(request.appliedFrom, "appliedFrom");
       const earlier = await manifests.createdTemplate(operationId, { project, name, vm }, { signal });
       if (earlier !== undefined) return { template: toMessage({ image: earlier, usedBy: [], shared: false }) };
@@ -65,18 +54,12 @@ export function createTemplateHandler(options: TemplateHandlerOptions): ServiceI
           hint: "Import the same image again, or make the template from a new VM.",
         });
       }
-      await using saved = await machines.saveGuest(id, signal);
-      checkImport(
-        cache.snapshot(),
-        { project, name },
-        saved.files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
-      );
+      await using saved = await machinesOf(id).saveGuest(id, signal);
+      const savedBytes = saved.files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+      checkImport(cache.snapshot(), { project, name }, savedBytes);
       const guest = { ...saved.guest, spec, fromImage: request.fromImage };
-      const imported = await images.importTemplate(
-        { project, name, operationId, base, guest, files: saved.files },
-        saved.data,
-        signal,
-      );
+      const header = { project, name, operationId, base, guest, files: saved.files };
+      const imported = await images.importTemplate(header, saved.data, signal);
       const { image, revision } = await registerImage(imported, clock, () =>
         manifests.createTemplate({ ...imported.manifest, appliedFrom }, { project, name, vm }),
       );
@@ -88,11 +71,8 @@ export function createTemplateHandler(options: TemplateHandlerOptions): ServiceI
       const name = parseImageName(request.name);
       const image = lookUpImage(cache.snapshot(), { project, name });
       if (image === undefined) throw templateNotFound(name, "name");
-      return {
-        template: toMessage(
-          showImage(cache.snapshot(), image.value, principalOf(values), { project, allProjects: false }),
-        ),
-      };
+      const shown = showImage(cache.snapshot(), image.value, principalOf(values), { project, allProjects: false });
+      return { template: toMessage(shown) };
     },
     listTemplates(request, { values }) {
       const view = cache.snapshot();

@@ -5,6 +5,7 @@ import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { timeFromMessage } from "#wire/common-codec.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
+import type { ServerPorts } from "../ports.ts";
 import { createUsageHandler } from "./usage-handler.ts";
 
 test("the first figures of a VM are not older than the VM", async () => {
@@ -22,7 +23,7 @@ test("the first figures of a VM are not older than the VM", async () => {
       currentNode: () => assert.fail("nobody asks for the node"),
       nodeHistory: () => [],
     },
-  });
+  } as unknown as ServerPorts);
   const transport = createRouterTransport((router) => router.service(UsageService, handler));
   const { history } = await createClient(UsageService, transport).getVmUsage({ vm: "a", history: { seconds: 60n } });
   assert.deepEqual(

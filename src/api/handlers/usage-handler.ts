@@ -2,26 +2,18 @@
  * UsageService asks the nodes, because only they keep figures. A list asks each node for its highest VMs, and only for
  * those that can still make the list, so the answers stay small in a cluster of any size.
  */
-import { create } from "@bufbuild/protobuf";
 import { type Duration, durationMs } from "@bufbuild/protobuf/wkt";
 import type { ServiceImpl } from "@connectrpc/connect";
-import type { UsageReader } from "#agent/machines.ts";
-import type { Clock } from "#base/clock.ts";
-import { forEachConcurrently } from "#base/concurrency.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
-import { NodeUsageService, type RankVmsRequest } from "#gen/api/blixard/node/v1/usage_pb.ts";
+import { NodeUsageService } from "#gen/api/blixard/node/v1/usage_pb.ts";
 import {
-  type GetNodeUsageResponse,
-  GetNodeUsageResponseSchema,
   type GetVmUsageResponse,
-  GetVmUsageResponseSchema,
   type NodeUsage,
   type Usage as UsageMessage,
   UsageOrder,
   UsageSchema,
   type UsageService,
   type VmUsage as VmUsageMessage,
-  VmUsageSchema,
 } from "#gen/api/blixard/v1/usage_pb.ts";
 import { selectProjects } from "#model/access/principal.ts";
 import { invalid, parseNodeId } from "#model/names.ts";
@@ -37,47 +29,18 @@ import {
   type VmUsage,
 } from "#model/usage.ts";
 import { findVm } from "#store/cache/find.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { durationToMessage, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
-import { translateRpcErrors } from "#wire/rpc-error.ts";
 import { mapModel } from "#wire/mapping.ts";
 import { principalOf } from "../call/call.ts";
-import type { NodeClients } from "../ports.ts";
-
-export interface NodeUsageHandlerOptions {
-  readonly usage: UsageReader;
-  readonly nodeId: string;
-}
-
-export interface UsageHandlerOptions extends NodeUsageHandlerOptions {
-  readonly cache: Pick<WatchCache, "snapshot">;
-  readonly nodeClient: NodeClients;
-  readonly clock: Clock;
-}
-
-interface CallContext {
-  readonly signal: AbortSignal;
-}
+import type { NodePorts, ServerPorts } from "../ports.ts";
+import { askNodes, localClient, NODE_TIMEOUT_MS } from "./ask-nodes.ts";
 
 interface HistoryRequest {
   readonly history?: Duration | undefined;
 }
 
-type RankRequest = Pick<RankVmsRequest, "vmIds" | "order" | "limit" | "minimum">;
-
-/** Both the handler of this node and the client of another one fit. */
-interface UsageCalls {
-  getVmUsage(request: HistoryRequest & { readonly vm: string }, context: CallContext): Promise<GetVmUsageResponse>;
-  rankVms(request: RankRequest, context: CallContext): Promise<{ vms: VmUsageMessage[]; total: number }>;
-  getNodeUsage(request: HistoryRequest, context: CallContext): Promise<GetNodeUsageResponse>;
-}
-
 const DEFAULT_LIMIT = 20;
 const MAXIMUM_LIMIT = 1000;
-const NODE_TIMEOUT_MS = 2000;
-/** Nodes that have not been asked by then count as silent. */
-const LIST_TIMEOUT_MS = 10_000;
-const CONCURRENT_CALLS = 32;
 const MAXIMUM_NODES_OF_HISTORY = 8;
 
 const figuresByOrder: Readonly<Record<number, readonly UsageFigure[]>> = {
@@ -89,15 +52,14 @@ const figuresByOrder: Readonly<Record<number, readonly UsageFigure[]>> = {
   [UsageOrder.WAIT]: ["cpuWait"],
 };
 
-export function createNodeUsageHandler({ usage, nodeId }: NodeUsageHandlerOptions): UsageCalls {
-  const toMessage = (vm: VmUsage): VmUsageMessage =>
-    create(VmUsageSchema, { ...vm, nodeId, usage: pointToMessage(vm.usage) });
+export function createNodeUsageHandler({ usage, nodeId }: NodePorts): ServiceImpl<typeof NodeUsageService> {
+  const toMessage = (vm: VmUsage) => ({ ...vm, nodeId, usage: pointToMessage(vm.usage) });
   return {
     async getVmUsage(request, { signal }) {
       const [vm] = await usage.currentVms(new Set([request.vm]), signal);
       const history = { points: usage.vmHistory(request.vm, parseHistoryMs(request)).map(pointToMessage) };
       const present = vm && { current: toMessage(vm), fileSystems: [...vm.fileSystems] };
-      return create(GetVmUsageResponseSchema, { ...present, history });
+      return { ...present, history };
     },
     async rankVms({ vmIds, minimum, ...request }, { signal }) {
       const ranking = createRanking<VmUsage>(request, ({ name }) => name);
@@ -107,17 +69,18 @@ export function createNodeUsageHandler({ usage, nodeId }: NodeUsageHandlerOption
     },
     async getNodeUsage(request) {
       const node = usage.currentNode();
-      return create(GetNodeUsageResponseSchema, {
+      return {
         current: { ...node, nodeId, usage: pointToMessage(node.usage) },
         history: { points: usage.nodeHistory(parseHistoryMs(request)).map(pointToMessage) },
-      });
+      };
     },
   };
 }
 
-export function createUsageHandler(options: UsageHandlerOptions): ServiceImpl<typeof UsageService> {
-  const { cache, clock } = options;
-  const { ask, askAll } = createNodeQueries(options);
+export function createUsageHandler(ports: ServerPorts): ServiceImpl<typeof UsageService> {
+  const { cache, clock } = ports;
+  const local = localClient(NodeUsageService, createNodeUsageHandler(ports));
+  const clientOf = (nodeId: string) => (nodeId === ports.nodeId ? local : ports.nodeClient(NodeUsageService, nodeId));
 
   /** Returns one point for each step. Of two points for the same step, the later one in the list counts. */
   function historyOf(request: HistoryRequest, points: readonly UsageMessage[], createTimeMs = 0) {
@@ -140,12 +103,12 @@ export function createUsageHandler(options: UsageHandlerOptions): ServiceImpl<ty
       const newestFirst = new Set([placement, ...events].flatMap((each) => each?.nodeId ?? []));
       const nodeIds = [...newestFirst].slice(0, MAXIMUM_NODES_OF_HISTORY);
       const answers = new Map<string | undefined, GetVmUsageResponse>();
-      await askAll(nodeIds, signal, async (calls, context, nodeId) => {
-        answers.set(nodeId, await calls.getVmUsage({ ...request, vm: intent.id }, context));
+      await askNodes(ports, nodeIds, signal, async (nodeId, options) => {
+        answers.set(nodeId, await clientOf(nodeId).getVmUsage({ ...request, vm: intent.id }, options));
       });
       const { current, fileSystems = [] } = answers.get(placement?.nodeId) ?? {};
       const points = nodeIds.toReversed().flatMap((nodeId) => answers.get(nodeId)?.history?.points ?? []);
-      return { ...(current && { current }), fileSystems, ...historyOf(request, points, intent.createTimeMs) };
+      return { current, fileSystems, ...historyOf(request, points, intent.createTimeMs) };
     },
     async listVmUsage(request, { signal, values }) {
       const ranking = createRanking<VmUsageMessage>(request, ({ name }) => name);
@@ -166,10 +129,10 @@ export function createUsageHandler(options: UsageHandlerOptions): ServiceImpl<ty
       });
       const vmIdsByNode = new Map(selected);
       let total = 0;
-      const silentNodeIds = await askAll([...vmIdsByNode.keys()], signal, async (calls, context, nodeId) => {
+      const silentNodeIds = await askNodes(ports, [...vmIdsByNode.keys()], signal, async (nodeId, options) => {
         const { order, limit } = request;
         const vmIds = vmIdsByNode.get(nodeId) ?? [];
-        const answer = await calls.rankVms({ vmIds, order, limit, minimum: ranking.minimum() }, context);
+        const answer = await clientOf(nodeId).rankVms({ vmIds, order, limit, minimum: ranking.minimum() }, options);
         ranking.add(answer.vms);
         total += answer.total;
       });
@@ -177,19 +140,15 @@ export function createUsageHandler(options: UsageHandlerOptions): ServiceImpl<ty
     },
     async getNodeUsage(request, { signal }) {
       parseHistoryMs(request);
-      const answer = await ask(findNode(request.node), signal, (calls, context) =>
-        calls.getNodeUsage(request, context),
-      );
-      return {
-        ...(answer.current && { current: answer.current }),
-        ...historyOf(request, answer.history?.points ?? []),
-      };
+      const options = { signal, timeoutMs: NODE_TIMEOUT_MS };
+      const answer = await clientOf(findNode(request.node)).getNodeUsage(request, options);
+      return { current: answer.current, ...historyOf(request, answer.history?.points ?? []) };
     },
     async listNodeUsage(request, { signal }) {
       const ranking = createRanking<NodeUsage>(request, ({ nodeId }) => nodeId);
       const nodeIds = [...cache.snapshot().registrations.keys()];
-      const silentNodeIds = await askAll(nodeIds, signal, async (calls, context) => {
-        const { current } = await calls.getNodeUsage({}, context);
+      const silentNodeIds = await askNodes(ports, nodeIds, signal, async (nodeId, options) => {
+        const { current } = await clientOf(nodeId).getNodeUsage({}, options);
         if (current !== undefined) ranking.add([current]);
       });
       return { nodes: ranking.items(), total: nodeIds.length - silentNodeIds.length, silentNodeIds };
@@ -201,41 +160,6 @@ export function createUsageHandler(options: UsageHandlerOptions): ServiceImpl<ty
     if (!cache.snapshot().registrations.has(nodeId)) throw nodeNotFound(nodeId);
     return nodeId;
   }
-}
-
-/** Calls this node or others, each with a timeout. */
-function createNodeQueries(options: UsageHandlerOptions) {
-  const { cache, clock } = options;
-  const local = createNodeUsageHandler(options);
-  const isAlive = (nodeId: string): boolean => nodeId === options.nodeId || cache.snapshot().heartbeats.has(nodeId);
-
-  function ask<T>(nodeId: string, signal: AbortSignal, call: (calls: UsageCalls, context: CallContext) => Promise<T>) {
-    const context = { signal, timeoutMs: NODE_TIMEOUT_MS };
-    return translateRpcErrors(() =>
-      call(nodeId === options.nodeId ? local : options.nodeClient(NodeUsageService, nodeId), context),
-    );
-  }
-
-  /** Resolves with the nodes that did not answer. */
-  async function askAll(
-    nodeIds: readonly string[],
-    signal: AbortSignal,
-    call: (calls: UsageCalls, context: CallContext, nodeId: string) => Promise<void>,
-  ): Promise<string[]> {
-    const endMs = clock.monotonicMs() + LIST_TIMEOUT_MS;
-    const silent = new Set(nodeIds);
-    await forEachConcurrently(nodeIds.filter(isAlive), CONCURRENT_CALLS, async (nodeId) => {
-      signal.throwIfAborted();
-      if (clock.monotonicMs() > endMs) return;
-      await ask(nodeId, signal, (calls, context) => call(calls, context, nodeId)).then(
-        () => silent.delete(nodeId),
-        () => undefined,
-      );
-    });
-    return [...silent].toSorted();
-  }
-
-  return { ask, askAll };
 }
 
 /** Keeps the highest items. @throws BlixardError INVALID_ARGUMENT */

@@ -1,44 +1,28 @@
 /** VmService: passes requests to admission and reads from the cache. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
-import type { VmService, WatchVmsRequest, WatchVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { volumesOf } from "#model/vm/vm-volumes.ts";
-import type { Trash } from "#control/disks/trash.ts";
-import type { PlacementRequests } from "#control/moves/placement-requests.ts";
-import type { VmAdmission } from "#control/vm/vm-admission.ts";
 import { summarizeBackups } from "#control/backup/explain-backups.ts";
 import type { ChangeKind } from "#control/vm/operation-legality.ts";
-import type { Principal } from "#model/access/principal.ts";
-import type { Clock } from "#base/clock.ts";
 import { callerWithFile, parseOrigin } from "#model/applied.ts";
 import { parseOperationId, parseSnapshotName } from "#model/names.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { requireSteadyVolumes, type SnapshotChange } from "#model/vm/vm-snapshot.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { estimateVmBytes, listedVmToMessage, vmToMessage } from "#wire/vm-message.ts";
-import type { Machines } from "#agent/machines.ts";
 import { findVm } from "#store/cache/find.ts";
 import { createSnapshotQuota } from "#control/disks/snapshot-quota.ts";
 import { vmSnapshotMapping } from "#wire/vm-snapshot-codec.ts";
 import { principalOf, requestOf } from "../call/call.ts";
+import type { ServerPorts } from "../ports.ts";
 import { attachConsole } from "./attach-console.ts";
 import { followVmLog, readStoredLog } from "./follow-vm-log.ts";
 import { type Page, pageNameOf, type PageRequest, parsePageRequest, readPage, selectPage } from "./pages.ts";
 import { type Candidates, searchVms, summarizeVms } from "./search-vms.ts";
 import { candidatesOf, parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
-import { type VmWatchEvent, watchVms } from "./watch-vms.ts";
-
-export interface VmHandlerOptions {
-  readonly admission: VmAdmission;
-  readonly placements: PlacementRequests;
-  readonly trash: Trash;
-  readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
-  readonly machines: Machines;
-  readonly clock: Clock;
-  readonly newOperationId: () => string;
-}
+import { watchVms } from "./watch-vms.ts";
 
 interface VmRequest {
   /** Name or ID. */
@@ -48,8 +32,9 @@ interface VmRequest {
 
 type VmMethods = Partial<ServiceImpl<typeof VmService>>;
 
-export function createVmHandler(options: VmHandlerOptions): ServiceImpl<typeof VmService> {
-  const { admission, placements } = options;
+export function createVmHandler(ports: ServerPorts): ServiceImpl<typeof VmService> {
+  const { admission, placements } = ports;
+  const reply = async (changed: Promise<Vm>) => ({ vm: vmToMessage(await changed) });
 
   const change =
     (kind: ChangeKind) =>
@@ -60,16 +45,16 @@ export function createVmHandler(options: VmHandlerOptions): ServiceImpl<typeof V
       const { vm, force, fromDisk, purge, file = "" } = request;
       const { caller, ...rest } = requestOf(request, context);
       const input = { vm, force, fromDisk, purge, ...rest, caller: callerWithFile(caller, parseOrigin(file, "file")) };
-      return { vm: vmToMessage(await admission.changeVm(kind, input, context.signal)) };
+      return reply(admission.changeVm(kind, input, context.signal));
     };
 
   return {
-    ...createVmReads(options),
-    ...createMachineCalls(options),
+    ...createVmReads(ports),
+    ...createMachineCalls(ports),
     async createVm(request, context) {
       const { name, spec, stopped, template } = request;
       const input = { name, spec: vmSpecInputFromMessage(spec), stopped, template, ...requestOf(request, context) };
-      return { vm: vmToMessage(await admission.createVm(input, context.signal)) };
+      return reply(admission.createVm(input, context.signal));
     },
     startVm: change("start"),
     stopVm: change("stop"),
@@ -77,42 +62,25 @@ export function createVmHandler(options: VmHandlerOptions): ServiceImpl<typeof V
     pauseVm: change("pause"),
     resumeVm: change("resume"),
     suspendVm: change("suspend"),
-    async migrateVm({ vm, node, ...request }, context) {
-      return {
-        vm: vmToMessage(await placements.migrate({ vm, node, ...requestOf(request, context) }, context.signal)),
-      };
-    },
-    async cancelVmMigration({ vm, ...request }, context) {
-      return {
-        vm: vmToMessage(await placements.cancelMigration({ vm, ...requestOf(request, context) }, context.signal)),
-      };
-    },
-    async scrubVm({ vm, repair, ...request }, context) {
-      return {
-        vm: vmToMessage(await placements.scrub({ vm, repair, ...requestOf(request, context) }, context.signal)),
-      };
-    },
-    async updateVm({ vm, spec, expectedNetwork: expected, ...request }, context) {
-      const { removedLabels, removedVolumes, replaceRootDisk } = request;
-      const expectedNetwork = networkInputFromMessage(expected);
-      const input = {
-        vm,
-        spec: vmSpecInputFromMessage(spec),
-        removedLabels,
-        removedVolumes,
-        expectedNetwork,
-        replaceRootDisk,
-      };
-      return {
-        vm: vmToMessage(await admission.updateVm({ ...input, ...requestOf(request, context) }, context.signal)),
-      };
+    migrateVm: ({ vm, node, ...request }, context) =>
+      reply(placements.migrate({ vm, node, ...requestOf(request, context) }, context.signal)),
+    cancelVmMigration: ({ vm, ...request }, context) =>
+      reply(placements.cancelMigration({ vm, ...requestOf(request, context) }, context.signal)),
+    scrubVm: ({ vm, repair, ...request }, context) =>
+      reply(placements.scrub({ vm, repair, ...requestOf(request, context) }, context.signal)),
+    updateVm(request, context) {
+      const { vm, removedLabels, removedVolumes, replaceRootDisk } = request;
+      const spec = vmSpecInputFromMessage(request.spec);
+      const expectedNetwork = networkInputFromMessage(request.expectedNetwork);
+      const input = { vm, spec, removedLabels, removedVolumes, expectedNetwork, replaceRootDisk };
+      return reply(admission.updateVm({ ...input, ...requestOf(request, context) }, context.signal));
     },
     deleteVm: change("delete"),
   };
 }
 
 /** The cache answers these methods. */
-function createVmReads({ trash, cache, clock }: VmHandlerOptions) {
+function createVmReads({ trash, cache, clock }: ServerPorts) {
   const find = ({ vm, project }: VmRequest): Vm => findVm(cache.snapshot(), vm, project);
 
   function readVms(filter: VmFilter, request: PageRequest): Page<Vm> {
@@ -127,16 +95,6 @@ function createVmReads({ trash, cache, clock }: VmHandlerOptions) {
     const view = cache.snapshot();
     const filter = parseVmFilter(request, principalOf(values), view);
     return { vms: candidatesOf(view, filter), matches: filter.matches, turns: createTurns(clock, signal) };
-  }
-
-  function planWatch(
-    request: WatchVmsRequest,
-    principal: Principal,
-  ): { matches: (vm: Vm) => boolean; onlyVmId: string | undefined } {
-    const filter = parseVmFilter(request, principal, cache.snapshot());
-    if (request.vm === undefined) return { matches: (vm) => filter.matches(vm), onlyVmId: undefined };
-    const onlyVmId = find({ ...request, vm: request.vm }).intent.id;
-    return { matches: (vm) => vm.intent.id === onlyVmId && filter.matches(vm), onlyVmId };
   }
 
   return {
@@ -154,9 +112,12 @@ function createVmReads({ trash, cache, clock }: VmHandlerOptions) {
     searchVms: (request, context) => searchVms(selectVms(request, context), request),
     summarizeVms: ({ project }, context) => summarizeVms(selectVms({ project, allProjects: false }, context)),
     async *watchVms(request, context) {
-      const { matches, onlyVmId } = planWatch(request, principalOf(context.values));
+      const filter = parseVmFilter(request, principalOf(context.values), cache.snapshot());
+      const onlyVmId = request.vm === undefined ? undefined : find({ ...request, vm: request.vm }).intent.id;
+      const matches = (vm: Vm): boolean => (onlyVmId === undefined || vm.intent.id === onlyVmId) && filter.matches(vm);
+      const toMessage = onlyVmId === undefined ? listedVmToMessage : vmToMessage;
       for await (const event of watchVms(cache, matches, context.signal)) {
-        yield { event: toWatchMessage(event, onlyVmId === undefined ? listedVmToMessage : vmToMessage) };
+        yield { event: event.case === "changed" ? { ...event, value: toMessage(event.value) } : event };
         // IDs are never reused, so there will be no more changes.
         if (onlyVmId !== undefined && cache.snapshot().vm(onlyVmId) === undefined) return;
       }
@@ -165,7 +126,7 @@ function createVmReads({ trash, cache, clock }: VmHandlerOptions) {
 }
 
 /** The node of the VM answers these methods, because it has the snapshots, the log and the console. */
-function createMachineCalls({ machines, cache, clock, newOperationId }: VmHandlerOptions) {
+function createMachineCalls({ machinesOf, cache, clock, newOperationId }: ServerPorts) {
   const find = ({ vm, project }: VmRequest): Vm => findVm(cache.snapshot(), vm, project);
   const withinQuota = createSnapshotQuota(cache, clock);
 
@@ -182,47 +143,37 @@ function createMachineCalls({ machines, cache, clock, newOperationId }: VmHandle
       // The node checks this too, but it may not have heard of a new volume yet.
       if (kind !== "delete") requireSteadyVolumes({ ...intent, disks: volumesOf(vm) });
       const wanted = { kind, name, operationId };
-      const send = () => machines.changeSnapshots(intent.id, wanted);
+      const send = () => machinesOf(intent.id).changeSnapshots(intent.id, wanted);
       return { snapshot: vmSnapshotMapping.toWire(await withinQuota(intent, wanted, send, signal)) };
     };
+
+  const open = (method: "openConsole" | "openSsh") => (request: VmRequest, signal: AbortSignal) => {
+    const { id } = find(request).intent;
+    return machinesOf(id)[method](id, signal);
+  };
 
   return {
     createVmSnapshot: changeSnapshots("create"),
     restoreVmSnapshot: changeSnapshots("restore"),
     deleteVmSnapshot: changeSnapshots("delete"),
-    listVmSnapshots: async (request) => ({
-      snapshots: (await machines.listSnapshots(find(request).intent.id)).map(vmSnapshotMapping.toWire),
-    }),
+    async listVmSnapshots(request) {
+      const { id } = find(request).intent;
+      return { snapshots: (await machinesOf(id).listSnapshots(id)).map(vmSnapshotMapping.toWire) };
+    },
     async *readVmLog(request, { signal }) {
       const { id: vmId } = find(request).intent;
-      const tailBytes = Number(request.tailBytes > MAXIMUM_TAIL_BYTES ? MAXIMUM_TAIL_BYTES : request.tailBytes);
+      const tailBytes = Math.min(Number(request.tailBytes), Number.MAX_SAFE_INTEGER);
       const lines = request.tailLines;
       const tail = lines === undefined ? { tailBytes } : { tailBytes, tailLines: Math.min(lines, MAXIMUM_TAIL_LINES) };
-      const log = (request.follow ? followVmLog : readStoredLog)({ vmId, tail, machines, cache, clock }, signal);
+      const log = (request.follow ? followVmLog : readStoredLog)({ vmId, tail, machinesOf, cache, clock }, signal);
       for await (const { data, skippedBytes, missingNodeId = "" } of log) {
         const isEmpty = data.length === 0 && skippedBytes === 0 && missingNodeId === "";
         if (!isEmpty) yield { data, skippedBytes: BigInt(skippedBytes), missingNodeId };
       }
     },
-    attachVmConsole: (requests, context) =>
-      attachConsole(requests, context.signal, (request, signal) =>
-        machines.openConsole(find(request).intent.id, signal),
-      ),
-    connectVmSsh: (requests, context) =>
-      attachConsole(requests, context.signal, (request, signal) => machines.openSsh(find(request).intent.id, signal)),
+    attachVmConsole: (requests, { signal }) => attachConsole(requests, signal, open("openConsole")),
+    connectVmSsh: (requests, { signal }) => attachConsole(requests, signal, open("openSsh")),
   } satisfies VmMethods;
 }
 
-const MAXIMUM_TAIL_BYTES = BigInt(Number.MAX_SAFE_INTEGER);
 const MAXIMUM_TAIL_LINES = 1_000_000;
-
-function toWatchMessage(event: VmWatchEvent, toMessage: typeof vmToMessage): WatchVmsResponse["event"] {
-  switch (event.kind) {
-    case "changed":
-      return { case: "changed", value: toMessage(event.vm) };
-    case "deleted":
-      return { case: "deleted", value: event.vmId };
-    case "synced":
-      return { case: "synced", value: { $typeName: "blixard.v1.WatchSynced" } };
-  }
-}

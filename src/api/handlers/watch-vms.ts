@@ -6,11 +6,11 @@ import type { Vm } from "#model/vm/vm.ts";
 import type { StoreChange, StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 
-export type VmWatchEvent =
-  | { readonly kind: "changed"; readonly vm: Vm }
-  | { readonly kind: "deleted"; readonly vmId: string }
+type VmWatchEvent =
+  | { readonly case: "changed"; readonly value: Vm }
+  | { readonly case: "deleted"; readonly value: string }
   /** All existing VMs were sent. */
-  | { readonly kind: "synced" };
+  | { readonly case: "synced"; readonly value: object };
 
 /** A VM that no longer matches is reported as deleted. */
 export async function* watchVms(
@@ -27,12 +27,12 @@ export async function* watchVms(
       if (vm !== undefined && matches(vm)) {
         if (sent.get(vmId) === vm) continue;
         sent.set(vmId, vm);
-        yield { kind: "changed", vm };
+        yield { case: "changed", value: vm };
       } else if (sent.delete(vmId)) {
-        yield { kind: "deleted", vmId };
+        yield { case: "deleted", value: vmId };
       }
     }
-    if (!synced) yield { kind: "synced" };
+    if (!synced) yield { case: "synced", value: {} };
     synced = true;
   }
 }

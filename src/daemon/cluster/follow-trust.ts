@@ -7,7 +7,6 @@ import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heldTrust } from "#trust/authority-replacement.ts";
 import type { CertificateRenewer } from "#trust/certificate-renewer.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
-import { translateRpcErrors } from "#wire/rpc-error.ts";
 
 export interface TrustFollowerOptions {
   readonly renewer: () => CertificateRenewer | undefined;
@@ -34,8 +33,8 @@ export function createTrustFollower({ renewer, report, clock, tasks }: TrustFoll
     const grant = last;
     if (current === undefined || grant?.trust === undefined) return Infinity;
     const held = (): HeldTrust => helds.getOrInsertComputed(current.material, heldTrust);
-    if (!fulfils(held(), grant.trust)) await translateRpcErrors(() => current.recertify(signal));
-    if (grant.awaitsTrustReport === true) await translateRpcErrors(() => report(held(), signal));
+    if (!fulfils(held(), grant.trust)) await current.recertify(signal);
+    if (grant.awaitsTrustReport === true) await report(held(), signal);
     return Infinity;
   });
   return {

@@ -6,8 +6,7 @@
 import type { Agent } from "#agent/agent.ts";
 import type { NodeBackups } from "#agent/backups.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
-import type { LocalServicesOptions } from "#api/api-services.ts";
-import type { PeerRights, TelemetryDoctor } from "#api/ports.ts";
+import type { NodePorts, PeerRights } from "#api/ports.ts";
 import type { ServedService } from "#api/routes.ts";
 import { BlixardError } from "#base/errors.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
@@ -16,11 +15,11 @@ import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { NetworkPlane } from "#network/network-plane.ts";
 import { createFailoverControlPlane } from "#peer/failover-control-plane.ts";
 import { createMeshHealth, type MeshHealth } from "#peer/mesh-health.ts";
-import type { NodeDiagnosis } from "#peer/node-doctor.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
 import { createServerList, type ServerList } from "#peer/server-list.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { Doctor } from "#telemetry/doctor/doctor.ts";
 import type { CertificateRenewerOptions } from "#trust/certificate-renewer.ts";
 import { parseServerAddress } from "#trust/invitation.ts";
 import type { StartEnvironment } from "../node-environment.ts";
@@ -34,7 +33,7 @@ export interface OwnServer {
   readonly outdatedSinceMs: () => number | undefined;
   readonly renewCertificate: CertificateRenewerOptions["renew"];
   readonly reportTrust: TrustFollowerOptions["report"];
-  readonly services: (local: LocalServicesOptions, ownAddress: () => string) => readonly ServedService[];
+  readonly services: (local: NodePorts, ownAddress: () => string) => readonly ServedService[];
 }
 
 /** These parts start after the server parts, and the API's services need them. */
@@ -43,8 +42,8 @@ export interface LocalNode {
   readonly networks: NetworkPlane;
   readonly backups: NodeBackups;
   readonly peerRights: PeerRights;
-  readonly doctor: TelemetryDoctor;
-  readonly diagnose: (signal: AbortSignal) => Promise<NodeDiagnosis>;
+  readonly doctor: Doctor;
+  readonly diagnose: NodePorts["diagnose"];
   /** `host:port` of the API for other machines. */
   readonly ownAddress: () => string;
 }

@@ -1,10 +1,10 @@
 /** `blixard node doctor`: probes (effects) → facts → diagnosis (pure), in the messages of `telemetry doctor`. */
-import { diagnosisToMessage } from "#api/handlers/diagnose-telemetry.ts";
 import type { Config } from "#config/config.ts";
 import { currentUserId, findCacheDir } from "#config/paths.ts";
 import type { DiagnoseTelemetryResponse } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { summarize } from "#telemetry/doctor/check.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { diagnosisToMessage } from "../telemetry/diagnosis-message.ts";
 import { diagnoseHost } from "./diagnose-host.ts";
 import { probeHost } from "./probe-host.ts";
 

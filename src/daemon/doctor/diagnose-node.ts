@@ -1,10 +1,10 @@
 /** Both doctors of a running node, for callers of the API. */
-import { diagnosisToMessage } from "#api/handlers/diagnose-telemetry.ts";
-import type { TelemetryDoctor } from "#api/ports.ts";
+import type { NodePorts } from "#api/ports.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Config } from "#config/config.ts";
 import type { DiagnoseTelemetryResponse, TelemetryCheck } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import type { NodeDiagnosis } from "#peer/node-doctor.ts";
+import type { Doctor } from "#telemetry/doctor/doctor.ts";
+import { diagnosisToMessage } from "../telemetry/diagnosis-message.ts";
 import { checkHost } from "./check-host.ts";
 
 const TELEMETRY_TIMEOUT_MS = 30_000;
@@ -14,14 +14,10 @@ const TIMEOUT_MS = 120_000;
  * One diagnosis runs at a time, because it starts a guest and measures the disk. Callers that arrive meanwhile share it.
  * @param stopping ends the diagnosis. A caller's signal only ends its wait
  */
-export function createNodeDoctor(
-  config: Config,
-  doctor: TelemetryDoctor,
-  stopping: AbortSignal,
-): (signal: AbortSignal) => Promise<NodeDiagnosis> {
-  let running: Promise<NodeDiagnosis> | undefined;
+export function createNodeDoctor(config: Config, doctor: Doctor, stopping: AbortSignal): NodePorts["diagnose"] {
+  let running: ReturnType<typeof diagnose> | undefined;
 
-  async function diagnose(): Promise<NodeDiagnosis> {
+  async function diagnose() {
     const signal = AbortSignal.any([stopping, AbortSignal.timeout(TIMEOUT_MS)]);
     const host = await checkHost(config, process.env, signal);
     const events = await Array.fromAsync(doctor.diagnose({ timeoutMs: TELEMETRY_TIMEOUT_MS, signal }));

@@ -3,19 +3,15 @@ import { createReadStream } from "node:fs";
 import { mkdtempDisposable } from "node:fs/promises";
 import { join } from "node:path";
 import { IMAGE_PART, imageRoles } from "#agent/backups.ts";
-import { createImageDeletion, type ImageHandlerOptions } from "#api/handlers/image-handler.ts";
+import { deleteImage } from "#api/handlers/image-handler.ts";
 import { registerImage } from "#api/handlers/register-image.ts";
+import type { ServerPorts } from "#api/ports.ts";
 import type { Archive, ArchiveCall } from "#backup/archive.ts";
 import type { RestoredImages } from "#control/backup/backup-environment.ts";
 import { parseImageHeader } from "#image/image-header.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import { checkImport } from "#store/cache/check-quota.ts";
 import { readBack } from "#store/cache/read-back.ts";
-
-export interface RestoredImagesOptions extends Omit<ImageHandlerOptions, "listCatalog"> {
-  readonly archive: Archive;
-  readonly downloadParts: DownloadParts;
-}
 
 /** Resolves with the content of these parts of a backup, one after the other. Dispose of it when it has been read. */
 export type DownloadParts = (
@@ -41,9 +37,12 @@ export function downloadPartsInto(temporaryDirectory: string): DownloadParts {
   };
 }
 
-export function createRestoredImages(options: RestoredImagesOptions): RestoredImages {
-  const { archive, images, manifests, cache, clock } = options;
-  const deleteImage = createImageDeletion(options);
+export function createRestoredImages(
+  ports: ServerPorts,
+  archive: Archive,
+  downloadParts: DownloadParts,
+): RestoredImages {
+  const { images, manifests, cache, clock } = ports;
   return {
     async restore({ project, name, operationId, access, backup, image }, call) {
       const firmware = image.firmware === "uefi" ? ("uefi" as const) : ("bios" as const);
@@ -51,24 +50,18 @@ export function createRestoredImages(options: RestoredImagesOptions): RestoredIm
         const part = backup.parts.find((each) => each.name === `${IMAGE_PART}${role}`);
         return part === undefined ? [] : [{ role, sizeBytes: part.sizeBytes, firmware }];
       });
-      const header = {
-        project,
-        name,
-        operationId,
-        files,
-        commandLine: image.commandLine,
-        guestAgent: image.guestAgent,
-      };
+      const { commandLine, guestAgent } = image;
+      const header = { project, name, operationId, files, commandLine, guestAgent };
       // Both refuse again later, but only after the files have taken their room.
       parseImageHeader(header);
       const diskBytes = files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
       const roomBytes = checkImport(cache.snapshot(), { project, name }, diskBytes);
       const names = files.map(({ role }) => `${IMAGE_PART}${role}`);
-      await using download = await options.downloadParts(archive, { access, id: backup.id, names }, call);
+      await using download = await downloadParts(archive, { access, id: backup.id, names }, call);
       const imported = await images.import({ ...header, roomBytes }, download.data, call.signal);
       const { revision } = await registerImage(imported, clock, () => manifests.create(imported.manifest));
       await readBack(cache, clock, revision, call.signal);
     },
-    delete: ({ project, name }, signal) => deleteImage({ project, name, operationId: "" }, signal),
+    delete: ({ project, name }, signal) => deleteImage(ports, { project, name }, signal),
   };
 }

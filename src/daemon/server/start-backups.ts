@@ -1,6 +1,6 @@
 /** A server's part of backups: it accepts requests, reads targets, and runs the jobs while it leads. */
 import type { NodeBackups } from "#agent/backups.ts";
-import type { ApiServicesOptions } from "#api/api-services.ts";
+import type { ServerPorts } from "#api/ports.ts";
 import type { Archive } from "#backup/archive.ts";
 import { withCluster } from "#backup/with-cluster.ts";
 import { clusterAddressesIn } from "#kinds/network-members.ts";
@@ -27,9 +27,7 @@ export interface ServerBackups {
   readonly reconciler: Reconciler;
   readonly checkTarget: ObjectCheck;
   /** Jobs begin when they have these parts, which start after the control loops. */
-  connect(
-    parts: Pick<ApiServicesOptions, "admission" | "objects" | "trash" | "images" | "manifests" | "localBackups">,
-  ): void;
+  connect(ports: ServerPorts): void;
 }
 
 export interface BackupParts {
@@ -68,16 +66,9 @@ export function startBackups(
     nodes,
     checkTarget: catalog.checkTarget,
     reconciler: createBackupReconciler({ ...environment, catalog, jobs: () => later?.jobs }),
-    connect({ localBackups: local, admission: vms, objects, trash, images: files, manifests }) {
-      const images = createRestoredImages({
-        images: files,
-        manifests,
-        archive,
-        cache,
-        clock,
-        newOperationId,
-        downloadParts,
-      });
+    connect(ports) {
+      const { localBackups: local, admission: vms, objects, trash } = ports;
+      const images = createRestoredImages(ports, archive, downloadParts);
       later = { local, jobs: { ...environment, vms, objects, trash, images } };
     },
   };

@@ -2,16 +2,15 @@
  * The parts of a server above its store: the control loops, and the API services that use the store. They reach their
  * machine only through their parameters, so the simulator runs them, too.
  */
-import { type ApiServicesOptions, createApiServices, type LocalServicesOptions } from "#api/api-services.ts";
+import { createApiServices } from "#api/api-services.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
-import type { NodeClients } from "#api/ports.ts";
+import type { NodeClients, NodePorts, ServerPorts } from "#api/ports.ts";
 import { createPlacementRequests } from "#control/moves/placement-requests.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
 import type { Reconciler } from "#control/loop/reconciler.ts";
-import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { createReconcilers } from "#control/create-reconcilers.ts";
@@ -26,15 +25,13 @@ import { createServerAdmission } from "#control/cluster/server-admission.ts";
 import { createTraceRules } from "#control/trace-rules.ts";
 import { createVotersReconciler, type VotersReconcilerOptions } from "#control/cluster/voters-reconciler.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
-import { createClusterMachines } from "#peer/cluster-machines.ts";
 import { createClusterNetworks } from "#peer/cluster-networks.ts";
-import { createOtherTraces } from "#peer/other-traces.ts";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { joinReads } from "#store/kv/joined-reads.ts";
 import { joinTransactions } from "#store/kv/joined-transactions.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
-import { CONTROL_ROLE, createLeadership } from "#store/writes/leadership.ts";
+import { createLeadership } from "#store/writes/leadership.ts";
 import { createVmWriter } from "#store/writes/vm-writer.ts";
 import { createQuotaGate, type QuotaGate } from "#store/writes/quota-gate.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
@@ -49,14 +46,13 @@ import { BlixardError } from "#base/errors.ts";
 import type { Clock } from "#base/clock.ts";
 import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import { createTurns } from "#base/turns.ts";
-import { diagnosePeer } from "#peer/node-doctor.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createTrash } from "#control/disks/trash.ts";
+import { createRemoteMachines } from "#peer/remote-machines.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
-import { loopToMessage } from "#wire/node-message.ts";
 import type { OwnServer, ServerLink } from "../cluster/server-link.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { followTraceRules } from "./follow-trace-rules.ts";
@@ -71,20 +67,18 @@ import type { NodeStore } from "./start-store.ts";
 export interface ServerOptions extends Pick<BackupParts, "archive" | "downloadParts"> {
   readonly link: ServerLink;
   readonly images: ImageStore;
-  readonly listCatalog: ApiServicesOptions["listCatalog"];
+  readonly listCatalog: ServerPorts["listCatalog"];
   readonly nodeStore: ServerStore;
   readonly trust: ServerTrust;
 }
 
 export interface ServerStore extends Pick<NodeStore, "store" | "electionStore" | "heartbeatStore" | "cache"> {
-  readonly members: ApiServicesOptions["consensus"];
+  readonly members: ServerPorts["consensus"];
   /** Undefined for an external store. */
   readonly own: Pick<VotersReconcilerOptions, "consensus" | "takeLeadership"> | undefined;
 }
 
 export type ServerTrust = Omit<ServerAccess, "issuer"> & Pick<OwnServer, "renewCertificate" | "reportTrust">;
-
-const ANSWER_TIMEOUT_MS = 2_000;
 
 /**
  * @param duties they end when the node is no longer a server
@@ -187,7 +181,7 @@ interface ServerParts extends ServerOptions {
 function createServices(
   { config, identity, telemetry, clock, version, newId }: StartEnvironment,
   { nodeStore, requestStore, withinQuota, ...parts }: ServerParts,
-  local: LocalServicesOptions,
+  local: NodePorts,
   ownAddress: () => string,
 ): ReturnType<typeof createApiServices> {
   const { trust, link, images, view, controlPlaneFor, controlLoops, backups } = parts;
@@ -196,7 +190,7 @@ function createServices(
   const writing = { cache, clock, telemetry, newOperationId: newId };
   const writeVm = createVmWriter({ store, cache, clock, withinQuota });
   const clusterName = (): string => view().cluster?.name ?? config.cluster.name;
-  const services: ApiServicesOptions = {
+  const services: ServerPorts = {
     ...local,
     ...createNodeCalls(parts, local),
     ...writing,
@@ -259,10 +253,7 @@ function createServices(
 }
 
 /** These ports find the node that has an answer, which may be this one. */
-function createNodeCalls(
-  { link, view, controlLoops }: Pick<ServerParts, "link" | "view" | "controlLoops">,
-  local: LocalServicesOptions,
-) {
+function createNodeCalls({ link, view }: Pick<ServerParts, "link" | "view">, local: NodePorts) {
   const { peers, mesh } = link;
   const { nodeId } = local;
   const addressOf = (id: string): string | undefined => view().node(id)?.apiAddress;
@@ -273,40 +264,15 @@ function createNodeCalls(
   };
   return {
     nodeLinks: () => mesh.links,
-    async imagesAt(address, signal) {
-      const client = peers.client(MachineService, address);
-      return (await client.listKeptImages({}, { signal, timeoutMs: ANSWER_TIMEOUT_MS })).digests;
-    },
     nodeClient,
-    planes: createClusterNetworks({
-      nodeId,
-      local: local.localPlane,
-      clientOf: (id) => nodeClient(NodeNetworkService, id),
-    }),
-    machines: createClusterMachines({
-      local: local.localMachines,
-      peers,
-      locate(vmId) {
-        const placedOn = view().placements.get(vmId)?.value.nodeId;
-        if (placedOn === undefined) throw vmHasNoNode(view().intents.get(vmId)?.value.name ?? vmId);
-        return placedOn === nodeId ? undefined : addressOf(placedOn);
-      },
-    }),
-    otherTraces: createOtherTraces(peers, () =>
-      view()
-        .nodes()
-        .filter(({ id, alive }) => alive && id !== nodeId),
-    ),
-    diagnoseNode: (asked, signal) =>
-      asked.id === nodeId ? local.diagnose(signal) : diagnosePeer(peers, asked, signal),
-    async leaderLoops(signal) {
-      const leaderId = view().leader(CONTROL_ROLE)?.nodeId;
-      if (leaderId === nodeId) return controlLoops().map(loopToMessage);
-      if (leaderId === undefined) return [];
-      const client = nodeClient(MachineService, leaderId);
-      return (await client.listControlLoops({}, { signal, timeoutMs: ANSWER_TIMEOUT_MS })).controlLoops;
+    planes: createClusterNetworks(nodeId, local.localPlane, (id) => nodeClient(NodeNetworkService, id)),
+    machinesOf(vmId) {
+      const placedOn = view().placements.get(vmId)?.value.nodeId;
+      if (placedOn === undefined) throw vmHasNoNode(view().intents.get(vmId)?.value.name ?? vmId);
+      const address = placedOn === nodeId ? undefined : addressOf(placedOn);
+      return address === undefined ? local.localMachines : createRemoteMachines(peers, address);
     },
-  } satisfies Partial<ApiServicesOptions>;
+  } satisfies Partial<ServerPorts>;
 }
 
 /** Returns the last passes of the loops. Empty if another node is the leader. */

@@ -1,8 +1,6 @@
 /** The API's view of this node's telemetry: the doctor, and the number of series. */
 import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
-import { diagnosisToMessage } from "#api/handlers/diagnose-telemetry.ts";
-import type { CardinalityReader } from "#api/ports.ts";
 import type { Config } from "#config/config.ts";
 import type { DiagnoseTelemetryResponse } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import type { TelemetryRuntime } from "#telemetry/create-telemetry.ts";
@@ -15,6 +13,7 @@ import { createScope } from "#telemetry/resource/scope.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import type { TelemetryOptions } from "#telemetry/telemetry-options.ts";
 import { generateNodeId } from "../files/node-id.ts";
+import { diagnosisToMessage } from "./diagnosis-message.ts";
 import type { MetricsListener } from "./metrics-listener.ts";
 import { telemetryOptionsOf } from "./telemetry-options.ts";
 
@@ -72,12 +71,9 @@ function waysOut(options: TelemetryOptions) {
 }
 
 /** @param vms number of VMs with series on this node */
-export function createCardinalityReader(
-  telemetry: Pick<TelemetryRuntime, "cardinality">,
-  vms: () => number,
-): CardinalityReader {
+export function createCardinalityReader(telemetry: Pick<TelemetryRuntime, "cardinality">, vms: () => number) {
   return {
-    read(options) {
+    read(options: { readonly additionalVms: number; readonly additionalAttributeValues: number }) {
       const report = telemetry.cardinality();
       const forecasts = forecastCardinality(report, { ...options, vms: vms() });
       return {

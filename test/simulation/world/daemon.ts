@@ -3,7 +3,7 @@
  * is simulated: the store, connections, the hypervisor, images and backup targets.
  */
 import type { Socket } from "node:net";
-import type { ApiServicesOptions } from "#api/api-services.ts";
+import type { ServerPorts } from "#api/ports.ts";
 import { BlixardError } from "#base/errors.ts";
 import { parseConfig } from "#config/config.ts";
 import { type NodeHost, startAgent, type StartedAgent } from "#daemon/agent/start-agent.ts";
@@ -171,7 +171,7 @@ async function connectServer(
   await createClusterRepository(store).ensure(CLUSTER);
   const cache = createWatchCache({ store, clock, random, tasks: telemetry.tasks, logger: telemetry.logger });
   await cache.start();
-  const members: ApiServicesOptions["consensus"] = { kind: "external", members: async () => [] };
+  const members: ServerPorts["consensus"] = { kind: "external", members: async () => [] };
   const fingerprint = (): string => "A".repeat(43);
   const fingerprints = { authorityFingerprint: fingerprint, serverFingerprint: fingerprint };
   const access = createServerAccess(environment, { store, cache }, fingerprints);

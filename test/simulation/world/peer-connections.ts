@@ -1,8 +1,9 @@
 /** The connections of a simulated daemon to the others, with the deadlines of the real ones. */
 import { Duplex } from "node:stream";
-import { createClient, type Transport } from "@connectrpc/connect";
+import type { Transport } from "@connectrpc/connect";
 import { type PeerConnections, type PeerTunnel, peerTiming } from "#peer/peer-connections.ts";
 import type { Tracing } from "#telemetry/port.ts";
+import { createNodeClient } from "#wire/rpc-error.ts";
 import { createTransport, type TransportOptions } from "./api-transport.ts";
 import type { ConnectionEnd } from "./network.ts";
 
@@ -29,9 +30,9 @@ export function createSimulatedPeers(options: PeerOptions, tracing: Tracing): Pe
 
   return {
     transport,
-    client: (service, address, until) => createClient(service, transport(address, until)),
+    client: (service, address, until) => createNodeClient(service, transport(address, until)),
     transferClient: (service, address) =>
-      createClient(service, createTransport({ ...common, to: machineAt(address), silenceMs: longCallSilenceMs })),
+      createNodeClient(service, createTransport({ ...common, to: machineAt(address), silenceMs: longCallSilenceMs })),
     openTunnel({ address }) {
       const near: TunnelSocket = new TunnelSocket(() => far);
       const far: TunnelSocket = new TunnelSocket(() => near);

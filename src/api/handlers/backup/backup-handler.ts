@@ -1,27 +1,20 @@
 /** BackupService: passes requests to admission, and reads from the cache. */
 import { equals, toBinary } from "@bufbuild/protobuf";
 import type { ServiceImpl } from "@connectrpc/connect";
-import type { NodeBackups } from "#agent/backups.ts";
 import { type Backup, type BackupJob, BackupJobSchema, type BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
-import { type BackupRequests, jobNotFound } from "#control/backup/backup-requests.ts";
+import { jobNotFound } from "#control/backup/backup-requests.ts";
 import { findTargets, findVmWithDisks } from "#control/backup/find-backup.ts";
 import { refuseWhileRestored } from "#control/vm/operation-legality.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { hasEnded, msOf } from "#kinds/backup-view.ts";
 import { selectProjects } from "#model/access/principal.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { principalOf, requestOf } from "../../call/call.ts";
+import type { ServerPorts } from "../../ports.ts";
 import { parsePageRequest, selectPage } from "../pages.ts";
 
-export interface BackupHandlerOptions {
-  readonly backups: BackupRequests;
-  readonly nodeBackups: (nodeId: string) => NodeBackups;
-  readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
-}
-
-export function createBackupHandler(options: BackupHandlerOptions): ServiceImpl<typeof BackupService> {
-  const { backups, cache } = options;
+export function createBackupHandler(ports: ServerPorts): ServiceImpl<typeof BackupService> {
+  const { backups, cache } = ports;
   return {
     createBackup: (request, context) => backups.create({ ...request, ...requestOf(request, context) }),
     restoreBackup: (request, context) => backups.restore({ ...request, ...requestOf(request, context) }),
@@ -47,7 +40,7 @@ export function createBackupHandler(options: BackupHandlerOptions): ServiceImpl<
         nameOf: (each: Backup) => [each.project, each.vm, sortable(msOf(each.time)), each.id, each.targetId].join(" "),
         matches: (each) => vm === "" || each.vm === vm,
       });
-      return { backups: [...page.items], nextPageToken: page.nextToken, problems: [...problems] };
+      return { backups: page.items, nextPageToken: page.nextToken, problems: [...problems] };
     },
     listBackupJobs(request, { values }) {
       const isSelected = selectProjects(principalOf(values), request);
@@ -60,7 +53,7 @@ export function createBackupHandler(options: BackupHandlerOptions): ServiceImpl<
           bytesOf: (job) => toBinary(BackupJobSchema, job).length,
         },
       );
-      return { jobs: [...page.items], nextPageToken: page.nextToken };
+      return { jobs: page.items, nextPageToken: page.nextToken };
     },
     async *watchBackupJob({ name, project }, { signal }) {
       let sent: BackupJob | undefined;
@@ -76,7 +69,7 @@ export function createBackupHandler(options: BackupHandlerOptions): ServiceImpl<
       const { intent, placement } = findVmWithDisks(cache.snapshot(), vm, project);
       refuseWhileRestored("export", intent);
       if (placement?.nodeId === undefined) throw vmHasNoNode(intent.name);
-      yield* options.nodeBackups(placement.nodeId).exportDisks(intent.id, disks, signal);
+      yield* ports.nodeBackups(placement.nodeId).exportDisks(intent.id, disks, signal);
     },
   };
 }

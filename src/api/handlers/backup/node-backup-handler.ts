@@ -1,17 +1,11 @@
 /** NodeBackupService: the disks of this node's VMs, for servers. */
 import type { ServiceImpl } from "@connectrpc/connect";
-import type { NodeBackups } from "#agent/backups.ts";
 import type { NodeBackupService } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { parseSpec } from "#kinds/spec.ts";
+import type { NodePorts } from "../../ports.ts";
 
-export interface NodeBackupHandlerOptions {
-  readonly localBackups: NodeBackups;
-}
-
-export function createNodeBackupHandler({
-  localBackups,
-}: NodeBackupHandlerOptions): ServiceImpl<typeof NodeBackupService> {
+export function createNodeBackupHandler({ localBackups }: NodePorts): ServiceImpl<typeof NodeBackupService> {
   return {
     async checkTarget({ target, targetProject }, { signal }) {
       await localBackups.checkTarget(parseSpec(backupTargetKind, target), targetProject, signal);

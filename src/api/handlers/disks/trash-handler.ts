@@ -1,21 +1,17 @@
 /** TrashService. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
-import type { Trash } from "#control/disks/trash.ts";
 import { principalOf, requestOf } from "../../call/call.ts";
+import type { ServerPorts } from "../../ports.ts";
 import { parsePageRequest, selectPage } from "../pages.ts";
 
-export interface TrashHandlerOptions {
-  readonly trash: Trash;
-}
-
-export function createTrashHandler({ trash }: TrashHandlerOptions): ServiceImpl<typeof TrashService> {
+export function createTrashHandler({ trash }: ServerPorts): ServiceImpl<typeof TrashService> {
   return {
     listTrash(request, { values }) {
       const page = selectPage(trash.list(principalOf(values), request), parsePageRequest(request), {
         nameOf: ({ name, id }) => `${name}/${id}`,
       });
-      return { items: [...page.items], nextPageToken: page.nextToken };
+      return { items: page.items, nextPageToken: page.nextToken };
     },
     restoreFromTrash: async ({ item, newName, ...request }, context) => ({
       item: await trash.restore({ item, newName, ...requestOf(request, context) }, context.signal),

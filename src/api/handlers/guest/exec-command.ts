@@ -28,7 +28,7 @@ import {
 import type { GuestCommand, GuestProcess } from "#runtime/guest-channel.ts";
 import { CALL_ENDED } from "../../call/call.ts";
 import { statusNameOf, toConnectError } from "../../call/errors.ts";
-import { limitData, outOfOrder, readStart } from "./guest-requests.ts";
+import { limitData, outOfOrder, readStart } from "../streamed-requests.ts";
 
 /** Hosts and guests run Linux, so their numbers are the same. */
 const signalNumbers: ReadonlyMap<string, number> = new Map(Object.entries(constants.signals));

@@ -4,10 +4,9 @@
  */
 import { create } from "@bufbuild/protobuf";
 import type { ServiceImpl } from "@connectrpc/connect";
-import type { Guests } from "#agent/machines.ts";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
+import { streamOf } from "#base/streams.ts";
 import { NodeGuestService } from "#gen/api/blixard/node/v1/guest_pb.ts";
 import {
   type CommandExit,
@@ -24,26 +23,13 @@ import {
 import { vmHasNoNode } from "#model/not-found.ts";
 import { MAXIMUM_GUEST_DATA_BYTES } from "#model/vm/guest-command.ts";
 import { findVm } from "#store/cache/find.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import { callKey } from "../../call/call.ts";
 import type { Pace } from "../../call/guest-traffic.ts";
-import type { NodeClients } from "../../ports.ts";
+import type { NodePorts, ServerPorts } from "../../ports.ts";
+import { limitData, readStart } from "../streamed-requests.ts";
 import { execCommand, signalCommand } from "./exec-command.ts";
-import { limitData, readStart } from "./guest-requests.ts";
 import { readFiles, writeFiles } from "./transfer-files.ts";
-
-export interface NodeGuestHandlerOptions {
-  /** The guests on this node. */
-  readonly guests: Guests;
-  readonly clock: Clock;
-}
-
-export interface GuestHandlerOptions extends NodeGuestHandlerOptions {
-  readonly cache: Pick<WatchCache, "snapshot">;
-  readonly nodeId: string;
-  readonly nodeClient: NodeClients;
-}
 
 interface CallContext {
   /** Aborted when the call ends, in whatever way. */
@@ -58,26 +44,26 @@ interface GuestCalls {
   writeFiles(requests: AsyncIterable<WriteFilesRequest>, context: CallContext): Promise<object>;
 }
 
-export function createNodeGuestHandler(options: NodeGuestHandlerOptions): GuestCalls {
+export function createNodeGuestHandler(ports: NodePorts): GuestCalls {
   return {
-    exec: (requests, { signal }) => execCommand(options, requests, signal),
+    exec: (requests, { signal }) => execCommand(ports, requests, signal),
     async signalCommand(request) {
-      signalCommand(options.guests, request);
+      signalCommand(ports.guests, request);
       return {};
     },
-    readFiles: (request, { signal }) => readFiles(options.guests, request, signal),
-    writeFiles: (requests, { signal }) => writeFiles(options.guests, requests, signal).then(() => ({})),
+    readFiles: (request, { signal }) => readFiles(ports.guests, request, signal),
+    writeFiles: (requests, { signal }) => writeFiles(ports.guests, requests, signal).then(() => ({})),
   };
 }
 
-export function createGuestHandler(options: GuestHandlerOptions): ServiceImpl<typeof GuestService> {
-  const local = createNodeGuestHandler(options);
+export function createGuestHandler(ports: ServerPorts): ServiceImpl<typeof GuestService> {
+  const local = createNodeGuestHandler(ports);
 
   function locate(vm: string, project: string, signal: AbortSignal) {
-    const { intent, placement } = findVm(options.cache.snapshot(), vm, project);
+    const { intent, placement } = findVm(ports.cache.snapshot(), vm, project);
     if (placement?.nodeId === undefined) throw vmHasNoNode(intent.name);
-    const isHere = placement.nodeId === options.nodeId;
-    const calls: GuestCalls = isHere ? local : options.nodeClient(NodeGuestService, placement.nodeId, signal);
+    const isHere = placement.nodeId === ports.nodeId;
+    const calls: GuestCalls = isHere ? local : ports.nodeClient(NodeGuestService, placement.nodeId, signal);
     return { vmId: intent.id, calls, context: { signal, timeoutMs: 0 } };
   }
 
@@ -85,14 +71,14 @@ export function createGuestHandler(options: GuestHandlerOptions): ServiceImpl<ty
     const { first, start, rest } = await readStart(requests);
     const { vmId, calls, context } = locate(start.vm, first.project, signal);
     const message = { case: "start", value: { ...start, vm: vmId } } as const;
-    yield* withOwnErrors(calls.exec(prepend({ ...first, message }, rest), context), signal);
+    yield* withOwnErrors(calls.exec(streamOf({ ...first, message }, rest), context), signal);
   }
 
   return {
     exec,
     async signalCommand(request, { signal }) {
       const { vmId, calls, context } = locate(request.vm, request.project, signal);
-      await translateRpcErrors(() => calls.signalCommand({ ...request, vm: vmId }, context));
+      await calls.signalCommand({ ...request, vm: vmId }, context);
       return {};
     },
     runCommand: (request, context) =>
@@ -105,7 +91,7 @@ export function createGuestHandler(options: GuestHandlerOptions): ServiceImpl<ty
       const { first, start, rest } = await readStart(requests);
       const { vmId, calls, context } = locate(start.vm, first.project, signal);
       const message = { case: "start", value: { ...start, vm: vmId } } as const;
-      await translateRpcErrors(() => calls.writeFiles(prepend({ ...first, message }, rest), context));
+      await translateRpcErrors(() => calls.writeFiles(streamOf({ ...first, message }, rest), context));
       return {};
     },
   };
@@ -136,11 +122,6 @@ async function collectOutput(responses: AsyncIterable<ExecResponse>, pace: Pace 
     throw new BlixardError("INTERNAL", "the node of the VM did not say how the command has ended");
   const { stdout, stderr } = outputs;
   return { exit, stdout: stdout.bytes, stderr: stderr.bytes, truncated: stdout.isTruncated || stderr.isTruncated };
-}
-
-async function* prepend<T>(first: T, rest: AsyncIterable<T>): AsyncGenerator<T> {
-  yield first;
-  yield* rest;
 }
 
 async function* withOwnErrors<T>(messages: AsyncIterable<T>, signal: AbortSignal): AsyncGenerator<T> {

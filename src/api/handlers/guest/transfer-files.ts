@@ -19,7 +19,7 @@ import { invalid } from "#model/names.ts";
 import { isPathBelow, MAXIMUM_GUEST_PATH_BYTES, parseGuestPath, parseGuestUser } from "#model/vm/guest-command.ts";
 import type { GuestFileInfo, GuestFiles } from "#runtime/guest-channel.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
-import { limitData, outOfOrder, readStart } from "./guest-requests.ts";
+import { limitData, outOfOrder, readStart } from "../streamed-requests.ts";
 
 const MAXIMUM_DEPTH = 256;
 /** Linux has the same limit. */
