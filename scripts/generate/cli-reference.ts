@@ -54,5 +54,7 @@ function inputTable({ inputs }: CommandHelp): string {
 }
 
 function exampleBlock({ examples }: CommandHelp): string {
-  return `\`\`\`sh\n${examples.map(({ command, explanation }) => `# ${explanation}\n${command}\n`).join("")}\`\`\`\n`;
+  return `\`\`\`sh\n${Object.entries(examples)
+    .map(([explanation, command]) => `# ${explanation}\n${command}\n`)
+    .join("")}\`\`\`\n`;
 }

@@ -1,6 +1,6 @@
 /** The help of every command as data, for the reference and the manual page. */
 import { allCommands, firstWords } from "#cli/all-commands.ts";
-import { type Command, type Example, type OptionDefinition, optionName } from "#cli/command.ts";
+import { type Command, type Examples, type OptionDefinition, optionName } from "#cli/command.ts";
 
 export interface CommandHelp {
   /** For example `vm create`. */
@@ -10,7 +10,7 @@ export interface CommandHelp {
   readonly usage: string;
   /** Arguments, then options. */
   readonly inputs: readonly (readonly [form: string, meaning: string])[];
-  readonly examples: readonly Example[];
+  readonly examples: Examples;
 }
 
 export function describeCommands(): Promise<CommandHelp[]> {

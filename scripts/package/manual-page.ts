@@ -1,5 +1,5 @@
 /** Renders blixard(1) from the commands of the CLI. The macros are those of groff_man(7). */
-import type { Example } from "#cli/command.ts";
+import type { Examples } from "#cli/command.ts";
 import { topDescription, topExamples } from "#cli/overview.ts";
 import { type CommandHelp, describeCommands } from "../generate/command-help.ts";
 
@@ -44,8 +44,8 @@ function renderItem([term, meaning]: readonly [string, string]): string {
   return `.TP\n\\fB${toRoff(term)}\\fR\n${toRoff(meaning)}`;
 }
 
-function renderExamples(examples: readonly Example[]): string {
-  const lines = examples.flatMap(({ command, explanation }) => [`# ${explanation}`, command]);
+function renderExamples(examples: Examples): string {
+  const lines = Object.entries(examples).flatMap(([explanation, command]) => [`# ${explanation}`, command]);
   return [".PP\n.RS 4\n.EX", ...lines.map(escape), ".EE\n.RE"].join("\n");
 }
 

@@ -72,8 +72,8 @@ export function formatSize(bytes: number): string {
 }
 
 /** Formats a size for humans, with at most three digits: `1.4 GiB`. */
-export function approximateSize(bytes: number): string {
-  let amount = bytes;
+export function approximateSize(bytes: number | bigint): string {
+  let amount = Number(bytes);
   let unit = 0;
   while (amount >= 1000 && unit < BINARY_UNITS.length - 1) {
     amount /= 1024;

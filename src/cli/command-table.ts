@@ -119,7 +119,7 @@ export const commandTable: CommandTable = {
   "config show": async () => (await import("./commands/config.ts")).configShow,
 
   apply: async () => (await import("./commands/apply/apply.ts")).apply,
-  diff: async () => (await import("./commands/apply/diff.ts")).diff,
+  diff: async () => (await import("./commands/apply/apply.ts")).diff,
   export: async () => (await import("./commands/apply/export.ts")).exportCommand,
   ui: async () => (await import("./commands/ui.ts")).ui,
   login: async () => (await import("./commands/login.ts")).login,

@@ -60,10 +60,8 @@ export type OptionValues<O extends Options> = {
   readonly [Name in keyof O]: O[Name] extends OptionDefinition<infer T> ? T : never;
 };
 
-export interface Example {
-  readonly command: string;
-  readonly explanation: string;
-}
+/** Command lines by what they do. */
+export type Examples = Readonly<Record<string, string>>;
 
 export interface Command<A extends Arguments = Arguments, O extends Options = Options> {
   readonly summary: string;
@@ -71,7 +69,7 @@ export interface Command<A extends Arguments = Arguments, O extends Options = Op
   readonly description?: string;
   readonly arguments: A;
   readonly options: O;
-  readonly examples: readonly Example[];
+  readonly examples: Examples;
   /** The command changes nothing, and starts faster because of this: see trace/command-trace.ts. */
   readonly readOnly?: boolean;
   /** Exit code 1 is its answer, as for `diff`. So a refusal has 2. */
@@ -116,13 +114,18 @@ export function option<T>(
   };
 }
 
+/** An option whose value is taken as it is. */
+export function textOption(placeholder: string, description: string, hints: ValueHints = {}) {
+  return option(placeholder, description, anyText, hints);
+}
+
 /** `--publish 8080:80`, any number of times. The values add up. */
 export function repeated<T>(
   placeholder: string,
   description: string,
   parse: (text: string) => T,
   hints: ValueHints = {},
-): OptionDefinition<readonly T[]> {
+): OptionDefinition<T[]> {
   return { description, ...hints, placeholder, repeatable: true, parse: (texts) => texts.map((text) => parse(text)) };
 }
 
@@ -132,7 +135,7 @@ export function repeatedByKey<T>(
   description: string,
   parse: (text: string) => T,
   hints: ValueHints = {},
-): OptionDefinition<readonly T[]> {
+): OptionDefinition<T[]> {
   const definition = repeated(placeholder, description, parse, hints);
   return {
     ...definition,
@@ -165,4 +168,8 @@ export function anyText(text: string): string {
 /** Converts `onNodeLoss` to `--on-node-loss`. */
 export function optionName(property: string): string {
   return property.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+}
+
+export function converted<T, R>(definition: OptionDefinition<T>, convert: (value: T) => R): OptionDefinition<R> {
+  return { ...definition, parse: (texts) => convert(definition.parse(texts)) };
 }

@@ -1,18 +1,17 @@
 /** Loads the configuration for `node run` and `config show` from file, environment and common flags. */
-import { type LoadedConfig, loadConfig } from "#config/config.ts";
+import { loadConfig, type LoadedConfig } from "#config/config.ts";
 import { currentUserId, findConfigFile } from "#config/paths.ts";
-import { anyText, choiceOption, option, type OptionValues } from "./command.ts";
+import { choiceOption, type OptionValues, textOption } from "./command.ts";
 import type { CliIo } from "./io.ts";
 
 export const configOptions = {
-  config: option(
+  config: textOption(
     "FILE",
     "Configuration file in TOML (default: BLIXARD_CONFIG, otherwise as root /etc/blixard/blixard.toml if it exists).",
-    anyText,
     { short: "c", complete: "file" },
   ),
-  dataDir: option("DIRECTORY", "Data directory of the node (node.data_dir).", anyText, { complete: "directory" }),
-  bind: option("HOST:PORT", "TCP address of the API (node.bind).", anyText),
+  dataDir: textOption("DIRECTORY", "Data directory of the node (node.data_dir).", { complete: "directory" }),
+  bind: textOption("HOST:PORT", "TCP address of the API (node.bind)."),
   logLevel: choiceOption(
     ["debug", "info", "warn", "error"],
     "Minimum severity of log records (observability.logging.level).",

@@ -4,17 +4,25 @@ import { resolve } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { BlixardError } from "#base/errors.ts";
 import { formatDuration, formatSize } from "#base/quantity.ts";
-import { describeField } from "#model/vm/vm-field-kinds.ts";
 import type { Field } from "#kinds/kind.ts";
 import type { FieldValue } from "#kinds/spec.ts";
-import { anyText, choiceOption, flag, option, type OptionDefinition, repeated } from "./command.ts";
+import { describeField } from "#model/vm/vm-field-kinds.ts";
+import {
+  anyText,
+  choiceOption,
+  converted,
+  flag,
+  option,
+  type OptionDefinition,
+  repeated,
+  textOption,
+} from "./command.ts";
 import type { CliIo } from "./io.ts";
 import { usageError } from "./usage-error.ts";
 import { durationMs, sizeBytes, wholeNumber } from "./values.ts";
 
 /** Its value is undefined if the option is not given. */
-export function fieldOption(field: Field): OptionDefinition<FieldValue> {
-  const description = describeField(field);
+export function fieldOption(field: Field, description = describeField(field)): OptionDefinition<FieldValue> {
   const { placeholder } = field;
   const hints = field.short === undefined ? {} : { short: field.short };
   switch (field.kind) {
@@ -28,8 +36,8 @@ export function fieldOption(field: Field): OptionDefinition<FieldValue> {
       return option(placeholder ?? "DURATION", description, parse, hints);
     }
     case "text":
-      if (field.isFromFile === true) return option("FILE", description, anyText, { complete: "file" });
-      return option(placeholder ?? "TEXT", description, anyText, hints);
+      if (field.isFromFile === true) return textOption("FILE", description, { complete: "file" });
+      return textOption(placeholder ?? "TEXT", description, hints);
     case "choice":
       return choiceOption(field.choices, description, placeholder === undefined ? {} : { placeholder });
     case "flag":
@@ -38,9 +46,7 @@ export function fieldOption(field: Field): OptionDefinition<FieldValue> {
         : converted(flag(description), (isGiven) => isGiven || undefined);
     case "words":
     case "terms":
-      return converted(repeated(placeholder ?? "LABEL", description, anyText, hints), (words) =>
-        words.length > 0 ? words : undefined,
-      );
+      return converted(repeated(placeholder ?? "LABEL", description, anyText, hints), nonEmpty);
   }
 }
 
@@ -71,13 +77,13 @@ export async function readSecretFile(
   return /^([ -~]+)(?:\r?\n)?$/.exec(content.toString("latin1"))?.[1] ?? `base64:${content.toString("base64")}`;
 }
 
-/** Removes the default from the help, because an update keeps the value of an absent option. */
-export function withoutDefault<T>(definition: OptionDefinition<T>): OptionDefinition<T> {
-  return { ...definition, description: definition.description.replace(/ \(default: .*\)\.$/, ".") };
+/** The help of an update names no default, because an absent option keeps its value. */
+export function describeWithoutDefault({ summary }: Pick<Field, "summary">): string {
+  return `${summary}.`;
 }
 
-function converted<T, R>(definition: OptionDefinition<T>, convert: (value: T) => R): OptionDefinition<R> {
-  return { ...definition, parse: (texts) => convert(definition.parse(texts)) };
+export function nonEmpty<T>(values: readonly T[]): readonly T[] | undefined {
+  return values.length > 0 ? values : undefined;
 }
 
 interface Limits {

@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { fstatSync, writeFileSync } from "node:fs";
 import { isatty } from "node:tty";
 import { BlixardError } from "#base/errors.ts";
+import type { Environment } from "#config/paths.ts";
 import { exitCodes, OutputClosedError } from "./failure.ts";
 
 /** A program that replaces this process when the command is done, with its terminal, pipes, signals and exit code. */
@@ -35,7 +36,7 @@ export interface CliIo {
   readonly stdout: OutputStream;
   readonly stderr: OutputStream;
   readonly stdin: InputStream;
-  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly environment: Environment;
   readonly workingDirectory: string;
   readonly processId: number;
   /**

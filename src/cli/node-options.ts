@@ -1,33 +1,27 @@
 /** Options and arguments that many commands have. */
-import { anyText, choiceOption, flag, option } from "./command.ts";
+import { choiceOption, flag, textOption } from "./command.ts";
 import { outputFormats } from "./output/printer.ts";
 
 /** Which node to call. */
 export const connectionOptions = {
-  context: option(
+  context: textOption(
     "NAME",
     "Context of the cluster to call; `blixard context list` shows them (default: the current one).",
-    anyText,
     { complete: "context" },
   ),
-  project: option(
-    "NAME",
-    "Project to use (default: BLIXARD_PROJECT, that of the context, or your only one).",
-    anyText,
-    { complete: { kind: "project" } },
-  ),
-  endpoint: option(
+  project: textOption("NAME", "Project to use (default: BLIXARD_PROJECT, that of the context, or your only one).", {
+    complete: { kind: "project" },
+  }),
+  endpoint: textOption(
     "ADDRESS",
     "Address of the node: unix:PATH or http://HOST:PORT (default: found through the data directory).",
-    anyText,
   ),
-  dataDir: option(
+  dataDir: textOption(
     "DIRECTORY",
     "Data directory of the node (default: BLIXARD_DATA_DIR, or the default directory of a node).",
-    anyText,
     { complete: "directory" },
   ),
-  tokenFile: option("FILE", "File with the token for an HTTP --endpoint (default: BLIXARD_TOKEN_FILE).", anyText, {
+  tokenFile: textOption("FILE", "File with the token for an HTTP --endpoint (default: BLIXARD_TOKEN_FILE).", {
     complete: "file",
   }),
 };
@@ -41,10 +35,9 @@ export const nodeOptions = {
   ...connectionOptions,
 };
 
-export const operationIdOption = option(
+const operationIdOption = textOption(
   "ID",
   "Idempotency key: for one week, repeating a request with the same ID has no further effect.",
-  anyText,
 );
 
 export const changeOptions = { operationId: operationIdOption, ...nodeOptions };

@@ -1,7 +1,7 @@
 /** The help pages that list commands. */
 import { allCommands, firstWords, nouns, verbsAfter } from "./all-commands.ts";
 import { findCommand } from "./command-table.ts";
-import type { Example } from "./command.ts";
+import type { Examples } from "./command.ts";
 import { exitCodes } from "./failure.ts";
 import type { CliIo } from "./io.ts";
 import { renderOverview } from "./parse-command-line.ts";
@@ -11,31 +11,28 @@ export const topDescription =
   "Blixard runs microVMs on one machine or many, and shows why everything is in the state it is in.\n\n" +
   "Exit codes: 0 success, 1 request refused, 2 wrong usage or configuration, 3 internal error or node unreachable, 4 timed out while waiting.";
 
-export const topExamples: readonly Example[] = [
-  { command: "blixard node run", explanation: "Run a node in the foreground" },
-  {
-    command: "blixard vm create web --image demo --publish 8080:80 --wait",
-    explanation: "Create a microVM and wait until its guest is ready",
-  },
-  { command: "blixard vm trace web", explanation: "See which steps took how long" },
-  { command: "blixard ui", explanation: "See all of it in your browser" },
-];
+export const topExamples: Examples = {
+  "Run a node in the foreground": "blixard node run",
+  "Create a microVM and wait until its guest is ready": "blixard vm create web --image demo --publish 8080:80 --wait",
+  "See which steps took how long": "blixard vm trace web",
+  "See all of it in your browser": "blixard ui",
+};
 
-const nounExamples: Readonly<Record<string, readonly Example[]>> = {
-  vm: [
-    { command: "blixard vm create web --image demo --wait", explanation: "Create a VM" },
-    { command: "blixard vm get web", explanation: "See the reason for its state" },
-  ],
-  explain: [{ command: "blixard explain vm web", explanation: "See why it is on its node" }],
-  image: [{ command: "blixard image import debian-13", explanation: "Import a well-known image" }],
-  node: [{ command: "blixard node run --config blixard.toml", explanation: "Run a node" }],
-  cluster: [
-    { command: "blixard cluster status", explanation: "See which node is the leader" },
-    { command: "blixard cluster token create", explanation: "Invite a machine" },
-  ],
-  access: [{ command: "blixard access create ada --role admin", explanation: "Let Ada manage the cluster" }],
-  context: [{ command: "blixard context use staging", explanation: "Switch to another cluster" }],
-  config: [{ command: "blixard config check blixard.toml", explanation: "Find all mistakes at once" }],
+const nounExamples: Readonly<Record<string, Examples>> = {
+  vm: {
+    "Create a VM": "blixard vm create web --image demo --wait",
+    "See the reason for its state": "blixard vm get web",
+  },
+  explain: { "See why it is on its node": "blixard explain vm web" },
+  image: { "Import a well-known image": "blixard image import debian-13" },
+  node: { "Run a node": "blixard node run --config blixard.toml" },
+  cluster: {
+    "See which node is the leader": "blixard cluster status",
+    "Invite a machine": "blixard cluster token create",
+  },
+  access: { "Let Ada manage the cluster": "blixard access create ada --role admin" },
+  context: { "Switch to another cluster": "blixard context use staging" },
+  config: { "Find all mistakes at once": "blixard config check blixard.toml" },
 };
 
 /** Lists the commands that begin with these words. @throws BlixardError USAGE if there are none */
@@ -51,7 +48,7 @@ export async function printOverview(typed: readonly string[], { stdout }: CliIo)
     return [choice, found?.command.summary ?? nouns[choice] ?? ""] as const;
   });
   const description = noun === undefined ? topDescription : `Commands for ${nouns[noun]}.`;
-  const examples = noun === undefined ? topExamples : (nounExamples[name] ?? []);
+  const examples = noun === undefined ? topExamples : (nounExamples[name] ?? {});
   await stdout.write(renderOverview(`blixard ${name}`.trim(), description, entries, examples, stdout.columns));
   return noun !== undefined && helpIndex === -1 ? exitCodes.usage : exitCodes.done;
 }

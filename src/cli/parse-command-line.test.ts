@@ -64,7 +64,7 @@ test("no option of any command drops a value: it adds up, or is refused when it 
       if (repeatable) {
         const line = parse(argv);
         const values = line.kind === "run" ? line.options[property] : undefined;
-        assert.equal(Array.isArray(values) && values.length, 2, `${name} ${option}`);
+        assert.equal(values instanceof Object && Object.keys(values).length, 2, `${name} ${option}`);
       } else assert.throws(() => parse(argv), { code: "USAGE", message: /given twice/ }, `${name} ${option}`);
     }
   }

@@ -8,16 +8,16 @@
 import { Argument, Command as Parser, CommanderError, Option } from "commander";
 import { suggest } from "#config/suggest.ts";
 import { BlixardError } from "#base/errors.ts";
-import { type ArgumentDefinition, type Command, type Example, type OptionDefinition, optionName } from "./command.ts";
+import { type ArgumentDefinition, type Command, type Examples, type OptionDefinition, optionName } from "./command.ts";
 import { usageError } from "./usage-error.ts";
 
-export type ParsedLine =
-  | {
-      readonly kind: "run";
-      readonly argumentValues: Readonly<Record<string, ArgumentValue>>;
-      readonly options: Readonly<Record<string, unknown>>;
-    }
-  | { readonly kind: "help"; readonly text: string };
+export interface LineToRun {
+  readonly kind: "run";
+  readonly argumentValues: Readonly<Record<string, ArgumentValue>>;
+  readonly options: Readonly<Record<string, unknown>>;
+}
+
+type ParsedLine = LineToRun | { readonly kind: "help"; readonly text: string };
 
 /** Several words for a variadic argument. */
 export type ArgumentValue = string | readonly string[] | undefined;
@@ -25,10 +25,12 @@ export type ArgumentValue = string | readonly string[] | undefined;
 /** @throws BlixardError USAGE */
 export function parseCommandLine(name: string, command: Command, argv: readonly string[], columns: number): ParsedLine {
   const parser = createParser(`blixard ${name}`, command, columns);
-  if (asksForHelp(argv)) return { kind: "help", text: helpPage(parser, command.examples) };
-  const { own, rest } = splitAtDashes(command, argv);
+  const dashes = argv.includes("--") ? argv.indexOf("--") : argv.length;
+  const own = argv.slice(0, dashes);
+  if (own.includes("-h") || own.includes("--help")) return { kind: "help", text: helpPage(parser, command.examples) };
+  const takesRest = Object.values(command.arguments).some(({ afterDashes }) => afterDashes);
   try {
-    parser.parse(own, { from: "user" });
+    parser.parse(takesRest ? own : argv, { from: "user" });
   } catch (error) {
     if (error instanceof CommanderError) throw usageOf(error, name, command);
     throw error;
@@ -46,16 +48,10 @@ export function parseCommandLine(name: string, command: Command, argv: readonly 
         `"${value[0]}" is one word too many`,
         "Use an option, such as --image, or write a command after `--`.",
       );
-    return [property, rest];
+    return [property, argv.slice(dashes + 1)];
   });
   checkValues(command, Object.fromEntries(argumentValues));
   return { kind: "run", argumentValues: Object.fromEntries(argumentValues), options: Object.fromEntries(options) };
-}
-
-/** `rest`: words for an argument that takes all words after `--`. */
-function splitAtDashes(command: Command, argv: readonly string[]) {
-  const end = Object.values(command.arguments).some(({ afterDashes }) => afterDashes) ? argv.indexOf("--") : -1;
-  return end === -1 ? { own: argv, rest: [] } : { own: argv.slice(0, end), rest: argv.slice(end + 1) };
 }
 
 /** Help page of `blixard` or of one noun. */
@@ -63,7 +59,7 @@ export function renderOverview(
   name: string,
   description: string,
   entries: Iterable<readonly [words: string, summary: string]>,
-  examples: readonly Example[],
+  examples: Examples,
   columns: number,
 ): string {
   const parser = new Parser(name)
@@ -82,7 +78,6 @@ function createParser(name: string, command: Command, columns: number): Parser {
   const parser = new Parser(name)
     .description([command.summary, command.description].filter(Boolean).join("\n\n"))
     .exitOverride()
-    .allowExcessArguments(false)
     .configureHelp({ helpWidth: columns })
     .helpOption("-h, --help", "show this help");
   parser.configureOutput({ writeOut: () => {}, writeErr: () => {}, outputError: () => {} });
@@ -153,29 +148,18 @@ function checkValues(command: Command, values: Readonly<Record<string, ArgumentV
   }
 }
 
-/** `-h` or `--help` before a `--`. */
-function asksForHelp(argv: readonly string[]): boolean {
-  const end = argv.indexOf("--");
-  return (end === -1 ? argv : argv.slice(0, end)).some((word) => word === "-h" || word === "--help");
-}
-
 function usageOf(error: CommanderError, name: string, command: Command): BlixardError {
   const message = error.message.replace(/^error: /, "").split("\n", 1)[0] ?? error.code;
   const unknown = error.code === "commander.unknownOption" ? /'--?([^'=]+)/.exec(message)?.[1] : undefined;
   const suggestion = unknown === undefined ? undefined : suggest(unknown, Object.keys(command.options).map(optionName));
   const help = `\`blixard ${name} --help\` shows its arguments and options`;
   const isForGuest = unknown !== undefined && Object.values(command.arguments).some(({ forGuest }) => forGuest);
-  return new BlixardError("USAGE", message.replace(/\.$/, ""), {
-    hint:
-      suggestion !== undefined
-        ? `Did you mean --${suggestion}? ${help}.`
-        : isForGuest
-          ? `${help}. Options of a command for the VM come after \`--\`.`
-          : `${help}.`,
-  });
+  let hint = isForGuest ? `${help}. Options of a command for the VM come after \`--\`.` : `${help}.`;
+  if (suggestion !== undefined) hint = `Did you mean --${suggestion}? ${help}.`;
+  return new BlixardError("USAGE", message.replace(/\.$/, ""), { hint });
 }
 
-function helpPage(parser: Parser, examples: readonly Example[]): string {
-  const shown = examples.map(({ command, explanation }) => `  # ${explanation}\n  ${command}\n`);
+function helpPage(parser: Parser, examples: Examples): string {
+  const shown = Object.entries(examples).map(([explanation, command]) => `  # ${explanation}\n  ${command}\n`);
   return `${parser.helpInformation()}${shown.length === 0 ? "" : `\nExamples:\n${shown.join("\n")}`}`;
 }

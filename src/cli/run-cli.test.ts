@@ -64,10 +64,10 @@ test("every command has a help page with examples, and every example parses", as
     assert.equal(await runCli([...words, "--help"], io), 0);
     assert.match(io.output, new RegExp(`^Usage: blixard ${words.join(" ")}`));
     assert.match(io.output, /\nExamples:\n {2}# /, words.join(" "));
-    const { examples } = await load();
+    const examples = Object.values((await load()).examples);
     assert.ok(examples.length > 0);
     assert.ok(
-      examples.some(({ command }) => command.includes(`blixard ${words.join(" ")}`)),
+      examples.some((command) => command.includes(`blixard ${words.join(" ")}`)),
       words.join(" "),
     );
   }

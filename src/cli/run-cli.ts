@@ -32,7 +32,7 @@ async function dispatch(argv: readonly string[], io: CliIo): Promise<number> {
   if (found === undefined) return printHelp(words, io);
   const { name, command, rest } = found;
   const line = parseCommandLine(name, command, rest, io.stdout.columns);
-  if (line.kind === "run") return runCommand(name, command, line.argumentValues, line.options, io);
+  if (line.kind === "run") return runCommand(name, command, line, io);
   await io.stdout.write(line.text);
   return exitCodes.done;
 }

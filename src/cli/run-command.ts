@@ -1,21 +1,20 @@
 /** Runs one parsed command with a connection to the node and a trace. Renders its failure. */
 import { BlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
+import { writesToJournal } from "#process/journal.ts";
+import { shortDuration } from "#view/time.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
-import { findNode, type NodeTarget } from "./client/find-node.ts";
+import { findNode } from "./client/find-node.ts";
 import { readSilenceLimitMs } from "./client/follow-states.ts";
 import { NodeConnection } from "./client/node-connection.ts";
 import type { Command } from "./command.ts";
+import type { CommandContext } from "./context.ts";
 import { exitCodeOf, exitCodes, failureAsJson, InterruptedError, OutputClosedError, renderFailure } from "./failure.ts";
 import type { CliIo, Successor } from "./io.ts";
 import { type OutputFormat, outputFormats, Printer } from "./output/printer.ts";
 import { chooseStyle } from "./output/style.ts";
-import { writesToJournal } from "#process/journal.ts";
-import { shortDuration } from "#view/time.ts";
-import type { ArgumentValue } from "./parse-command-line.ts";
+import type { LineToRun } from "./parse-command-line.ts";
 import { CommandTrace } from "./trace/command-trace.ts";
-
-type ArgumentValues = Readonly<Record<string, ArgumentValue>>;
-type OptionValues = Readonly<Record<string, unknown>>;
 
 interface Outcome {
   readonly exitCode: number;
@@ -24,51 +23,24 @@ interface Outcome {
 }
 
 /** Resolves with the exit code. */
-export async function runCommand(
-  name: string,
-  command: Command,
-  argumentValues: ArgumentValues,
-  options: OptionValues,
-  io: CliIo,
-): Promise<number> {
-  const warn = (message: string): Promise<void> => io.stderr.write(`warning: ${message}\n`);
-  const trace = new CommandTrace(name, io, command.readOnly !== true);
-  const find = () => findNode(targetOf(name, options), io, warn);
-  const warnOfOldData = warnOnceOfOldData(io, warn);
-  let isDone = false;
-  await using node = new NodeConnection(
-    find,
-    trace,
-    () => io.interrupted,
-    (timeMs) => (isDone ? undefined : warnOfOldData(timeMs)),
-  );
-
-  const outcome = await execute(command, argumentValues, options, { io, node, trace });
-  // Nothing follows an error, so that programs find it on the last line.
-  isDone = true;
-  const { exitCode, successor, failure } = outcome;
-  if (trace.hasCalls) {
-    const { sendSpans } = await import("./client/send-spans.ts");
-    const error = failure instanceof BlixardError ? { error: failure } : {};
-    const spans = trace.finish({ exitCode, processId: io.processId, ...error });
-    await sendSpans(node, spans, trace.context.sampled, failure);
-  }
-  if (failure === undefined && node.address?.kind === "cluster") {
-    const { renewLogin } = await import("./client/renew-login.ts");
-    await renewLogin(node, node.address, { environment: io.environment, now: () => io.now(), warn });
-  }
-  if (successor === undefined) return exitCode;
-  // The successor would not learn of a signal that came before it.
-  return io.interrupted.aborted ? exitCodes.interrupted : io.become(successor);
-}
-
-async function execute(
-  command: Command,
-  argumentValues: ArgumentValues,
-  options: OptionValues,
-  { io, node, trace }: { readonly io: CliIo; readonly node: NodeConnection; readonly trace: CommandTrace },
-): Promise<Outcome> {
+export async function runCommand(name: string, command: Command, line: LineToRun, io: CliIo): Promise<number> {
+  const { options } = line;
   const printer = new Printer(outputFormats.find((format) => format === options["output"]) ?? "table", io);
+  const warn = (message: string): Promise<void> => printer.warn(message);
+  const trace = new CommandTrace(name, io, command.readOnly !== true);
+  // In the commands about access, --project is a list with another meaning.
+  const project = typeof options["project"] === "string" ? options["project"] : undefined;
+  let warnsOfOldData = true;
+  await using node = new NodeConnection({
+    find: () => findNode({ ...options, project }, io, warn),
+    trace,
+    interrupted: () => io.interrupted,
+    onOutdated(timeMs) {
+      // Nobody may read the warning.
+      if (warnsOfOldData) warn(oldDataWarning(io.now() - timeMs)).catch(() => undefined);
+      warnsOfOldData = false;
+    },
+  });
   const context = {
     io,
     printer,
@@ -78,6 +50,25 @@ async function execute(
       return io.interrupted;
     },
   };
+  const { exitCode, successor, failure } = await execute(command, context, line);
+  // Nothing follows an error, so that programs find it on the last line.
+  warnsOfOldData = false;
+  if (trace.hasCalls) {
+    const { sendSpans } = await import("./client/send-spans.ts");
+    await sendSpans(node, trace, { exitCode, failure, processId: io.processId });
+  }
+  if (failure === undefined && node.address?.kind === "cluster") {
+    const { renewLogin } = await import("./client/renew-login.ts");
+    await renewLogin((service) => node.client(service), node.address, io, warn);
+  }
+  if (successor === undefined) return exitCode;
+  // The successor would not learn of a signal that came before it.
+  return io.interrupted.aborted ? exitCodes.interrupted : io.become(successor);
+}
+
+async function execute(command: Command, context: CommandContext, line: LineToRun): Promise<Outcome> {
+  const { io, printer } = context;
+  const { argumentValues, options } = line;
   try {
     // A wrong value must end the command before its request is stored.
     if (options["wait"] === true) readSilenceLimitMs(io.environment);
@@ -98,31 +89,9 @@ async function execute(
   }
 }
 
-function targetOf(name: string, options: OptionValues): NodeTarget {
-  const text = (property: string): string | undefined => {
-    const value = options[property];
-    return typeof value === "string" ? value : undefined;
-  };
-  return {
-    endpoint: text("endpoint"),
-    dataDir: text("dataDir"),
-    tokenFile: text("tokenFile"),
-    project: text("project"),
-    // `blixard login --context` names the new context.
-    context: name === "login" ? undefined : text("context"),
-  };
-}
-
-function warnOnceOfOldData(io: CliIo, warn: (message: string) => Promise<void>): (timeMs: number) => void {
-  let hasWarned = false;
-  return (timeMs) => {
-    if (hasWarned) return;
-    hasWarned = true;
-    const age = shortDuration(io.now() - timeMs);
-    const advice = "`blixard cluster status` shows the servers.";
-    // Nobody may read the warning.
-    warn(`the node cannot reach a majority of the servers: its data is ${age} old. ${advice}`).catch(() => undefined);
-  };
+function oldDataWarning(ageMs: number): string {
+  const advice = "`blixard cluster status` shows the servers.";
+  return `the node cannot reach a majority of the servers: its data is ${shortDuration(ageMs)} old. ${advice}`;
 }
 
 /** Adds the node's details to the error of a failed call. */
@@ -144,20 +113,13 @@ export async function reportFailure(
   io: CliIo,
   exitCode = exitCodeOf(error),
 ): Promise<number> {
-  try {
-    if (!(error instanceof InterruptedError || error instanceof OutputClosedError)) {
-      const lines =
-        format === "json"
-          ? [failureAsJson(error, exitCode)]
-          : renderFailure(error, chooseStyle(io.stderr, io.environment));
-      // If a service cannot start, `journalctl -p err` shows why.
-      const priority = writesToJournal(io.environment) ? "<3>" : "";
-      await io.stderr.write(lines.map((line) => `${priority}${line}\n`).join(""));
-      if (io.environment["BLIXARD_DEBUG"] === "1" && error instanceof Error)
-        await io.stderr.write(`${error.stack ?? ""}\n`);
-    }
-  } catch {
-    // Nobody reads stderr either.
-  }
+  if (error instanceof InterruptedError || error instanceof OutputClosedError) return exitCode;
+  const lines =
+    format === "json" ? [failureAsJson(error, exitCode)] : renderFailure(error, chooseStyle(io.stderr, io.environment));
+  // If a service cannot start, `journalctl -p err` shows why.
+  const priority = writesToJournal(io.environment) ? "<3>" : "";
+  const stack = io.environment["BLIXARD_DEBUG"] === "1" && error instanceof Error ? `${error.stack ?? ""}\n` : "";
+  // Nobody may read stderr either.
+  await succeeds(io.stderr.write(lines.map((line) => `${priority}${line}\n`).join("") + stack));
   return exitCode;
 }

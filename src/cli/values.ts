@@ -1,5 +1,6 @@
 /** Values that several options use. Errors begin with the name of the option. */
 import { parseDuration, parseSize } from "#base/quantity.ts";
+import { converted, repeatedByKey } from "./command.ts";
 import { usageError } from "./usage-error.ts";
 
 export function durationMs(text: string): number {
@@ -19,18 +20,16 @@ export function wholeNumber(text: string): number {
   return Number.isNaN(value) ? usageError(`"${text}" is not a whole number`) : value;
 }
 
-export interface KeyValue {
-  readonly key: string;
-  readonly value: string;
+/** `--label KEY=VALUE`, once for each key. The value may be empty and may contain equals signs. */
+export function pairsOption(placeholder: string, description: string, short: string) {
+  return converted(repeatedByKey(placeholder, description, keyValue, { short }), Object.fromEntries<string>);
 }
 
-/** `key=value`. The value may be empty and may contain equals signs. */
-export function keyValue(text: string): KeyValue {
+export function labelOption(description: string) {
+  return pairsOption("KEY=VALUE", description, "l");
+}
+
+function keyValue(text: string): readonly [key: string, value: string] {
   const equals = text.indexOf("=");
-  if (equals <= 0) return usageError(`"${text}" is not KEY=VALUE`);
-  return { key: text.slice(0, equals), value: text.slice(equals + 1) };
-}
-
-export function recordOf(pairs: readonly KeyValue[]): Record<string, string> {
-  return Object.fromEntries(pairs.map(({ key, value }) => [key, value]));
+  return equals > 0 ? [text.slice(0, equals), text.slice(equals + 1)] : usageError(`"${text}" is not KEY=VALUE`);
 }

@@ -74,6 +74,7 @@ export function startLimit(timeoutMs = Infinity): TimeLimit {
 export async function waitFor<S>(context: WaitContext, limit: TimeLimit, work: Work<S>): Promise<S> {
   const { name, goal, read, intervalMs } = work;
   const continues = `The work continues. ${work.hint}`;
+  await context.node.open();
   using progress = createProgress(context.io, work.label ?? name);
   const states = followStates(read, {
     ...followOptions(context, () => progress),
@@ -114,7 +115,8 @@ export async function waitForAnswer<T>(
   name: string,
   request: (call: CallOptions) => Promise<T>,
 ): Promise<T> {
-  const health = await context.node.client(Health);
+  await context.node.open();
+  const health = context.node.client(Health);
   using cleanup = new DisposableStack();
   let progress: Progress | undefined;
   const options = followOptions(context, () => (progress ??= cleanup.use(createProgress(context.io, name))));

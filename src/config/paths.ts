@@ -24,7 +24,7 @@ export function findConfigFile(environment: Environment, userId: number = curren
   return userId === 0 && existsSync(SYSTEM_CONFIG_FILE) ? SYSTEM_CONFIG_FILE : undefined;
 }
 
-type Environment = Readonly<Record<string, string | undefined>>;
+export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** A file in this package, both in a checkout and when installed. */
 export function packagePath(path: string): string {

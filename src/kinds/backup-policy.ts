@@ -28,13 +28,10 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
   plural: "backup-policies",
   summary: "which VMs are backed up when, and for how long",
   example: ["nightly", "--select", "tier=db", "--target", "nas", "--schedule", "@daily", "--keep-daily", "7"],
-  examples: [
-    {
-      command:
-        "blixard backup policy create nightly --select tier=db --target offsite --schedule '0 3 * * *' --keep-daily 7 --verify boot",
-      explanation: "Back up the databases at 03:00 UTC, test each backup, and keep those of seven days",
-    },
-  ],
+  examples: {
+    "Back up the databases at 03:00 UTC, test each backup, and keep those of seven days":
+      "blixard backup policy create nightly --select tier=db --target offsite --schedule '0 3 * * *' --keep-daily 7 --verify boot",
+  },
   schema: BackupPolicySchema,
   service: BackupPolicyService,
   fields: {

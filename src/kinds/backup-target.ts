@@ -29,16 +29,11 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
   plural: "backup-targets",
   summary: "folders and S3 buckets that keep backups",
   example: ["nas", "/mnt/backups", "--no-encryption"],
-  examples: [
-    {
-      command: "blixard backup target create offsite s3://bucket/prefix --key-file backup.key",
-      explanation: "Use a bucket, with the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
-    },
-    {
-      command: "blixard backup target create nas /mnt/backups --no-encryption",
-      explanation: "Use a folder that is mounted on every node",
-    },
-  ],
+  examples: {
+    "Use a bucket, with the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY":
+      "blixard backup target create offsite s3://bucket/prefix --key-file backup.key",
+    "Use a folder that is mounted on every node": "blixard backup target create nas /mnt/backups --no-encryption",
+  },
   argument: "url",
   schema: BackupTargetSchema,
   service: BackupTargetService,

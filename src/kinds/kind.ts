@@ -116,7 +116,7 @@ interface KindRules<T extends KindMessage> {
   /** The name and the options of a typical `create`, as words. The help and the contract test use it. */
   readonly example: readonly [name: string, ...options: string[]];
   /** The help of `create` shows these instead of `example`. */
-  readonly examples?: readonly { readonly command: string; readonly explanation: string }[];
+  readonly examples?: Readonly<Record<string, string>>;
   /** A required text field that `create` takes after the name, instead of an option. */
   readonly argument?: string;
   /** Adds what `create` takes from its caller's environment variables. */

@@ -164,7 +164,17 @@ export function describe(value: unknown): string {
 }
 
 export function invalid(field: string, message: string, hint: string): BlixardError {
-  return new BlixardError("INVALID_ARGUMENT", `${field}: ${message}`, { field, hint });
+  return new InvalidFieldError(field, message, hint);
+}
+
+export class InvalidFieldError extends BlixardError {
+  /** This is the message without the field, for readers who know the field by another name. */
+  readonly problem: string;
+
+  constructor(field: string, problem: string, hint: string) {
+    super("INVALID_ARGUMENT", `${field}: ${problem}`, { field, hint });
+    this.problem = problem;
+  }
 }
 
 /** A key that has different values. @param pairs `KEY=VALUE` each */

@@ -3,13 +3,12 @@
  * again: it may have restarted, or another server may answer.
  */
 import { setTimeout as delay } from "node:timers/promises";
-import { createGrpcTransport } from "@connectrpc/connect-node";
 import { createClient, type Transport } from "@connectrpc/connect";
+import { createGrpcTransport } from "@connectrpc/connect-node";
 import { BlixardError, isPassing } from "#base/errors.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { findNode } from "#cli/client/find-node.ts";
 import { renewLogin } from "#cli/client/renew-login.ts";
-import type { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { fillProject } from "#view/project-field.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { traceHeaders } from "./caller-trace.ts";
@@ -62,11 +61,10 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
     if (first.kind !== "cluster" || Date.now() < renewalTimeMs) return;
     renewalTimeMs = Date.now() + RENEWAL_INTERVAL_MS;
     const renew = async ({ transport }: Call): Promise<void> => {
-      const node = { client: async (service: typeof AccessService) => createClient(service, transport) };
-      const isRenewed = await renewLogin(node, await readLoginAgain(first, host), {
+      const login = await readLoginAgain(first, host);
+      const isRenewed = await renewLogin((service) => createClient(service, transport), login, {
         ...host,
         now: Date.now,
-        warn: async () => {},
       });
       // The next connection has the new certificate.
       if (isRenewed) routes.forget();

@@ -13,21 +13,13 @@ interface Route {
   readonly signers?: readonly Interceptor[];
 }
 
-interface Routes {
-  current(): Promise<Route>;
-  /** The next call finds a new route, unless `used` has been replaced already. */
-  forget(used?: Promise<Route>): void;
-  changeServer(): void;
-  close(): void;
-}
-
 type Login = NodeAddress & { readonly kind: "cluster" };
 
 /** A node allows more, so no call begins on a connection that the node is just closing. */
 const IDLE_TIMEOUT_MS = 60_000;
 const WINDOW_BYTES = 2 ** 20;
 
-export function createRoutes(address: NodeAddress, host: FindNodeHost, closed: AbortSignal): Routes {
+export function createRoutes(address: NodeAddress, host: FindNodeHost, closed: AbortSignal) {
   let route: Promise<Route> | undefined;
   /** Servers of a login, as `host:port`. */
   let connected: string | undefined;
@@ -48,6 +40,7 @@ export function createRoutes(address: NodeAddress, host: FindNodeHost, closed: A
     return { ...routeTo(baseUrl, () => open("h2").setNoDelay()), signers };
   }
 
+  /** The next call finds a new route, unless `used` has been replaced already. */
   function forget(used = route): void {
     if (route === used) route = undefined;
   }
@@ -63,12 +56,7 @@ export function createRoutes(address: NodeAddress, host: FindNodeHost, closed: A
       avoided = connected;
       forget();
     },
-    close() {
-      void route?.then(
-        ({ pool }) => pool.close(),
-        () => undefined,
-      );
-    },
+    close: () => void route?.then(({ pool }) => pool.close()).catch(() => undefined),
   };
 }
 

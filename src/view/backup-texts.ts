@@ -51,7 +51,7 @@ export function subjectText(backup: Backup): string {
 
 /** `root (2 GiB), pgdata (10 GiB)` */
 export function disksText({ disks }: Backup): string {
-  return disks.map(({ name, sizeBytes }) => `${name} (${approximateSize(Number(sizeBytes))})`).join(", ");
+  return disks.map(({ name, sizeBytes }) => `${name} (${approximateSize(sizeBytes)})`).join(", ");
 }
 
 export function guestText({ guest }: Backup): string {
@@ -81,5 +81,5 @@ export function activityText(job: BackupJob): string {
 /** `reads the disks on node-1: 40% of 10 GiB` */
 export function jobText({ state, message, doneBytes, totalBytes }: BackupJob): string {
   if (state !== BackupJobState.RUNNING || totalBytes === 0n) return message;
-  return `${message}: ${(100n * doneBytes) / totalBytes}% of ${approximateSize(Number(totalBytes))}`;
+  return `${message}: ${(100n * doneBytes) / totalBytes}% of ${approximateSize(totalBytes)}`;
 }

@@ -52,12 +52,14 @@ function milliseconds(duration: Duration | undefined): number {
 
 export function heldByStopped({ stoppedVmCount, allocatedToStopped: held }: Node): string {
   if (stoppedVmCount === 0 || held === undefined) return "";
-  const disk = held.diskBytes === 0n ? "" : `, ${approximateSize(Number(held.diskBytes))} of disk`;
-  return `${stoppedVmCount}: ${held.vcpus} vCPUs, ${approximateSize(Number(held.memoryBytes))}${disk}`;
+  const disk = held.diskBytes === 0n ? "" : `, ${approximateSize(held.diskBytes)} of disk`;
+  return `${stoppedVmCount}: ${held.vcpus} vCPUs, ${approximateSize(held.memoryBytes)}${disk}`;
 }
 
-export function share(used: bigint | undefined, total: bigint | undefined): string {
-  return `${approximateSize(Number(used ?? 0n))}/${approximateSize(Number(total ?? 0n))}`;
+/** Says how much is allocated, and how much there is: `2/8`. */
+export function share({ allocated, capacity }: Node, resource: "vcpus" | "memoryBytes" | "diskBytes"): string {
+  const format = resource === "vcpus" ? String : approximateSize;
+  return `${format(allocated?.[resource] ?? 0)}/${format(capacity?.[resource] ?? 0)}`;
 }
 
 export function hasWrongClock({ clockOffset }: Node): boolean {

@@ -34,10 +34,8 @@ export function listProblems({ troubles, nodes, cluster }: Observed): readonly P
     ...nodeProblems(nodes),
     ...troubles.flatMap(vmProblem),
   ];
-  return [
-    ...all.filter(({ severity }) => severity === "failure"),
-    ...all.filter(({ severity }) => severity === "warning"),
-  ];
+  const { failure = [], warning = [] } = Object.groupBy(all, ({ severity }) => severity);
+  return [...failure, ...warning];
 }
 
 function clusterProblems(cluster: GetClusterStatusResponse): readonly Problem[] {

@@ -1,15 +1,10 @@
 /** Arranges the spans of a trace as a tree. Each span appears exactly once, whatever its parent ID. */
+import type { Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
 
-export interface WaterfallSpan {
-  readonly spanId: string;
-  /** Empty for a root span. */
-  readonly parentSpanId: string;
-  readonly name: string;
-  readonly service: string;
-  readonly startUnixNano: bigint;
-  readonly endUnixNano: bigint;
-  readonly error: boolean;
-  readonly statusMessage: string;
+export type Timed = Pick<Span, "startTimeUnixNano" | "endTimeUnixNano">;
+type Shown = Pick<Span, "spanId" | "parentSpanId" | "name" | "service" | "error" | "statusMessage">;
+
+export interface WaterfallSpan extends Shown, Timed {
   /** Additional lines below the span. */
   readonly notes: readonly string[];
 }
@@ -32,9 +27,7 @@ export function orderSpans(spans: readonly WaterfallSpan[]): readonly TreeRow[] 
   const rows: TreeRow[] = [];
 
   const visit = (root: WaterfallSpan): void => {
-    const stack: { readonly span: WaterfallSpan; readonly continues: readonly boolean[] }[] = [
-      { span: root, continues: [] },
-    ];
+    const stack: Pick<TreeRow, "span" | "continues">[] = [{ span: root, continues: [] }];
     for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
       const { span, continues } = next;
       if (visited.has(span)) continue;
@@ -42,12 +35,8 @@ export function orderSpans(spans: readonly WaterfallSpan[]): readonly TreeRow[] 
       // If two spans have the same ID, only the first has children.
       const own =
         byId.get(span.spanId) === span ? (children.get(span.spanId) ?? []).filter((child) => !visited.has(child)) : [];
-      rows.push({
-        span,
-        continues,
-        orphan: span.parentSpanId !== "" && !byId.has(span.parentSpanId),
-        hasChildren: own.length > 0,
-      });
+      const orphan = span.parentSpanId !== "" && !byId.has(span.parentSpanId);
+      rows.push({ span, continues, orphan, hasChildren: own.length > 0 });
       for (const [index, child] of own.toReversed().entries())
         stack.push({ span: child, continues: [...continues, index > 0] });
     }
@@ -57,8 +46,7 @@ export function orderSpans(spans: readonly WaterfallSpan[]): readonly TreeRow[] 
   return rows;
 }
 
-function byStart(left: WaterfallSpan, right: WaterfallSpan): number {
-  if (left.startUnixNano !== right.startUnixNano) return left.startUnixNano < right.startUnixNano ? -1 : 1;
-  // The longer one is more likely the cause.
-  return left.endUnixNano === right.endUnixNano ? 0 : left.endUnixNano > right.endUnixNano ? -1 : 1;
+/** Of two spans with the same start, the longer one is more likely the cause. */
+function byStart(left: Timed, right: Timed): number {
+  return Number(left.startTimeUnixNano - right.startTimeUnixNano || right.endTimeUnixNano - left.endTimeUnixNano);
 }

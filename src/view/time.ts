@@ -42,8 +42,8 @@ export function timestampMs(timestamp: Time | undefined): number | undefined {
 export function ageText(timestamp: Time | undefined, nowMs: number): string {
   const timeMs = timestampMs(timestamp);
   if (timeMs === undefined) return "";
-  const age = shortDuration(Math.max(0, nowMs - timeMs));
-  return /ms|µs/.test(age) ? "0s" : age.replace(/\.\d+s$/, "s");
+  const ageMs = Math.max(0, nowMs - timeMs);
+  return ageMs < 60_000 ? `${Math.floor(ageMs / 1000)}s` : shortDuration(ageMs);
 }
 
 /** When, and by whom. */

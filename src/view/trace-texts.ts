@@ -1,17 +1,15 @@
 /** A trace as people read it, in the terminal and in the browser. */
 import type { AttributeValue, GetTraceResponse, Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { waitReasons } from "#model/telemetry/vm-wait.ts";
-import type { WaterfallSpan } from "./span-tree.ts";
+import type { Timed, WaterfallSpan } from "./span-tree.ts";
 import { shortDuration } from "./time.ts";
 
 export function traceSentence({ traceId, spans }: GetTraceResponse): string {
-  const starts = spans.map((span) => span.startTimeUnixNano);
-  const first = starts.reduce((least, time) => (time < least ? time : least), starts[0] ?? 0n);
-  const last = spans.reduce((most, span) => (span.endTimeUnixNano > most ? span.endTimeUnixNano : most), first);
+  const { startTimeUnixNano, lengthNano } = timeAxis(spans);
   const failures = spans.filter((span) => span.error).length;
-  const started = new Date(Number(first / 1_000_000n)).toISOString();
+  const started = new Date(Number(startTimeUnixNano / 1_000_000n)).toISOString();
   const failed = failures === 0 ? "" : `, ${failures} failed`;
-  return `trace ${traceId}: ${spans.length} spans${failed}, ${shortDuration(Number(last - first) / 1e6)}, from ${started}`;
+  return `trace ${traceId}: ${spans.length} spans${failed}, ${shortDuration(lengthNano / 1e6)}, from ${started}`;
 }
 
 /** If several nodes took part, their spans have the node in place of the service. The origin is named once. */
@@ -38,37 +36,32 @@ function toWaterfallSpan(span: Span, withAttributes: boolean): WaterfallSpan {
   const links = span.links.map(
     ({ relation, traceId }) => `linked to ${relation === "" ? "" : `${relation} `}trace ${traceId}`,
   );
-  return {
-    spanId: span.spanId,
-    parentSpanId: span.parentSpanId,
-    name: nameOf(span),
-    service: span.service,
-    startUnixNano: span.startTimeUnixNano,
-    endUnixNano: span.endTimeUnixNano,
-    error: span.error,
-    statusMessage: span.statusMessage,
-    notes: [
-      ...(interruption === undefined ? [] : [attributeText(interruption)]),
-      ...links,
-      ...replacedBoot(span),
-      ...(withAttributes ? attributeLines(span) : []),
-    ],
-  };
+  const notes = [
+    ...(interruption === undefined ? [] : [attributeText(interruption)]),
+    ...links,
+    ...replacedBoot(span),
+    ...(withAttributes ? attributeLines(span) : []),
+  ];
+  return { ...span, name: nameOf(span), notes };
 }
 
 export interface Axis {
-  readonly startUnixNano: bigint;
+  readonly startTimeUnixNano: bigint;
   readonly lengthNano: number;
 }
 
-export function timeAxis(spans: readonly WaterfallSpan[]): Axis {
-  let start = spans[0]?.startUnixNano ?? 0n;
-  let end = spans[0]?.endUnixNano ?? 0n;
+export function durationText({ startTimeUnixNano, endTimeUnixNano }: Timed): string {
+  return shortDuration(Number(endTimeUnixNano - startTimeUnixNano) / 1e6);
+}
+
+export function timeAxis(spans: readonly Timed[]): Axis {
+  let start = spans[0]?.startTimeUnixNano ?? 0n;
+  let end = spans[0]?.endTimeUnixNano ?? 0n;
   for (const span of spans) {
-    if (span.startUnixNano < start) start = span.startUnixNano;
-    if (span.endUnixNano > end) end = span.endUnixNano;
+    if (span.startTimeUnixNano < start) start = span.startTimeUnixNano;
+    if (span.endTimeUnixNano > end) end = span.endTimeUnixNano;
   }
-  return { startUnixNano: start, lengthNano: Math.max(1, Number(end - start)) };
+  return { startTimeUnixNano: start, lengthNano: Math.max(1, Number(end - start)) };
 }
 
 /** `blixard.v1.VmService/CreateVm` → `VmService/CreateVm` */

@@ -36,24 +36,20 @@ const actions: Readonly<Record<VmActionName, VmAction>> = {
   },
 };
 
+/** A VM can be deleted in every state. */
+const actionsByState: Readonly<Partial<Record<VmState, readonly VmAction[]>>> = {
+  [VmState.STOPPED]: [actions.start],
+  [VmState.FAILED]: [actions.start],
+  [VmState.PAUSED]: [actions.resume, actions.stop],
+  [VmState.RUNNING]: [actions.restart, actions.migrate, actions.stop],
+  [VmState.PENDING]: [actions.stop],
+  [VmState.SCHEDULED]: [actions.stop],
+  [VmState.PREPARING]: [actions.stop],
+  [VmState.STARTING]: [actions.stop],
+};
+
 export function vmActions({ status }: Vm): readonly VmAction[] {
-  const { start, resume, restart, migrate, stop, delete: remove } = actions;
-  switch (status?.state) {
-    case VmState.STOPPED:
-    case VmState.FAILED:
-      return [start, remove];
-    case VmState.PAUSED:
-      return [resume, stop, remove];
-    case VmState.RUNNING:
-      return [restart, migrate, stop, remove];
-    case VmState.PENDING:
-    case VmState.SCHEDULED:
-    case VmState.PREPARING:
-    case VmState.STARTING:
-      return [stop, remove];
-    default:
-      return [remove];
-  }
+  return [...(actionsByState[status?.state ?? VmState.UNSPECIFIED] ?? []), actions.delete];
 }
 
 /** What can be done with some of the VMs, and with which. The others are left as they are. */

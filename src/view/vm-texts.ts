@@ -39,8 +39,7 @@ export function vmSentence(vm: Vm): string {
 }
 
 export function whyNotRunning({ status }: Vm): string {
-  if (status === undefined) return "";
-  if (status.state === VmState.RUNNING || status.state === VmState.STOPPED) return "";
+  if (status === undefined || status.state === VmState.RUNNING || status.state === VmState.STOPPED) return "";
   return status.message || status.reason || status.errorCode;
 }
 
@@ -102,7 +101,7 @@ export function diskCopyText({ diskCopy, nextDiskCopy, effectiveDiskCopies }: Vm
 export function scrubText({ scrub, scrubRequestTime }: VmDiskCopy): string {
   if (scrubRequestTime !== undefined) return "both copies are being compared";
   if (scrub === undefined) return "";
-  const found = scrub.differences.map(({ disk, bytes }) => `${approximateSize(Number(bytes))} of disk ${disk} differ`);
+  const found = scrub.differences.map(({ disk, bytes }) => `${approximateSize(bytes)} of disk ${disk} differ`);
   return `compared ${timestampText(scrub.time)}: ${found.join(", ") || "both copies are equal"}`;
 }
 
@@ -216,7 +215,7 @@ export function volumeStateText({ state }: VmVolume): string {
 function volumeText(volume: VmVolume): string {
   const { name, sizeBytes, path, state } = volume;
   const progress = state === "attached" ? "" : `(${volumeStateText(volume)})`;
-  return joined(name, approximateSize(Number(sizeBytes)), path && `at ${path}`, progress);
+  return joined(name, approximateSize(sizeBytes), path && `at ${path}`, progress);
 }
 
 function diskText({ name, sizeBytes, kind, path = "" }: VmDisk): string {

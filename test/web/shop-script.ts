@@ -49,7 +49,7 @@ export function shopVm(name: string, status: MessageInitShape<typeof VmStatusSch
   });
 }
 
-const noRoom = "node-1 has 1.2 GiB of memory free, 64 GiB are needed";
+const noRoom = "has 1.2 GiB of memory free, 64 GiB are needed";
 const vms = [
   shopVm("web-1"),
   shopVm("web-2", { nodeId: "node-2" }),
@@ -60,7 +60,7 @@ const vms = [
   shopVm("giant", {
     state: VmState.PENDING,
     nodeId: "",
-    message: noRoom,
+    message: `node-1 ${noRoom}`,
     refusals: [{ nodeId: "node-1", message: noRoom }],
   }),
 ];

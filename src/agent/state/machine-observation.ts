@@ -195,18 +195,17 @@ export function machineStopped(observed: VmObservation, exit: VmExit): VmObserva
   return { ...observed, machine: undefined, rest: undefined, lastExit: exit, retryAtMs: undefined, failedSteps: 0 };
 }
 
-const NO_CPU_LIMIT = "the CPU limit does not apply: ";
-
 /** @param whyNoCpuLimit undefined: all limits apply */
 export function machineLimited(observed: VmObservation, limits: VmLimits, whyNoCpuLimit?: string): VmObservation {
   const { machine, failedSteps } = observed;
   if (machine === undefined) return observed;
   const errorCode = failedSteps > 0 ? undefined : observed.errorCode;
-  const others = machine.warnings?.filter((warning) => !warning.startsWith(NO_CPU_LIMIT));
-  const warnings = whyNoCpuLimit === undefined ? others : [...(others ?? []), NO_CPU_LIMIT + whyNoCpuLimit];
+  const others = machine.warnings?.filter((warning) => warning !== machine.cpuLimitWarning);
+  const cpuLimitWarning = whyNoCpuLimit === undefined ? undefined : `the CPU limit does not apply: ${whyNoCpuLimit}`;
+  const warnings = cpuLimitWarning === undefined ? others : [...(others ?? []), cpuLimitWarning];
   return {
     ...observed,
-    machine: { ...machine, limits: limitsOf(limits), warnings },
+    machine: { ...machine, limits: limitsOf(limits), warnings, cpuLimitWarning },
     errorCode,
     retryAtMs: undefined,
     failedSteps: 0,

@@ -142,6 +142,7 @@ function withMachine(
       publishedPorts: machine.publishedPorts,
       hardware: machine.hardware,
       warnings: sameStart ? status.warnings : undefined,
+      cpuLimitWarning: sameStart ? status.cpuLimitWarning : undefined,
     },
   };
 }

@@ -46,6 +46,8 @@ export interface MachineObservation {
   readonly hardware?: SavedMachine | undefined;
   /** What does not work as it should, although the guest runs. */
   readonly warnings?: readonly string[] | undefined;
+  /** This one of the warnings ends when the limits change. */
+  readonly cpuLimitWarning?: string | undefined;
 }
 
 /** What the runtime knows about a machine. */

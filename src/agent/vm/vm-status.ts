@@ -53,6 +53,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
       cpu: hardware.cpu,
     },
     warnings: problems.length === 0 ? machine?.warnings : [...(machine?.warnings ?? []), ...problems],
+    cpuLimitWarning: machine?.cpuLimitWarning,
     volumes: volumes.length === 0 ? undefined : volumes,
     migrationPauseMs: observed.migrationPauseMs,
     epoch: isOrphan ? 0 : goal.assignment.epoch,

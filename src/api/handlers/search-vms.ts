@@ -13,7 +13,6 @@ import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { invalid } from "#model/names.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import type { Vm, VmState } from "#model/vm/vm.ts";
-import { CANCELLED } from "#model/vm/vm-migration.ts";
 import { compareStrings, createSortedSet } from "#store/cache/sorted-set.ts";
 import { compareNames as compareVmNames } from "#store/cache/vm-index.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
@@ -181,7 +180,7 @@ function troubleOf({ status, placement }: Vm): VmTroubleKind | undefined {
   if (status.nextRestartTimeMs !== undefined) return VmTroubleKind.WAITS_FOR_RESTART;
   if (status.state === "pending" && refusals.length > 0) return VmTroubleKind.WAITS_FOR_NODE;
   if (diskCopy?.state === "complete" && diskCopy.scrub?.differences.length) return VmTroubleKind.COPIES_DIFFER;
-  if (migration?.failure && migration.failure !== CANCELLED) return VmTroubleKind.NOT_MOVED;
+  if (migration?.failure && migration.isCancelled !== true) return VmTroubleKind.NOT_MOVED;
   if (status.warnings?.length) return VmTroubleKind.WARNING;
   return olderDisksOf(placement).some(({ state }) => state === "found") ? VmTroubleKind.UNKNOWN_DISKS : undefined;
 }

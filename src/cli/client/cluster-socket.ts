@@ -1,5 +1,6 @@
 /** Opens a TLS connection to the first server of a cluster that responds. */
 import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import type { Interceptor } from "@connectrpc/connect";
@@ -9,8 +10,8 @@ import { signCalls } from "#trust/call-proof.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { describeExpiry } from "#trust/identify-peer.ts";
 import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
-import { clientTlsOptions, type ExpectedServer } from "#trust/tls-options.ts";
 import { readSpiffeId } from "#trust/spiffe-id.ts";
+import { clientTlsOptions, type ExpectedServer } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { isUnknownAuthority } from "#wire/rpc-error.ts";
 
@@ -86,18 +87,14 @@ async function tryServers(cluster: ClusterServers, now: () => number, signal: Ab
     if (address === undefined || until.aborted) return undefined;
     const open = (protocol: string): TLSSocket =>
       limited(connect({ ...options, ...address, ALPNProtocols: [protocol] }));
+    const socket = open("http/1.1");
     try {
-      const socket = await secured(open("http/1.1"), until);
+      await once(socket, "secureConnect", { signal: until });
       connected.abort();
-      return {
-        baseUrl: `https://${COMMON_SERVER_NAME}`,
-        server,
-        address,
-        socket,
-        open,
-        signers: signersFor(socket, cluster, now),
-      };
+      const signers = signersFor(socket, cluster, now);
+      return { baseUrl: `https://${COMMON_SERVER_NAME}`, server, address, socket, open, signers };
     } catch (error) {
+      socket.destroy();
       if (isUnknownAuthority(error)) untrusted.push(address);
       failures.push(`${server}: ${messageOf(error)}`);
       return undefined;
@@ -134,21 +131,6 @@ function limited(socket: TLSSocket): TLSSocket {
   const timer = setTimeout(() => socket.destroy(timeout), CONNECT_TIMEOUT_MS);
   const settle = (): void => clearTimeout(timer);
   return socket.setKeepAlive(KEEP_ALIVE).once("secureConnect", settle).once("close", settle);
-}
-
-function secured(socket: TLSSocket, signal: AbortSignal): Promise<TLSSocket> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => void socket.destroy(new Error("interrupted"));
-    signal.addEventListener("abort", abort, { once: true });
-    socket.once("error", reject);
-    const settle = (): void => signal.removeEventListener("abort", abort);
-    socket.once("close", settle);
-    socket.once("secureConnect", () => {
-      settle();
-      socket.off("error", reject);
-      resolve(socket);
-    });
-  });
 }
 
 function checkOwnCertificate(certificatePem: string, nowMs: number): void {

@@ -21,14 +21,15 @@ export function chooseContextName(clusterName: string, clusterId: string, contex
   const known = contexts.find((context) => context.clusterId === clusterId);
   if (known !== undefined) return known.name;
   const taken = new Set([LOCAL_CONTEXT, ...contexts.map(({ name }) => name)]);
-  const base =
-    clusterName
-      .toLowerCase()
-      .replaceAll(/[^a-z0-9._-]+/g, "-")
-      .replace(/^[^a-z0-9]+/, "")
-      .slice(0, 48) || "cluster";
+  const base = toPlainName(clusterName) || "cluster";
   for (let number = 1; ; number++) {
     const name = number === 1 ? base : `${base}-${number}`;
     if (!taken.has(name)) return name;
   }
+}
+
+/** Keeps what the names of contexts and users may contain. */
+export function toPlainName(text: string): string {
+  const plain = text.toLowerCase().replaceAll(/[^a-z0-9._-]+/g, "-");
+  return plain.replace(/^[^a-z0-9]+/, "").slice(0, 48);
 }

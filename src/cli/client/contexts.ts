@@ -11,8 +11,8 @@ import { readFileSync } from "node:fs";
 import { mkdir, readdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
-import { systemCodeOf } from "#base/system-error.ts";
-import { homeDirectory } from "#config/paths.ts";
+import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
+import { type Environment, homeDirectory } from "#config/paths.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import {
   readIntactTrustMaterial,
@@ -37,36 +37,6 @@ export interface ClusterContext {
   readonly refusedKeys?: readonly string[];
 }
 
-export interface ContextFiles {
-  /** Sorted by name. */
-  list(): Promise<readonly ClusterContext[]>;
-  /** @throws BlixardError CONTEXT_NOT_FOUND */
-  read(name: string): Promise<ClusterContext>;
-  readTrust(name: string): Promise<TrustMaterial>;
-  /** Fails if no context can be stored. */
-  checkSpace(): Promise<void>;
-  write(context: ClusterContext, trust: TrustMaterial): Promise<void>;
-  /**
-   * Replaces the list of servers. The address of the login stays at its end, because it may be the only one that this
-   * machine can reach from some networks. Resolves with the new list.
-   * @param refusedKeys they replace the stored ones, unless there are none: only servers know them
-   */
-  setServers(
-    login: Pick<ClusterContext, "name" | "clusterId">,
-    servers: readonly string[],
-    refusedKeys?: readonly string[],
-  ): Promise<readonly string[]>;
-  remove(name: string): Promise<void>;
-  /** `local` if the user has selected none. */
-  current(): Promise<string>;
-  /** @throws BlixardError CONTEXT_NOT_FOUND */
-  use(name: string): Promise<void>;
-  /** Undefined if the user has selected none. */
-  projectOf(name: string): string | undefined;
-  /** @param project undefined: forget it */
-  useProject(name: string, project: string | undefined): Promise<void>;
-}
-
 /** The files of a context together are smaller than this. */
 const CONTEXT_BYTES = 64 * 1024;
 
@@ -80,12 +50,13 @@ export function parseContextName(text: string): string {
   );
 }
 
-export function openContextFiles(environment: Readonly<Record<string, string | undefined>>): ContextFiles {
+export function openContextFiles(environment: Environment) {
   const directory = configDirectory(environment);
   const currentFile = join(directory, "current-context");
   const directoryOf = (name: string): string => join(directory, "contexts", name);
   const projectFileOf = (name: string): string => join(directory, "projects", name);
 
+  /** @throws BlixardError CONTEXT_NOT_FOUND */
   async function read(name: string): Promise<ClusterContext> {
     const text = NAME.test(name) ? readOptional(join(directoryOf(name), "context.json")) : undefined;
     const context = text === undefined ? undefined : parseContext(name, text);
@@ -100,25 +71,22 @@ export function openContextFiles(environment: Readonly<Record<string, string | u
   }
 
   async function list(): Promise<readonly ClusterContext[]> {
-    const names = await readdir(join(directory, "contexts")).catch((error: unknown) => {
-      if (systemCodeOf(error) === "ENOENT") return [];
-      throw error;
-    });
-    const found = await Promise.allSettled(names.map(read));
-    const contexts = found.flatMap((result) => (result.status === "fulfilled" ? [result.value] : []));
-    return contexts.toSorted((left, right) => (left.name < right.name ? -1 : 1));
+    const names = (await unlessMissing(readdir(join(directory, "contexts")))) ?? [];
+    const found = await Promise.allSettled(names.sort().map(read));
+    return found.flatMap((result) => (result.status === "fulfilled" ? [result.value] : []));
   }
 
   return {
     list,
     read,
-    async readTrust(name) {
+    async readTrust(name: string) {
       const trust = await readIntactTrustMaterial(trustFilesIn(directoryOf(name), "user"));
       if (trust !== undefined) return trust;
       throw new BlixardError("CONTEXT_NOT_FOUND", `the context ${name} has no valid certificate`, {
         hint: "Log in again: `blixard login TOKEN@HOST:PORT`.",
       });
     },
+    /** Fails if no context can be stored. */
     async checkSpace() {
       const folder = join(directory, "contexts");
       const probe = join(folder, ".probe");
@@ -129,13 +97,22 @@ export function openContextFiles(environment: Readonly<Record<string, string | u
         await rm(probe, { force: true });
       }
     },
-    async write(context, trust) {
+    async write(context: ClusterContext, trust: TrustMaterial) {
       const own = directoryOf(context.name);
       await mkdir(own, { recursive: true, mode: 0o700 });
       await writeTrustMaterial(trustFilesIn(own, "user"), trust);
       await writeContext(context);
     },
-    async setServers({ name, clusterId }, present, refusedKeys = []) {
+    /**
+     * Replaces the list of servers. The address of the login stays at its end, because it may be the only one that this
+     * machine can reach from some networks. Resolves with the new list.
+     * @param refusedKeys they replace the stored ones, unless there are none: only servers know them
+     */
+    async setServers(
+      { name, clusterId }: Pick<ClusterContext, "name" | "clusterId">,
+      present: readonly string[],
+      refusedKeys: readonly string[] = [],
+    ) {
       const context = await read(name);
       // The user has logged in to another cluster under this name while the command ran.
       if (context.clusterId !== clusterId) return present;
@@ -146,20 +123,20 @@ export function openContextFiles(environment: Readonly<Record<string, string | u
         await writeContext({ ...context, servers, loginServer, ...(hasNewKeys ? { refusedKeys } : {}) });
       return servers;
     },
-    async remove(name) {
+    async remove(name: string) {
       await read(name);
       await rm(directoryOf(name), { recursive: true });
       await rm(projectFileOf(name), { force: true });
       if (readOptional(currentFile)?.trim() === name) await rm(currentFile, { force: true });
     },
-    projectOf: (name) => readOptional(projectFileOf(name))?.trim() || undefined,
-    async useProject(name, project) {
+    projectOf: (name: string) => readOptional(projectFileOf(name))?.trim() || undefined,
+    async useProject(name: string, project: string | undefined) {
       if (project === undefined) return rm(projectFileOf(name), { force: true });
       await mkdir(join(directory, "projects"), { recursive: true, mode: 0o700 });
       await replaceDurableFile(projectFileOf(name), `${project}\n`);
     },
     current: async () => readOptional(currentFile)?.trim() || LOCAL_CONTEXT,
-    async use(name) {
+    async use(name: string) {
       if (name === LOCAL_CONTEXT) return rm(currentFile, { force: true });
       await read(name);
       await replaceDurableFile(currentFile, `${name}\n`);
@@ -168,7 +145,7 @@ export function openContextFiles(environment: Readonly<Record<string, string | u
 }
 
 /** `$XDG_CONFIG_HOME/blixard`, else `~/.config/blixard`. */
-function configDirectory(environment: Readonly<Record<string, string | undefined>>): string {
+function configDirectory(environment: Environment): string {
   const base = environment["XDG_CONFIG_HOME"];
   return join(base?.startsWith("/") === true ? base : join(homeDirectory(environment), ".config"), "blixard");
 }
@@ -199,17 +176,9 @@ function readOptional(path: string): string | undefined {
   }
 }
 
-type Environment = Readonly<Record<string, string | undefined>>;
-
-export interface Override {
-  readonly variable: string;
-  /** Undefined if the variable has the address of a node. */
-  readonly context: string | undefined;
-}
-
-/** Undefined if commands call the current context. */
-export function findOverride(environment: Environment): Override | undefined {
-  const overrides: readonly Override[] = [
+/** Finds the variable that overrides `blixard context use`. It has no context if it has the address of a node. */
+export function findOverride(environment: Environment) {
+  const overrides = [
     { variable: "BLIXARD_CONTEXT", context: environment["BLIXARD_CONTEXT"] },
     { variable: "BLIXARD_ENDPOINT", context: undefined },
     { variable: "BLIXARD_DATA_DIR", context: LOCAL_CONTEXT },

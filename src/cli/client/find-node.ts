@@ -9,12 +9,19 @@
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { chmod, readFile, stat } from "node:fs/promises";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { BlixardError, messageOf } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
 import { MAXIMUM_SOCKET_PATH_BYTES } from "#base/socket-path.ts";
 import { systemCodeOf } from "#base/system-error.ts";
-import { currentUserId, defaultDataDirectory, ENDPOINTS_FILE, runDirectoryCandidates } from "#config/paths.ts";
+import {
+  currentUserId,
+  defaultDataDirectory,
+  ENDPOINTS_FILE,
+  type Environment,
+  findConfigFile,
+  runDirectoryCandidates,
+} from "#config/paths.ts";
 import { checkRunDirectory, checkRuntimeBase } from "#config/run-directory.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
@@ -54,7 +61,7 @@ export interface NodeTarget {
 }
 
 export interface FindNodeHost {
-  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly environment: Environment;
   readonly workingDirectory: string;
   readonly userId?: number;
 }
@@ -64,34 +71,29 @@ type Warn = (message: string) => Promise<void>;
 /** @throws BlixardError USAGE, NODE_UNREACHABLE, CONTEXT_NOT_FOUND */
 export async function findNode(target: NodeTarget, host: FindNodeHost, warn?: Warn): Promise<NodeAddress> {
   const { environment } = host;
-  const address = await findEndpoint(target, host, warn);
-  const hasEndpoint =
-    (target.endpoint ?? target.context ?? target.dataDir) === undefined
-      ? findOverride(environment)?.variable === "BLIXARD_ENDPOINT"
-      : target.endpoint !== undefined;
-  const context = address.kind === "cluster" ? address.context : hasEndpoint ? undefined : LOCAL_CONTEXT;
+  const context = await chooseContext(target, environment);
+  const address = await (context === undefined
+    ? findEndpoint(target, host, warn)
+    : findContext(context, target, host, warn));
   const remembered = (): string | undefined =>
     context === undefined ? undefined : openContextFiles(environment).projectOf(context);
   const project = target.project ?? readVariable(environment, "BLIXARD_PROJECT") ?? remembered();
   return project === undefined ? address : { ...address, project };
 }
 
-async function findEndpoint(target: NodeTarget, host: FindNodeHost, warn?: Warn): Promise<Endpoint> {
-  const { environment } = host;
+/** Returns undefined if the user has given an endpoint instead. */
+async function chooseContext(target: NodeTarget, environment: Environment): Promise<string | undefined> {
   if (target.context !== undefined && (target.endpoint ?? target.dataDir) !== undefined) {
-    return usageError(
-      "--context cannot be combined with --endpoint or --data-dir",
-      "Each of them says which node to call.",
-    );
+    usageError("--context cannot be combined with --endpoint or --data-dir", "Each of them says which node to call.");
   }
-  if (target.context !== undefined) return findContext(target.context, target, host, warn);
-  if (target.endpoint !== undefined) return parseEndpoint(target.endpoint, await readToken(target, host, warn));
-  if (target.dataDir !== undefined) return findByDataDirectory(target, host);
+  if (target.context !== undefined) return target.context;
+  if (target.endpoint !== undefined) return undefined;
+  if (target.dataDir !== undefined) return LOCAL_CONTEXT;
   const override = findOverride(environment);
-  const selected = override && readVariable(environment, override.variable);
-  if (selected !== undefined && override?.context === undefined)
-    return parseEndpoint(selected, await readToken(target, host, warn));
-  return findContext(override?.context ?? (await openContextFiles(environment).current()), target, host, warn);
+  if (override === undefined) return openContextFiles(environment).current();
+  // This refuses an empty value.
+  readVariable(environment, override.variable);
+  return override.context;
 }
 
 async function findContext(name: string, target: NodeTarget, host: FindNodeHost, warn?: Warn): Promise<NodeAddress> {
@@ -115,11 +117,13 @@ async function findContext(name: string, target: NodeTarget, host: FindNodeHost,
   return { kind: "cluster", context: name, saveServers, saveTrust, clusterId, servers, refusedKeys, trust };
 }
 
-function dataDirectoryOf(environment: FindNodeHost["environment"]): string | undefined {
+function dataDirectoryOf(environment: Environment): string | undefined {
   return readVariable(environment, "BLIXARD_DATA_DIR") ?? readVariable(environment, "BLIXARD_NODE__DATA_DIR");
 }
 
-async function parseEndpoint(endpoint: string, token: Secret | undefined): Promise<NodeAddress> {
+async function findEndpoint(target: NodeTarget, host: FindNodeHost, warn?: Warn): Promise<NodeAddress> {
+  const endpoint = target.endpoint ?? host.environment["BLIXARD_ENDPOINT"] ?? "";
+  const token = await readToken(target, host, warn);
   const unixPath = /^unix:(?:\/\/)?(.+)$/.exec(endpoint)?.[1];
   if (unixPath !== undefined) return { kind: "unix", path: requireSocketPath(resolve(unixPath)) };
   const url = URL.canParse(endpoint) ? new URL(endpoint) : undefined;
@@ -147,7 +151,9 @@ async function readToken(target: NodeTarget, host: FindNodeHost, warn: Warn | un
   let text: string;
   try {
     text = (await readFile(file, "utf8")).trim();
-    if (await isOpenToEverybody(file)) {
+    const status = await stat(file);
+    // Pipes and similar files cannot be read twice.
+    if (status.isFile() && (status.mode & 0o004) !== 0) {
       await chmod(file, 0o600);
       await warn?.(`other users could read the token file ${file}; now only its owner can`);
     }
@@ -165,12 +171,6 @@ async function readToken(target: NodeTarget, host: FindNodeHost, warn: Warn | un
   );
 }
 
-/** Pipes and similar files cannot be read twice. */
-async function isOpenToEverybody(file: string): Promise<boolean> {
-  const status = await stat(file);
-  return status.isFile() && (status.mode & 0o004) !== 0;
-}
-
 async function findByDataDirectory(target: NodeTarget, host: FindNodeHost): Promise<NodeAddress> {
   const userId = host.userId ?? currentUserId();
   const { environment, workingDirectory } = host;
@@ -182,7 +182,6 @@ async function findByDataDirectory(target: NodeTarget, host: FindNodeHost): Prom
   let socket = findSocket(dataDirectory, environment, userId);
   if (socket === undefined && given === undefined) {
     // The configuration is read only now, because that takes time.
-    const { readConfiguredDirectories } = await import("./configured-directories.ts");
     const { dataDir = dataDirectory, runDir } = await readConfiguredDirectories(environment, userId);
     dataDirectory = dataDir;
     socket = findSocket(dataDirectory, { BLIXARD_NODE__RUN_DIR: runDir, ...environment }, userId);
@@ -194,11 +193,21 @@ async function findByDataDirectory(target: NodeTarget, host: FindNodeHost): Prom
   });
 }
 
-function findSocket(
-  dataDirectory: string,
-  environment: FindNodeHost["environment"],
-  userId: number,
-): string | undefined {
+/** Reads only these keys, because others may need variables that only the node has. The user may lack access. */
+async function readConfiguredDirectories(environment: Environment, userId: number) {
+  const file = findConfigFile(environment, userId);
+  const text = file === undefined ? undefined : await readFile(file, "utf8").catch(() => undefined);
+  if (file === undefined || text === undefined) return {};
+  const { parseTomlDocument } = await import("#config/toml-document.ts");
+  const section = parseTomlDocument(file, text).root.entries.get("node")?.node;
+  const read = (key: string): string | undefined => {
+    const value = section?.kind === "table" ? section.entries.get(key)?.node : undefined;
+    return value?.kind === "string" ? resolve(dirname(file), value.value) : undefined;
+  };
+  return { dataDir: read("data_dir"), runDir: read("run_dir") };
+}
+
+function findSocket(dataDirectory: string, environment: Environment, userId: number): string | undefined {
   for (const runDirectory of runDirectoryCandidates(dataDirectory, environment, userId)) {
     checkRunDirectory(runDirectory, userId);
     const socket = readSocket(join(runDirectory, ENDPOINTS_FILE));
@@ -232,7 +241,7 @@ function readSocket(file: string): string | undefined {
 }
 
 /** If an empty variable counted as unset, the command would call another cluster. @throws BlixardError USAGE */
-function readVariable(environment: FindNodeHost["environment"], variable: string): string | undefined {
+function readVariable(environment: Environment, variable: string): string | undefined {
   const value = environment[variable];
   return value === "" ? usageError(`${variable} is empty`, `Give it a value, or \`unset ${variable}\`.`) : value;
 }

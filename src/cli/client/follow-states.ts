@@ -10,6 +10,7 @@ import { type Clock, type Moment, momentOf } from "#base/clock.ts";
 import { BlixardError, isPassing } from "#base/errors.ts";
 import { parseDuration } from "#base/quantity.ts";
 import { atMost, NOT_NEEDED, pause, unlessAborted } from "#base/waiting.ts";
+import type { Environment } from "#config/paths.ts";
 import { shortDuration } from "#view/time.ts";
 import { readDataTime } from "#wire/data-time.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
@@ -49,7 +50,7 @@ export class SilenceError extends BlixardError {
 }
 
 /** @throws BlixardError USAGE */
-export function readSilenceLimitMs(environment: Readonly<Record<string, string | undefined>>): number {
+export function readSilenceLimitMs(environment: Environment): number {
   const text = environment["BLIXARD_SILENCE_LIMIT"];
   if (text === undefined) return DEFAULT_SILENCE_LIMIT_MS;
   const limitMs = parseDuration(text) ?? 0;

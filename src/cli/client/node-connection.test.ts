@@ -13,7 +13,11 @@ it("two clients that start at the same time share one connection", async () => {
     return { kind: "tcp", url: "http://127.0.0.1:1", token: undefined } as const;
   };
   const signal = new AbortController().signal;
-  await using node = new NodeConnection(find, new CommandTrace("vm list", sources, false), () => signal);
-  await Promise.all([node.client(VmService), node.client(NodeService)]);
+  await using node = new NodeConnection({
+    find,
+    trace: new CommandTrace("vm list", sources, false),
+    interrupted: () => signal,
+  });
+  await Promise.allSettled([node.client(VmService).listVms({}), node.client(NodeService).listNodes({})]);
   assert.equal(searches, 1);
 });

@@ -1,47 +1,47 @@
 /** The command's connection to the node. The first call opens it. */
 import type { DescService } from "@bufbuild/protobuf";
-import type { Client } from "@connectrpc/connect";
+import { type Client, createClient } from "@connectrpc/connect";
+import { deferRefusals } from "#wire/rpc-error.ts";
 import type { CommandTrace } from "../trace/command-trace.ts";
 import type { NodeAddress } from "./find-node.ts";
 import type { OpenConnection } from "./open-connection.ts";
 
+interface ConnectionOptions {
+  /** Says where the node is. It is asked once, before the first call. */
+  readonly find: () => Promise<NodeAddress>;
+  readonly trace: CommandTrace;
+  /** Ends the attempt to connect, and calls without a signal of their own. It is asked after the modules are loaded. */
+  readonly interrupted: () => AbortSignal;
+  /** An answer shows the cluster as it was at an earlier time. */
+  readonly onOutdated?: (timeMs: number) => void;
+}
+
+/** This is the signal for a call that must also be made after Ctrl-C. */
+export const NEVER_INTERRUPTED = new AbortController().signal;
+
 export class NodeConnection implements AsyncDisposable {
-  readonly #find: () => Promise<NodeAddress>;
-  readonly #trace: CommandTrace;
-  readonly #interrupted: () => AbortSignal;
-  readonly #onOutdated: (timeMs: number) => void;
-  #address: NodeAddress | undefined;
+  /** It is undefined before the first call. */
+  address: NodeAddress | undefined;
+  readonly #options: ConnectionOptions;
   #opened: Promise<OpenConnection> | undefined;
   #connection: OpenConnection | undefined;
 
-  /**
-   * @param find where the node is; asked once, before the first call
-   * @param interrupted aborted when nobody waits for the connection any longer; asked once, after the modules are loaded
-   * @param onOutdated called when an answer shows the cluster as it was at an earlier time
-   */
-  constructor(
-    find: () => Promise<NodeAddress>,
-    trace: CommandTrace,
-    interrupted: () => AbortSignal,
-    onOutdated: (timeMs: number) => void = () => undefined,
-  ) {
-    this.#find = find;
-    this.#onOutdated = onOutdated;
-    this.#trace = trace;
-    this.#interrupted = interrupted;
+  constructor(options: ConnectionOptions) {
+    this.#options = options;
   }
 
-  /** Undefined before the first call. */
-  get address(): NodeAddress | undefined {
-    return this.#address;
+  client<S extends DescService>(service: S): Client<S> {
+    const { interrupted } = this.#options;
+    const transport = deferRefusals({
+      unary: async (method, signal, ...call) => (await this.open()).unary(method, signal ?? interrupted(), ...call),
+      stream: async (method, signal, ...call) => (await this.open()).stream(method, signal ?? interrupted(), ...call),
+    });
+    return createClient(service, transport);
   }
 
-  /** @throws BlixardError NODE_UNREACHABLE if the node cannot be found */
-  async client<S extends DescService>(service: S): Promise<Client<S>> {
-    this.#opened ??= this.#open();
-    this.#connection = await this.#opened;
-    this.#trace.endStart();
-    return this.#connection.client(service);
+  /** Connects before the first call. @throws BlixardError NODE_UNREACHABLE if the node cannot be found */
+  open(): Promise<OpenConnection> {
+    return (this.#opened ??= this.#connect());
   }
 
   /** The next call begins on a new connection, to another server if the login has one that answers. */
@@ -51,15 +51,18 @@ export class NodeConnection implements AsyncDisposable {
 
   /** Another connection to the same node, whose requests are about this project. */
   inProject(project: string): NodeConnection {
-    const find = async (): Promise<NodeAddress> => ({ ...(this.#address ?? (await this.#find())), project });
-    return new NodeConnection(find, this.#trace, this.#interrupted, this.#onOutdated);
+    const find = async (): Promise<NodeAddress> => ({ ...(this.address ?? (await this.#options.find())), project });
+    return new NodeConnection({ ...this.#options, find });
   }
 
-  async #open(): Promise<OpenConnection> {
+  async #connect(): Promise<OpenConnection> {
+    const { find, trace, interrupted, onOutdated = () => undefined } = this.#options;
     // Commands without a call should not load it.
-    const [address, { openConnection }] = await Promise.all([this.#find(), import("./open-connection.ts")]);
-    this.#address = address;
-    return openConnection(this.#address, this.#trace, this.#onOutdated, this.#interrupted());
+    const [address, { openConnection }] = await Promise.all([find(), import("./open-connection.ts")]);
+    this.address = address;
+    this.#connection = await openConnection(address, trace, onOutdated, interrupted());
+    trace.endStart();
+    return this.#connection;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -69,13 +72,12 @@ export class NodeConnection implements AsyncDisposable {
 }
 
 /** Reads a list that the node sends in pages. */
-export async function* pagesOf<P extends { readonly nextPageToken: string }>(
-  read: (pageToken: string) => Promise<P>,
-): AsyncGenerator<P> {
-  let pageToken = "";
-  do {
-    const page = await read(pageToken);
-    yield page;
-    pageToken = page.nextPageToken;
-  } while (pageToken !== "");
+export async function pagesOf<Request, Page extends { readonly nextPageToken: string }>(
+  list: (request: Request) => Promise<Page>,
+  request: NoInfer<Request>,
+): Promise<Page[]> {
+  const pages: Page[] = [];
+  do pages.push(await list({ ...request, pageToken: pages.at(-1)?.nextPageToken ?? "" }));
+  while (pages.at(-1)?.nextPageToken !== "");
+  return pages;
 }

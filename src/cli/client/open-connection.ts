@@ -4,19 +4,11 @@
  */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { type DescService, getOption } from "@bufbuild/protobuf";
-import {
-  type Client,
-  Code,
-  ConnectError,
-  createClient,
-  type Interceptor,
-  type StreamResponse,
-  type UnaryResponse,
-} from "@connectrpc/connect";
+import { getOption } from "@bufbuild/protobuf";
+import { Code, ConnectError, type Interceptor, type Transport } from "@connectrpc/connect";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { BlixardError, messageOf } from "#base/errors.ts";
-import { NOT_NEEDED } from "#base/waiting.ts";
+import { NOT_NEEDED, succeeds } from "#base/waiting.ts";
 import { formatServerAddress } from "#trust/invitation.ts";
 import { fillProject } from "#view/project-field.ts";
 import { readDataTime } from "#wire/data-time.ts";
@@ -31,8 +23,7 @@ import { createRepeatingTransport, type Reconnectable } from "./repeating-transp
 /** Deadline of unary calls. */
 const UNARY_TIMEOUT_MS = 30_000;
 
-export interface OpenConnection extends Disposable {
-  client<S extends DescService>(service: S): Client<S>;
+export interface OpenConnection extends Transport, Disposable {
   changeServer(): void;
 }
 
@@ -76,8 +67,15 @@ export async function openConnection(
     const { baseUrl, server, socket } = opened;
     connected = opened.listedAs;
     if (address.kind === "cluster" && opened.trust !== undefined) address = { ...address, trust: opened.trust };
+    const readClusterHeaders: Interceptor = (next) => async (request) => {
+      const response = await next(request);
+      const timeMs = readDataTime(response.header);
+      if (timeMs !== undefined) onOutdated(timeMs);
+      await followServers(server, response.header);
+      return response;
+    };
     const interceptors = [
-      clusterHeadersInterceptor(onOutdated, (header) => followServers(server, header)),
+      readClusterHeaders,
       tracingInterceptor(trace, server),
       ...(project === undefined ? [] : [fillProject(project)]),
       ...(address.kind === "tcp" && address.token !== undefined ? [tokenInterceptor(address.token.reveal())] : []),
@@ -105,26 +103,12 @@ export async function openConnection(
     closed: closing.signal,
   });
   return {
-    client: (service) => createClient(service, transport),
+    ...transport,
     changeServer() {
       avoided = connected;
       transport.abandon();
     },
     [Symbol.dispose]: () => connections.dispose(),
-  };
-}
-
-/** Reads what the headers of responses say about the cluster. */
-function clusterHeadersInterceptor(
-  onOutdated: (timeMs: number) => void,
-  onServers: (header: Headers) => Promise<void>,
-): Interceptor {
-  return (next) => async (request) => {
-    const response = await next(request);
-    const timeMs = readDataTime(response.header);
-    if (timeMs !== undefined) onOutdated(timeMs);
-    await onServers(response.header);
-    return response;
   };
 }
 
@@ -155,12 +139,9 @@ async function openAddress(address: NodeAddress, signal: AbortSignal, avoided?: 
     case "unix": {
       const { path } = address;
       const server: CalledServer = { transport: "unix", address: path };
-      return {
-        baseUrl: "http://localhost",
-        server,
-        socket: await connectToSocket(path),
-        open: () => connect(path),
-      };
+      const socket = connect(path);
+      const listens = await succeeds(once(socket, "connect"));
+      return { baseUrl: "http://localhost", server, socket: listens ? socket : undefined, open: () => connect(path) };
     }
     case "tcp": {
       const { hostname, port } = new URL(address.url);
@@ -175,15 +156,6 @@ async function openAddress(address: NodeAddress, signal: AbortSignal, avoided?: 
       return { ...opened, server: { transport: "tcp", address: host, port }, listedAs: opened.server };
     }
   }
-}
-
-/** Undefined if nobody listens. */
-async function connectToSocket(path: string): Promise<Socket | undefined> {
-  const socket = connect(path);
-  return once(socket, "connect").then(
-    () => socket,
-    () => undefined,
-  );
 }
 
 /**
@@ -206,15 +178,13 @@ function tracingInterceptor(trace: CommandTrace, server: CalledServer): Intercep
   return (next) => async (request) => {
     if (getOption(request.method, rules).untraced || request.service.name === "Health") return next(request);
     const method = `${request.service.typeName}/${request.method.name}`;
-    const span = (request.contextValues.get(traceOfCall) ?? trace).startCall(method, {
-      ...server,
-      system: systemOf(request.method),
-    });
+    const span = (request.contextValues.get(traceOfCall) ?? trace).startCall(method, server, systemOf(request.method));
     for (const [name, value] of Object.entries(span.headers)) request.header.set(name, value);
     try {
       const response = await next(request);
-      if (!response.stream) span.end({ status: "OK" });
-      return response.stream ? endedWithStream(response, span, request.signal) : response;
+      if (response.stream) return { ...response, message: endingSpan(response.message, span, request.signal) };
+      span.end({ status: "OK" });
+      return response;
     } catch (error) {
       endWithError(span, error);
       throw error;
@@ -223,34 +193,20 @@ function tracingInterceptor(trace: CommandTrace, server: CalledServer): Intercep
 }
 
 /** The span ends when the last message was read or the caller stops reading. */
-function endedWithStream(
-  response: StreamResponse,
-  span: CallSpan,
-  signal: AbortSignal,
-): UnaryResponse | StreamResponse {
-  const messages = response.message;
-  async function* observed(): typeof messages extends AsyncIterable<infer M> ? AsyncGenerator<M> : never {
-    try {
-      yield* messages;
-    } catch (error) {
-      if (signal.reason !== NOT_NEEDED) endWithError(span, error);
-      throw error;
-    } finally {
-      span.end({ status: "OK" });
-    }
+async function* endingSpan<T>(messages: AsyncIterable<T>, span: CallSpan, signal: AbortSignal): AsyncGenerator<T> {
+  try {
+    yield* messages;
+  } catch (error) {
+    if (signal.reason !== NOT_NEEDED) endWithError(span, error);
+    throw error;
+  } finally {
+    span.end({ status: "OK" });
   }
-  return { ...response, message: observed() };
 }
 
 function endWithError(span: CallSpan, error: unknown): void {
-  span.end({
-    status: statusName(Code[ConnectError.from(error).code]),
-    errorMessage: messageOf(error),
-  });
-}
-
-/** Converts `InvalidArgument` to gRPC's name, `INVALID_ARGUMENT`. */
-function statusName(codeName: string | undefined): string {
-  if (codeName === undefined) return "UNKNOWN";
-  return codeName === "Canceled" ? "CANCELLED" : codeName.replaceAll(/(?<!^)([A-Z])/g, "_$1").toUpperCase();
+  const name = Code[ConnectError.from(error).code] ?? "Unknown";
+  // Connect's `InvalidArgument` is `INVALID_ARGUMENT` in gRPC.
+  const status = name === "Canceled" ? "CANCELLED" : name.replaceAll(/(?<!^)([A-Z])/g, "_$1").toUpperCase();
+  span.end({ status, errorMessage: messageOf(error) });
 }

@@ -3,18 +3,14 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { basename } from "node:path";
 import { create } from "@bufbuild/protobuf";
+import { AttributeValueSchema, SpanKind, SpanSchema, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import {
-  AttributeValueSchema,
-  SpanKind,
-  SpanSchema,
-  type Span,
-  TelemetryService,
-} from "#gen/api/blixard/v1/telemetry_pb.ts";
-import type { NodeConnection } from "./node-connection.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import { succeeds } from "#base/waiting.ts";
 import { InterruptedError } from "../failure.ts";
+import type { CommandTrace, FinishedSpan } from "../trace/command-trace.ts";
 import { version } from "../version.ts";
-import type { FinishedSpan } from "../trace/command-trace.ts";
+import { NEVER_INTERRUPTED, type NodeConnection } from "./node-connection.ts";
 
 /** A busy node needs this time. It drops a call whose caller has left, and the trace would have no root. */
 const TIMEOUT_MS = 3000;
@@ -23,33 +19,23 @@ const SHORT_TIMEOUT_MS = 200;
 const SILENCE_CODES: ReadonlySet<string> = new Set(["NODE_UNREACHABLE", "DEADLINE_EXCEEDED"]);
 const SERVICE_NAME = "blixard-cli";
 
-/**
- * Never fails, and takes at most three seconds.
- * @param failure the error with which the command has ended
- */
+/** Finishes the trace. It never fails, and takes at most three seconds. */
 export async function sendSpans(
   node: NodeConnection,
-  spans: readonly FinishedSpan[],
-  sampled: boolean,
-  failure: unknown,
+  trace: CommandTrace,
+  { failure, ...outcome }: { readonly exitCode: number; readonly processId: number; readonly failure?: unknown },
 ): Promise<void> {
-  const isHurried =
-    failure instanceof InterruptedError || (failure instanceof BlixardError && SILENCE_CODES.has(failure.code));
-  try {
-    const client = await node.client(TelemetryService);
-    const request = {
-      spans: spans.map((span) => toWire(span, sampled)),
-      resource: toWireAttributes(resourceOfThisProcess()),
-    };
-    await client.recordSpans(request, { timeoutMs: isHurried ? SHORT_TIMEOUT_MS : TIMEOUT_MS });
-  } catch {
-    // Errors here must not affect the command's result.
-  }
+  const error = failure instanceof BlixardError ? failure : undefined;
+  const isHurried = failure instanceof InterruptedError || SILENCE_CODES.has(error?.code ?? "");
+  const spans = trace.finish({ ...outcome, error }).map((span) => toWire(span, trace.context));
+  const resource = toWireAttributes(resourceOfThisProcess());
+  const call = { signal: NEVER_INTERRUPTED, timeoutMs: isHurried ? SHORT_TIMEOUT_MS : TIMEOUT_MS };
+  await succeeds(node.client(TelemetryService).recordSpans({ spans, resource }, call));
 }
 
-function toWire(span: FinishedSpan, sampled: boolean): Span {
+function toWire(span: FinishedSpan, { traceId, sampled }: TraceContext) {
   return create(SpanSchema, {
-    traceId: span.traceId,
+    traceId,
     spanId: span.spanId,
     parentSpanId: span.parentSpanId,
     name: span.name,

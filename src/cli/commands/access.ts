@@ -2,6 +2,7 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import {
   AccessService,
+  type CreateTokenResponse,
   CreateTokenResponseSchema,
   CreateUserResponseSchema,
   ListTokensResponseSchema,
@@ -12,25 +13,22 @@ import {
   type User,
 } from "#gen/api/blixard/v1/access_pb.ts";
 import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import { type TokenRole, tokenRoles } from "#model/access/access.ts";
+import { tokenRoles } from "#model/access/access.ts";
 import { allRights, describeGrants, userRoles } from "#model/access/principal.ts";
 import { ageText, remainingText } from "#view/time.ts";
 import { grantsFromMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
-import { anyText, choiceOption, defineCommand, flag, option, repeated } from "../command.ts";
-import type { CliIo } from "../io.ts";
+import { anyText, choiceOption, defineCommand, flag, option, repeated, textOption } from "../command.ts";
 import { changeOptions, nodeOptions } from "../node-options.ts";
-import { printable } from "../output/text.ts";
+import type { Printer } from "../output/printer.ts";
 import { usageError } from "../usage-error.ts";
 import { durationMs } from "../values.ts";
 
-export const lifetimeOption = option(
-  "DURATION",
-  "Time until the token expires, from 1m to 30d (default: 1h).",
-  (text) => durationFromMs(durationMs(text)),
+const lifetimeOption = option("DURATION", "Time until the token expires, from 1m to 30d (default: 1h).", (text) =>
+  durationFromMs(durationMs(text)),
 );
 
 /** They replace the usual --project, and neither the context nor the environment gives them a default. */
-export const scopeOptions = {
+const scopeOptions = {
   project: repeated("NAME", "Give the role only in this project (default: in the whole cluster).", anyText, {
     complete: { kind: "project" },
   }),
@@ -51,29 +49,19 @@ export const accessCreate = defineCommand({
     ...changeOptions,
     ...scopeOptions,
   },
-  examples: [
-    { command: "blixard access create ada --role admin", explanation: "Let Ada manage the cluster" },
-    { command: "blixard access create bob --role viewer", explanation: "Limit Bob to looking" },
-    {
-      command: "blixard access create eve --role operator --project shop --allow host-ports",
-      explanation: "Let Eve run the VMs of one project, and publish their ports",
-    },
-  ],
-  run: async ({ node, printer, io, signal }, { name }, options) => {
+  examples: {
+    "Let Ada manage the cluster": "blixard access create ada --role admin",
+    "Limit Bob to looking": "blixard access create bob --role viewer",
+    "Let Eve run the VMs of one project, and publish their ports":
+      "blixard access create eve --role operator --project shop --allow host-ports",
+  },
+  run: async ({ node, printer, io }, { name }, options) => {
     const { role, project: projects, allow: rights, lifetime, operationId = "" } = options;
     if (role === undefined) return usageError("--role is missing", `Use one of ${userRoles.join(", ")}.`);
-    const access = await node.client(AccessService);
-    const user = {
-      name,
-      role: roleToWire(role),
-      projects: [...projects],
-      rights: [...rights],
-      tokenLifetime: lifetime,
-      operationId,
-    };
-    const response = await access.createUser(user, { signal });
+    const user = { name, role: tokenRoleCodec.toWire(role), projects, rights, tokenLifetime: lifetime, operationId };
+    const response = await node.client(AccessService).createUser(user);
     await printer.message(CreateUserResponseSchema, response, () => [response.secret]);
-    if (printer.format === "table") await explainToken(response, io);
+    await explainToken(response, printer, io.now());
     if (response.wasLastAdmin) await printer.warn(lastAdminWarning(name));
   },
 });
@@ -81,11 +69,10 @@ export const accessCreate = defineCommand({
 export const accessList = defineCommand({
   summary: "Lists users.",
   options: nodeOptions,
-  examples: [{ command: "blixard access list", explanation: "See who may use the cluster" }],
+  examples: { "See who may use the cluster": "blixard access list" },
   readOnly: true,
-  run: async ({ node, io, printer, signal }) => {
-    const access = await node.client(AccessService);
-    const response = await access.listUsers({}, { signal });
+  run: async ({ node, io, printer }) => {
+    const response = await node.client(AccessService).listUsers({});
     await printer.list(ListUsersResponseSchema, response, {
       rows: response.users,
       columns: [
@@ -110,15 +97,11 @@ export const accessRevoke = defineCommand({
       complete: { kind: "project" },
     }),
   },
-  examples: [{ command: "blixard access revoke ada-laptop", explanation: "Lock out a lost laptop" }],
-  run: async ({ node, printer, signal }, { name }, { project, operationId = "" }) => {
-    const access = await node.client(AccessService);
-    const response = await access.revokeUser({ name, projects: [...project], operationId }, { signal });
-    await printer.outcome(
-      RevokeUserResponseSchema,
-      response,
-      `access of ${name}${project.length === 0 ? "" : ` to ${project.join(", ")}`} is revoked`,
-    );
+  examples: { "Lock out a lost laptop": "blixard access revoke ada-laptop" },
+  run: async ({ node, printer }, { name }, { project, operationId = "" }) => {
+    const response = await node.client(AccessService).revokeUser({ name, projects: project, operationId });
+    const scope = project.length === 0 ? "" : ` to ${project.join(", ")}`;
+    await printer.outcome(RevokeUserResponseSchema, response, `access of ${name}${scope} is revoked`);
     if (response.wasLastAdmin) await printer.warn(lastAdminWarning(name));
   },
 });
@@ -130,39 +113,27 @@ export const clusterTokenCreate = defineCommand({
   options: {
     role: choiceOption(tokenRoles, "Admit a person with this role instead of a machine (default: node)."),
     neverServer: flag("Never make the machine a server, so that it never gets the cluster's state and keys."),
-    name: option(
+    name: textOption(
       "NAME",
       "Name of the node, or of the existing user, that the token is for (default: any new name).",
-      anyText,
     ),
     lifetime: lifetimeOption,
     ...changeOptions,
     ...scopeOptions,
   },
-  examples: [
-    { command: "blixard cluster token create", explanation: "Invite a machine" },
-    { command: "blixard cluster token create --never-server", explanation: "Invite a machine that only runs VMs" },
-    { command: "blixard cluster token create --role viewer", explanation: "Invite a user who may not change anything" },
-    {
-      command: "blixard cluster token create --role operator --project shop",
-      explanation: "Invite a user to one project",
-    },
-  ],
-  run: async ({ node, printer, io, signal }, _arguments, options) => {
-    const { role = "node", neverServer, project, allow, name = "", lifetime, operationId = "" } = options;
-    const access = await node.client(AccessService);
-    const request = {
-      role: roleToWire(role),
-      neverServer,
-      name,
-      projects: [...project],
-      rights: [...allow],
-      operationId,
-      lifetime,
-    };
-    const response = await access.createToken(request, { signal });
+  examples: {
+    "Invite a machine": "blixard cluster token create",
+    "Invite a machine that only runs VMs": "blixard cluster token create --never-server",
+    "Invite a user who may not change anything": "blixard cluster token create --role viewer",
+    "Invite a user to one project": "blixard cluster token create --role operator --project shop",
+  },
+  run: async ({ node, printer, io }, _arguments, options) => {
+    const { role = "node", neverServer, name = "", lifetime, operationId = "" } = options;
+    const { project: projects, allow: rights } = options;
+    const request = { role: tokenRoleCodec.toWire(role), neverServer, name, projects, rights, operationId, lifetime };
+    const response = await node.client(AccessService).createToken(request);
     await printer.message(CreateTokenResponseSchema, response, () => [response.secret]);
-    if (printer.format === "table") await explainToken(response, io);
+    await explainToken(response, printer, io.now());
   },
 });
 
@@ -170,11 +141,10 @@ export const clusterTokenList = defineCommand({
   summary: "Lists tokens that have not expired.",
   description: "The list has no secrets, because the cluster does not store them.",
   options: nodeOptions,
-  examples: [{ command: "blixard cluster token list", explanation: "See which tokens can still be used" }],
+  examples: { "See which tokens can still be used": "blixard cluster token list" },
   readOnly: true,
-  run: async ({ node, io, printer, signal }) => {
-    const access = await node.client(AccessService);
-    const response = await access.listTokens({}, { signal });
+  run: async ({ node, io, printer }) => {
+    const response = await node.client(AccessService).listTokens({});
     await printer.list(ListTokensResponseSchema, response, {
       rows: response.tokens,
       columns: [
@@ -196,10 +166,9 @@ export const clusterTokenRevoke = defineCommand({
     "The token can no longer be used. Users who logged in with it keep their access; `blixard access revoke` ends it.",
   arguments: { tokenId: { description: "ID of the token; `blixard cluster token list` shows it." } },
   options: changeOptions,
-  examples: [{ command: "blixard cluster token revoke 3f9a01c2d4e5", explanation: "Revoke a token" }],
-  run: async ({ node, printer, signal }, { tokenId }, { operationId = "" }) => {
-    const access = await node.client(AccessService);
-    const response = await access.revokeToken({ tokenId, operationId }, { signal });
+  examples: { "Revoke a token": "blixard cluster token revoke 3f9a01c2d4e5" },
+  run: async ({ node, printer }, { tokenId }, { operationId = "" }) => {
+    const response = await node.client(AccessService).revokeToken({ tokenId, operationId });
     await printer.outcome(RevokeTokenResponseSchema, response, `token ${tokenId} is revoked`);
   },
 });
@@ -210,42 +179,34 @@ export function rolesText(user: Pick<User, "role" | "projects" | "rights">): str
   return `${describeGrants(grantsFromMessage(user))}${rights}`;
 }
 
-export function tokenRolesText({ role, projects, rights, neverServer }: Token): string {
+function tokenRolesText({ role, projects, rights, neverServer }: Token): string {
   if (role === CallerRole.NODE) return `node${neverServer ? ", never a server" : ""}`;
   const roles = Object.fromEntries(projects.map((project) => [project, role]));
   return rolesText({ role: projects.length === 0 ? role : CallerRole.UNSPECIFIED, projects: roles, rights });
 }
 
-export function roleToWire(role: TokenRole): CallerRole {
-  return tokenRoleCodec.toWire(role);
-}
+type CreatedToken = Pick<CreateTokenResponse, "token" | "secret">;
 
 /** Writes to stderr, so that stdout contains only the token. */
-export async function explainToken(
-  { token, secret }: { readonly token?: Token | undefined; readonly secret: string },
-  io: CliIo,
-): Promise<void> {
+async function explainToken({ token, secret }: CreatedToken, printer: Printer, nowMs: number): Promise<void> {
+  if (printer.format !== "table") return;
   const role = token === undefined ? "" : tokenRolesText(token);
-  const lifetime = remainingText(token?.expireTime, io.now());
+  const lifetime = remainingText(token?.expireTime, nowMs);
   const join = "blixard node run --join TOKEN (with the package: stop the node, blixard node join TOKEN, start it)";
   const isForNode = token?.role === CallerRole.NODE;
-  const lines = [
+  await printer.note(
     `This token admits one ${isForNode ? "machine" : "person"}, and expires in ${lifetime}. Role: ${role}.`,
     `Use it on the other machine: ${isForNode ? join : "blixard login TOKEN"}`,
-    ...(isForNode ? ["To invite a person instead: blixard access create NAME --role ROLE"] : []),
-    ...(isOwnAddress(secret.slice(secret.lastIndexOf("@") + 1))
-      ? ["This node can only be reached from its own machine: set [node] bind to an address that others can reach."]
-      : []),
-  ];
-  await io.stderr.write(`${lines.map(printable).join("\n")}\n`);
+  );
+  if (isForNode) await printer.note("To invite a person instead: blixard access create NAME --role ROLE");
+  if (!/@(127\.|localhost:|\[::1\])/.test(secret)) return;
+  await printer.note(
+    "This node can only be reached from its own machine: set [node] bind to an address that others can reach.",
+  );
 }
 
 /** The last admin may be removed, because commands on a server's own machine need no user. */
-export function lastAdminWarning(name: string): string {
+function lastAdminWarning(name: string): string {
   const advice = `To get one back, run this on a server: \`blixard access create ${name} --role admin\`.`;
   return `${name} was the only admin, so no user can manage the cluster now. ${advice}`;
-}
-
-function isOwnAddress(address: string): boolean {
-  return /^(127\.|localhost:|\[::1\])/.test(address);
 }

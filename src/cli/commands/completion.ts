@@ -7,13 +7,10 @@ export const completion = defineCommand({
   description: "The script completes commands, options, and the names of VMs, images and nodes.",
   arguments: { shell: { description: "Shell to complete for.", values: shells } },
   options: {},
-  examples: [
-    {
-      command: 'eval "$(blixard completion bash)"',
-      explanation: "Enable completion in this shell; add the line to ~/.bashrc for every shell",
-    },
-    { command: "blixard completion fish | source", explanation: "Enable completion in this fish shell" },
-  ],
+  examples: {
+    "Enable completion in this shell; add the line to ~/.bashrc for every shell": 'eval "$(blixard completion bash)"',
+    "Enable completion in this fish shell": "blixard completion fish | source",
+  },
   run: async ({ io }, { shell }) => {
     const known = shells.find((candidate) => candidate === shell);
     if (known !== undefined) await io.stdout.write(completionScripts[known]);

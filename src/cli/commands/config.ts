@@ -15,13 +15,10 @@ export const configCheck = defineCommand({
     "Lists every problem with its line, its column and a suggestion. The exit code is 2 when there are problems. Environment variables apply as they do for `blixard node run`.",
   arguments: { file: { description: "Configuration file (TOML).", complete: "file" } },
   options: { output: outputOption },
-  examples: [{ command: "blixard config check blixard.toml", explanation: "Find mistakes before a node starts" }],
+  examples: { "Find mistakes before a node starts": "blixard config check blixard.toml" },
   run: async ({ io, printer }, { file }) => {
     const { warnings } = await loadNodeConfig({ config: file }, io);
-    if (printer.format !== "table") {
-      await printer.json({ file, valid: true, warnings: [...warnings] });
-      return;
-    }
+    if (printer.format !== "table") return printer.json({ file, valid: true, warnings: [...warnings] });
     await printer.warn(...warnings);
     await printer.lines([printable(`${file} is valid`)]);
   },
@@ -35,23 +32,14 @@ export const configShow = defineCommand({
     ...configOptions,
     output: choiceOption(outputFormats, "Output format (default: table, which prints TOML).", { short: "o" }),
   },
-  examples: [
-    {
-      command: "blixard config show --config blixard.toml",
-      explanation: "See the configuration that a node would use",
-    },
-    {
-      command: "OTEL_SERVICE_NAME=edge blixard config show | grep service_name",
-      explanation: "See the source of one value",
-    },
-  ],
+  examples: {
+    "See the configuration that a node would use": "blixard config show --config blixard.toml",
+    "See the source of one value": "OTEL_SERVICE_NAME=edge blixard config show | grep service_name",
+  },
   run: async ({ io, printer }, _arguments, options) => {
     const { entries, fileDestinations, warnings } = await loadNodeConfig(options, io);
     await printer.warn(...warnings);
-    if (printer.format === "table") {
-      await io.stdout.write(renderConfig(entries, fileDestinations));
-      return;
-    }
+    if (printer.format === "table") return io.stdout.write(renderConfig(entries, fileDestinations));
     const values: Record<string, JsonValue> = {};
     for (const { path, shown, origin } of entries) {
       if (shown !== undefined)

@@ -16,7 +16,7 @@ export const contextList = defineCommand({
   summary: "Lists contexts.",
   description: "A star marks the context that commands call by default. `local` is the node on this machine.",
   options: { output: outputOption },
-  examples: [{ command: "blixard context list", explanation: "See which cluster commands call" }],
+  examples: { "See which cluster commands call": "blixard context list" },
   readOnly: true,
   run: async ({ io, printer }) => {
     const files = openContextFiles(io.environment);
@@ -31,19 +31,15 @@ export const contextList = defineCommand({
       project: files.projectOf(context.name) ?? "",
       current: context.name === selected,
     }));
-    if (selected !== current) await io.stderr.write(`warning: ${describeTarget(current, io.environment)}\n`);
+    if (selected !== current) await printer.warn(describeTarget(current, io.environment));
     if (printer.format !== "table") return printer.json({ contexts });
-    const lines = renderTable(
-      [
-        { title: "NAME", value: (context) => `${context.current ? "*" : " "} ${context.name}` },
-        { title: "CLUSTER", value: (context) => context.clusterName },
-        { title: "USER", value: (context) => context.userName },
-        { title: "PROJECT", value: (context) => context.project },
-        { title: "SERVERS", value: (context) => context.servers.join(" ") },
-      ],
-      contexts,
-      printer.layout,
-    );
+    const lines = renderTable(contexts, printer.layout, [
+      { title: "NAME", value: (context) => `${context.current ? "*" : " "} ${context.name}` },
+      { title: "CLUSTER", value: (context) => context.clusterName },
+      { title: "USER", value: (context) => context.userName },
+      { title: "PROJECT", value: (context) => context.project },
+      { title: "SERVERS", value: (context) => context.servers.join(" ") },
+    ]);
     await printer.lines(lines);
   },
 });
@@ -63,11 +59,11 @@ export const contextUse = defineCommand({
       complete: { kind: "project" },
     }),
   },
-  examples: [
-    { command: "blixard context use staging", explanation: "Switch to the cluster `staging`" },
-    { command: "blixard context use local", explanation: "Switch back to the node on this machine" },
-    { command: "blixard context use --project shop", explanation: "Work in the project `shop`" },
-  ],
+  examples: {
+    "Switch to the cluster `staging`": "blixard context use staging",
+    "Switch back to the node on this machine": "blixard context use local",
+    "Work in the project `shop`": "blixard context use --project shop",
+  },
   run: async ({ io, printer }, { name: named }, { project }) => {
     if ((named ?? project) === undefined) usageError("name a context, or a project with --project");
     const files = openContextFiles(io.environment);
@@ -91,7 +87,7 @@ export const contextRemove = defineCommand({
     "Deletes the cluster's certificate and key from this machine. The user still exists in the cluster; `blixard access revoke` removes it.",
   arguments: { name: { description: "Name of the context.", complete: "context" } },
   options: {},
-  examples: [{ command: "blixard context remove staging", explanation: "Remove a cluster from this machine" }],
+  examples: { "Remove a cluster from this machine": "blixard context remove staging" },
   run: async ({ io, printer }, { name }) => {
     const contexts = openContextFiles(io.environment);
     const wasCurrent = (await contexts.current()) === name;

@@ -2,12 +2,12 @@
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { type DiagnoseTelemetryResponse, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { anyText, defineCommand, option } from "../command.ts";
+import { defineCommand, option, textOption } from "../command.ts";
 import { type ConfigFlags, configOptions, loadNodeConfig } from "../config-sources.ts";
 import type { CommandContext } from "../context.ts";
 import { exitCodes, WaitTimeoutError } from "../failure.ts";
 import { nodeOptions, outputOption } from "../node-options.ts";
-import { DoctorView, showDiagnosis } from "../output/doctor-view.ts";
+import { showDiagnosis } from "../output/doctor-view.ts";
 import { durationMs } from "../values.ts";
 import { version } from "../version.ts";
 
@@ -16,20 +16,17 @@ export const nodeDoctor = defineCommand({
   description:
     "Checks this machine for a node with this configuration and this user: programs and their versions, KVM with a test guest, kernel modules, control groups, AppArmor, the clock, ports, the disk, and what private networks need. It needs no node, and does not disturb one that runs.\n\nExit codes: 0 a node can run guests (there may be warnings), 1 it cannot, and the fix is shown. With -o json, the command prints one object per line.",
   options: { config: configOptions.config, dataDir: configOptions.dataDir, output: outputOption },
-  examples: [
-    { command: "blixard node doctor", explanation: "Check this machine before the first VM" },
-    {
-      command: `blixard node doctor -o json | jq -r 'select(.check.finding).check | "\\(.finding): \\(.fix)"'`,
-      explanation: "Print problems and fixes in a script",
-    },
-  ],
+  examples: {
+    "Check this machine before the first VM": "blixard node doctor",
+    "Print problems and fixes in a script": `blixard node doctor -o json | jq -r 'select(.check.finding).check | "\\(.finding): \\(.fix)"'`,
+  },
   readOnly: true,
   run: async ({ io, printer, signal }, _arguments, options) => {
     const { config, warnings } = await loadNodeConfig(options, io);
     await printer.warn(...warnings);
     const { checkHost } = await import("#daemon/doctor/check-host.ts");
-    const view = new DoctorView(printer.layout, { stepWidth: "qemu-storage-daemon".length, hasSignals: false });
-    const failures = await showDiagnosis(await checkHost(config, io.environment, signal), view, printer);
+    const columns = { stepWidth: "qemu-storage-daemon".length, hasSignals: false };
+    const failures = await showDiagnosis(await checkHost(config, io.environment, signal), printer, columns);
     return failures.length === 0 ? exitCodes.done : exitCodes.yourFault;
   },
 });
@@ -45,27 +42,20 @@ export const telemetryDoctor = defineCommand({
   description:
     "The node sends a test span, metric and log record to each destination, and reports every step: name resolution, connection, TLS, credentials and acknowledgement. If [observability.doctor] names a Prometheus, Jaeger or Tempo server, the node also reads the data back. Then it checks its metrics page, clock, queues, spool, losses and cardinality.\n\nExit codes: 0 no problem (there may be warnings), 1 a problem was found and its fix is shown, 3 internal error or node unreachable, 4 timed out. With -o json, the command prints one object per line.",
   options: {
-    config: option(
+    config: textOption(
       "FILE",
       "Check the destinations in this configuration file (TOML) from this machine, without a node.",
-      anyText,
       { short: "c", complete: "file" },
     ),
     timeout: option("DURATION", "Maximum time for all checks, from 1s to 5m (default: 30s).", durationMs),
     ...nodeOptions,
   },
-  examples: [
-    { command: "blixard telemetry doctor", explanation: "Check whether telemetry arrives" },
-    {
-      command: `blixard telemetry doctor -o json | jq -r 'select(.check.finding).check | "\\(.finding): \\(.fix)"'`,
-      explanation: "Print problems and fixes in a script",
-    },
-    {
-      command: "blixard telemetry doctor --config blixard.toml",
-      explanation: "Check the destinations before a node starts",
-    },
-    { command: "blixard telemetry doctor --timeout 2m", explanation: "Allow more time for backends that index slowly" },
-  ],
+  examples: {
+    "Check whether telemetry arrives": "blixard telemetry doctor",
+    "Print problems and fixes in a script": `blixard telemetry doctor -o json | jq -r 'select(.check.finding).check | "\\(.finding): \\(.fix)"'`,
+    "Check the destinations before a node starts": "blixard telemetry doctor --config blixard.toml",
+    "Allow more time for backends that index slowly": "blixard telemetry doctor --timeout 2m",
+  },
   readOnly: true,
   run: async (context, _arguments, options) => {
     const timeoutMs = options.timeout ?? DEFAULT_TIMEOUT_MS;
@@ -73,18 +63,18 @@ export const telemetryDoctor = defineCommand({
       options.config === undefined
         ? diagnoseOnNode(context, timeoutMs)
         : await diagnoseHere(context, options, timeoutMs);
-    return exitCodeOf(await showDiagnosis(responses, new DoctorView(context.printer.layout), context.printer));
+    return exitCodeOf(await showDiagnosis(responses, context.printer));
   },
 });
 
 async function* diagnoseOnNode(
-  { node, signal }: CommandContext,
+  { node }: CommandContext,
   timeoutMs: number,
 ): AsyncGenerator<DiagnoseTelemetryResponse, void, void> {
-  const telemetry = await node.client(TelemetryService);
+  const telemetry = node.client(TelemetryService);
   const request = { timeout: durationFromMs(timeoutMs) };
   try {
-    yield* telemetry.diagnoseTelemetry(request, { signal, timeoutMs: timeoutMs + MARGIN_MS });
+    yield* telemetry.diagnoseTelemetry(request, { timeoutMs: timeoutMs + MARGIN_MS });
   } catch (error) {
     if (ConnectError.from(error).code !== Code.DeadlineExceeded) throw error;
     throw new WaitTimeoutError("the diagnosis did not finish in time", "See the node's log.");

@@ -22,13 +22,10 @@ export const explainVm = defineCommand({
     "Shows who asked for what, where the VM was placed and which nodes did not take it, how its guest ended, and what happened to its nodes. Oldest first.",
   arguments: { vm: vmArgument },
   options: nodeOptions,
-  examples: [
-    { command: "blixard explain vm web", explanation: "Why is it on that node? Why was it restarted last night?" },
-  ],
+  examples: { "Why is it on that node? Why was it restarted last night?": "blixard explain vm web" },
   readOnly: true,
-  run: async ({ node, printer, signal }, { vm }) => {
-    const explain = await node.client(ExplainService);
-    const response = await explain.explainVm({ vm }, { signal });
+  run: async ({ node, printer }, { vm }) => {
+    const response = await node.client(ExplainService).explainVm({ vm });
     await printer.message(ExplainVmResponseSchema, response, (layout) => timelineLines(response, layout));
   },
 });
@@ -39,11 +36,10 @@ export const explainNode = defineCommand({
     "Shows when the node was lost and returned, who cordoned or drained it, and which VMs left it. Oldest first. For a drained node, it also says whether its machine can be switched off.",
   arguments: { node: nodeArgument },
   options: nodeOptions,
-  examples: [{ command: "blixard explain node node-2", explanation: "What happened to this machine?" }],
+  examples: { "What happened to this machine?": "blixard explain node node-2" },
   readOnly: true,
-  run: async ({ node: connection, printer, signal }, { node }) => {
-    const explain = await connection.client(ExplainService);
-    const response = await explain.explainNode({ node }, { signal });
+  run: async ({ node: connection, printer }, { node }) => {
+    const response = await connection.client(ExplainService).explainNode({ node });
     await printer.message(ExplainNodeResponseSchema, response, (layout) => [
       ...timelineLines(response, layout),
       ...(response.switchOff === undefined ? [] : ["", ...switchOffLines(response.nodeId, response.switchOff)]),
@@ -69,22 +65,19 @@ export const explainConnection = defineCommand({
     to: { description: "Name or address, and port: `db:5432`, `dns:53/udp` or `db:icmp`." },
   },
   options: nodeOptions,
-  examples: [
-    {
-      command: "blixard explain connection web-1 db:5432",
-      explanation: "Why does the application not reach its database?",
-    },
-    { command: "blixard explain connection outside web:8080", explanation: "Why do users not reach the service?" },
-  ],
+  examples: {
+    "Why does the application not reach its database?": "blixard explain connection web-1 db:5432",
+    "Why do users not reach the service?": "blixard explain connection outside web:8080",
+  },
   readOnly: true,
-  async run({ node, printer, signal }, { from, to }) {
+  async run({ node, printer }, { from, to }) {
     const [, host, portText = ""] = /^([^:]+):(.+)$/.exec(to) ?? [];
     const range = readPortRange(portText);
     if (host === undefined || range === undefined || range.first !== range.last) {
       return usageError(`"${to}" is not a name with a port`, "Write it like db:5432, dns:53/udp or db:icmp.");
     }
     const request = { vm: from === OUTSIDE ? "" : from, host, port: range.first, protocol: range.protocol };
-    const response = await (await node.client(ConnectionService)).explainConnection(request, { signal });
+    const response = await node.client(ConnectionService).explainConnection(request);
     await printer.message(ExplainConnectionResponseSchema, response, (layout) => [
       (layout.style ?? plainStyle)("bold", printable(response.summary)),
       "",

@@ -1,10 +1,11 @@
 /** `blixard login` */
 import { hostname, userInfo } from "node:os";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
+import { unlessThrown } from "#base/errors.ts";
 import { requestCertificate } from "#trust/certificate-renewer.ts";
 import { formatServerAddress, parseInvitation } from "#trust/invitation.ts";
 import { recogniseCluster } from "#trust/recognise-cluster.ts";
-import { checkContextName, chooseContextName } from "../client/context-name.ts";
+import { checkContextName, chooseContextName, toPlainName } from "../client/context-name.ts";
 import { describeTarget, openContextFiles, parseContextName } from "../client/contexts.ts";
 import { NodeConnection } from "../client/node-connection.ts";
 import { readInvitation } from "../client/read-invitation.ts";
@@ -25,13 +26,10 @@ export const login = defineCommand({
   options: {
     context: option("NAME", "Name of the new context (default: the cluster's name).", parseContextName),
   },
-  examples: [
-    { command: "blixard login TOKEN@10.0.0.1:7001", explanation: "Log in to a cluster" },
-    {
-      command: "blixard login TOKEN@10.0.0.1:7001 --context staging",
-      explanation: "Log in and name the context `staging`",
-    },
-  ],
+  examples: {
+    "Log in to a cluster": "blixard login TOKEN@10.0.0.1:7001",
+    "Log in and name the context `staging`": "blixard login TOKEN@10.0.0.1:7001 --context staging",
+  },
   run: async ({ io, printer, trace, signal }, { token: argument }, { context: wantedName }) => {
     const invitation = await readInvitation(argument, io.workingDirectory);
     const { text: token, address, authorityFingerprint } = parseInvitation(invitation);
@@ -43,15 +41,10 @@ export const login = defineCommand({
     await files.checkSpace();
     if (wantedName !== undefined) checkContextName(wantedName, cluster.clusterId, contexts);
     const target = { kind: "cluster", servers: [server], ...cluster, trust: cluster } as const;
-    await using connection = new NodeConnection(
-      async () => target,
-      trace,
-      () => signal,
-    );
-    const access = await connection.client(AccessService);
+    await using connection = new NodeConnection({ find: async () => target, trace, interrupted: () => signal });
     const entered = await requestCertificate(async (certificateRequest) => {
       const request = { token, certificateRequest, proposedName: proposeName() };
-      const { certificate, authorities, ...others } = await access.login(request, { signal });
+      const { certificate, authorities, ...others } = await connection.client(AccessService).login(request);
       return { certificatePem: certificate, authoritiesPem: authorities, ...others };
     });
     const { clusterId, clusterName, user, servers } = entered;
@@ -73,19 +66,7 @@ export const login = defineCommand({
 
 /** User and host, so that a lost laptop can be revoked by name without affecting others. */
 function proposeName(): string {
-  const name = `${localUser()}-${hostname().split(".", 1)[0] ?? ""}`.toLowerCase();
-  return (
-    name
-      .replaceAll(/[^a-z0-9._-]+/g, "-")
-      .replaceAll(/^[^a-z0-9]+|[^a-z0-9]+$/g, "")
-      .slice(0, 48) || "user"
-  );
-}
-
-function localUser(): string {
-  try {
-    return userInfo().username;
-  } catch {
-    return "user"; // The UID has no entry in passwd.
-  }
+  // The UID may have no entry in passwd.
+  const user = unlessThrown(() => userInfo().username) ?? "user";
+  return toPlainName(`${user}-${hostname().split(".", 1)[0]}`).replace(/[._-]+$/, "") || "user";
 }

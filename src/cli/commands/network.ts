@@ -1,5 +1,5 @@
 /** `blixard network flows` and `check`, and `allow` and `revoke`, which find rules by what they allow. */
-export const networkArgument = { description: "Name of the network.", complete: { kind: "network" } } as const;
+const networkArgument = { description: "Name of the network.", complete: { kind: "network" } } as const;
 
 import { createHash } from "node:crypto";
 import {
@@ -16,7 +16,7 @@ import { ruleKind, ruleText } from "#kinds/rule.ts";
 import { buildSpec, type FieldValue, parseSpec } from "#kinds/spec.ts";
 import { flowPortText } from "#view/network-map.ts";
 import { pagesOf } from "../client/node-connection.ts";
-import { anyText, defineCommand, flag, option } from "../command.ts";
+import { defineCommand, flag, textOption } from "../command.ts";
 import type { CommandContext } from "../context.ts";
 import { fieldOption } from "../field-options.ts";
 import { nodeOptions } from "../node-options.ts";
@@ -38,26 +38,20 @@ export const networkAllow = defineCommand({
   arguments: { network: networkArgument },
   options: {
     ...ruleOptions,
-    name: option("NAME", "Name of the rule (default: made from what it allows).", anyText),
+    name: textOption("NAME", "Name of the rule (default: made from what it allows)."),
     ...nodeOptions,
   },
-  examples: [
-    {
-      command: "blixard network allow shop --from app=web --to app=db --port 5432",
-      explanation: "Only the web VMs may reach the database",
-    },
-    {
-      command: "blixard network allow shop --from outside --to app=web --port 80",
-      explanation: "Clients of a published service may reach the web VMs, and nobody else",
-    },
-  ],
+  examples: {
+    "Only the web VMs may reach the database": "blixard network allow shop --from app=web --to app=db --port 5432",
+    "Clients of a published service may reach the web VMs, and nobody else":
+      "blixard network allow shop --from outside --to app=web --port 80",
+  },
   async run(context, { network }, options) {
-    const { node, printer, signal } = context;
+    const { node, printer } = context;
     const spec = specOf(network, options);
     const [known] = await findEqualRules(context, spec);
     const name = options.name ?? nameRule(spec);
-    const rules = await node.client(RuleService);
-    const rule = known ?? (await rules.createRule({ name, spec }, { signal }));
+    const rule = known ?? (await node.client(RuleService).createRule({ name, spec }));
     const verb = known === undefined ? "allows" : "already allows";
     await printer.outcome(RuleSchema, rule, `rule ${rule.metadata?.name} ${verb} connections ${ruleText(spec)}`);
     await printer.warn(...(ruleKind.warnings?.(rule as ObjectOf<Rule>) ?? []));
@@ -70,14 +64,9 @@ export const networkRevoke = defineCommand({
     "Deletes the rule that `network allow` has created with the same options, and ends the connections that no other rule allows. A VM that no rule names as its target any more accepts everything again.",
   arguments: { network: networkArgument },
   options: { ...ruleOptions, ...nodeOptions },
-  examples: [
-    {
-      command: "blixard network revoke shop --from app=web --to app=db --port 5432",
-      explanation: "Take a permission back",
-    },
-  ],
+  examples: { "Take a permission back": "blixard network revoke shop --from app=web --to app=db --port 5432" },
   async run(context, { network }, options) {
-    const { node, printer, signal } = context;
+    const { node, printer } = context;
     const spec = specOf(network, options);
     const equal = await findEqualRules(context, spec);
     if (equal.length === 0) {
@@ -85,9 +74,8 @@ export const networkRevoke = defineCommand({
         hint: "`blixard rule list` shows the rules, and `blixard rule delete NAME` deletes one.",
       });
     }
-    const rules = await node.client(RuleService);
     for (const { metadata } of equal) {
-      const rule = await rules.deleteRule({ name: metadata?.id ?? "" }, { signal });
+      const rule = await node.client(RuleService).deleteRule({ name: metadata?.id ?? "" });
       await printer.outcome(RuleSchema, rule, `rule ${metadata?.name} is deleted`);
     }
   },
@@ -101,9 +89,8 @@ function specOf(network: string, options: Readonly<Record<string, unknown>>): Ru
   );
 }
 
-async function findEqualRules({ node, signal }: CommandContext, wanted: RuleSpec): Promise<readonly Rule[]> {
-  const rules = await node.client(RuleService);
-  const pages = await Array.fromAsync(pagesOf((pageToken) => rules.listRules({ pageToken }, { signal })));
+async function findEqualRules({ node }: CommandContext, wanted: RuleSpec): Promise<readonly Rule[]> {
+  const pages = await pagesOf(node.client(RuleService).listRules, {});
   return pages
     .flatMap(({ items }) => items)
     .filter(({ spec }) => spec !== undefined && meaningOf(spec) === meaningOf(wanted));
@@ -133,7 +120,7 @@ const flowColumns: readonly Column<Flow>[] = [
     style: ({ refused }) => (refused ? "red" : undefined),
   },
   { title: "PACKETS", align: "right", value: ({ packets }) => String(packets) },
-  { title: "BYTES", align: "right", value: ({ bytes }) => approximateSize(Number(bytes)) },
+  { title: "BYTES", align: "right", value: ({ bytes }) => approximateSize(bytes) },
 ];
 
 export const networkFlows = defineCommand({
@@ -141,13 +128,13 @@ export const networkFlows = defineCommand({
   description: "Shows the last minutes, refused connections first. Packets and bytes are those towards the target.",
   arguments: { network: networkArgument },
   options: { refused: flag("Show only what was refused."), ...nodeOptions },
-  examples: [{ command: "blixard network flows shop --refused", explanation: "Which rule is missing?" }],
+  examples: { "Which rule is missing?": "blixard network flows shop --refused" },
   readOnly: true,
   async run(context, { network }, options) {
-    const all = await inspect(context, network);
+    const all = await context.node.client(ConnectionService).inspectNetwork({ name: network });
     const flows = all.flows.filter(({ refused }) => refused || !options.refused);
     await context.printer.message(InspectNetworkResponseSchema, { ...all, flows }, (layout) => [
-      ...(flows.length > 0 ? renderTable(flowColumns, flows, layout) : ["There are no such flows."]),
+      ...(flows.length > 0 ? renderTable(flows, layout, flowColumns) : ["There are no such flows."]),
       ...(all.truncated ? ["There are more flows than the nodes keep."] : []),
       ...withGap(problemLines(all)),
     ]);
@@ -160,10 +147,10 @@ export const networkCheck = defineCommand({
     "Asks every node that needs the network what does not work there, such as a blocked port between nodes, a small MTU, or a published port that is taken. The exit code is 1 if there is a problem.",
   arguments: { network: networkArgument },
   options: nodeOptions,
-  examples: [{ command: "blixard network check shop", explanation: "Does it work on all nodes?" }],
+  examples: { "Does it work on all nodes?": "blixard network check shop" },
   readOnly: true,
   async run(context, { network }) {
-    const response = await inspect(context, network);
+    const response = await context.node.client(ConnectionService).inspectNetwork({ name: network });
     const { nodes } = response;
     const problems = problemLines(response);
     const columns: readonly Column<(typeof nodes)[number]>[] = [
@@ -174,16 +161,12 @@ export const networkCheck = defineCommand({
     ];
     await context.printer.message(InspectNetworkResponseSchema, response, (layout) =>
       nodes.length > 0
-        ? [...renderTable(columns, nodes, layout), ...withGap(problems)]
+        ? [...renderTable(nodes, layout, columns), ...withGap(problems)]
         : ["No node needs this network yet."],
     );
     return problems.length > 0 ? 1 : undefined;
   },
 });
-
-async function inspect({ node, signal }: CommandContext, name: string): Promise<InspectNetworkResponse> {
-  return (await node.client(ConnectionService)).inspectNetwork({ name }, { signal });
-}
 
 function problemLines({ nodes }: InspectNetworkResponse): readonly string[] {
   return nodes.flatMap(({ nodeId, problems }) => problems.map((problem) => printable(`${nodeId}: ${problem}`)));

@@ -7,28 +7,20 @@ import { type Kind, nameOf, nounOf, type ObjectOf, type SpecField } from "#kinds
 import { callsOf, type ObjectCalls } from "#kinds/object-calls.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import { buildSpec, type FieldValue } from "#kinds/spec.ts";
+import { describeField } from "#model/vm/vm-field-kinds.ts";
 import { labelsText } from "#view/labels-text.ts";
 import { objectProperties } from "#view/object-texts.ts";
 import { ageText } from "#view/time.ts";
 import { pagesOf } from "../client/node-connection.ts";
-import {
-  anyText,
-  type Command,
-  defineCommand,
-  flag,
-  optionName,
-  type Options,
-  repeated,
-  repeatedByKey,
-} from "../command.ts";
+import { anyText, type Command, defineCommand, flag, optionName, type Options, repeated } from "../command.ts";
 import type { CommandContext } from "../context.ts";
-import { fieldOption, readSecretFile, withoutDefault } from "../field-options.ts";
+import { describeWithoutDefault, fieldOption, readSecretFile } from "../field-options.ts";
 import { allProjectsOption, changeOptions, nodeOptions } from "../node-options.ts";
 import { type Column, renderProperties } from "../output/table.ts";
 import { printable } from "../output/text.ts";
 import { timelineLines } from "../output/timeline.ts";
 import { usageError } from "../usage-error.ts";
-import { keyValue, recordOf } from "../values.ts";
+import { labelOption } from "../values.ts";
 
 export const objectCommands = {
   create: createCommand,
@@ -52,9 +44,7 @@ function createCommand(kind: Kind): Command {
       label: labelOption("Label to add."),
       ...changeOptions,
     },
-    examples: kind.examples ?? [
-      { command: `blixard ${noun} create ${kind.example.join(" ")}`, explanation: `Create a ${noun}` },
-    ],
+    examples: kind.examples ?? { [`Create a ${noun}`]: `blixard ${noun} create ${kind.example.join(" ")}` },
     async run(context, words, options) {
       const given: Readonly<Record<string, unknown>> = { ...options, ...words };
       const missing = kind.fields.find((field) => field.isRequired && given[propertyOf(field)] === undefined);
@@ -63,9 +53,8 @@ function createCommand(kind: Kind): Command {
       const { label, operationId = "" } = options;
       const typed = await specOf(context, kind, given);
       const spec = kind.fromEnvironment?.(typed, context.io.environment) ?? typed;
-      const request = { name: words.name, labels: recordOf(label), spec, operationId };
-      const calls = await connect(context, kind);
-      const object = await calls.create(request, { signal: context.signal });
+      const request = { name: words.name, labels: label, spec, operationId };
+      const object = await connect(context, kind).create(request, {});
       await report(context, kind, object, "is created");
     },
   });
@@ -88,29 +77,26 @@ function updateCommand(kind: Kind): Command {
     description: "Settings that are not given stay as they are.",
     arguments: { name: nameArgument(kind) },
     options: {
-      ...Object.fromEntries(
-        Object.entries(specOptions(changeable)).map(([name, each]) => [name, withoutDefault(each)]),
-      ),
+      ...specOptions(changeable, describeWithoutDefault),
       ...(values.length > 0 && { reset }),
       ...(resettable.has("protect") && { unprotect: flag("Allow its deletion again.") }),
       label: labelOption("Label to add or replace."),
       removeLabel: repeated("KEY", "Label to remove.", anyText),
       ...changeOptions,
     },
-    examples: [{ command: `blixard ${noun} update ${kind.example[0]} --label team=web`, explanation: "Add a label" }],
+    examples: { "Add a label": `blixard ${noun} update ${kind.example[0]} --label team=web` },
     async run(context, { name }, options) {
       const given: Readonly<Record<string, unknown>> = options;
       const { label, removeLabel: removedLabels, operationId = "" } = options;
       const resetFields = ((given["reset"] ?? []) as readonly string[]).map(fieldOf);
       if (given["unprotect"] === true) resetFields.push("protect");
       const hasSetting = changeable.some((field) => given[propertyOf(field)] !== undefined);
-      if (!hasSetting && label.length + removedLabels.length + resetFields.length === 0)
+      if (!hasSetting && Object.keys(label).length + removedLabels.length + resetFields.length === 0)
         usageError("there is nothing to change", `\`blixard ${noun} update --help\` shows the settings.`);
       const spec = await specOf(context, kind, options);
-      const changes = { labels: recordOf(label), spec, resetFields, removedLabels };
+      const changes = { labels: label, spec, resetFields, removedLabels };
       const request = { name, ...changes, operationId };
-      const calls = await connect(context, kind);
-      const object = await calls.update(request, { signal: context.signal });
+      const object = await connect(context, kind).update(request, {});
       await report(context, kind, object, "is updated");
     },
   });
@@ -122,10 +108,9 @@ function deleteCommand(kind: Kind): Command {
     summary: `Deletes a ${noun} that nothing uses.`,
     arguments: { name: nameArgument(kind) },
     options: changeOptions,
-    examples: [{ command: `blixard ${noun} delete ${kind.example[0]}`, explanation: `Delete a ${noun}` }],
+    examples: { [`Delete a ${noun}`]: `blixard ${noun} delete ${kind.example[0]}` },
     async run(context, { name }, { operationId = "" }) {
-      const calls = await connect(context, kind);
-      const object = await calls.delete({ name, operationId }, { signal: context.signal });
+      const object = await connect(context, kind).delete({ name, operationId }, {});
       await context.printer.outcome(kind.schema, object, `${describeObject(nameOf(kind, object))} is deleted`);
     },
   });
@@ -137,10 +122,10 @@ function getCommand(kind: Kind): Command {
     summary: `Shows a ${noun}.`,
     arguments: { name: nameArgument(kind) },
     options: nodeOptions,
-    examples: [{ command: `blixard ${noun} get ${kind.example[0]}`, explanation: `Show a ${noun}` }],
+    examples: { [`Show a ${noun}`]: `blixard ${noun} get ${kind.example[0]}` },
     readOnly: true,
     async run(context, { name }) {
-      const object = await (await connect(context, kind)).get({ name }, { signal: context.signal });
+      const object = await connect(context, kind).get({ name }, {});
       await context.printer.message(kind.schema, object, (layout) =>
         renderProperties(objectProperties(kind, object, kind.warnings?.(object)), layout),
       );
@@ -160,13 +145,12 @@ function listCommand(kind: Kind): Command {
       quiet: flag("Print only the names, one per line.", { short: "q" }),
       ...nodeOptions,
     },
-    examples: [{ command: `blixard ${noun} list`, explanation: `List all ${nounOf(kind.plural)}` }],
+    examples: { [`List all ${nounOf(kind.plural)}`]: `blixard ${noun} list` },
     readOnly: true,
     async run(context, _arguments, options) {
-      const { io, printer, signal } = context;
-      const calls = await connect(context, kind);
-      const filter = { labels: recordOf(options.label), allProjects: options.allProjects === true };
-      const pages = await Array.fromAsync(pagesOf((pageToken) => calls.list({ ...filter, pageToken }, { signal })));
+      const { io, printer } = context;
+      const filter = { labels: options.label, allProjects: options.allProjects === true };
+      const pages = await pagesOf((page: typeof filter) => connect(context, kind).list(page, {}), filter);
       const items = pages.flatMap((page) => page.items);
       if (options.quiet) return printer.lines(items.map(({ metadata }) => printable(metadata.name)));
       const columns: readonly Column<ObjectOf>[] = [
@@ -177,7 +161,8 @@ function listCommand(kind: Kind): Command {
         { title: "AGE", align: "right", value: ({ metadata }) => ageText(metadata.created?.time, io.now()) },
       ];
       const { output } = kind.methods.list;
-      const whenEmpty = options.label.length > 0 ? `No ${noun} matches.` : `There are no ${nounOf(kind.plural)}.`;
+      const whenEmpty =
+        Object.keys(options.label).length > 0 ? `No ${noun} matches.` : `There are no ${nounOf(kind.plural)}.`;
       await printer.list(output, create(output, { items }), { rows: items, columns, whenEmpty });
     },
   });
@@ -188,12 +173,10 @@ export function explainCommand(kind: Kind): Command {
     summary: `Shows who created and last changed a ${nounOf(kind.name)}.`,
     arguments: { name: nameArgument(kind) },
     options: nodeOptions,
-    examples: [
-      { command: `blixard explain ${kind.name} ${kind.example[0]}`, explanation: "Who changed it, and when?" },
-    ],
+    examples: { "Who changed it, and when?": `blixard explain ${kind.name} ${kind.example[0]}` },
     readOnly: true,
     async run(context, { name }) {
-      const object = await (await connect(context, kind)).get({ name }, { signal: context.signal });
+      const object = await connect(context, kind).get({ name }, {});
       const { generation, created, updated, appliedFrom } = object.metadata;
       const entryOf = (change: Change | undefined, message: string) =>
         change?.time === undefined
@@ -214,8 +197,8 @@ export function explainCommand(kind: Kind): Command {
   });
 }
 
-async function connect({ node }: CommandContext, kind: Kind): Promise<ObjectCalls> {
-  return callsOf(kind, await node.client(kind.service));
+function connect({ node }: CommandContext, kind: Kind): ObjectCalls {
+  return callsOf(kind, node.client(kind.service));
 }
 
 async function report({ printer }: CommandContext, kind: Kind, object: ObjectOf, outcome: string): Promise<void> {
@@ -227,21 +210,18 @@ function nameArgument(kind: Kind) {
   return { description: `Name or ID of the ${nounOf(kind.name)}.`, complete: { kind: kind.name } } as const;
 }
 
-function labelOption(description: string) {
-  return repeatedByKey("KEY=VALUE", description, keyValue, { short: "l" });
-}
-
 /** Name of the field's option in camelCase. */
 function propertyOf({ name, field }: SpecField): string {
   return `${field.option ?? name.replace(/Bytes$/, "")}${field.isFromFile === true ? "File" : ""}`;
 }
 
 /** A field that is named like a kind, or like its second word, is completed with the names of its objects. */
-function specOptions(fields: readonly SpecField[]): Options {
+function specOptions(fields: readonly SpecField[], describe = describeField): Options {
   return Object.fromEntries(
     fields.map((each) => {
       const named = allKinds.find(({ name }) => name.split("-").at(-1) === each.name);
-      return [propertyOf(each), { ...fieldOption(each.field), ...(named && { complete: { kind: named.name } }) }];
+      const definition = fieldOption(each.field, describe(each.field));
+      return [propertyOf(each), { ...definition, ...(named && { complete: { kind: named.name } }) }];
     }),
   );
 }
@@ -251,10 +231,8 @@ async function specOf({ io }: CommandContext, kind: Kind, given: Readonly<Record
   for (const each of kind.fields) {
     const value = given[propertyOf(each)] as FieldValue;
     const isPath = each.field.isFromFile === true && typeof value === "string";
-    values.set(
-      each,
-      isPath ? await readSecretFile(io, optionName(propertyOf(each)), value, each.field.summary) : value,
-    );
+    const name = optionName(propertyOf(each));
+    values.set(each, isPath ? await readSecretFile(io, name, value, each.field.summary) : value);
   }
   return buildSpec(kind, (field) => values.get(field));
 }

@@ -12,7 +12,7 @@ import {
 import { recentUsage } from "#model/usage.ts";
 import { someNames } from "#view/counts.ts";
 import { bytesText, cpuText, latencyText, loadText, rateText } from "#view/usage-texts.ts";
-import { anyText, choiceOption, defineCommand, flag, option, type OptionValues } from "../command.ts";
+import { choiceOption, defineCommand, flag, option, type OptionValues, textOption } from "../command.ts";
 import type { CommandContext } from "../context.ts";
 import { allProjectsOption, nodeOptions } from "../node-options.ts";
 import { type Column, renderTable, withProjectColumn } from "../output/table.ts";
@@ -29,7 +29,7 @@ const orders = {
 const CLEAR_SCREEN = "\u001B[H\u001B[2J";
 const LISTED_NODES = 5;
 
-export const topOptions = {
+const topOptions = {
   sort: choiceOption(["cpu", "memory", "disk", "network", "wait"], "Figure to sort by (default: cpu).", {
     placeholder: "FIGURE",
   }),
@@ -37,12 +37,12 @@ export const topOptions = {
   watch: flag("Show new figures every 10 seconds, until Ctrl-C.", { short: "w" }),
 };
 
-export function topRequest(options: OptionValues<typeof topOptions>) {
+function topRequest(options: OptionValues<typeof topOptions>) {
   return { order: orders[options.sort ?? "cpu"], limit: options.limit ?? 0 };
 }
 
 /** @param memory columns that differ between VMs and nodes */
-export function usageColumns<Row extends { readonly usage?: Usage | undefined }>(
+function usageColumns<Row extends { readonly usage?: Usage | undefined }>(
   memory: readonly Column<Row>[],
 ): readonly Column<Row>[] {
   const column = (title: string, text: (usage: Usage) => string): Column<Row> => ({
@@ -64,14 +64,14 @@ export function usageColumns<Row extends { readonly usage?: Usage | undefined }>
   ];
 }
 
-export interface TopScreen {
+interface TopScreen {
   readonly shown: number;
   readonly total: number;
   readonly silentNodeIds: readonly string[];
   print(): Promise<void>;
 }
 
-export async function showTop(context: CommandContext, watch: boolean, read: () => Promise<TopScreen>): Promise<void> {
+async function showTop(context: CommandContext, watch: boolean, read: () => Promise<TopScreen>): Promise<void> {
   const { io, printer, signal } = context;
   const isTable = printer.format === "table";
   for (;;) {
@@ -79,7 +79,7 @@ export async function showTop(context: CommandContext, watch: boolean, read: () 
     const { shown, total, silentNodeIds: silent } = screen;
     if (watch && isTable && io.stdout.isTerminal) await io.stdout.write(CLEAR_SCREEN);
     await screen.print();
-    if (isTable && total > shown) await io.stderr.write(`${total - shown} more use less; --limit shows more.\n`);
+    if (isTable && total > shown) await printer.note(`${total - shown} more use less; --limit shows more.`);
     if (silent.length > 0) await printer.warn(`there are no figures from ${someNames(silent, LISTED_NODES)}`);
     if (!watch) return;
     await delay(recentUsage.stepMs, undefined, { signal });
@@ -101,26 +101,25 @@ export const vmTop = defineCommand({
     "The figures are averages over the last 10 seconds. For CPU, 100% is one CPU of the host. WAIT is the time in which the VM waited for one, and THROTTLED the time in which its --cpu-limit held it back. MEMORY is what it takes of the host; LOAD and IN GUEST come from the guest's agent. READ, WRITE and LATENCY are those of its disks.",
   options: {
     ...topOptions,
-    node: option("NODE", "Show only the VMs on this node.", anyText, { complete: "node" }),
+    node: textOption("NODE", "Show only the VMs on this node.", { complete: "node" }),
     allProjects: allProjectsOption,
     ...nodeOptions,
   },
-  examples: [
-    { command: "blixard vm top", explanation: "Show the VMs that use the most CPU time" },
-    { command: "blixard vm top --node node-1 --sort disk --watch", explanation: "Follow the disk traffic on a node" },
-  ],
+  examples: {
+    "Show the VMs that use the most CPU time": "blixard vm top",
+    "Follow the disk traffic on a node": "blixard vm top --node node-1 --sort disk --watch",
+  },
   readOnly: true,
   run: async (context, _arguments, options) => {
     const { node, printer } = context;
-    const usage = await node.client(UsageService);
     const { allProjects } = options;
     const request = { ...topRequest(options), nodeId: options.node ?? "", allProjects };
     await showTop(context, options.watch, async () => {
-      const response = await usage.listVmUsage(request, { signal: context.signal });
+      const response = await node.client(UsageService).listVmUsage(request);
       const lines = (): readonly string[] =>
         response.vms.length === 0
           ? ["No running VM has figures."]
-          : renderTable(withProjectColumn(vmColumns, allProjects), response.vms, printer.layout);
+          : renderTable(response.vms, printer.layout, withProjectColumn(vmColumns, allProjects));
       const print = () => printer[options.watch ? "streamed" : "message"](ListVmUsageResponseSchema, response, lines);
       return { ...response, shown: response.vms.length, print };
     });
@@ -142,14 +141,13 @@ export const nodeTop = defineCommand({
   description:
     "It shows what is used; `blixard node list` shows what is reserved. CPU, LOAD and MEMORY are those of the whole host, and 100% is one CPU. The other figures are those of its VMs together, as in `blixard vm top`.",
   options: { ...topOptions, ...nodeOptions },
-  examples: [{ command: "blixard node top --sort wait", explanation: "Show where VMs wait longest for a CPU" }],
+  examples: { "Show where VMs wait longest for a CPU": "blixard node top --sort wait" },
   readOnly: true,
   run: async (context, _arguments, options) => {
     const { node, printer } = context;
-    const usage = await node.client(UsageService);
     await showTop(context, options.watch, async () => {
-      const response = await usage.listNodeUsage(topRequest(options), { signal: context.signal });
-      const lines = (): readonly string[] => renderTable(nodeColumns, response.nodes, printer.layout);
+      const response = await node.client(UsageService).listNodeUsage(topRequest(options));
+      const lines = (): readonly string[] => renderTable(response.nodes, printer.layout, nodeColumns);
       const print = () => printer[options.watch ? "streamed" : "message"](ListNodeUsageResponseSchema, response, lines);
       return { ...response, shown: response.nodes.length, print };
     });

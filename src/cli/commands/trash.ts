@@ -14,7 +14,7 @@ import { splitVolume } from "#model/vm/vm-disk.ts";
 import { ageText } from "#view/time.ts";
 import { canRestore, keptDataText, kindText, ownerText, purgeLossText, restoreLossText } from "#view/trash-texts.ts";
 import { pagesOf } from "../client/node-connection.ts";
-import { anyText, defineCommand, flag, option } from "../command.ts";
+import { defineCommand, flag, textOption } from "../command.ts";
 import { confirm, deletionOptions } from "../confirm.ts";
 import type { CommandContext } from "../context.ts";
 import { allProjectsOption, changeOptions, nodeOptions } from "../node-options.ts";
@@ -30,7 +30,7 @@ export const trashList = defineCommand({
   description:
     "A deleted VM or volume stays for a day. Older data stays until the newer data has proved good. The other items stay until you restore or purge them: a differing copy that a repair has replaced, and found disks and orphaned VMs, of which the cluster has no record.",
   options: { allProjects: allProjectsOption, ...nodeOptions },
-  examples: [{ command: "blixard trash list", explanation: "Show what can be restored" }],
+  examples: { "Show what can be restored": "blixard trash list" },
   readOnly: true,
   async run(context, _arguments, { allProjects }) {
     const items = await listItems(context, { allProjects });
@@ -40,7 +40,7 @@ export const trashList = defineCommand({
       { title: "KIND", value: ({ kind }) => kind },
       { title: "ID", value: ({ id }) => id },
       { title: "STATE", value: ({ state }) => state },
-      { title: "SIZE", align: "right", value: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
+      { title: "SIZE", align: "right", value: ({ sizeBytes }) => approximateSize(sizeBytes) },
       { title: "NODES", value: ({ nodeIds }) => nodeIds.join(", ") },
       { title: "AGE", align: "right", value: ({ time }) => ageText(time, nowMs) },
       { title: "LEFT", align: "right", value: (item) => timeLeftText(item, nowMs) },
@@ -60,15 +60,15 @@ export const trashRestore = defineCommand({
     "A deleted VM comes back stopped, with those of its volumes that are free. An orphaned VM keeps its running guest. Any other item replaces the present data of its VM, which must be stopped or lost, or of its lost volume. If later writes are lost, the command says which, and needs a confirmation.",
   arguments: { item: { ...itemArgument, optional: true } },
   options: {
-    as: option("NAME", "Another name for a deleted or orphaned item (default: the one that it had).", anyText),
+    as: textOption("NAME", "Another name for a deleted or orphaned item (default: the one that it had)."),
     allOrphans: flag("Restore every orphaned VM whose settings are known, in all projects unless you give --project."),
     ...confirmedOptions,
   },
-  examples: [
-    { command: "blixard trash restore pgdata", explanation: "Undo the deletion of a volume" },
-    { command: "blixard trash restore 5f0c2a9be417", explanation: "Continue a VM from its older disks" },
-    { command: "blixard trash restore --all-orphans", explanation: "Get all VMs back after the store was replaced" },
-  ],
+  examples: {
+    "Undo the deletion of a volume": "blixard trash restore pgdata",
+    "Continue a VM from its older disks": "blixard trash restore 5f0c2a9be417",
+    "Get all VMs back after the store was replaced": "blixard trash restore --all-orphans",
+  },
   async run(context, { item: given }, { as: newName = "", allOrphans, yes, project, operationId = "" }) {
     if ((given === undefined) !== allOrphans) usageError("name one item, or use --all-orphans");
     if (given === undefined) {
@@ -88,14 +88,13 @@ export const trashPurge = defineCommand({
     "This cannot be undone. On a terminal, the command asks first. A script needs --yes, unless a user has deleted the item before. Older data can only be purged while its VM runs, or while its volume is available.",
   arguments: { item: itemArgument },
   options: confirmedOptions,
-  examples: [{ command: "blixard trash purge pgdata", explanation: "Free the space of a deleted volume now" }],
+  examples: { "Free the space of a deleted volume now": "blixard trash purge pgdata" },
   async run(context, { item: given }, { yes, operationId = "" }) {
-    const { node, io, printer, signal } = context;
+    const { node, io, printer } = context;
     const { item, reference } = await findItem(context, given);
     const isAsked = io.stdin.isTerminal && !yes;
     if (item !== undefined && (item.state !== "deleted" || isAsked)) await confirm(context, purgeLossText(item), yes);
-    const trash = await node.client(TrashService);
-    const response = await trash.purgeFromTrash({ item: reference, operationId }, { signal });
+    const response = await node.client(TrashService).purgeFromTrash({ item: reference, operationId });
     const { state = "deleted", name = "" } = response.item ?? {};
     const data = state === "deleted" ? "data" : `${state} data`;
     const outcome = `the ${data} of ${name || given} is being deleted for good`;
@@ -103,14 +102,9 @@ export const trashPurge = defineCommand({
   },
 });
 
-interface Selection {
-  readonly allProjects: boolean;
-}
-
-async function listItems({ node, signal }: CommandContext, selection: Selection): Promise<TrashItem[]> {
-  const trash = await node.client(TrashService);
-  const pages = pagesOf((pageToken) => trash.listTrash({ ...selection, pageToken }, { signal }));
-  return (await Array.fromAsync(pages)).flatMap(({ items }) => items);
+async function listItems({ node }: CommandContext, selection: { readonly allProjects: boolean }) {
+  const pages = await pagesOf(node.client(TrashService).listTrash, selection);
+  return pages.flatMap(({ items }) => items);
 }
 
 /**
@@ -131,7 +125,7 @@ async function findItem(context: CommandContext, given: string) {
   return { item, reference: item === undefined || item.id === item.ownerId ? given : item.id };
 }
 
-async function restoreOrphans(context: CommandContext, selection: Selection): Promise<void> {
+async function restoreOrphans(context: CommandContext, selection: { readonly allProjects: boolean }): Promise<void> {
   const { printer } = context;
   const orphans = (await listItems(context, selection)).filter(({ state }) => state === "orphaned");
   if (orphans.length === 0 && printer.format === "table") await printer.lines(["There is no orphan to restore."]);
@@ -142,10 +136,10 @@ async function restoreOrphans(context: CommandContext, selection: Selection): Pr
 }
 
 async function restore(
-  { node, printer, signal }: CommandContext,
+  { node, printer }: CommandContext,
   request: MessageInitShape<typeof RestoreFromTrashRequestSchema>,
 ): Promise<void> {
-  const response = await (await node.client(TrashService)).restoreFromTrash(request, { signal });
+  const response = await node.client(TrashService).restoreFromTrash(request);
   const sentences = response.item === undefined ? [] : restoredSentences(response.item);
   await printer.outcome(RestoreFromTrashResponseSchema, response, ...sentences);
 }

@@ -10,7 +10,7 @@ import type { NameLookup } from "./name-lookup.ts";
 
 /** Tells the shell to complete files or directories. */
 export const FILES = ":files";
-export const DIRECTORIES = ":directories";
+const DIRECTORIES = ":directories";
 
 /** Returns candidates that begin with the last word, or `FILES` or `DIRECTORIES`. Never fails. */
 export async function completeWords(words: readonly string[], lookUp: NameLookup): Promise<readonly string[]> {

@@ -28,13 +28,9 @@ export function createNameLookup(io: CliIo): NameLookup {
       project: valueOf(words, "--project"),
     };
     const trace = new CommandTrace("completion", io, false);
-    const limit = (): AbortSignal => AbortSignal.timeout(TIMEOUT_MS);
-    await using node = new NodeConnection(() => findNode(target, io), trace, limit);
-    try {
-      return await listNames(node, kind);
-    } catch {
-      return [];
-    }
+    const interrupted = (): AbortSignal => AbortSignal.timeout(TIMEOUT_MS);
+    await using node = new NodeConnection({ find: () => findNode(target, io), trace, interrupted });
+    return await listNames(node, kind).catch(() => []);
   };
 }
 
@@ -46,21 +42,20 @@ async function listContexts(io: CliIo): Promise<readonly string[]> {
 }
 
 async function listNames(node: NodeConnection, kind: Exclude<NameKind, "context">): Promise<readonly string[]> {
-  const call = { timeoutMs: TIMEOUT_MS };
   if (typeof kind === "object") {
     const declared = kindNamed(kind.kind);
-    const page = declared && (await callsOf(declared, await node.client(declared.service)).list({}, call));
+    const page = declared && (await callsOf(declared, node.client(declared.service)).list({}, {}));
     return page?.items.map(({ metadata }) => metadata.name) ?? [];
   }
   switch (kind) {
     case "vm":
-      return (await (await node.client(VmService)).listVms({}, call)).vms.map(({ name }) => name);
+      return (await node.client(VmService).listVms({})).vms.map(({ name }) => name);
     case "image":
-      return (await (await node.client(ImageService)).listImages({}, call)).images.map(({ name }) => name);
+      return (await node.client(ImageService).listImages({})).images.map(({ name }) => name);
     case "template":
-      return (await (await node.client(TemplateService)).listTemplates({}, call)).templates.map(({ name }) => name);
+      return (await node.client(TemplateService).listTemplates({})).templates.map(({ name }) => name);
     case "node":
-      return (await (await node.client(NodeService)).listNodes({}, call)).nodes.map(({ id }) => id);
+      return (await node.client(NodeService).listNodes({})).nodes.map(({ id }) => id);
   }
 }
 

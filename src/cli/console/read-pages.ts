@@ -15,22 +15,17 @@ const types: Readonly<Record<string, string>> = {
 };
 
 export async function readPages(): Promise<ReadonlyMap<string, PageFile>> {
-  const read = import.meta.filename.endsWith(".ts") ? await bundleNow() : readBuilt;
-  const files = Object.entries(types).map(async ([name, type]): Promise<[string, PageFile]> => {
-    return [name === "index.html" ? "/" : `/${name}`, { type, content: await read(name) }];
-  });
-  return new Map(await Promise.all(files));
+  const bundled = import.meta.filename.endsWith(".ts") ? await bundleNow() : undefined;
+  const files = new Map<string, PageFile>();
+  for (const [name, type] of Object.entries(types)) {
+    const content = bundled?.get(name) ?? (await readFile(join(packagePath("dist/web"), name)));
+    files.set(name === "index.html" ? "/" : `/${name}`, { type, content });
+  }
+  return files;
 }
 
-type ReadPage = (name: string) => Promise<Uint8Array>;
-
-const readBuilt: ReadPage = (name) => readFile(join(packagePath("dist/web"), name));
-
 /** The program runs from its source, so the pages must be from the source too. */
-async function bundleNow(): Promise<ReadPage> {
-  const script = (await import(packagePath("scripts/bundle-pages.ts"))) as {
-    readonly bundlePages: () => Promise<ReadonlyMap<string, Uint8Array>>;
-  };
-  const files = await script.bundlePages();
-  return async (name) => files.get(name) ?? new Uint8Array();
+async function bundleNow(): Promise<ReadonlyMap<string, Uint8Array>> {
+  const script = (await import(packagePath("scripts/bundle-pages.ts"))) as { readonly bundlePages: typeof bundleNow };
+  return script.bundlePages();
 }

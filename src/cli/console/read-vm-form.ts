@@ -5,13 +5,14 @@ import { BlixardError } from "#base/errors.ts";
 import { quoteWordsForShell } from "#base/shell-words.ts";
 import { parseImageName, parseVmName } from "#model/names.ts";
 import { parseSshKeys } from "#model/vm/cloud-init.ts";
-import { type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
+import { defaultText } from "#model/vm/vm-field-kinds.ts";
+import { vmFieldEntries, type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import type { FormInput, FormReading, FormValues } from "#web/vm-form.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
-import { anyText, flag, option, type OptionDefinition, optionName, repeated } from "../command.ts";
+import { anyText, flag, option, type OptionDefinition, optionName, repeated, textOption } from "../command.ts";
 import { usageError } from "../usage-error.ts";
 import { mergeVmDrafts } from "../vm/vm-draft.ts";
-import { fieldOptions, vmDraftFromOptions } from "../vm/vm-options.ts";
+import { optionsOfField, vmDraftFromOptions } from "../vm/vm-options.ts";
 
 interface Entry {
   readonly input: FormInput;
@@ -23,7 +24,7 @@ interface Entry {
 const ownDefinitions: Readonly<Record<string, OptionDefinition>> = {
   name: option("web-1", "Lower-case letters, digits and '-'.", parseVmName),
   command: repeated("WORD", `${vmFields.command.summary}.`, anyText),
-  userData: option("#cloud-config", `${vmFields.userData.summary}.`, anyText),
+  userData: textOption("#cloud-config", `${vmFields.userData.summary}.`),
   sshKey: repeated("ssh-ed25519 AAAA…", `${vmFields.sshKeys.summary}.`, (key) => parseSshKeys([key], "sshKeys")),
   env: repeated("NAME=VALUE", `${vmFields.environment.summary}.`, (text) =>
     text.includes("=") ? text : usageError("a variable needs a value", "Write NAME=VALUE."),
@@ -31,6 +32,8 @@ const ownDefinitions: Readonly<Record<string, OptionDefinition>> = {
   template: option("TEMPLATE", "Template whose guest the VM continues, instead of an image.", parseImageName),
   stopped: flag("Create the VM without starting it."),
 };
+
+const LONGEST_PLACEHOLDER = 20;
 
 /** The titles of options that are not a whole field. */
 const titles: Readonly<Record<string, string>> = {
@@ -46,10 +49,10 @@ const titles: Readonly<Record<string, string>> = {
 const entries: readonly Entry[] = [
   entryOf("name", undefined, undefined),
   entryOf("template", undefined, undefined),
-  ...fieldOptions.flatMap(([field, { options }]) =>
+  ...vmFieldEntries.flatMap(([field]) =>
     field === "command"
       ? entryOf(field, undefined, field)
-      : Object.entries(options).map(([name, definition]) => entryOf(name, definition, field)),
+      : optionsOfField(field).map(([name, definition]) => entryOf(name, definition, field)),
   ),
   entryOf("stopped", undefined, undefined),
 ];
@@ -61,10 +64,12 @@ function entryOf(name: string, ofCommand: OptionDefinition | undefined, field: V
   const { description, placeholder = "", values = [] } = definition;
   const title = titles[name] ?? (field === undefined ? name : vmFields[field].title);
   // An empty input means the default, so that says more than the format. A word such as SIZE says nothing.
-  const shortDefault = /\(default: ([^)]{1,20})\)\./.exec(description)?.[1];
+  const isWholeField = definition === ofCommand && field !== undefined && field !== "network";
+  const usual = isWholeField ? defaultText(vmFields[field]) : "";
+  const shortDefault = usual.length <= LONGEST_PLACEHOLDER ? usual : "";
   const format = /^[A-Z]+$/.test(placeholder) ? "" : placeholder;
   const control = controlOf(name, definition);
-  const input = { name, title, description, placeholder: shortDefault ?? format, control, choices: values };
+  const input = { name, title, description, placeholder: shortDefault || format, control, choices: values };
   return { input, definition, field };
 }
 

@@ -7,12 +7,14 @@ import https from "node:https";
 import { setTimeout as delay } from "node:timers/promises";
 import { getCACertificates } from "node:tls";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { LimitedBuffer } from "#base/limited-buffer.ts";
+import type { Environment } from "#config/paths.ts";
 import { chooseProxy } from "#config/proxy.ts";
 
 export interface HttpGetOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** Environment, for HTTP_PROXY, HTTPS_PROXY and NO_PROXY. */
-  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly environment: Environment;
   readonly signal: AbortSignal;
   /** Value of the header `Authorization`. Not sent to other hosts after a redirect. */
   readonly authorization?: string | undefined;
@@ -31,7 +33,8 @@ const MAXIMUM_WAIT_MS = 60_000;
 export async function httpGet(url: URL, options: HttpGetOptions): Promise<IncomingMessage> {
   let current = url;
   for (let redirects = 0; redirects <= MAXIMUM_REDIRECTS; redirects++) {
-    const response = await requestPatiently(current, current.origin === url.origin ? options : withoutLogin(options));
+    const authorization = current.origin === url.origin ? options.authorization : undefined;
+    const response = await requestPatiently(current, { ...options, authorization });
     const { statusCode: status = 0, statusMessage = "" } = response;
     const { location } = response.headers;
     // The requested range is empty. The caller knows whether the file is complete.
@@ -47,10 +50,6 @@ export async function httpGet(url: URL, options: HttpGetOptions): Promise<Incomi
 /** Leaves out credentials and signatures, so that the address can be shown. */
 export function displayUrl({ protocol, host, pathname }: URL): string {
   return `${protocol}//${host}${pathname}`;
-}
-
-function withoutLogin(options: HttpGetOptions): HttpGetOptions {
-  return { ...options, authorization: undefined };
 }
 
 /** Waits if the server limits the rate of requests and says for how long. */
@@ -135,33 +134,20 @@ export async function readText(
   maximumBytes: number,
   signal: AbortSignal,
 ): Promise<string> {
-  const pieces: Buffer[] = [];
-  let bytes = 0;
+  const body = new LimitedBuffer(maximumBytes);
   for await (const piece of readBody(url, response, signal)) {
-    bytes += piece.length;
-    if (bytes > maximumBytes) throw refused(`${displayUrl(url)} has more than ${maximumBytes} bytes`);
-    pieces.push(piece);
+    body.add(piece);
+    if (body.isTruncated) throw refused(`${displayUrl(url)} has more than ${maximumBytes} bytes`);
   }
-  return Buffer.concat(pieces).toString("utf8");
+  return body.bytes.toString();
 }
 
-/** Response body that throws the errors of `httpGet`. */
-export async function* readBody(
-  url: URL,
-  response: IncomingMessage,
-  signal: AbortSignal,
-): AsyncGenerator<Buffer, void> {
-  const body = response[Symbol.asyncIterator]();
+/** Yields the body, and throws the errors of `httpGet`. A reader that stops early ends the response. */
+export async function* readBody(url: URL, response: IncomingMessage, signal: AbortSignal): AsyncGenerator<Buffer> {
   try {
-    for (;;) {
-      const next: IteratorResult<Buffer> = await body.next().catch((error: unknown) => {
-        throw networkError(url, error, signal);
-      });
-      if (next.done === true) return;
-      yield next.value;
-    }
-  } finally {
-    response.destroy();
+    yield* response;
+  } catch (error) {
+    throw networkError(url, error, signal);
   }
 }
 

@@ -4,23 +4,11 @@
  * only one process can do.
  */
 import { createHash } from "node:crypto";
-import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
+import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { systemCodeOf } from "#base/system-error.ts";
 
-export interface PartialDownload {
-  /** Path of the file with the content. */
-  readonly path: string;
-  /** ETag or date of the content. Undefined: the download cannot continue. */
-  readonly validator: string | undefined;
-  readonly sizeBytes: number;
-  /** Deletes the content and stores the validator of the next one. */
-  restart(validator: string | undefined): Promise<void>;
-  append(piece: Uint8Array): Promise<void>;
-  /** Closes the file and keeps it. */
-  close(): Promise<void>;
-  remove(): Promise<void>;
-}
+export type PartialDownload = Awaited<ReturnType<typeof openContent>>;
 
 const RETENTION_MS = 7 * 24 * 3600_000;
 
@@ -45,35 +33,32 @@ export async function openPartialDownload(
   return openContent(own);
 }
 
-async function openContent(directory: string): Promise<PartialDownload> {
+async function openContent(directory: string) {
   const path = join(directory, "content");
   const validatorPath = join(directory, "validator");
-  const file: FileHandle = await open(path, "a", 0o600);
-  let validator = (await readFile(validatorPath, "utf8").catch(() => "")) || undefined;
-  let { size } = await file.stat();
-  return {
+  const file = await open(path, "a", 0o600);
+  const partial = {
     path,
-    get validator() {
-      return validator;
-    },
-    get sizeBytes() {
-      return size;
-    },
-    async restart(next) {
+    /** This is the ETag or date of the content. Without one, the download cannot continue. */
+    validator: (await readFile(validatorPath, "utf8").catch(() => "")) || undefined,
+    sizeBytes: (await file.stat()).size,
+    /** Deletes the content and stores the validator of the next one. */
+    async restart(next: string | undefined): Promise<void> {
       // The validator is removed first, so that new content never has an old one.
       await rm(validatorPath, { force: true });
       await file.truncate(0);
-      size = 0;
-      validator = next;
+      partial.sizeBytes = 0;
+      partial.validator = next;
       if (next !== undefined) await writeFile(validatorPath, next, { mode: 0o600 });
     },
-    async append(piece) {
+    async append(piece: Uint8Array): Promise<void> {
       await file.appendFile(piece);
-      size += piece.length;
+      partial.sizeBytes += piece.length;
     },
     close: () => file.close(),
     remove: () => rm(directory, { recursive: true, force: true }),
   };
+  return partial;
 }
 
 /**

@@ -3,10 +3,20 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import { list } from "#config/collection-kinds.ts";
 import { labels } from "#config/label-kind.ts";
-import { type Key, type ObjectOf, optional, required, withDefault } from "#config/schema-types.ts";
+import { type ObjectOf, optional, required, withDefault } from "#config/schema-types.ts";
 import { tableList } from "#config/table-list-kind.ts";
-import { boolean, choice, customText, decimal, duration, integer, quote, size, text } from "#config/value-kinds.ts";
-import type { ValueKind } from "#config/value-kinds.ts";
+import {
+  boolean,
+  choice,
+  customText,
+  decimal,
+  duration,
+  integer,
+  quote,
+  size,
+  text,
+  type ValueKind,
+} from "#config/value-kinds.ts";
 import type { Field } from "#kinds/kind.ts";
 import { diskSizeLimits, MAXIMUM_DISKS, type VmDisk } from "#model/vm/vm-disk.ts";
 import { describeField, MAXIMUM_TERMS, MAXIMUM_WORDS } from "#model/vm/vm-field-kinds.ts";
@@ -29,10 +39,6 @@ export interface FileKey extends FileValue {
 
 export function fileKey(name: string, value: FileValue, description: string, field = name): FileKey {
   return { ...value, name, field, description };
-}
-
-export function readerKeyOf({ kind, description }: FileKey): Key<unknown> {
-  return optional(kind, description);
 }
 
 /** What looks like a reference gets a second `$`, so that it is read as it is. */

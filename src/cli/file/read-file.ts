@@ -4,9 +4,10 @@ import { basename, dirname, join, resolve } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import { toBlixardError } from "#base/errors.ts";
+import type { Environment } from "#config/paths.ts";
 import { ConfigError, formatProblem, type Place, type Problem } from "#config/problem.ts";
 import { readTable } from "#config/read-section.ts";
-import type { SectionKeys } from "#config/schema-types.ts";
+import { optional, type SectionKeys } from "#config/schema-types.ts";
 import { readSubstitute, readTextFile } from "#config/text-files.ts";
 import { parseTomlDocument, type Position, type TomlNode, type TomlTable } from "#config/toml-document.ts";
 import { isSecretReference } from "#model/applied.ts";
@@ -14,7 +15,7 @@ import type { CommandContext } from "../context.ts";
 import { usageError } from "../usage-error.ts";
 import { readVmFileInput } from "../vm/vm-input.ts";
 import { fileKeys, type TableFormat, tableFormats, type TableValues } from "./file-format.ts";
-import { type FileKey, readerKeyOf } from "./file-keys.ts";
+import type { FileKey } from "./file-keys.ts";
 
 /** One `[[table]]`. */
 export interface Table {
@@ -42,23 +43,18 @@ export interface LoadedFiles {
   readonly tables: readonly Table[];
 }
 
-type Environment = Readonly<Record<string, string | undefined>>;
-
 export const STANDARD_INPUT = "standard input";
 const MAXIMUM_FILES = 1000;
 
 const sectionOf = (keys: readonly FileKey[]): SectionKeys =>
-  Object.fromEntries(keys.map((key) => [key.name, readerKeyOf(key)]));
+  Object.fromEntries(keys.map((key) => [key.name, optional(key.kind, key.description)]));
 const sections = new Map(tableFormats.map((format) => [format, sectionOf(format.keys)]));
 
 /**
  * Reads a file, the `.toml` files directly in a folder, or the standard input (`-`). Prints warnings.
  * @throws BlixardError CONFIG_UNREADABLE, USAGE; ConfigError
  */
-export async function loadFiles(
-  path: string,
-  { io, signal }: Pick<CommandContext, "io" | "signal">,
-): Promise<LoadedFiles> {
+export async function loadFiles(path: string, { io, printer, signal }: CommandContext): Promise<LoadedFiles> {
   const isFolder = path !== "-" && (await stat(path).catch(() => undefined))?.isDirectory() === true;
   const files: ParsedFile[] = [];
   if (path === "-") files.push(parseFile(STANDARD_INPUT, await readVmFileInput(io.stdin, signal), io.environment));
@@ -70,7 +66,7 @@ export async function loadFiles(
   const shown = path === "-" ? STANDARD_INPUT : path;
   const problems = files.flatMap((file) => file.problems);
   if (problems.length > 0) throw fileError(shown, problems);
-  for (const warning of files.flatMap((file) => file.warnings)) await io.stderr.write(`warning: ${warning}\n`);
+  await printer.warn(...files.flatMap((file) => file.warnings));
   return { path: shown, isFolder, files, tables: files.flatMap((file) => file.tables) };
 }
 
@@ -90,27 +86,17 @@ export function parseFile(file: string, text: string, environment: Environment):
   const document = parseTomlDocument(file, text);
   const problems = [...document.problems];
   const baseDirectory = dirname(resolve(file));
+  const reading = { file, baseDirectory, environment, readSubstitute, subject: "", problems };
   const read = (node: TomlTable, keys: SectionKeys, where: string): TableValues => {
-    const values = readTable(node, keys, {
-      file,
-      baseDirectory,
-      environment,
-      readSubstitute,
-      subject: "",
-      where,
-      problems,
-      warnings: [],
-    });
+    const values = readTable(node, keys, { ...reading, where, warnings: [] });
     return Object.fromEntries(values.entries().map(([key, { value }]) => [key, value]));
   };
   const entries = document.structureKnown ? [...document.root.entries] : [];
   const formatOf = (name: string): TableFormat | undefined => tableFormats.find(({ kind }) => kind === name);
   const top = { ...document.root, entries: new Map(entries.filter(([name]) => formatOf(name) === undefined)) };
   const kinds = tableFormats.map(({ kind }) => `[[${kind}]]`).join(", ");
-  const { set, default_project: defaultProject } = read(top, sectionOf(fileKeys), `outside of ${kinds}`) as Record<
-    string,
-    string | undefined
-  >;
+  const topValues = read(top, sectionOf(fileKeys), `outside of ${kinds}`);
+  const { set, default_project: defaultProject } = topValues as Partial<Record<string, string>>;
 
   function readObject(format: TableFormat, node: TomlTable): readonly Table[] {
     const known = problems.length;

@@ -1,6 +1,5 @@
 /** Formats a diagnosis for humans: a heading for each target, a line for each check, and the fix below it if needed. */
 import { durationMs } from "@bufbuild/protobuf/wkt";
-import { BlixardError } from "#base/errors.ts";
 import {
   CheckOutcome,
   type DiagnoseTelemetryResponse,
@@ -8,12 +7,13 @@ import {
   type TelemetryCheck,
   type TelemetryDiagnosis,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { BlixardError } from "#base/errors.ts";
 import { countText } from "#view/counts.ts";
+import { shortDuration } from "#view/time.ts";
 import type { Printer } from "./printer.ts";
-import { plainStyle, type Style, type StyleName } from "./style.ts";
+import { plainStyle, type StyleName } from "./style.ts";
 import type { TableLayout } from "./table.ts";
 import { displayWidth, fit, printable } from "./text.ts";
-import { shortDuration } from "#view/time.ts";
 
 type Word = readonly [text: string, style: StyleName];
 const words: Readonly<Partial<Record<CheckOutcome, Word>>> = {
@@ -40,16 +40,17 @@ const TELEMETRY_COLUMNS: DoctorColumns = { stepWidth: "configuration".length, ha
 /** Prints everything, and returns the findings of the checks that failed. */
 export async function showDiagnosis(
   responses: AsyncIterable<DiagnoseTelemetryResponse> | Iterable<DiagnoseTelemetryResponse>,
-  view: DoctorView,
   printer: Printer,
+  columns = TELEMETRY_COLUMNS,
 ): Promise<readonly string[]> {
+  const view = createView(printer.layout, columns);
   const findings: string[] = [];
   let isDone = false;
   for await (const response of responses) {
     const { event } = response;
     await printer.streamed(DiagnoseTelemetryResponseSchema, response, () => {
-      if (event.case === "check") return view.check(event.value);
-      return event.case === "diagnosis" ? view.diagnosis(event.value) : [];
+      if (event.case === "check") return view.checkLines(event.value);
+      return event.case === "diagnosis" ? view.diagnosisLines(event.value) : [];
     });
     if (event.case === "check" && event.value.outcome === CheckOutcome.FAILED) findings.push(event.value.finding);
     isDone ||= event.case === "diagnosis";
@@ -58,74 +59,52 @@ export async function showDiagnosis(
   return findings;
 }
 
-export class DoctorView {
-  readonly #width: number | undefined;
-  readonly #style: Style;
-  readonly #columns: DoctorColumns;
-  #target: string | undefined;
-  readonly #shownFixes = new Set<string>();
+function createView({ width = Infinity, style = plainStyle }: TableLayout, { stepWidth, hasSignals }: DoctorColumns) {
+  const shownFixes = new Set<string>();
+  let lastTarget: string | undefined;
   /** Whether test data was sent that the user can look for. */
-  #sent = false;
+  let hasSent = false;
 
-  constructor({ width, style = plainStyle }: TableLayout, columns = TELEMETRY_COLUMNS) {
-    this.#columns = columns;
-    this.#width = width;
-    this.#style = style;
-  }
-
-  check(check: TelemetryCheck): readonly string[] {
-    this.#sent ||= check.step === "acknowledge";
+  function checkLines(check: TelemetryCheck): readonly string[] {
+    hasSent ||= check.step === "acknowledge";
     const [word, colour] = words[check.outcome] ?? unknownWord;
-    const { stepWidth, hasSignals } = this.#columns;
-    const signal = [
-      fit(printable(check.signal), SIGNAL_WIDTH),
-      this.#style("dim", fit(timeOf(check), TIME_WIDTH, "right")),
-    ];
+    const signal = [fit(printable(check.signal), SIGNAL_WIDTH), style("dim", fit(timeOf(check), TIME_WIDTH, "right"))];
     const columns = [
-      this.#style(colour, fit(word, OUTCOME_WIDTH)),
+      style(colour, fit(word, OUTCOME_WIDTH)),
       fit(printable(check.step), stepWidth),
       ...(hasSignals ? signal : []),
     ];
     const widths = OUTCOME_WIDTH + stepWidth + (hasSignals ? SIGNAL_WIDTH + TIME_WIDTH : 0);
     const indent = " ".repeat(2 + widths + 2 * columns.length);
-    const [first = "", ...rest] = this.#wrapped(check.message, indent);
-    return [
-      ...this.#heading(check.target),
-      `  ${columns.join("  ")}  ${first}`.trimEnd(),
-      ...rest.map((line) => indent + line),
-      ...this.#fix(check, indent, (text) => this.#style("bold", text)),
-    ];
+    const wrapped = (text: string) => wrap(printable(text), Math.max(LEAST_MESSAGE_WIDTH, width - indent.length));
+    const [first = "", ...rest] = wrapped(check.message);
+    const below = [...rest, ...fixLines(check, wrapped)].map((line) => indent + line);
+    return [...heading(check.target), `  ${columns.join("  ")}  ${first}`.trimEnd(), ...below];
   }
 
-  diagnosis({ ok, warnings, failed, skipped, outcome, traceId }: TelemetryDiagnosis): readonly string[] {
+  function diagnosisLines({ ok, warnings, failed, skipped, outcome, traceId }: TelemetryDiagnosis): readonly string[] {
     const [word, colour] = words[outcome] ?? unknownWord;
     const counts = [`${ok} ok`, countText(warnings, "warning"), `${failed} failed`, `${skipped} skipped`].join(", ");
-    const trace = this.#sent ? ` The canaries' trace is ${printable(traceId)}.` : "";
-    return ["", `${this.#style(colour, word)}: ${counts}.${trace}`];
+    const trace = hasSent ? ` The canaries' trace is ${printable(traceId)}.` : "";
+    return ["", `${style(colour, word)}: ${counts}.${trace}`];
   }
 
-  #heading(target: string): readonly string[] {
-    if (target === this.#target) return [];
-    const isFirst = this.#target === undefined;
-    this.#target = target;
-    return [...(isFirst ? [] : [""]), this.#style("bold", printable(target))];
+  function heading(target: string): readonly string[] {
+    if (target === lastTarget) return [];
+    const isFirst = lastTarget === undefined;
+    lastTarget = target;
+    return [...(isFirst ? [] : [""]), style("bold", printable(target))];
   }
 
   /** Shows each fix once, because several signals often fail for the same reason. */
-  #fix({ finding, fix }: TelemetryCheck, indent: string, emphasize: (text: string) => string): readonly string[] {
+  function fixLines({ finding, fix }: TelemetryCheck, wrapped: (text: string) => readonly string[]): readonly string[] {
     if (finding === "") return [];
-    const isKnown = this.#shownFixes.has(fix);
-    this.#shownFixes.add(fix);
-    const [first = "", ...rest] = this.#wrapped(isKnown ? `${finding}: as above` : `${finding}: ${fix}`, indent);
-    return [indent + first.replace(finding, emphasize), ...rest.map((line) => indent + line)];
+    const [first = "", ...rest] = wrapped(`${finding}: ${shownFixes.has(fix) ? "as above" : fix}`);
+    shownFixes.add(fix);
+    return [first.replace(finding, (text) => style("bold", text)), ...rest];
   }
 
-  #wrapped(text: string, indent: string): readonly string[] {
-    const shown = printable(text);
-    return this.#width === undefined
-      ? [shown]
-      : wrap(shown, Math.max(LEAST_MESSAGE_WIDTH, this.#width - indent.length));
-  }
+  return { checkLines, diagnosisLines };
 }
 
 function timeOf({ duration }: TelemetryCheck): string {

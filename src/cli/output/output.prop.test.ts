@@ -46,7 +46,7 @@ test("a table has one line for every row, and shows every name, ID and number wh
       fc.array(fc.array(anyText, { minLength: 4, maxLength: 4 }), { maxLength: 10 }),
       fc.integer({ min: 1, max: 160 }),
       (rows, width) => {
-        const [, ...lines] = renderTable(columns, rows, { width });
+        const [, ...lines] = renderTable(rows, { width }, columns);
         assert.equal(lines.length, rows.length);
         for (const [index, line] of lines.entries()) {
           assert.doesNotMatch(line, /[\p{Cc}\p{Cf}]/u);
@@ -66,7 +66,7 @@ test("sentences are cut so that a table fits the terminal, or else its rows take
   ];
   const why = "the guest has not reported that it is ready ".repeat(10);
   const widthOf = (name: string, width: number): number =>
-    displayWidth(renderTable(columns, [[name, why]], { width })[1] ?? "");
+    displayWidth(renderTable([[name, why]], { width }, columns)[1] ?? "");
   assert.equal(widthOf("web", 80), 80);
   assert.equal(widthOf("x".repeat(70), 80), 160);
   assert.equal(widthOf("web", 20), 40);
@@ -75,13 +75,13 @@ test("sentences are cut so that a table fits the terminal, or else its rows take
 test("a table in a pipe is not truncated", () => {
   const long = "x".repeat(500);
   assert.ok(
-    renderTable([{ title: "A", value: (row: string) => row }], [long], { width: undefined })[1]?.includes(long),
+    renderTable([long], { width: undefined }, [{ title: "A", value: (row: string) => row }])[1]?.includes(long),
   );
 });
 
 test("a table can have as many rows as a cluster has VMs", () => {
   const rows = Array.from({ length: 200_000 }, (_, index) => `web-${index}`);
-  const lines = renderTable([{ title: "NAME", value: (row: string) => row }], rows, { width: 80 });
+  const lines = renderTable(rows, { width: 80 }, [{ title: "NAME", value: (row: string) => row }]);
   assert.equal(lines.length, 200_001);
 });
 
@@ -90,7 +90,7 @@ test("columns without values are omitted", () => {
     { title: "NAME", value: (row) => row },
     { title: "EMPTY", value: () => "" },
   ];
-  assert.deepEqual(renderTable(columns, ["a"], { width: 80 }), ["NAME", "a"]);
+  assert.deepEqual(renderTable(["a"], { width: 80 }, columns), ["NAME", "a"]);
   assert.deepEqual(
     renderProperties(
       [

@@ -1,5 +1,5 @@
 /** Writes results to stdout in the format of `-o`. Messages for humans go to stderr instead. */
-import type { DescMessage, JsonValue, MessageShape } from "@bufbuild/protobuf";
+import { create, type DescMessage, type JsonValue, type MessageInitShape } from "@bufbuild/protobuf";
 import type { CliIo } from "../io.ts";
 import { chooseStyle, type Style } from "./style.ts";
 import { type Column, renderTable, type TableLayout } from "./table.ts";
@@ -7,6 +7,8 @@ import { printable } from "./text.ts";
 
 export const outputFormats = ["table", "json", "yaml"] as const;
 export type OutputFormat = (typeof outputFormats)[number];
+
+type Printed<D extends DescMessage> = MessageInitShape<D>;
 
 interface List<Row> {
   readonly columns: readonly Column<Row>[];
@@ -33,7 +35,7 @@ export class Printer {
   /** Prints a response as JSON or YAML, or the lines from `forPeople`. */
   async message<D extends DescMessage>(
     schema: D,
-    message: MessageShape<D>,
+    message: Printed<D>,
     forPeople: (layout: TableLayout) => readonly string[],
   ): Promise<void> {
     if (this.format === "table") await this.lines(forPeople(this.layout));
@@ -41,27 +43,31 @@ export class Printer {
   }
 
   /** Prints the response to a change. People get the sentences. */
-  outcome<D extends DescMessage>(schema: D, message: MessageShape<D>, ...sentences: string[]): Promise<void> {
+  outcome<D extends DescMessage>(schema: D, message: Printed<D>, ...sentences: string[]): Promise<void> {
     return this.message(schema, message, () => sentences.map(printable));
   }
 
   /** Prints a response with a list. People get a table. */
-  list<D extends DescMessage, Row>(schema: D, message: MessageShape<D>, list: List<Row>): Promise<void> {
+  list<D extends DescMessage, Row>(schema: D, message: Printed<D>, list: List<Row>): Promise<void> {
     const { columns, rows, whenEmpty } = list;
     return this.message(schema, message, (layout) =>
-      rows.length === 0 ? [whenEmpty] : renderTable(columns, rows, layout),
+      rows.length === 0 ? [whenEmpty] : renderTable(rows, layout, columns),
     );
   }
 
-  /** Warnings go to stderr in every format. */
-  async warn(...warnings: string[]): Promise<void> {
-    for (const warning of warnings) await this.#io.stderr.write(`warning: ${printable(warning)}\n`);
+  /** Notes for people go to stderr in every format. */
+  async note(...lines: string[]): Promise<void> {
+    for (const line of lines) await this.#io.stderr.write(`${printable(line)}\n`);
+  }
+
+  warn(...warnings: string[]): Promise<void> {
+    return this.note(...warnings.map((warning) => `warning: ${warning}`));
   }
 
   /** Prints one message of a stream: JSON on one line, a YAML document, or lines for humans. */
   async streamed<D extends DescMessage>(
     schema: D,
-    message: MessageShape<D>,
+    message: Printed<D>,
     forPeople: () => readonly string[],
   ): Promise<void> {
     if (this.format === "table") await this.lines(forPeople());
@@ -85,7 +91,7 @@ async function toYaml(value: JsonValue): Promise<string> {
   return stringify(value, { compat: "yaml-1.1" });
 }
 
-async function toPlainJson<D extends DescMessage>(schema: D, message: MessageShape<D>): Promise<JsonValue> {
+async function toPlainJson<D extends DescMessage>(schema: D, message: Printed<D>): Promise<JsonValue> {
   const { messageToJson } = await import("./message-json.ts");
-  return messageToJson(schema, message);
+  return messageToJson(schema, create(schema, message));
 }

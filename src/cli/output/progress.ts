@@ -39,19 +39,17 @@ function createSpinner(io: CliIo, subject: string): Progress {
   const style = chooseStyle(io.stderr, io.environment);
   const frames = supportsUnicode(io.environment) ? FRAMES.unicode : FRAMES.ascii;
   const startTimeMs = io.now();
-  let state = "";
-  let detail = "";
+  let line = stateLine(subject, "", "");
   let frame = 0;
   const draw = (): void => {
     const elapsed = shortDuration(Math.round((io.now() - startTimeMs) / 100) * 100);
-    const text = truncate(`${stateLine(subject, state, detail)}  ${elapsed}`, io.stderr.columns - 3);
+    const text = truncate(`${line}  ${elapsed}`, io.stderr.columns - 3);
     write(io, `\r\u001B[2K${style("cyan", frames[frame++ % frames.length] ?? "")} ${text}`);
   };
   const timer = setInterval(draw, REDRAW_INTERVAL_MS);
   return {
-    update: (nextState, nextDetail) => {
-      state = nextState;
-      detail = nextDetail;
+    update: (state, detail) => {
+      line = stateLine(subject, state, detail);
       draw();
     },
     note: (text) => {

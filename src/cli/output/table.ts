@@ -32,7 +32,7 @@ export function withProjectColumn<T extends { readonly project: string }>(
 }
 
 /** Lines without newlines. The first is the header. Columns that are empty in every row are omitted. */
-export function renderTable<Row>(columns: readonly Column<Row>[], rows: readonly Row[], layout: TableLayout): string[] {
+export function renderTable<Row>(rows: readonly Row[], layout: TableLayout, columns: readonly Column<Row>[]): string[] {
   const style = layout.style ?? plainStyle;
   const shown = columns
     .map((column) => ({ column, cells: rows.map((row) => printable(column.value(row))) }))
@@ -87,8 +87,15 @@ function fitWidths(columns: readonly ColumnWidth[], terminalWidth: number | unde
   return widths;
 }
 
+/** Renders a table that follows other output, after an empty line. Without rows, it is left out. */
+export function tableBelow<Row>(rows: readonly Row[], layout: TableLayout, columns: readonly Column<Row>[]): string[] {
+  return rows.length === 0 ? [] : ["", ...renderTable(rows, layout, columns)];
+}
+
+export type Property = readonly [name: string, value: string];
+
 /** `name  value` lines for one object with many properties. Empty values are omitted. */
-export function renderProperties(properties: readonly (readonly [string, string])[], layout: TableLayout): string[] {
+export function renderProperties(properties: readonly Property[], layout: TableLayout): string[] {
   const style = layout.style ?? plainStyle;
   const present = properties.filter(([, value]) => value !== "");
   const width = Math.max(0, ...present.map(([name]) => displayWidth(name)));

@@ -40,12 +40,10 @@ export function createContainerArchive(
     blob(reference, manifest),
     ...[...stored.values()].map((descriptor) => blob(descriptor, () => openBlob(descriptor))),
   ];
+  const sizes = entries.map(({ sizeBytes }) => TAR_BLOCK_BYTES + sizeBytes + tarPaddingBytes(sizeBytes));
   const end = Buffer.alloc(2 * TAR_BLOCK_BYTES);
   return {
-    sizeBytes: entries.reduce(
-      (sum, { sizeBytes }) => sum + TAR_BLOCK_BYTES + sizeBytes + tarPaddingBytes(sizeBytes),
-      end.length,
-    ),
+    sizeBytes: sizes.reduce((sum, size) => sum + size, end.length),
     async *read() {
       for (const { name, sizeBytes, content } of entries) {
         yield formatTarHeader({ name, sizeBytes });
@@ -80,13 +78,9 @@ export async function* readUnchangingFile(
   if (sizeBytes === 0) return;
   await using file = await open();
   const { size, mtimeMs } = await file.stat();
-  const pieces = file.createReadStream({
-    highWaterMark: PIECE_BYTES,
-    end: sizeBytes - 1,
-    autoClose: false,
-  }) as AsyncIterable<Buffer>;
+  const pieces = file.createReadStream({ highWaterMark: PIECE_BYTES, end: sizeBytes - 1, autoClose: false });
   let last: Buffer | undefined;
-  for await (const piece of pieces) {
+  for await (const piece of pieces as AsyncIterable<Buffer>) {
     if (last !== undefined) yield last;
     last = piece;
   }

@@ -4,11 +4,12 @@
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import * as z from "zod/mini";
-import { homeDirectory } from "#config/paths.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { omittable, parseJson } from "#base/json.ts";
+import { systemCodeOf } from "#base/system-error.ts";
+import { type Environment, homeDirectory } from "#config/paths.ts";
 import { type ContainerImageName, isDockerHub } from "./image-name.ts";
+import * as z from "zod/mini";
 
 export interface RegistryCredentials {
   readonly username: string;
@@ -22,8 +23,6 @@ export interface FoundCredentials {
   /** Program that has the credentials instead, if the file says so. */
   readonly helper: string | undefined;
 }
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 const text = omittable(z.string());
 const entrySchema = z.object({ auth: text, username: text, password: text, identitytoken: text });
@@ -71,7 +70,7 @@ async function readAuthFile(path: string, isRequired: boolean): Promise<AuthFile
       hint: "Check the file, or log in again, for example with `docker login`.",
     });
   const json = await readFile(path, "utf8").catch((error: unknown) => {
-    const isAbsent = error instanceof Error && "code" in error && error.code === "ENOENT";
+    const isAbsent = systemCodeOf(error) === "ENOENT";
     if (isAbsent && !isRequired) return "";
     throw unusable(isAbsent ? "the file does not exist" : toBlixardError(error).message);
   });

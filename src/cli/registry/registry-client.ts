@@ -1,15 +1,16 @@
 /** Requests to one repository of a container registry, with the login that it asks for. Source: OCI distribution specification 1.1. */
 import type { IncomingMessage } from "node:http";
-import * as z from "zod/mini";
 import { BlixardError, causeChain } from "#base/errors.ts";
 import { matchJson, omittable, parseJson } from "#base/json.ts";
+import type { Environment } from "#config/paths.ts";
 import { isLoopback } from "#config/proxy.ts";
 import { hostOf, httpGet, httpGetText, readText } from "../download/http-get.ts";
-import { type FoundCredentials, findCredentials } from "./credentials.ts";
+import { findCredentials, type FoundCredentials } from "./credentials.ts";
 import { type ContainerImageName, isDockerHub } from "./image-name.ts";
+import * as z from "zod/mini";
 
 export interface RegistryOptions {
-  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly environment: Environment;
   readonly signal: AbortSignal;
   /** File with credentials, instead of those in the usual places. */
   readonly authFile: string | undefined;
@@ -32,6 +33,7 @@ export async function openRegistry(image: ContainerImageName, options: RegistryO
   const found = await findCredentials(image, options.authFile, environment);
   const host = isDockerHub(image.registry) ? "registry-1.docker.io" : image.registry;
   const origin = new URL(`${await chooseScheme(host, options)}://${host}`);
+  const login = { image, origin, found, options };
   let authorization: string | undefined;
 
   const addressOf = (path: string): URL => new URL(`/v2/${image.repository}/${path}`, origin);
@@ -46,12 +48,12 @@ export async function openRegistry(image: ContainerImageName, options: RegistryO
         // Tokens are valid for a few minutes only, so a long download needs several.
         const challenge = response.headers["www-authenticate"] ?? "";
         response.destroy();
-        authorization = await answerChallenge(challenge, { image, origin, found, options });
+        authorization = await answerChallenge(challenge, login);
         response = await request(path, headers);
       }
       const status = response.statusCode ?? 0;
       if (status < 400 || status === 416) return response;
-      throw refusal(image, status, await readText(addressOf(path), response, MAXIMUM_ANSWER_BYTES, signal), found);
+      throw refusal(login, status, await readText(addressOf(path), response, MAXIMUM_ANSWER_BYTES, signal));
     },
   };
 }
@@ -84,12 +86,10 @@ interface Login {
 async function answerChallenge(challenge: string, login: Login): Promise<string> {
   const { credentials } = login.found;
   const basic =
-    credentials === undefined
-      ? undefined
-      : `Basic ${Buffer.from(`${credentials.username}:${credentials.password}`).toString("base64")}`;
+    credentials && `Basic ${Buffer.from(`${credentials.username}:${credentials.password}`).toString("base64")}`;
   const bearer = /\bbearer\s+(.*)$/i.exec(challenge)?.[1];
   if (bearer !== undefined) return `Bearer ${await requestToken(bearer, basic, login)}`;
-  if (basic === undefined || !/\bbasic\b/i.test(challenge)) throw refusal(login.image, 401, "", login.found);
+  if (basic === undefined || !/\bbasic\b/i.test(challenge)) throw refusal(login, 401, "");
   return basic;
 }
 
@@ -120,7 +120,7 @@ async function requestToken(challenge: string, basic: string | undefined, login:
       ? { authorization: basic }
       : { form: new URLSearchParams({ ...query, ...refresh }) }),
   }).catch((error: unknown) => {
-    if (error instanceof BlixardError && error.code === "DOWNLOAD_REFUSED") throw refusal(image, 401, "", found, error);
+    if (error instanceof BlixardError && error.code === "DOWNLOAD_REFUSED") throw refusal(login, 401, "", error);
     throw error;
   });
   const failed = (problem: string): BlixardError =>
@@ -139,13 +139,8 @@ const tokenAnswer = z.object({ token: tokenText, access_token: tokenText });
 
 // --- Refusals
 
-function refusal(
-  { registry, repository, reference }: ContainerImageName,
-  status: number,
-  answer: string,
-  { credentials, helper }: FoundCredentials,
-  cause?: unknown,
-): BlixardError {
+function refusal({ image, found }: Login, status: number, answer: string, cause?: unknown): BlixardError {
+  const { registry, repository, reference } = image;
   const separator = reference.includes(":") ? "@" : ":";
   const name = `${registry}/${repository}${separator}${reference}`;
   if (status === 404) {
@@ -158,15 +153,15 @@ function refusal(
   const reason = said === undefined ? "" : `: ${said.slice(0, MAXIMUM_REASON_LENGTH)}`;
   return new BlixardError("DOWNLOAD_REFUSED", `${registry} refuses access to ${name}, or it does not exist${reason}`, {
     cause,
-    hint: hintFor(registry, credentials !== undefined, helper),
+    hint: hintFor(registry, found),
   });
 }
 
 const errorAnswer = z.object({ errors: z.array(z.object({ message: omittable(z.string()) })) });
 const MAXIMUM_REASON_LENGTH = 200;
 
-function hintFor(registry: string, hasCredentials: boolean, helper: string | undefined): string {
-  if (hasCredentials) return `Check the name, and log in again, for example with \`docker login ${registry}\`.`;
+function hintFor(registry: string, { credentials, helper }: FoundCredentials): string {
+  if (credentials) return `Check the name, and log in again, for example with \`docker login ${registry}\`.`;
   if (helper === undefined) {
     return `Check the name. If the image is private, log in first, for example with \`docker login ${registry}\`.`;
   }

@@ -1,6 +1,7 @@
 /** Recognizes a container image that was saved to a file, also if it was compressed afterwards. */
 import { open } from "node:fs/promises";
 import { createGunzip, createZstdDecompress } from "node:zlib";
+import { LimitedBuffer } from "#base/limited-buffer.ts";
 import { isOciArchive, OCI_ARCHIVE_BYTES } from "#model/image/oci-archive.ts";
 
 /** A block of zstd has up to 128 KiB. */
@@ -23,16 +24,14 @@ async function decompressStart(start: Buffer): Promise<Buffer> {
   if (!isGzip && magic !== "\x28\xb5\x2f\xfd") return start;
   const decoder = isGzip ? createGunzip() : createZstdDecompress();
   decoder.end(start);
-  const pieces: Buffer[] = [];
-  let bytes = 0;
+  const content = new LimitedBuffer(OCI_ARCHIVE_BYTES);
   try {
     for await (const piece of decoder as AsyncIterable<Buffer>) {
-      pieces.push(piece);
-      bytes += piece.length;
-      if (bytes >= OCI_ARCHIVE_BYTES) break;
+      content.add(piece);
+      if (content.isTruncated) break;
     }
   } catch {
     // The end is missing, of course.
   }
-  return Buffer.concat(pieces);
+  return content.bytes;
 }

@@ -5,12 +5,12 @@ import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { parseTraceparent } from "#trace/w3c-trace-context.ts";
 import { CommandTrace } from "./command-trace.ts";
 
-const server = { transport: "tcp", address: "127.0.0.1", port: 7001, system: "grpc" } as const;
+const server = { transport: "tcp", address: "127.0.0.1", port: 7001 } as const;
 const outcome = { exitCode: 0, processId: 1 };
 
 test("without TRACEPARENT, a command begins a new trace without a sampling decision", () => {
   const trace = new CommandTrace("vm create", new FakeCliIo(), true);
-  const headers = trace.startCall("x.Y/Z", server).headers;
+  const headers = trace.startCall("x.Y/Z", server, "grpc").headers;
   assert.notEqual(parseTraceparent(headers["traceparent"] ?? ""), undefined);
   assert.equal(headers["blixard-sampling"], "defer");
   assert.equal(trace.finish(outcome).at(-1)?.parentSpanId, "");
@@ -31,8 +31,8 @@ test("a malformed TRACEPARENT starts a new trace", () => {
 
 test("a call ends once, by its first outcome; open calls end with the command", () => {
   const trace = new CommandTrace("vm create", new FakeCliIo(), true);
-  const first = trace.startCall("x.Y/First", server);
-  trace.startCall("x.Y/Open", server);
+  const first = trace.startCall("x.Y/First", server, "grpc");
+  trace.startCall("x.Y/Open", server, "grpc");
   first.end({ status: "NOT_FOUND", errorMessage: "no" });
   first.end({ status: "OK" });
   const [failed, left, own, ...none] = trace.finish({
@@ -51,7 +51,7 @@ test("a call ends once, by its first outcome; open calls end with the command", 
 
 test("a command sends at most 256 spans, including its own", () => {
   const trace = new CommandTrace("vm create", new FakeCliIo(), true);
-  for (let call = 0; call < 1_000; call++) trace.startCall("x.Y/Z", server).end({ status: "OK" });
+  for (let call = 0; call < 1_000; call++) trace.startCall("x.Y/Z", server, "grpc").end({ status: "OK" });
   const spans = trace.finish(outcome);
   assert.equal(spans.length, 256);
   assert.equal(spans.at(-1)?.name, "blixard vm create");
@@ -76,7 +76,7 @@ test("spans match the registry: all required attributes, and no undeclared ones"
   trace.setAttribute("blixard.vm.name", "web");
   trace.setAttribute("blixard.image.name", "demo");
   trace.setAttribute("blixard.operation.id", "op");
-  trace.startCall("x.Y/Z", server).end({ status: "UNAVAILABLE", errorMessage: "gone" });
+  trace.startCall("x.Y/Z", server, "grpc").end({ status: "UNAVAILABLE", errorMessage: "gone" });
   const error = { code: "NODE_UNREACHABLE", message: "gone" };
   const [call, own] = trace.finish({ ...outcome, exitCode: 3, error });
   for (const [span, declared] of [

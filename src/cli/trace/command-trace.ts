@@ -12,11 +12,12 @@
  */
 import { createContextKey } from "@connectrpc/connect";
 import type { TraceContext } from "#base/trace-context.ts";
+import type { Environment } from "#config/paths.ts";
 import { formatBaggage, parseBaggage } from "#trace/baggage.ts";
 import { formatTraceparent, parseTraceparent, timedTraceId } from "#trace/w3c-trace-context.ts";
 
 export interface TraceSources {
-  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly environment: Environment;
   /** Start of the command (and its process). Unix time in ms, with fractions. */
   readonly startTimeMs: number;
   now(): number;
@@ -24,7 +25,6 @@ export interface TraceSources {
 }
 
 export interface FinishedSpan {
-  readonly traceId: string;
   readonly spanId: string;
   /** Empty for a root span. */
   readonly parentSpanId: string;
@@ -35,7 +35,7 @@ export interface FinishedSpan {
   readonly endTimeMs: number;
   readonly attributes: Readonly<Record<string, string | number>>;
   /** Present if it failed. */
-  readonly errorMessage?: string;
+  readonly errorMessage?: string | undefined;
 }
 
 /** Address of the node, as the user gave it. */
@@ -67,7 +67,6 @@ export class CommandTrace {
   #context: TraceContext | undefined;
   #hasStarted = false;
   readonly #recorded: boolean;
-  readonly #startTimeMs: number;
   readonly #attributes: Record<string, string | number> = {};
   readonly #finished: FinishedSpan[] = [];
   readonly #open = new Set<CallSpan["end"]>();
@@ -77,16 +76,17 @@ export class CommandTrace {
     const { TRACEPARENT: traceparent = "", TRACESTATE: traceState, BAGGAGE: baggage } = sources.environment;
     this.command = command;
     this.#sources = sources;
-    this.#startTimeMs = sources.startTimeMs;
     this.#inherited = parseTraceparent(traceparent, traceState);
     this.#recorded = recorded || this.#inherited !== undefined;
-    this.#baggage = passedOn(baggage);
+    // The valid part of the baggage is passed on, within the limits. The node decides what to accept.
+    const header = baggage && formatBaggage(parseBaggage(baggage).members).header;
+    this.#baggage = header ? { baggage: header } : {};
   }
 
   /** Created when it is used: commands that only read need no IDs, and `node:crypto` would take a tenth of their time. */
   get context(): TraceContext {
     this.#context ??= {
-      traceId: this.#inherited?.traceId ?? timedTraceId(this.#startTimeMs, this.#sources.randomHex(12)),
+      traceId: this.#inherited?.traceId ?? timedTraceId(this.#sources.startTimeMs, this.#sources.randomHex(12)),
       spanId: this.#sources.randomHex(8),
       sampled: this.#inherited?.sampled ?? false,
       ...(this.#inherited?.traceState === undefined ? {} : { traceState: this.#inherited.traceState }),
@@ -102,46 +102,38 @@ export class CommandTrace {
 
   /** The command is ready for its first call. */
   endStart(): void {
-    if (!this.#hasStarted) this.recordStep("cli.start", this.#startTimeMs);
+    if (!this.#hasStarted) this.recordStep("cli.start", this.#sources.startTimeMs);
     this.#hasStarted = true;
   }
 
   /** Work of the command itself that ends now. */
   recordStep(name: "cli.start" | "cli.fetch", startTimeMs: number): void {
-    if (!this.#recorded || this.#finished.length >= MAXIMUM_SPANS - 1) return;
-    const { traceId, spanId: parentSpanId } = this.context;
-    const ids = { traceId, spanId: this.#sources.randomHex(8), parentSpanId };
-    this.#finished.push({ ...ids, name, isStep: true, startTimeMs, endTimeMs: this.#sources.now(), attributes: {} });
+    if (this.#recorded)
+      this.#keep({ spanId: this.#sources.randomHex(8), name, isStep: true, startTimeMs, attributes: {} });
+  }
+
+  #keep(span: Omit<FinishedSpan, "parentSpanId" | "endTimeMs">): void {
+    if (this.#finished.length >= MAXIMUM_SPANS - 1) return;
+    this.#finished.push({ ...span, parentSpanId: this.context.spanId, endTimeMs: this.#sources.now() });
   }
 
   /** @param method `blixard.v1.VmService/CreateVm` */
-  startCall(
-    method: string,
-    { system, ...server }: CalledServer & { readonly system: "grpc" | "connectrpc" },
-  ): CallSpan {
+  startCall(method: string, server: CalledServer, system: "grpc" | "connectrpc"): CallSpan {
     if (!this.#recorded) return { headers: { ...this.#baggage }, end: () => {} };
     const context = { ...this.context, spanId: this.#sources.randomHex(8) };
     const startTimeMs = this.#sources.now();
     const end: CallSpan["end"] = ({ status, errorMessage }) => {
-      if (!this.#open.delete(end) || this.#finished.length >= MAXIMUM_SPANS - 1) return;
-      this.#finished.push({
-        traceId: context.traceId,
-        spanId: context.spanId,
-        parentSpanId: this.context.spanId,
-        name: method,
-        startTimeMs,
-        endTimeMs: this.#sources.now(),
-        attributes: {
-          "rpc.system.name": system,
-          "rpc.method": method,
-          "rpc.status_code": status,
-          "server.address": server.address,
-          ...(server.port === undefined ? {} : { "server.port": server.port }),
-          "network.transport": server.transport,
-          ...(errorMessage === undefined ? {} : { "error.type": status }),
-        },
-        ...(errorMessage === undefined ? {} : { errorMessage }),
-      });
+      if (!this.#open.delete(end)) return;
+      const attributes = {
+        "rpc.system.name": system,
+        "rpc.method": method,
+        "rpc.status_code": status,
+        "server.address": server.address,
+        ...(server.port === undefined ? {} : { "server.port": server.port }),
+        "network.transport": server.transport,
+        ...(errorMessage === undefined ? {} : { "error.type": status }),
+      };
+      this.#keep({ spanId: context.spanId, name: method, startTimeMs, attributes, errorMessage });
     };
     this.#open.add(end);
     return {
@@ -162,16 +154,15 @@ export class CommandTrace {
   finish(outcome: {
     readonly exitCode: number;
     readonly processId: number;
-    readonly error?: { readonly code: string; readonly message: string };
+    readonly error?: { readonly code: string; readonly message: string } | undefined;
   }): readonly FinishedSpan[] {
     const { exitCode, processId, error } = outcome;
     for (const end of this.#open) end({ status: "CANCELLED" });
     const own: FinishedSpan = {
-      traceId: this.context.traceId,
       spanId: this.context.spanId,
       parentSpanId: this.#inherited?.spanId ?? "",
       name: `blixard ${this.command}`,
-      startTimeMs: this.#startTimeMs,
+      startTimeMs: this.#sources.startTimeMs,
       endTimeMs: this.#sources.now(),
       attributes: {
         "blixard.cli.command": this.command,
@@ -180,7 +171,7 @@ export class CommandTrace {
         ...this.#attributes,
         ...(error === undefined ? {} : { "blixard.error.code": error.code, "error.type": error.code }),
       },
-      ...(error === undefined ? {} : { errorMessage: error.message }),
+      errorMessage: error?.message,
     };
     return [...this.#finished, own];
   }
@@ -189,13 +180,6 @@ export class CommandTrace {
   get hasCalls(): boolean {
     return this.#open.size > 0 || this.#finished.some(({ isStep }) => !isStep);
   }
-}
-
-/** Parses the part that is valid and within the limits. The node decides what to accept. */
-function passedOn(header: string | undefined): { readonly baggage?: string } {
-  if (header === undefined) return {};
-  const { header: baggage } = formatBaggage(parseBaggage(header).members);
-  return baggage === undefined ? {} : { baggage };
 }
 
 /** Gives a call another trace than that of the whole command. */

@@ -1,13 +1,13 @@
 /** `vm cp` through the guest's agent. As with cp, a source goes into the target if that is a folder, or else becomes it. */
 import { posix } from "node:path";
-import { BlixardError } from "#base/errors.ts";
 import { FileKind, GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
+import { BlixardError } from "#base/errors.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../context.ts";
 import { exitCodes } from "../failure.ts";
 import type { CliIo } from "../io.ts";
 import { printable } from "../output/text.ts";
-import { nameOfCopy } from "./copy-folder.ts";
+import { nameOfCopy, pathInGuest } from "./copy-folder.ts";
 import { type Download, downloadFiles, isLocalFolder } from "./download-files.ts";
 import { uploadFiles } from "./upload-files.ts";
 
@@ -23,7 +23,7 @@ export interface Copy {
 /** Resolves with the exit code. A file that is missing or may not be read does not keep the others from being copied. */
 export async function copyByAgent({ node, io, signal }: CommandContext, copy: Copy): Promise<number> {
   const { vm, user, sources, target } = copy;
-  const guests = await node.client(GuestService);
+  const guests = node.client(GuestService);
   let exitCode: number = exitCodes.done;
 
   async function onFailure(path: string, message: string): Promise<void> {
@@ -33,7 +33,7 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
 
   /** Undefined: it does not exist. */
   async function kindInGuest(path: string): Promise<FileKind | undefined> {
-    const responses = guests.readFiles({ vm, user, path, depth: 0, withoutContent: true }, { signal });
+    const responses = guests.readFiles({ vm, user, path, depth: 0, withoutContent: true });
     const [first] = await Array.fromAsync(responses).catch((error: unknown) => {
       if (fromRpcError(error).code === "GUEST_FILE_NOT_FOUND") return [];
       throw error;
@@ -54,7 +54,7 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
   }
   requireFolderIfNeeded(isLocalFolder(target), copy);
   for (const source of sources) {
-    const responses = guests.readFiles({ vm, user, path: pathInGuest(source) }, { signal, timeoutMs: 0 });
+    const responses = guests.readFiles({ vm, user, path: pathInGuest(source) }, { timeoutMs: 0 });
     await downloadFiles(responses, downloadOf(copy, source, io, onFailure)).catch(async (error: unknown) => {
       const { code, message } = fromRpcError(error);
       if (sources.length === 1 || (code !== "GUEST_FILE_NOT_FOUND" && code !== "GUEST_REQUEST_FAILED")) throw error;
@@ -82,8 +82,4 @@ export function downloadOf(copy: Copy, source: string, io: CliIo, onFailure: Dow
     onFailure: (path, message) => onFailure(posix.join(source, path), message),
     onOutsideLink: copy.keepsAllLinks ? undefined : warn,
   };
-}
-
-function pathInGuest(path: string): string {
-  return path.replace(/^~(?:\/+|$)/, "") || ".";
 }

@@ -33,7 +33,7 @@ export function sendFolder(paths: CopyPaths, options: readonly string[]): Succes
   const name = nameOfCopy(paths.source);
   const guest = [
     `command -v tar >/dev/null || exit ${USE_SCP}`,
-    `target=${guestPath(paths)}`,
+    `target=${quotedGuestPath(paths.path)}`,
     `[ ! -d "$target" ] || target=$target/${quoteForShell(name)}`,
     '[ -d "$target" ] || mkdir "$target" || exit',
     'exec tar -C "$target" -xof -',
@@ -53,8 +53,11 @@ export function nameOfCopy(path: string): string {
   return ["", "..", "~"].includes(name) ? "." : name;
 }
 
-/** The path is relative to the home folder, where the guest's shell starts. */
-export function guestPath({ path }: Pick<CopyPaths, "path">): string {
-  const relative = path.replace(/^~(?:\/+|$)/, "");
-  return quoteForShell(relative === "" ? "." : relative.startsWith("-") ? `./${relative}` : relative);
+/** A relative path starts in the home folder, where commands in the guest start. */
+export function pathInGuest(path: string): string {
+  return path.replace(/^~(?:\/+|$)/, "") || ".";
+}
+
+export function quotedGuestPath(path: string): string {
+  return quoteForShell(pathInGuest(path).replace(/^-/, "./-"));
 }

@@ -4,8 +4,8 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
-import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { FileEntrySchema, FileFailureSchema, FileKind } from "#gen/api/blixard/v1/guest_pb.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { type ByteReader, createByteReader, remainingOf } from "#image/formats/byte-reader.ts";
 import { readTar } from "#image/formats/tar-reader.ts";
 import { spawnProcess } from "#process/spawn.ts";
@@ -13,7 +13,7 @@ import type { CommandContext } from "../context.ts";
 import { exitCodes } from "../failure.ts";
 import { printable } from "../output/text.ts";
 import { type Copy, downloadOf, requireFolderIfNeeded } from "./copy-by-agent.ts";
-import { guestCommand, guestPath } from "./copy-folder.ts";
+import { guestCommand, quotedGuestPath } from "./copy-folder.ts";
 import { type DownloadEvent, downloadFiles, isLocalFolder } from "./download-files.ts";
 
 type Events = AsyncGenerator<{ readonly event: DownloadEvent }>;
@@ -49,7 +49,7 @@ export async function copyOutBySsh(
   }
 
   for (const source of copy.sources) {
-    const command = guestCommand([`source=${guestPath({ path: source })}`, ...SEND]);
+    const command = guestCommand([`source=${quotedGuestPath(source)}`, ...SEND]);
     // The shell finds ssh, and reports if it is missing.
     const args = ["-c", 'exec ssh -T "$@"', "blixard", ...options, "--", copy.vm, command];
     const ssh = await spawnProcess({ command: "/bin/sh", args, environment: io.environment, stdout: "pipe" });

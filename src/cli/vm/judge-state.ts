@@ -24,38 +24,33 @@ export function judgeState(goal: keyof typeof GOAL_STATES | "deleted", vm: Vm, a
   const { status } = vm;
   const state = status?.state ?? VmState.UNSPECIFIED;
   const detail = status?.message || status?.reason || "";
+  const why = detail === "" ? "" : `: ${detail}`;
   if (goal === "deleted") return { kind: "waiting", detail };
-  if (vm.generation > generation && vm.desiredState !== DESIRED_STATES[goal]) {
-    return failed(`another request changed ${vm.name}`, "VM_STATE_CONFLICT", vm.name);
+  if (vm.generation > generation && vm.desiredState !== DESIRED_STATES[GOAL_STATES[goal]]) {
+    const hint = `\`blixard vm get ${vm.name}\` shows the latest request.`;
+    const error = new BlixardError("VM_STATE_CONFLICT", `another request changed ${vm.name}`, { hint });
+    return { kind: "failed", error };
   }
   if (status === undefined || status.observedGeneration < generation) return { kind: "waiting", detail };
   // During a restart, a VM is stopped for a moment, which is not a failure.
   const restartPending =
     goal === "restarted" && status.observedRestartGeneration <= (asked.status?.observedRestartGeneration ?? 0n);
   if (restartPending) return { kind: "waiting", detail };
-  if (goal === "suspended" && state === VmState.STOPPED && status.reason !== SUSPENDED) {
-    return failed(`${vm.name} stopped before its memory was saved`, "VM_FAILED", vm.name);
-  }
+  if (goal === "suspended" && state === VmState.STOPPED && status.reason !== SUSPENDED)
+    return failed(vm, `${vm.name} stopped before its memory was saved`);
   if (state === GOAL_STATES[goal]) return { kind: "reached" };
   // A failed VM with a scheduled restart has not finally failed.
-  if (state === VmState.FAILED && status.nextRestartTime === undefined) {
-    return failed(`${vm.name} failed${detail === "" ? "" : `: ${detail}`}`, "VM_FAILED", vm.name);
-  }
+  if (state === VmState.FAILED && status.nextRestartTime === undefined) return failed(vm, `${vm.name} failed${why}`);
   const exitTimeMs = timestampMs(status.lastExit?.time);
   const askedTimeMs = timestampMs(asked.operations[0]?.time ?? asked.createTime) ?? 0;
   const hasEnded = GOAL_STATES[goal] === VmState.RUNNING && exitTimeMs !== undefined && exitTimeMs >= askedTimeMs;
   const cause = hasEnded ? status.lastExit?.cause : undefined;
-  const why = detail === "" ? "" : `: ${detail}`;
   // A short job may end before it counts as running.
   if (cause === "completed") return { kind: "reached" };
   // A start also fails while the node cannot reach a server.
   const isLasting = cause !== undefined && LASTING_FAILURES.has(cause) && !isPassing({ code: status.errorCode });
-  if (isLasting && status.nextRestartTime !== undefined) {
-    return failed(`${vm.name} cannot be started${why}`, "VM_FAILED", vm.name);
-  }
-  if (hasEnded && state === VmState.STOPPED) {
-    return failed(`${vm.name} stopped before it was ready${why}`, "VM_FAILED", vm.name);
-  }
+  if (isLasting && status.nextRestartTime !== undefined) return failed(vm, `${vm.name} cannot be started${why}`);
+  if (hasEnded && state === VmState.STOPPED) return failed(vm, `${vm.name} stopped before it was ready${why}`);
   return { kind: "waiting", detail };
 }
 
@@ -67,17 +62,12 @@ export const GOAL_STATES = {
   suspended: VmState.STOPPED,
 } as const;
 const DESIRED_STATES = {
-  running: DesiredVmState.RUNNING,
-  restarted: DesiredVmState.RUNNING,
-  stopped: DesiredVmState.STOPPED,
-  paused: DesiredVmState.PAUSED,
-  suspended: DesiredVmState.STOPPED,
+  [VmState.RUNNING]: DesiredVmState.RUNNING,
+  [VmState.STOPPED]: DesiredVmState.STOPPED,
+  [VmState.PAUSED]: DesiredVmState.PAUSED,
 } as const;
 
-export function failed(message: string, code: "VM_FAILED" | "VM_STATE_CONFLICT", name: string): Verdict {
-  const hint =
-    code === "VM_FAILED"
-      ? `See \`blixard vm get ${name}\` for details, and \`blixard vm logs ${name}\` for the output of the guest.`
-      : `\`blixard vm get ${name}\` shows the latest request.`;
-  return { kind: "failed", error: new BlixardError(code, message, { hint }) };
+export function failed({ name }: Vm, message: string, hint?: string): Verdict {
+  hint ??= `See \`blixard vm get ${name}\` for details, and \`blixard vm logs ${name}\` for the output of the guest.`;
+  return { kind: "failed", error: new BlixardError("VM_FAILED", message, { hint }) };
 }

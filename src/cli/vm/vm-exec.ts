@@ -26,7 +26,7 @@ export async function execInGuest(
   command: MessageInitShape<typeof CommandSchema>,
   hasTerminal: boolean,
 ): Promise<ExecOutcome> {
-  const guests = await node.client(GuestService);
+  const guests = node.client(GuestService);
   using cleanup = new DisposableStack();
   const ended = cleanup.adopt(new AbortController(), (controller) => controller.abort());
   const until = AbortSignal.any([signal, ended.signal]);

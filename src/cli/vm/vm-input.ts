@@ -2,12 +2,13 @@
 import { isUtf8 } from "node:buffer";
 import { isIPv4 } from "node:net";
 import { messageOf } from "#base/errors.ts";
+import { LimitedBuffer } from "#base/limited-buffer.ts";
+import { parseSize } from "#base/quantity.ts";
+import { unlessAborted } from "#base/waiting.ts";
 import { MAXIMUM_CONFIG_BYTES, readInput } from "#config/text-files.ts";
 import { looksLikeSshKey } from "#model/vm/cloud-init.ts";
-import { parseSize } from "#base/quantity.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
-import { unlessAborted } from "#base/waiting.ts";
 import type { InputStream } from "../io.ts";
 import { usageError } from "../usage-error.ts";
 
@@ -82,15 +83,12 @@ export function readInputFile(path: string): string {
 /** A VM file from the standard input. @throws BlixardError USAGE; the signal's reason */
 export function readVmFileInput(stdin: InputStream, signal: AbortSignal): Promise<string> {
   const read = async (): Promise<string> => {
-    const pieces: Uint8Array[] = [];
-    let bytes = 0;
+    const text = new LimitedBuffer(MAXIMUM_CONFIG_BYTES);
     for await (const piece of stdin.read()) {
-      bytes += piece.length;
-      if (bytes > MAXIMUM_CONFIG_BYTES) break;
-      pieces.push(piece);
+      text.add(piece);
+      if (text.isTruncated) break;
     }
-    const text = Buffer.concat(pieces);
-    if (bytes <= MAXIMUM_CONFIG_BYTES && isUtf8(text)) return text.toString();
+    if (!text.isTruncated && isUtf8(text.bytes)) return text.bytes.toString();
     return usageError("the standard input is not a file of Blixard", "Give a text in TOML of at most 1 MiB.");
   };
   return unlessAborted(read(), signal);

@@ -1,33 +1,47 @@
 /** Options of `vm create` for the VM's spec, derived from the table of its fields. */
-import { plainFieldName, type VmField, vmFieldEntries, type VmFieldName } from "#model/vm/vm-fields.ts";
 import { formatSize } from "#base/quantity.ts";
-import { describeField, type LimitField, limitRange, parseLimit } from "#model/vm/vm-field-kinds.ts";
+import type { Environment } from "#config/paths.ts";
+import { parseEgressRanges } from "#model/vm/egress-ranges.ts";
 import { diskSizeLimits } from "#model/vm/vm-disk.ts";
+import { describeField, type LimitField, limitRange, parseLimit } from "#model/vm/vm-field-kinds.ts";
+import { plainFieldName, type VmField, vmFieldEntries, type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import { MAXIMUM_PUBLISHED_PORTS } from "#model/vm/vm-network.ts";
 import { isChangeable } from "#model/vm/vm-update.ts";
-import { anyText, flag, option, type Options, repeated, repeatedByKey } from "../command.ts";
+import {
+  anyText,
+  converted,
+  flag,
+  option,
+  type OptionDefinition,
+  type Options,
+  type OptionValues,
+  repeated,
+  repeatedByKey,
+  textOption,
+} from "../command.ts";
+import { describeWithoutDefault, fieldOption, nonEmpty, requireWithin } from "../field-options.ts";
 import { usageError } from "../usage-error.ts";
-import { type KeyValue, keyValue, recordOf } from "../values.ts";
+import { labelOption } from "../values.ts";
 import type { NetworkDraft, VmDraft } from "./vm-draft.ts";
-import { parseDisk, parsePublishedPorts, readSshKeys, readInputFile } from "./vm-input.ts";
-import { fieldOption, requireWithin, withoutDefault } from "../field-options.ts";
-import { parseEgressRanges } from "#model/vm/egress-ranges.ts";
+import { parseDisk, parsePublishedPorts, readInputFile, readSshKeys } from "./vm-input.ts";
 
-/** The options for one field, and how to convert them. */
-interface FieldOptions {
-  readonly options: Options;
-  /** Undefined: not given. */
-  read(values: Readonly<Record<string, unknown>>): unknown;
-}
+const extras: Partial<Record<VmFieldName, Pick<OptionDefinition, "complete" | "mayBeEmpty">>> = {
+  image: { complete: "image" },
+  volumes: { complete: { kind: "volume" } },
+  // As in `docker run`, an empty entrypoint removes that of the image.
+  entrypoint: { mayBeEmpty: true },
+};
 
-const networkOptions: FieldOptions = {
-  options: {
-    network: option(
-      "NETWORK",
-      "Network of the guest: the name of a private network, none, user or bridge=NAME (default: none, or user when ports are published or egress is allowed).",
-      networkOf,
-      { values: ["none", "user", "bridge="] },
-    ),
+type Describe = typeof describeField;
+
+function networkOptions(describe: Describe) {
+  const network = describe({
+    summary: "Network of the guest: the name of a private network, none, user or bridge=NAME",
+    otherwise: "none, or user when ports are published or egress is allowed",
+  });
+  const macAddress = describe({ summary: "MAC address on the bridge", otherwise: "derived from the VM's ID" });
+  return {
+    network: option("NETWORK", network, networkOf, { values: ["none", "user", "bridge="] }),
     publish: repeated(
       "HOST:GUEST",
       "Forward a host port to the guest: [[ADDRESS:]HOST:]GUEST[/udp], also ranges. The node chooses a free port for host port 0.",
@@ -40,17 +54,16 @@ const networkOptions: FieldOptions = {
       "Allow egress, also to this private range, or with none to no private range. A range needs the right private-ranges.",
       (text) => (text === "none" ? [] : parseEgressRanges([text], "egressRange")),
     ),
-    macAddress: option("MAC", "MAC address on the bridge (default: derived from the VM's ID).", anyText),
-  },
-  read: ({ network, publish, egress, egressRange, macAddress }): NetworkDraft => ({
-    ...(network as NetworkDraft | undefined),
-    ports: nonEmpty((publish as readonly unknown[] | undefined)?.flat()) as NetworkDraft["ports"],
-    egress: egress === true || undefined,
-    // "none" gives an empty list, which replaces the earlier one.
-    egressRanges: (nonEmpty(egressRange) as readonly string[][] | undefined)?.flat(),
-    macAddress: macAddress as string | undefined,
-  }),
-};
+    macAddress: textOption("MAC", macAddress),
+  };
+}
+
+function networkDraftOf(values: Partial<OptionValues<ReturnType<typeof networkOptions>>>): NetworkDraft {
+  const { network, publish = [], egress, egressRange = [], macAddress } = values;
+  // "none" gives an empty list, which replaces the earlier one.
+  const egressRanges = nonEmpty(egressRange)?.flat();
+  return { ...network, ports: nonEmpty(publish.flat()), egress: egress || undefined, egressRanges, macAddress };
+}
 
 /** Argument for the field `command`. */
 export const containerCommand = {
@@ -60,31 +73,38 @@ export const containerCommand = {
   forGuest: true,
   afterDashes: true,
 } as const;
-const commandWords: FieldOptions = { options: {}, read: ({ command }) => nonEmpty(command) };
 
-export const fieldOptions: readonly (readonly [VmFieldName, FieldOptions])[] = vmFieldEntries.map(([name, field]) => [
-  name,
-  field.kind === "network" ? networkOptions : name === "command" ? commandWords : optionsOf(name, field),
-]);
-
-export const vmSpecOptions: Options = Object.assign({}, ...fieldOptions.map(([, { options }]) => options));
+export const vmSpecOptions: Options = Object.fromEntries(vmFieldEntries.flatMap(([name]) => optionsOfField(name)));
 
 export const changeableSpecOptions: Options = Object.fromEntries(
-  fieldOptions
-    .filter(([name]) => isChangeable(name))
-    .flatMap(([, { options }]) => Object.entries(options))
-    .map(([name, each]) => [name, withoutDefault(each)]),
+  vmFieldEntries.flatMap(([name]) => (isChangeable(name) ? optionsOfField(name, describeWithoutDefault) : [])),
 );
 
-type Environment = Readonly<Record<string, string | undefined>>;
+/** Most fields have one option. The network has several, and the command is an argument. */
+export function optionsOfField(name: VmFieldName, describe = describeField): [string, OptionDefinition][] {
+  const field: VmField = vmFields[name];
+  if (field.kind === "network") return Object.entries(networkOptions(describe));
+  return name === "command" ? [] : [[propertyOf(name), optionOf(name, field, describe(field))]];
+}
+
+function propertyOf(name: VmFieldName): string {
+  const field: VmField = vmFields[name];
+  return "option" in field ? field.option : plainFieldName(name);
+}
 
 /**
  * @param values of the options above and `command`, from the command line
  * @param own variables of the caller
  */
 export function vmDraftFromOptions(values: Readonly<Record<string, unknown>>, own: Environment): VmDraft {
-  const draft: VmDraft = Object.fromEntries(fieldOptions.map(([name, { read }]) => [name, read(values)]));
-  return { ...draft, environment: draft.environment?.flatMap((variable) => withOwnValue(variable, own)) };
+  const given = vmFieldEntries.map(([name]) => {
+    const value = values[propertyOf(name)];
+    // One value of a repeated option may give several items, as a file with keys does.
+    return [name, Array.isArray(value) ? nonEmpty(value.flat()) : value] as const;
+  });
+  const draft: VmDraft = Object.fromEntries(given);
+  const environment = draft.environment?.flatMap((variable) => withOwnValue(variable, own));
+  return { ...draft, environment, network: networkDraftOf(values) };
 }
 
 /** As in `docker run`, a name alone stands for the caller's variable, if there is one. */
@@ -94,56 +114,29 @@ function withOwnValue(variable: string, own: Environment): readonly string[] {
   return value === undefined ? [] : [`${variable}=${value}`];
 }
 
-function optionsOf(name: VmFieldName, field: Exclude<VmField, { readonly kind: "network" }>): FieldOptions {
-  const property = "option" in field ? field.option : plainFieldName(name);
-  const description = describeField(field);
+function optionOf(name: VmFieldName, field: Exclude<VmField, { kind: "network" }>, help: string): OptionDefinition {
   const placeholder = "placeholder" in field ? field.placeholder : undefined;
   const hints = "short" in field ? { short: field.short } : {};
-  const single = (definition: Options[string]): FieldOptions => ({
-    // As in `docker run`, an empty entrypoint removes that of the image.
-    options: { [property]: name === "entrypoint" ? { ...definition, mayBeEmpty: true } : definition },
-    read: (values) => values[property],
-  });
   switch (field.kind) {
-    case "text":
-      return single({ ...fieldOption(field), ...(name === "image" && { complete: "image" as const }) });
     case "limit":
-      return single(option(placeholder ?? "N", description, (text) => limitOf(field, text)));
+      return option(placeholder ?? "N", help, (text) => limitOf(field, text));
     case "labels":
-      return {
-        ...single(repeatedByKey("KEY=VALUE", description, keyValue, { short: "l" })),
-        read: (values) => recordOf((values[property] ?? []) as readonly KeyValue[]),
-      };
+      return labelOption(help);
     case "keys":
-      return {
-        ...single(repeated("FILE|KEY", description, readSshKeys, { complete: "file" })),
-        read: (values) => nonEmpty(((values[property] ?? []) as readonly (readonly string[])[]).flat()),
-      };
+      return repeated("FILE|KEY", help, readSshKeys, { complete: "file" });
     case "document":
-      return single(option(placeholder ?? "FILE", description, readInputFile, { complete: "file" }));
+      return option(placeholder ?? "FILE", help, readInputFile, { complete: "file" });
     case "disks":
-      return {
-        ...single(repeated("SPEC", `${description} Write name=NAME,size=SIZE[,persistent][,path=PATH].`, diskOf)),
-        read: (values) => nonEmpty(values[property]),
-      };
+      return repeated("SPEC", `${help} Write name=NAME,size=SIZE[,persistent][,path=PATH].`, diskOf);
     default:
-      if (name === "protect")
-        return { ...single(flag(`${field.summary}.`)), read: ({ protect }) => protect === true || undefined };
-      if (name === "volumes") return single({ ...fieldOption(field), complete: { kind: "volume" } });
-      if (name !== "environment") return single(fieldOption(field));
-      return {
-        ...single(repeatedByKey(placeholder ?? "", description, anyText, hints)),
-        read: (values) => nonEmpty(values[property]),
-      };
+      if (name === "protect") return converted(flag(`${field.summary}.`), (isGiven) => isGiven || undefined);
+      if (name === "environment") return repeatedByKey(placeholder ?? "", help, anyText, hints);
+      return { ...fieldOption(field, help), ...extras[name] };
   }
 }
 
 function limitOf(field: LimitField, text: string): number {
   return parseLimit(field, text) ?? usageError(`"${text}" is not a valid limit`, `Use ${limitRange(field)}, or none.`);
-}
-
-function nonEmpty(values: unknown): unknown {
-  return Array.isArray(values) && values.length > 0 ? values : undefined;
 }
 
 /** @throws BlixardError USAGE */

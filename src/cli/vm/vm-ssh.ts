@@ -7,21 +7,21 @@
  * The guest first reports its host keys through the same channel, so ssh can verify them without asking the user.
  */
 import { createHash } from "node:crypto";
+import { once } from "node:events";
 import { existsSync } from "node:fs";
-import { create } from "@bufbuild/protobuf";
-import { type ConnectVmSshRequest, ConnectVmSshRequestSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { quoteForShell } from "#base/shell-words.ts";
-import { anyText, flag, option, optionName } from "../command.ts";
-import { usageError } from "../usage-error.ts";
+import { flag, optionName, textOption } from "../command.ts";
 import type { CommandContext } from "../context.ts";
 import { connectionOptions } from "../node-options.ts";
+import { usageError } from "../usage-error.ts";
 
 export const sshOptions = {
-  user: option("NAME", "User to log in as (default: the first user of the guest who may log in with a key).", anyText, {
+  user: textOption("NAME", "User to log in as (default: the first user of the guest who may log in with a key).", {
     short: "u",
   }),
-  identity: option("FILE", "Private key to log in with (default: as configured for ssh).", anyText, {
+  identity: textOption("FILE", "Private key to log in with (default: as configured for ssh).", {
     short: "i",
     complete: "file",
   }),
@@ -31,10 +31,9 @@ export const sshOptions = {
 export const agentOrSshOptions = {
   ssh: flag("Use SSH even if the guest has Blixard's agent."),
   ...sshOptions,
-  user: option(
+  user: textOption(
     "NAME",
     "User in the guest (default: that of a container image, or else that of `blixard vm ssh`).",
-    anyText,
     { short: "u" },
   ),
 };
@@ -69,7 +68,7 @@ export async function connectSshTo(
   command = "",
 ): Promise<readonly string[]> {
   requireIdentity(options.identity);
-  const vms = await node.client(VmService);
+  const vms = node.client(VmService);
   // Ends after the first reply, before the guest would start a session.
   const known = new AbortController();
   const until = AbortSignal.any([signal, known.signal]);
@@ -91,7 +90,7 @@ export async function connectSshTo(
       hint: `Pass it on standard input, which has no limit: \`blixard vm exec ${vm} -- sh <script\`.`,
     });
   }
-  return planSshOptions(vm, options, { login, self: io.self });
+  return planSshOptions(vm, options, login, io.self);
 }
 
 /** ssh would only warn, and try other keys. It replaces `~` by itself. */
@@ -103,21 +102,16 @@ function requireIdentity(file: string | undefined): void {
 }
 
 /** Names the VM and keeps the stream open, because closing it would end the connection. */
-async function* nameOnly(vm: string, until: AbortSignal): AsyncGenerator<ConnectVmSshRequest> {
-  yield create(ConnectVmSshRequestSchema, { message: { case: "vm", value: vm } });
-  await new Promise<void>((resolve) => until.addEventListener("abort", () => resolve(), { once: true }));
+async function* nameOnly(vm: string, until: AbortSignal) {
+  yield { message: { case: "vm", value: vm } } as const;
+  await once(until, "abort");
 }
 
 /** This text comes from the guest, so only values that are safe for ssh are accepted. */
-export function parseGreeting(output: string): GuestLogin | undefined {
+function parseGreeting(output: string): GuestLogin | undefined {
   const [, words] = /^blixard-ssh 1 ([^\r\n]*)/.exec(output) ?? [];
   if (words === undefined) return undefined;
-  const values = new Map(
-    words.split(" ").map((word) => {
-      const equals = word.indexOf("=");
-      return [word.slice(0, equals), word.slice(equals + 1)] as const;
-    }),
-  );
+  const values = new Map(words.matchAll(/(?:^| )([^ =]+)=([^ ]*)/g).map(([, name, value]) => [name, value]));
   const user = values.get("user") ?? "";
   const type = HOST_KEY_TYPES.find((candidate) => KEY.test(values.get(candidate) ?? ""));
   if (type === undefined || !USER.test(user)) return undefined;
@@ -125,12 +119,7 @@ export function parseGreeting(output: string): GuestLogin | undefined {
   return { user, hostKey: `${type} ${values.get(type)}`, maximumCommandBytes };
 }
 
-interface SshParts {
-  readonly login: GuestLogin;
-  readonly self: readonly string[];
-}
-
-export function planSshOptions(vm: string, options: SshOptionValues, { login, self }: SshParts): readonly string[] {
+function planSshOptions(vm: string, options: SshOptionValues, login: GuestLogin, self: readonly string[]): string[] {
   const { user = login.user, identity } = options;
   const forwarded = (["context", "project", "endpoint", "dataDir", "tokenFile"] as const).flatMap((name) => {
     const value = options[name];

@@ -10,16 +10,7 @@ import { timestampMs } from "#view/time.ts";
 import { failed, GOAL_STATES, judgeState, type Verdict } from "./judge-state.ts";
 
 /** `restarted`: running again after the requested restart. */
-export type WaitGoal =
-  | "running"
-  | "restarted"
-  | "stopped"
-  | "paused"
-  | "suspended"
-  | "migrated"
-  | "scrubbed"
-  | "repaired"
-  | "deleted";
+export type WaitGoal = keyof typeof GOAL_STATES | "migrated" | "scrubbed" | "repaired" | "deleted";
 
 /**
  * Returns the VM's final state, or `asked` after a deletion.
@@ -27,7 +18,7 @@ export type WaitGoal =
  * @throws as `waitFor`; BlixardError VM_FAILED
  */
 export async function waitForVm(context: CommandContext, limit: TimeLimit, goal: WaitGoal, asked: Vm): Promise<Vm> {
-  const vms = await context.node.client(VmService);
+  const vms = context.node.client(VmService);
   const end = await waitFor(context, limit, {
     name: asked.name,
     goal,
@@ -61,7 +52,7 @@ function judgeScrub(goal: "scrubbed" | "repaired", vm: Vm, asked: Vm): Verdict {
   const { name, status, diskCopy } = vm;
   const waiting = { kind: "waiting", detail: diskCopyText(vm) } as const;
   if (status?.state === VmState.STOPPED || status?.state === VmState.FAILED || status?.state === VmState.LOST) {
-    return failed(`${name} is ${stateName(status.state)}, so it was not ${goal}`, "VM_FAILED", name);
+    return failed(vm, `${name} is ${stateName(status.state)}, so it was not ${goal}`);
   }
   const isComplete = diskCopy?.state === "complete";
   // Another server may still show the VM as it was before the request.
@@ -69,16 +60,12 @@ function judgeScrub(goal: "scrubbed" | "repaired", vm: Vm, asked: Vm): Verdict {
     (timestampMs(time) ?? 0) > (timestampMs(than) ?? 0);
   if (goal === "repaired")
     return isComplete && isAfter(diskCopy.time, asked.diskCopy?.time) ? { kind: "reached" } : waiting;
-  if (!isComplete)
-    return failed(`the copy of the disks of ${name} has ended before it was compared`, "VM_FAILED", name);
+  if (!isComplete) return failed(vm, `the copy of the disks of ${name} has ended before it was compared`);
   if (diskCopy.scrubRequestTime !== undefined || !isAfter(diskCopy.scrub?.time, asked.diskCopy?.scrub?.time))
     return waiting;
   if (diskCopy.scrub?.differences.length === 0) return { kind: "reached" };
   const hint = `Check the data in the guest. If it is good: \`blixard vm scrub ${name} --repair --wait\`.`;
-  return {
-    kind: "failed",
-    error: new BlixardError("VM_FAILED", `the copies of ${name} were ${scrubText(diskCopy)}`, { hint }),
-  };
+  return failed(vm, `the copies of ${name} were ${scrubText(diskCopy)}`, hint);
 }
 
 function judgeMigration(vm: Vm, asked: Vm): Verdict {
@@ -90,10 +77,7 @@ function judgeMigration(vm: Vm, asked: Vm): Verdict {
     return hasArrived ? { kind: "reached" } : { kind: "waiting", detail: status?.message ?? "" };
   }
   const hint = `\`blixard vm get ${name}\` shows where it runs.`;
-  return {
-    kind: "failed",
-    error: new BlixardError("VM_FAILED", `${name} has not moved to ${toNodeId}: ${failure}`, { hint }),
-  };
+  return failed(vm, `${name} has not moved to ${toNodeId}: ${failure}`, hint);
 }
 
 /** Undefined while the guest moves, and when it has arrived. A VM that boots on the other node has not moved. */

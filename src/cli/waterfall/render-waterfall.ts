@@ -6,11 +6,10 @@
  *   blixard vm create         blixard-cli     2.31s  ██████████████████
  *   └─ VmService/CreateVm     blixard        12.1ms  █
  */
+import { orderSpans, type TreeRow, type WaterfallSpan } from "#view/span-tree.ts";
+import { type Axis, durationText, shortName, timeAxis } from "#view/trace-texts.ts";
 import { plainStyle, type Style } from "../output/style.ts";
 import { displayWidth, fit, printable, truncate } from "../output/text.ts";
-import { shortDuration } from "#view/time.ts";
-import { type Axis, shortName, timeAxis } from "#view/trace-texts.ts";
-import { orderSpans, type TreeRow, type WaterfallSpan } from "#view/span-tree.ts";
 
 export interface WaterfallOptions {
   readonly width: number;
@@ -95,7 +94,7 @@ function chooseLayout(rows: readonly TreeRow[], characters: Characters, width: n
 
 function spanLine(row: TreeRow, layout: Layout, axis: Axis, characters: Characters, style: Style): string {
   const { span } = row;
-  const duration = fit(shortDuration(durationMs(span)), DURATION_WIDTH, "right");
+  const duration = fit(durationText(span), DURATION_WIDTH, "right");
   const name = fit(labelOf(row, characters), layout.name);
   const cells = [
     span.error ? style("red", name) : name,
@@ -106,45 +105,30 @@ function spanLine(row: TreeRow, layout: Layout, axis: Axis, characters: Characte
   return cells.join(GAP).trimEnd();
 }
 
-function durationMs(span: WaterfallSpan): number {
-  return Number(span.endUnixNano - span.startUnixNano) / 1e6;
-}
-
 function labelOf({ span, continues, orphan }: TreeRow, characters: Characters): string {
   const mark = span.error ? `${characters.failed} ` : "";
   return `${guidesOf(continues, characters)}${orphan ? characters.orphan : ""}${mark}${printable(shortName(span.name))}`;
 }
 
 function guidesOf(continues: readonly boolean[], { branch, last, pass, gap }: Characters): string {
-  const shown = continues.length <= MAXIMUM_SHOWN_DEPTH ? continues : continues.slice(-MAXIMUM_SHOWN_DEPTH);
-  const own = shown.at(-1);
-  if (own === undefined) return "";
-  return `${shown
-    .slice(0, -1)
-    .map((more) => (more ? pass : gap))
-    .join("")}${own ? branch : last}`;
+  if (continues.length === 0) return "";
+  const above = continues.slice(-MAXIMUM_SHOWN_DEPTH, -1).map((more) => (more ? pass : gap));
+  return `${above.join("")}${continues.at(-1) ? branch : last}`;
 }
 
 function barOf(span: WaterfallSpan, width: number, axis: Axis, { bar, instant }: Characters): string {
-  const position = (time: bigint): number => (Number(time - axis.startUnixNano) / axis.lengthNano) * width;
-  const start = Math.min(width - 1, Math.max(0, Math.floor(position(span.startUnixNano))));
-  const exactEnd = position(span.endUnixNano);
+  const position = (time: bigint): number => (Number(time - axis.startTimeUnixNano) / axis.lengthNano) * width;
+  const start = Math.min(width - 1, Math.max(0, Math.floor(position(span.startTimeUnixNano))));
+  const exactEnd = position(span.endTimeUnixNano);
   const cells = Math.min(width, Math.round(exactEnd)) - start;
   return `${" ".repeat(start)}${cells < 1 ? instant : bar.repeat(cells)}`;
 }
 
 /** Error message and notes, below the span. */
-function noteLines(
-  { span, continues, hasChildren }: TreeRow,
-  layout: Layout,
-  characters: Characters,
-  style: Style,
-): readonly string[] {
-  const levels = continues.slice(-MAXIMUM_SHOWN_DEPTH).map((more) => (more ? characters.pass : characters.gap));
-  const indent = truncate(
-    `${levels.join("")}${hasChildren ? characters.pass : characters.gap}`,
-    Math.floor(layout.width / 2),
-  );
+function noteLines(row: TreeRow, layout: Layout, { pass, gap }: Characters, style: Style): readonly string[] {
+  const { span, continues, hasChildren } = row;
+  const levels = [...continues.slice(-MAXIMUM_SHOWN_DEPTH), hasChildren].map((more) => (more ? pass : gap));
+  const indent = truncate(levels.join(""), Math.floor(layout.width / 2));
   const room = layout.width - displayWidth(indent);
   const message =
     span.error && span.statusMessage !== "" ? [style("red", truncate(printable(span.statusMessage), room))] : [];

@@ -11,6 +11,7 @@ import {
   type Declaration,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { describe, invalid, InvalidFieldError, parseImageName, parseObjectName, parseVmName } from "#model/names.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { pathOf } from "#kinds/kind.ts";
@@ -19,7 +20,6 @@ import { describeObject, objectNotFound } from "#kinds/object-errors.ts";
 import { projectKind } from "#kinds/project.ts";
 import { requireRole } from "#model/access/principal.ts";
 import { parseOrigin } from "#model/applied.ts";
-import { describe, invalid, parseImageName, parseObjectName, parseVmName } from "#model/names.ts";
 import { parseProjectName } from "#model/project.ts";
 import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -51,10 +51,9 @@ export interface Plan {
   readonly prunedVmIds: readonly string[];
 }
 
-export function problemOf(
-  { code, field = "", message, hint = "" }: BlixardError,
-  declaration: number | undefined,
-): ApplyProblem {
+export function problemOf(error: BlixardError, declaration: number | undefined): ApplyProblem {
+  const { code, field = "", hint = "" } = error;
+  const message = error instanceof InvalidFieldError ? error.problem : error.message;
   return create(ApplyProblemSchema, { ...(declaration !== undefined && { declaration }), code, field, message, hint });
 }
 

@@ -10,6 +10,7 @@ import type { ImageManifest } from "#model/image/image.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
 import { invalid, parseObjectName, parseVmName } from "#model/names.ts";
 import { SHARED } from "#model/project.ts";
+import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { moveVm, newPlacement } from "#model/vm/move-vm.ts";
 import { followDiskReports } from "#model/vm/vm-disk-sets.ts";
 import { parseDiskName } from "#model/vm/vm-disk.ts";
@@ -182,7 +183,7 @@ function requireRoomOn(view: StoreView, intent: VmIntent, nodeId: string): void 
   const pending = { ...pendingOf(view, intent), leavingNodeIds: [] };
   const { refusals } = createPlacementPlanner({ ...snapshot, nodes }).place(pending);
   if (refusals.length === 0) return;
-  const reasons = nodes.length === 0 ? "it was removed" : refusals.map(({ message }) => message).join("; ");
+  const reasons = nodes.length === 0 ? "it was removed" : summarizeRefusals(refusals).join("; ");
   const message = `VM ${intent.name} cannot be restored on ${nodeId}, where its disks are: ${reasons}`;
   throw new BlixardError("VM_STATE_CONFLICT", message, {
     hint: "`blixard node list` shows the nodes and what they have left.",

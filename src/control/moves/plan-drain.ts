@@ -13,7 +13,7 @@ import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import type { VmMigration, VmPlacement } from "#model/vm/vm-placement.ts";
 import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
 import { PAUSED, SUSPENDED, type Vm, type VmIntent } from "#model/vm/vm.ts";
-import { CANCELLED, currentMigration, GUEST_SENT } from "#model/vm/vm-migration.ts";
+import { currentMigration, GUEST_SENT } from "#model/vm/vm-migration.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { isSuspended } from "#model/vm/vm-intent.ts";
@@ -123,7 +123,7 @@ function lastFailure(view: StoreView, nodeId: string, vmId: string): VmMigration
 }
 
 function wasCancelled(view: StoreView, nodeId: string, vmId: string): boolean {
-  return lastFailure(view, nodeId, vmId)?.failure === CANCELLED;
+  return lastFailure(view, nodeId, vmId)?.isCancelled === true;
 }
 
 function countFailures(last: VmMigration | undefined): number {

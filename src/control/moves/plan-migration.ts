@@ -8,7 +8,7 @@ import { findLack, isOtherClock, type Processor, processorOfGuest, TCG_CPU } fro
 import { nodeNotFound } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { hasDifferences } from "#model/vm/vm-disk-sets.ts";
-import { callOffMigration, CANCELLED, currentMigration } from "#model/vm/vm-migration.ts";
+import { callOffMigration, currentMigration } from "#model/vm/vm-migration.ts";
 import { nextEpoch, type VmMigration, type VmMoveReason, type VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmStatus } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -72,14 +72,16 @@ function planSwap(view: StoreView, placement: VmPlacement, from: Node, to: Node)
 
 /** @throws BlixardError VM_STATE_CONFLICT if the VM does not move */
 export function planCancellation({ intent: { name }, placement, status }: Vm, timeMs: number): VmPlacement {
-  if (placement === undefined || currentMigration(placement) === undefined) {
+  const migration = currentMigration(placement);
+  if (placement === undefined || migration === undefined) {
     const where = status.nodeId === undefined ? "" : `; it is on ${status.nodeId}`;
     throw new BlixardError("VM_STATE_CONFLICT", `VM ${name} is not moving${where}`, {
       field: "vm",
       hint: `A move that is complete cannot be cancelled. \`blixard vm get ${name}\` shows the last one.`,
     });
   }
-  return callOffMigration(placement, CANCELLED, timeMs);
+  const cancelled = { ...placement, migration: { ...migration, isCancelled: true } };
+  return callOffMigration(cancelled, "it was cancelled on request", timeMs);
 }
 
 /** The node that has the VM. */
@@ -122,7 +124,7 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
   const findDifference = compareWithGuest(from, vm.status);
   const differences = others.flatMap((node) => {
     const difference = findDifference(node);
-    return difference === undefined ? [] : { nodeId: node.id, message: `${node.id} ${difference}` };
+    return difference === undefined ? [] : { nodeId: node.id, message: difference };
   });
   const fitting = new Set(others.map(({ id }) => id)).difference(new Set(differences.map(({ nodeId }) => nodeId)));
   const snapshot = placementSnapshot(view, [intent], maximumVmsPerNode);

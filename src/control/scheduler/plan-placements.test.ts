@@ -48,7 +48,7 @@ describe("placements", () => {
     assert.equal(plan([node("a", { ownPorts }), node("b")], [web])[0]?.nodeId, "b");
     assert.match(
       JSON.stringify(plan([node("a", { ownPorts })], [web])),
-      /on a, port 7102\/tcp is reserved for the store/,
+      /cannot publish the VM's ports: port 7102\/tcp is reserved for the store/,
     );
   });
 
@@ -76,7 +76,7 @@ describe("placements", () => {
       apart.map(({ nodeId }) => nodeId),
       ["a", "b", undefined],
     );
-    assert.equal(apart[2]?.refusals[0]?.message, "a has a VM next to which this VM must not run (app=web)");
+    assert.equal(apart[2]?.refusals[0]?.message, "has a VM next to which this VM must not run (app=web)");
     assert.deepEqual(
       placed({ labels: { app: "db" }, affinity: ["app=db"] }, 3).map(({ nodeId }) => nodeId),
       ["a", "a", "a"],
@@ -142,8 +142,8 @@ describe("placements", () => {
     assert.deepEqual(
       second?.refusals.map(({ reason, message }) => [reason, message]),
       [
-        ["constraint", "a does not meet the constraint zone=c"],
-        ["constraint", "b does not meet the constraint zone=c"],
+        ["constraint", "does not meet the constraint zone=c"],
+        ["constraint", "does not meet the constraint zone=c"],
       ],
     );
   });
@@ -205,7 +205,7 @@ describe("placements", () => {
         ["f", "insufficient_disk"],
       ],
     );
-    assert.equal(decision.refusals[1]?.message, "b has 124 MiB of 1 GiB of memory free, 256 MiB are needed");
+    assert.equal(decision.refusals[1]?.message, "has 124 MiB of 1 GiB of memory free, 256 MiB are needed");
   });
 
   test("say how much of a full node belongs to stopped VMs, and to which ones", () => {
@@ -213,10 +213,10 @@ describe("placements", () => {
     const refusalOf = (stopped: SchedulableNode["stopped"]) =>
       plan([node("a", { allocated, stopped })], [vm("1")])[0]?.refusals[0]?.message;
     const one = { vcpus: 2, memoryBytes: 256 * MEBIBYTE, diskBytes: 0, vmCount: 1, vmNames: () => ["db"] };
-    assert.equal(refusalOf(one), "a has 0 of 8 vCPUs free, 1 is needed; 1 stopped VM holds 2 (db)");
+    assert.equal(refusalOf(one), "has 0 of 8 vCPUs free, 1 is needed; 1 stopped VM holds 2 (db)");
     const many = { ...one, vcpus: 6, vmCount: 5, vmNames: () => ["db", "web", "ci"] };
-    assert.equal(refusalOf(many), "a has 0 of 8 vCPUs free, 1 is needed; 5 stopped VMs hold 6 (db, web, ci, …)");
-    assert.equal(refusalOf(noneStopped), "a has 0 of 8 vCPUs free, 1 is needed");
+    assert.equal(refusalOf(many), "has 0 of 8 vCPUs free, 1 is needed; 5 stopped VMs hold 6 (db, web, ci, …)");
+    assert.equal(refusalOf(noneStopped), "has 0 of 8 vCPUs free, 1 is needed");
   });
 
   test("report that there are no nodes", () => {

@@ -51,33 +51,33 @@ function describeRefusal({ reason, term = "" }: Refusal, room: Room, vm: Pending
   const { capacity, stopped } = room;
   switch (reason) {
     case "not_alive":
-      return `${room.id} does not answer`;
+      return "does not answer";
     case "cordoned":
-      return `${room.id} is cordoned`;
+      return "is cordoned";
     case "leaving":
-      return `${room.id} still has earlier files of this VM`;
+      return "still has earlier files of this VM";
     case "constraint":
-      return `${room.id} does not meet the constraint ${term}`;
+      return `does not meet the constraint ${term}`;
     case "missing_address":
-      return `${room.id} does not have the address ${term}, at which the VM publishes a port`;
+      return `does not have the address ${term}, at which the VM publishes a port`;
     case "port_taken":
-      return `on ${room.id}, ${term}`;
+      return `cannot publish the VM's ports: ${term}`;
     case "processor":
-      return `${room.id} ${term}`;
+      return term;
     case "no_network":
-      return `${room.id} cannot have the VM's network: ${term}`;
+      return `cannot have the VM's network: ${term}`;
     case "affinity":
-      return `${room.id} has no VM with ${term}, next to which this VM must run`;
+      return `has no VM with ${term}, next to which this VM must run`;
     case "anti_affinity":
-      return `${room.id} has a VM next to which this VM must not run (${term})`;
+      return `has a VM next to which this VM must not run (${term})`;
     case "insufficient_vcpus":
-      return `${room.id} has ${free(capacity.vcpus, room.vcpus)} of ${capacity.vcpus} vCPUs free, ${vm.vcpus} ${vm.vcpus === 1 ? "is" : "are"} needed${heldByStopped(stopped, vm, stopped.vcpus, String)}`;
+      return `has ${free(capacity.vcpus, room.vcpus)} of ${capacity.vcpus} vCPUs free, ${vm.vcpus} ${vm.vcpus === 1 ? "is" : "are"} needed${heldByStopped(stopped, vm, stopped.vcpus, String)}`;
     case "insufficient_memory":
       return describeShortage(room, vm, "memoryBytes", "memory");
     case "insufficient_disk":
       return describeShortage(room, vm, "diskBytes", "disk space");
     case "too_many_vms":
-      return `${room.id} already has ${room.vmCount} VMs, its maximum`;
+      return `already has ${room.vmCount} VMs, its maximum`;
   }
 }
 
@@ -87,7 +87,7 @@ function describeShortage(room: Room, vm: PendingVm, resource: "memoryBytes" | "
   // Rounded sizes must not look as if there were enough.
   const size = approximateSize(freeBytes) === approximateSize(vm[resource]) ? mebibytes : approximateSize;
   const held = heldByStopped(stopped, vm, stopped[resource], size);
-  return `${room.id} has ${size(freeBytes)} of ${size(capacity[resource])} of ${noun} free, ${size(vm[resource])} are needed${held}`;
+  return `has ${size(freeBytes)} of ${size(capacity[resource])} of ${noun} free, ${size(vm[resource])} are needed${held}`;
 }
 
 /** `; 2 stopped VMs hold 4 (db, web)`, or empty. */

@@ -7,6 +7,7 @@
  * Automatic restarts and moves keep the settings, so a failure never replaces a root disk.
  */
 import { isDeepStrictEqual } from "node:util";
+import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { mayStartWithoutDisks } from "#model/vm/disk-copy.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -181,7 +182,7 @@ function requireRoom(view: StoreView, vm: Vm, next: VmIntent, nodeId: string): v
   const wanted = { ...pending, diskBytes, leavingNodeIds: [], reservedNodeId: undefined };
   const { refusals } = createPlacementPlanner({ ...snapshot, nodes }).place(wanted);
   if (refusals.length === 0) return;
-  const reasons = refusals.map(({ message }) => message).join("; ");
+  const reasons = summarizeRefusals(refusals).join("; ");
   throw new BlixardError("VM_STATE_CONFLICT", `VM ${next.name} cannot run with these settings: ${reasons}`, {
     field: "spec",
     hint: `It keeps its node, ${nodeId}. \`blixard node list\` shows what is free there.`,

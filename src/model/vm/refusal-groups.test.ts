@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { groupRefusals, summarizeRefusals } from "./refusal-groups.ts";
 
-const refusal = (nodeId: string, reason: string, text: string) => ({ nodeId, reason, message: `${nodeId} ${text}` });
+const refusal = (nodeId: string, reason: string, message: string) => ({ nodeId, reason, message });
 const cordoned = (nodeId: string) => refusal(nodeId, "cordoned", "is cordoned");
 const full = (nodeId: string, free: string) => refusal(nodeId, "insufficient_memory", `has ${free} free`);
 

@@ -1,7 +1,6 @@
 /** Joins the reasons why nodes do not suit a VM, so that people read each reason once. Pure. */
 import type { PlacementRefusal } from "./vm-placement.ts";
 
-/** `message` begins with `nodeId`, unless that is empty. */
 type Refusal = Pick<PlacementRefusal, "nodeId" | "message"> & { readonly reason?: string };
 
 export interface RefusalGroup {
@@ -24,8 +23,7 @@ const shortages: ReadonlyMap<string, string> = new Map([
 /** One group for the nodes with the same text. Nothing is left out. */
 export function groupRefusals(refusals: readonly Refusal[]): readonly RefusalGroup[] {
   const groups = new Map<string, RefusalGroup & { readonly nodeIds: string[] }>();
-  for (const { nodeId, reason = "", message } of refusals) {
-    const text = message.startsWith(`${nodeId} `) ? message.slice(nodeId.length + 1) : message;
+  for (const { nodeId, reason = "", message: text } of refusals) {
     const group = groups.get(text) ?? { nodeIds: [], reason, text };
     groups.set(text, group);
     if (nodeId !== "") group.nodeIds.push(nodeId);

@@ -289,12 +289,18 @@ export function flagField<const Value extends boolean | undefined>(
 }
 
 /** Description and default of the field, as one sentence. */
-export function describeField(field: FieldWords & { readonly kind: string; readonly default?: unknown }): string {
-  const otherwise = field.otherwise ?? defaultText(field);
+export function describeField(field: DescribedField): string {
+  const otherwise = defaultText(field);
   return `${field.summary}${otherwise === "" ? "" : ` (default: ${otherwise})`}.`;
 }
 
-function defaultText({ kind, default: value }: { readonly kind: string; readonly default?: unknown }): string {
+type DescribedField = Pick<FieldWords, "summary" | "otherwise"> & {
+  readonly kind?: string;
+  readonly default?: unknown;
+};
+
+export function defaultText({ kind, otherwise, default: value }: DescribedField): string {
+  if (otherwise !== undefined) return otherwise;
   if (typeof value === "string") return value;
   if (typeof value !== "number") return "";
   return kind === "size" ? formatSize(value) : String(value);

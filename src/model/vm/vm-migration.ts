@@ -32,9 +32,6 @@ export const GUEST_ARRIVED = "guest_arrived";
 /** Reason of the state `running` after a migration was called off. */
 export const MIGRATION_FAILED = "migration_failed";
 
-/** Failure of a migration that a user has cancelled. */
-export const CANCELLED = "it was cancelled on request";
-
 /** Longer messages of hypervisors are cut. */
 const MAXIMUM_FAILURE_LENGTH = 500;
 

@@ -97,6 +97,8 @@ export interface VmMigration {
   readonly caller?: string | undefined;
   /** Why it was called off. Empty: it is under way. */
   readonly failure: string;
+  /** A user has called it off. */
+  readonly isCancelled?: boolean | undefined;
   /** When it was called off. */
   readonly failureTimeMs?: number | undefined;
   /** Number of migrations of the same drain that have failed before this one. Default 0. */
@@ -135,6 +137,7 @@ export interface VmMove {
 export interface PlacementRefusal {
   readonly nodeId: string;
   readonly reason: PlacementRefusalReason;
+  /** It continues a sentence that begins with the node: `is cordoned`. Without a node, it is the whole sentence. */
   readonly message: string;
 }
 export const placementRefusalReasons = [

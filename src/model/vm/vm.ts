@@ -224,6 +224,8 @@ export interface VmStatus {
   readonly machine?: GuestMachine | undefined;
   /** What does not work as it should, although the guest runs. Absent: nothing. */
   readonly warnings?: readonly string[] | undefined;
+  /** This one of the warnings ends when the limits change. */
+  readonly cpuLimitWarning?: string | undefined;
   /** How long the guest was halted when it migrated to this node. */
   readonly migrationPauseMs?: number | undefined;
   readonly readiness: ReadinessSource | undefined;

@@ -45,7 +45,7 @@ test("a VM without a status has a reason: the missing resources of each node, or
   const refusals = ["a", "b", "c", "d"].map((nodeId, index) => ({
     nodeId,
     reason: index === 0 ? ("cordoned" as const) : ("insufficient_memory" as const),
-    message: `${nodeId} is too small`,
+    message: "is too small",
   }));
   const refused = placementCodec.encode(aPlacement({ vmId: id, nodeId: undefined, refusals, timeMs: 5 }));
   assert.deepEqual(await seen(await put(placementKey(id), refused)), {

@@ -361,6 +361,7 @@ export function found(finding: FindingId, message: string, subject: Subject = no
   const definition: Finding = findings[finding];
   // Any response may come from the proxy.
   const { proxy } = subject;
-  const way = proxy === undefined || message.includes(proxy) ? "" : ` (through the proxy ${proxy})`;
+  const namesProxy = finding === "proxy_unreachable" || finding === "proxy_refuses";
+  const way = proxy === undefined || namesProxy ? "" : ` (through the proxy ${proxy})`;
   return { outcome: definition.severity, message: `${message}${way}`, finding, fix: definition.fix(subject, detail) };
 }

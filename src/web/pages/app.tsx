@@ -1,5 +1,5 @@
 /** Puts the console together: the frame, and the page for the address. */
-import { type ComponentChildren, Fragment } from "preact";
+import { type ComponentChildren, Fragment, type FunctionComponent } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { networkKind } from "#kinds/network.ts";
@@ -29,6 +29,22 @@ import { VmsPage } from "./vm/vms-page.tsx";
 
 /** Roles seldom change. */
 const ROLE_INTERVAL_MS = 600_000;
+
+/** These pages have one word as their address. So have the lists of kinds. */
+const pages = new Map<string, FunctionComponent<{ readonly search: string }>>([
+  ["", OverviewPage],
+  ["vms", VmsPage],
+  ["create", CreatePage],
+  ["images", ImagesPage],
+  ["templates", TemplatesPage],
+  ["snapshots", SnapshotsPage],
+  ["backups", BackupsPage],
+  ["trash", TrashPage],
+  ["traces", TracesPage],
+  ["nodes", NodesPage],
+  ["cluster", ClusterPage],
+  ["doctor", DoctorPage],
+]);
 
 export function App() {
   const address = useAddress();
@@ -82,34 +98,8 @@ function pageOf({ parts, search }: Address): ComponentChildren {
     const details = kind === networkKind ? <NetworkDetails name={name} /> : null;
     return kind && <ObjectPage kind={kind} name={name} details={details} />;
   }
-  switch (noun) {
-    case "":
-      return <OverviewPage />;
-    case "vms":
-      return <VmsPage search={search} />;
-    case "create":
-      return <CreatePage search={search} />;
-    case "images":
-      return <ImagesPage />;
-    case "templates":
-      return <TemplatesPage />;
-    case "snapshots":
-      return <SnapshotsPage />;
-    case "backups":
-      return <BackupsPage />;
-    case "trash":
-      return <TrashPage />;
-    case "traces":
-      return <TracesPage search={search} />;
-    case "nodes":
-      return <NodesPage />;
-    case "cluster":
-      return <ClusterPage />;
-    case "doctor":
-      return <DoctorPage search={search} />;
-    default:
-      return kind && <ObjectsPage kind={kind} />;
-  }
+  const Page = pages.get(noun);
+  return Page === undefined ? kind && <ObjectsPage kind={kind} /> : <Page search={search} />;
 }
 
 function NotFound() {

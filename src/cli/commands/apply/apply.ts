@@ -1,5 +1,5 @@
 /**
- * `blixard apply`. The node validates and writes. This command does what needs the user's machine, or takes long:
+ * `blixard apply` and `diff`. The node validates and writes. `apply` does what needs the user's machine, or takes long:
  *
  *   apply ─► check and import missing images and templates, apply again ─► restart, wait ─► apply again, to prune
  *
@@ -11,6 +11,7 @@ import {
   type ApplyPlan,
   ApplyResponseSchema,
   ApplyService,
+  DiffResponseSchema,
   type PlannedChange,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -21,7 +22,7 @@ import { printable } from "../../output/text.ts";
 import { VM_TIMEOUT_MS, waitForAnswer, waitOptions } from "../../wait.ts";
 import { changeLines, pendingLines, subjectOf, summaryLine } from "./plan-view.ts";
 import { awaitDeletions, rollOut } from "./roll-out.ts";
-import { type FileRequest, fileOptions, messagesOf, readRequest, throwProblems } from "./send-files.ts";
+import { fileOptions, type FileRequest, messagesOf, readRequest, throwProblems } from "./send-files.ts";
 
 const AGAIN = "Run the same command again: it does only what is left.";
 
@@ -41,15 +42,16 @@ export const apply = defineCommand({
     swapVolumes: flag("Accept that a VM gets another volume in place of one that it has."),
     ...fileOptions,
   },
-  examples: [
-    { command: "blixard apply -f shop.toml --wait", explanation: "Create or change what the file declares" },
-    { command: "blixard apply -f shop.toml --restart --replace-root-disk", explanation: "Roll out a new image" },
-    { command: "blixard apply -f shop/ --prune", explanation: "Apply a folder, and delete what was removed from it" },
-  ],
+  examples: {
+    "Create or change what the file declares": "blixard apply -f shop.toml --wait",
+    "Roll out a new image": "blixard apply -f shop.toml --restart --replace-root-disk",
+    "Apply a folder, and delete what was removed from it": "blixard apply -f shop/ --prune",
+  },
   run: async (context, _arguments, options) => {
     const { wait, restart, timeout = VM_TIMEOUT_MS, replaceRootDisk, deleteDisks, swapVolumes } = options;
     const request = await readRequest(context, options);
     const header = { ...request.header, replaceRootDisk, deleteDisks, swapVolumes, deferPruning: wait || restart };
+    await context.node.open();
     const run = createRun(context, request);
     let plan = await run.apply({ ...header, onlyIfComplete: true });
     const { unchanged } = plan;
@@ -114,7 +116,7 @@ function createRun(context: CommandContext, request: FileRequest) {
     done,
     report,
     async apply(header: ApplyHeader): Promise<ApplyPlan> {
-      const client = await node.client(ApplyService);
+      const client = node.client(ApplyService);
       const { plan } = await waitForAnswer(context, header.name, (call) =>
         client.apply(messagesOf(request, header), call),
       ).catch(explainLoss);
@@ -133,3 +135,34 @@ function explainLoss(error: unknown): never {
   const next = [hint, "A part of the file may be applied.", AGAIN].filter(Boolean).join(" ");
   throw new BlixardError(code, message, { cause, hint: next });
 }
+
+const DIFFERENT = 1;
+
+export const diff = defineCommand({
+  summary: "Shows what an apply would change.",
+  description:
+    "The node compares the objects after their defaults. Each changed field says when it has an effect. Secrets are never shown. The exit code is 0 without a difference, 1 with one, and 2 or more after an error.",
+  options: fileOptions,
+  examples: {
+    "Show what `blixard apply` would change": "blixard diff -f shop.toml",
+    "For a folder, also show what --prune would delete": "blixard diff -f shop/ --prune",
+  },
+  readOnly: true,
+  answersWithExitCode: true,
+  run: async (context, _arguments, options) => {
+    const { node, printer } = context;
+    const request = await readRequest(context, options);
+    // A diff loses no data. It shows what an apply would lose.
+    const header = { ...request.header, replaceRootDisk: true, deleteDisks: true, swapVolumes: true };
+    const response = await node.client(ApplyService).diff(messagesOf(request, header));
+    const { plan } = response;
+    if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");
+    throwProblems(request, plan, "Fix the problems above.");
+    await printer.message(DiffResponseSchema, response, () => [
+      ...plan.changes.flatMap((change) => changeLines(change, printer.style)),
+      summaryLine(plan.changes, plan.unchanged, "planned"),
+      ...pendingLines(plan),
+    ]);
+    return plan.changes.length === 0 ? undefined : DIFFERENT;
+  },
+});

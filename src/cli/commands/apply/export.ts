@@ -15,16 +15,16 @@ export const exportCommand = defineCommand({
     allProjects: flag("Write all projects in which you are an operator.", { short: "A" }),
     ...connectionOptions,
   },
-  examples: [{ command: "blixard export > shop.toml", explanation: "Write a file that `blixard apply` can read" }],
+  examples: { "Write a file that `blixard apply` can read": "blixard export > shop.toml" },
   readOnly: true,
-  run: async ({ node, io, printer, signal }, _arguments, { allProjects }) => {
+  run: async ({ node, printer }, _arguments, { allProjects }) => {
     const declarations: Declaration[] = [];
-    for await (const part of (await node.client(ApplyService)).export({ allProjects }, { signal })) {
+    for await (const part of node.client(ApplyService).export({ allProjects })) {
       declarations.push(...part.declarations);
     }
     await printer.lines(writeFile(declarations));
     if (declarations.length === 0 && !allProjects) {
-      await io.stderr.write("This project has no objects. For others, add --project or --all-projects.\n");
+      await printer.note("This project has no objects. For others, add --project or --all-projects.");
     }
   },
 });

@@ -16,11 +16,8 @@ import { withSourceVm } from "../template/create.ts";
 import { problemText } from "./send-files.ts";
 
 /** Finds what is wrong with the source of a missing image without a download. @throws as `provide` */
-export async function checkSource(
-  context: CommandContext,
-  files: LoadedFiles,
-  { name, declaration }: PlannedChange,
-): Promise<void> {
+export async function checkSource(context: CommandContext, files: LoadedFiles, change: PlannedChange): Promise<void> {
+  const { name, declaration } = change;
   const content = files.tables[declaration ?? -1]?.declaration.content;
   if (content?.case !== "image") return;
   try {
@@ -50,7 +47,7 @@ export async function provide(
       await sendImage(context, { name, image, digest, registry, appliedFrom, operationId: context.io.randomHex(16) });
       return;
     }
-    const templates = await node.client(TemplateService);
+    const templates = node.client(TemplateService);
     const draft = vmDraftOf(table.values);
     const source = { name, draft, after: draft.readyCommand, operationId: undefined, timeoutMs: undefined };
     await withSourceVm(context, source, (vm, operationId) =>
@@ -77,13 +74,9 @@ async function findSource(context: CommandContext, name: string, source: ImageSo
     firmware: (["bios", "uefi"] as const).find((each) => each === source.firmware),
     guestAgent: source.guestAgent,
   };
-  if (!hasSource(image)) {
-    const known = await findKnownImage(context, name);
-    return (
-      known ??
-      usageError("the image is missing, and has no source", "Add `source`, or import it with `blixard image import`.")
-    );
-  }
-  requireImportable(image);
-  return image;
+  const found = hasSource(image) ? image : await findKnownImage(context, name);
+  if (found === undefined)
+    usageError("the image is missing, and has no source", "Add `source`, or import it with `blixard image import`.");
+  requireImportable(found);
+  return found;
 }

@@ -38,8 +38,8 @@ export async function rollOut(context: CommandContext, vms: readonly Vm[], optio
   } catch (error) {
     const left = outdated.length - restarted;
     if (left > 0)
-      await context.io.stderr.write(
-        `The restarts have stopped: ${restarted} of ${outdated.length} VMs are ready with their changes.\n`,
+      await context.printer.note(
+        `The restarts have stopped: ${restarted} of ${outdated.length} VMs are ready with their changes.`,
       );
     throw error;
   }
@@ -66,7 +66,7 @@ function goalOf({ desiredState, generation, status }: Vm): WaitGoal | undefined 
 }
 
 async function awaitAll(context: CommandContext, vms: readonly Vm[], timeoutMs: number): Promise<void> {
-  const client = await context.node.client(VmService);
+  const client = context.node.client(VmService);
   const limit = startLimit(timeoutMs);
   for (const vm of vms) {
     const goal = goalOf(vm);
@@ -80,7 +80,7 @@ async function awaitAll(context: CommandContext, vms: readonly Vm[], timeoutMs: 
 }
 
 async function restartVm(context: CommandContext, { id, name }: Vm, file: string, timeoutMs: number): Promise<void> {
-  const vms = await context.node.client(VmService);
+  const vms = context.node.client(VmService);
   const ask = async (method: "getVm" | "restartVm" | "stopVm" | "startVm"): Promise<Vm> => {
     const request = { vm: id, file, operationId: context.io.randomHex(16) };
     return waitForAnswer(context, name, async (call) => requireVm(await vms[method](request, call)));

@@ -1,5 +1,5 @@
 /** What `diff` and `apply` share: their options, the request, and its problems as places in the files. */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { hostname } from "node:os";
 import { basename, resolve } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
@@ -14,7 +14,7 @@ import {
 import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import { formatPlace, MAXIMUM_SHOWN_PROBLEMS } from "#config/problem.ts";
 import { countText } from "#view/counts.ts";
-import { anyText, flag, option, type OptionValues } from "../../command.ts";
+import { flag, type OptionValues, textOption } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import {
   fileError,
@@ -29,7 +29,7 @@ import { nodeOptions } from "../../node-options.ts";
 import { usageError } from "../../usage-error.ts";
 
 export const fileOptions = {
-  file: option("PATH", "A file, a folder with .toml files, or `-` for standard input.", anyText, {
+  file: textOption("PATH", "A file, a folder with .toml files, or `-` for standard input.", {
     short: "f",
     complete: "file",
   }),
@@ -73,12 +73,7 @@ export async function readRequest(
     usageError("--prune cannot know what the standard input has created before", 'Begin it with `set = "NAME"`.');
   }
   const name = isInput ? path : `${basename(resolve(path))}${isFolder ? "/" : ""}`;
-  const location = isInput
-    ? ""
-    : createHash("sha256")
-        .update(`${hostname()}:${resolve(path)}`)
-        .digest("hex")
-        .slice(0, 12);
+  const location = isInput ? "" : hash("sha256", `${hostname()}:${resolve(path)}`).slice(0, 12);
   return { ...loaded, header: create(ApplyHeaderSchema, { name, set, location, prune }) };
 }
 
@@ -119,7 +114,7 @@ export function problemText(
 ): string {
   const { declaration, field, message, hint } = problem;
   const table = tables[declaration ?? -1];
-  const text = withHint(field === "" ? message : message.replace(`${field}: `, ""), hint);
+  const text = withHint(message, hint);
   if (table === undefined) return `${path}: ${text}`;
   const subject = `${table.format.kind} ${table.declaration.name}`;
   return [formatPlace(placeOf(table, field)), subject, keyOf(table, field)?.name, text].filter(Boolean).join(": ");

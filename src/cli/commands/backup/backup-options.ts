@@ -1,6 +1,6 @@
 /** Arguments and options that several commands about backups have. */
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
-import { anyText, option } from "../../command.ts";
+import { option, textOption } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 
 export const backupArgument = {
@@ -9,7 +9,7 @@ export const backupArgument = {
 } as const;
 
 export function targetOption(description: string) {
-  return option("NAME", description, anyText, { complete: { kind: "backup-target" } });
+  return textOption("NAME", description, { complete: { kind: "backup-target" } });
 }
 
 /** They choose a backup, together with `backupArgument`. */

@@ -8,7 +8,7 @@ import { systemCodeOf } from "#base/system-error.ts";
 import { MINIMUM_KEY_BYTES } from "#model/backup/archive.ts";
 import { secondText } from "#view/time.ts";
 import { defineCommand, flag } from "../../command.ts";
-import { confirm } from "../../confirm.ts";
+import { confirm, deletionOptions } from "../../confirm.ts";
 import { vmArgument } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
 import { waitForAnswer } from "../../wait.ts";
@@ -22,14 +22,10 @@ export const backupCreate = defineCommand({
     "A backup has the VM's settings, its image, and all its disks and volumes at one moment. Its volumes cannot be detached until the job has ended. No policy deletes it.",
   arguments: { vm: { ...vmArgument, description: "Name or ID of a VM, or of a detached volume." } },
   options: { target: targetOption("Target of the backup (default: the project's only one)."), ...operationOptions },
-  examples: [{ command: "blixard backup create db --target offsite --wait", explanation: "Back up a VM now" }],
+  examples: { "Back up a VM now": "blixard backup create db --target offsite --wait" },
   async run(context, { vm }, { target = "", operationId = "", ...options }) {
-    const backups = await context.node.client(BackupService);
-    await reportJob(
-      context,
-      await backups.createBackup({ vm, target, operationId }, { signal: context.signal }),
-      options,
-    );
+    const job = await context.node.client(BackupService).createBackup({ vm, target, operationId });
+    await reportJob(context, job, options);
   },
 });
 
@@ -42,15 +38,12 @@ export const backupVerify = defineCommand({
     ...choiceOptions,
     ...operationOptions,
   },
-  examples: [{ command: "blixard backup verify db --boot --wait", explanation: "Prove that the newest backup boots" }],
+  examples: { "Prove that the newest backup boots": "blixard backup verify db --boot --wait" },
   async run(context, { backup }, { boot, operationId = context.io.randomHex(16), ...options }) {
-    const backups = await context.node.client(BackupService);
+    const backups = context.node.client(BackupService);
     const request = { backup: referenceOf(backup, options), boot, operationId };
-    await reportJob(
-      context,
-      await waitForAnswer(context, backup, (call) => backups.verifyBackup(request, call)),
-      options,
-    );
+    const job = await waitForAnswer(context, backup, (call) => backups.verifyBackup(request, call));
+    await reportJob(context, job, options);
   },
 });
 
@@ -60,25 +53,21 @@ export const backupDelete = defineCommand({
   arguments: { id: { description: "ID of the backup." } },
   options: {
     target: choiceOptions.target,
-    yes: flag("Do not ask for a confirmation.", { short: "y" }),
+    yes: deletionOptions.yes,
     ...operationOptions,
   },
-  examples: [{ command: "blixard backup delete 20261226-030000-1a2b3c4d --wait", explanation: "Delete one backup" }],
+  examples: { "Delete one backup": "blixard backup delete 20261226-030000-1a2b3c4d --wait" },
   async run(context, { id: name }, { target = "", yes, operationId = context.io.randomHex(16), ...options }) {
-    const { node, signal } = context;
-    const backups = await node.client(BackupService);
+    const backups = context.node.client(BackupService);
     if (!yes) {
       // A damaged backup has no description. The request itself says what else is wrong.
-      const backup = await backups.getBackup({ backup: { name, target } }, { signal }).catch(() => undefined);
+      const backup = await backups.getBackup({ backup: { name, target } }).catch(() => undefined);
       const what =
         backup?.id === name ? `The backup of ${backup.vm} from ${secondText(backup.time)}` : `Backup ${name}`;
       await confirm(context, `${what} will be deleted from its target.`, yes);
     }
-    await reportJob(
-      context,
-      await waitForAnswer(context, name, (call) => backups.deleteBackup({ name, target, operationId }, call)),
-      options,
-    );
+    const job = await waitForAnswer(context, name, (call) => backups.deleteBackup({ name, target, operationId }, call));
+    await reportJob(context, job, options);
   },
 });
 
@@ -86,12 +75,10 @@ export const backupPrune = defineCommand({
   summary: "Deletes expired backups and frees their space.",
   description:
     "Policies do this after their backups. The last good backup of a VM, and backups that no policy of this project has made, always stay.",
-  arguments: {},
   options: { target: targetOption("Target to prune (default: the project's only one)."), ...operationOptions },
-  examples: [{ command: "blixard backup prune --target offsite --wait", explanation: "Free space now" }],
+  examples: { "Free space now": "blixard backup prune --target offsite --wait" },
   async run(context, _arguments, { target: name = "", operationId = "", ...options }) {
-    const backups = await context.node.client(BackupService);
-    await reportJob(context, await backups.pruneBackups({ name, operationId }, { signal: context.signal }), options);
+    await reportJob(context, await context.node.client(BackupService).pruneBackups({ name, operationId }), options);
   },
 });
 
@@ -100,7 +87,7 @@ export const backupKeyCreate = defineCommand({
   description: "Keep a copy of the key outside the cluster. Without it, nobody can restore the backups.",
   arguments: { file: { description: "File to write. It must not exist.", complete: "file" } },
   options: {},
-  examples: [{ command: "blixard backup key create backup.key", explanation: "Make a key for a new target" }],
+  examples: { "Make a key for a new target": "blixard backup key create backup.key" },
   async run({ io, printer }, { file }) {
     const key = `${randomBytes(MINIMUM_KEY_BYTES).toString("base64url")}\n`;
     try {

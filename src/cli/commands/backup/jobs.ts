@@ -15,7 +15,6 @@ import { defineCommand } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { allProjectsOption, changeOptions, nodeOptions } from "../../node-options.ts";
 import { type Column, renderTable, withProjectColumn } from "../../output/table.ts";
-import { printable } from "../../output/text.ts";
 import { startLimit, type TimeLimit, waitFor, waitOptions, type WaitOptions } from "../../wait.ts";
 
 const jobArgument = { description: "ID of the job." };
@@ -26,12 +25,11 @@ export const backupJobList = defineCommand({
   description: "Of the jobs that have ended, the last few of each VM are kept.",
   arguments: { vm: { description: "Show only the jobs of the VM with this name.", optional: true, complete: "vm" } },
   options: { allProjects: allProjectsOption, ...nodeOptions },
-  examples: [{ command: "blixard backup job list db", explanation: "See why a backup has failed" }],
+  examples: { "See why a backup has failed": "blixard backup job list db" },
   readOnly: true,
-  async run({ node, io, printer, signal }, { vm = "" }, { allProjects }) {
-    const { listBackupJobs } = await node.client(BackupService);
-    const pages = pagesOf((pageToken) => listBackupJobs({ vm, allProjects, pageToken }, { signal }));
-    const jobs = (await Array.fromAsync(pages)).flatMap((page) => page.jobs);
+  async run({ node, io, printer }, { vm = "" }, { allProjects }) {
+    const pages = await pagesOf(node.client(BackupService).listBackupJobs, { vm, allProjects });
+    const jobs = pages.flatMap((page) => page.jobs);
     const columns: readonly Column<BackupJob>[] = [
       { title: "ID", value: ({ id }) => id },
       { title: "KIND", value: ({ kind }) => kind },
@@ -41,11 +39,11 @@ export const backupJobList = defineCommand({
       { title: "AGE", align: "right", value: ({ created }) => ageText(created?.time, io.now()) },
       { title: "MESSAGE", value: jobText },
     ];
-    await printer.message(ListBackupJobsResponseSchema, create(ListBackupJobsResponseSchema, { jobs }), (layout) =>
+    await printer.message(ListBackupJobsResponseSchema, { jobs }, (layout) =>
       jobs.length === 0
         ? ["There are no jobs."]
         : // The messages are what people look for here.
-          renderTable(withProjectColumn(columns, allProjects), jobs, { ...layout, width: undefined }),
+          renderTable(jobs, { ...layout, width: undefined }, withProjectColumn(columns, allProjects)),
     );
   },
 });
@@ -55,7 +53,7 @@ export const backupJobWait = defineCommand({
   description: "Shows its progress on stderr, and fails if the job fails.",
   arguments: { id: jobArgument },
   options: { timeout: waitOptions.timeout, ...nodeOptions },
-  examples: [{ command: `blixard backup job wait ${EXAMPLE_ID}`, explanation: "Wait for a job" }],
+  examples: { "Wait for a job": `blixard backup job wait ${EXAMPLE_ID}` },
   readOnly: true,
   run: async (context, { id }, { timeout }) =>
     printJob(context, await followJob(context, startLimit(timeout), create(BackupJobSchema, { id }))),
@@ -66,21 +64,17 @@ export const backupJobCancel = defineCommand({
   description: "A restore removes the VM and the volumes that it has created.",
   arguments: { id: jobArgument },
   options: changeOptions,
-  examples: [{ command: `blixard backup job cancel ${EXAMPLE_ID}`, explanation: "Cancel a job" }],
-  async run({ node, printer, signal }, { id: name }, { operationId = "" }) {
-    const job = await (await node.client(BackupService)).cancelBackupJob({ name, operationId }, { signal });
+  examples: { "Cancel a job": `blixard backup job cancel ${EXAMPLE_ID}` },
+  async run({ node, printer }, { id: name }, { operationId = "" }) {
+    const job = await node.client(BackupService).cancelBackupJob({ name, operationId });
     const result = hasEnded(job) ? `has already ${jobStateText(job)}` : "is being cancelled";
     await printer.message(BackupJobSchema, job, () => [`job ${job.id} ${result}`]);
   },
 });
 
 /** Prints the job, or with `--wait` its result. @throws as `followJob` */
-export async function reportJob(
-  context: CommandContext,
-  begun: BackupJob,
-  { wait, timeout }: WaitOptions,
-): Promise<void> {
-  await printJob(context, wait ? await followJob(context, startLimit(timeout), begun) : begun);
+export async function reportJob(context: CommandContext, begun: BackupJob, options: WaitOptions): Promise<void> {
+  await printJob(context, options.wait ? await followJob(context, startLimit(options.timeout), begun) : begun);
 }
 
 export function printJob({ printer }: CommandContext, job: BackupJob): Promise<void> {
@@ -88,16 +82,13 @@ export function printJob({ printer }: CommandContext, job: BackupJob): Promise<v
   const line = hasEnded(job)
     ? job.message
     : `job ${job.id} is queued for ${what}; \`blixard backup job wait ${job.id}\` follows it`;
-  return printer.message(BackupJobSchema, job, () => [printable(line)]);
+  return printer.outcome(BackupJobSchema, job, line);
 }
 
 /** Resolves when the job has succeeded. @throws as `waitFor`; BlixardError of the job's failure */
-export async function followJob(
-  context: CommandContext,
-  limit: TimeLimit,
-  { id, project, kind, vm, target, restore }: BackupJob,
-): Promise<BackupJob> {
-  const backups = await context.node.client(BackupService);
+export async function followJob(context: CommandContext, limit: TimeLimit, begun: BackupJob): Promise<BackupJob> {
+  const { id, project, kind, vm, target, restore } = begun;
+  const backups = context.node.client(BackupService);
   const last = await waitFor(context, limit, {
     name: `job ${id}`,
     label: (kind === "restore" && restore?.name) || vm || target || "job",

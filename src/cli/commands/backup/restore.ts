@@ -2,8 +2,7 @@
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { networkToMessage } from "#wire/vm-network-codec.ts";
-import { anyText, defineCommand, flag, option, repeatedByKey } from "../../command.ts";
-import { printable } from "../../output/text.ts";
+import { defineCommand, flag, option, repeatedByKey, textOption } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import { mergeNetworks } from "../../vm/vm-draft.ts";
 import { networkOf } from "../../vm/vm-options.ts";
@@ -19,13 +18,12 @@ export const backupRestore = defineCommand({
     "It never replaces a VM. Volumes get their names from the backup, and fill empty volumes with these names. If a name is taken, a VM that is restored with --as gets a volume such as pgdata-2. The command prints every name that changes. The image is restored too, if the project lacks it. While the original VM exists, the new one gets other host ports and another MAC address.",
   arguments: { backup: backupArgument },
   options: {
-    as: option(
+    as: textOption(
       "NAME",
       "Name of the new VM, or of the volume if only one is restored (default: the name in the backup).",
-      anyText,
     ),
     ...choiceOptions,
-    volume: option("NAME", "Restore only this volume of the backup, and no VM.", anyText),
+    volume: textOption("NAME", "Restore only this volume of the backup, and no VM."),
     renameVolume: repeatedByKey("OLD=NEW", "Give a volume of the backup another name.", parseRenaming),
     replaceVolumes: flag("Replace detached volumes that have data. They go to the trash when the restore is complete."),
     stopped: flag("Do not start the VM."),
@@ -33,25 +31,15 @@ export const backupRestore = defineCommand({
     anywhere: flag("Leave out the VM's constraints, affinities and processor, which these nodes may not meet."),
     ...operationOptions,
   },
-  examples: [
-    {
-      command: "blixard backup restore db --target offsite --as db-2 --wait",
-      explanation: "Restore the newest backup",
-    },
-    {
-      command: "blixard backup restore db --at 2026-12-24 --as old-db --network none",
-      explanation: "Look at earlier data, without disturbing anything",
-    },
-    {
-      command: "blixard backup restore db --volume pgdata --replace-volumes --wait",
-      explanation: "Give a detached volume its data from the VM's newest backup",
-    },
-  ],
-  async run(
-    context,
-    { backup },
-    { as: name = "", stopped, anywhere, operationId = context.io.randomHex(16), ...options },
-  ) {
+  examples: {
+    "Restore the newest backup": "blixard backup restore db --target offsite --as db-2 --wait",
+    "Look at earlier data, without disturbing anything":
+      "blixard backup restore db --at 2026-12-24 --as old-db --network none",
+    "Give a detached volume its data from the VM's newest backup":
+      "blixard backup restore db --volume pgdata --replace-volumes --wait",
+  },
+  async run(context, { backup }, options) {
+    const { as: name = "", stopped, anywhere, operationId = context.io.randomHex(16) } = options;
     const chosen = options.network && mergeNetworks(options.network, {});
     const network = chosen && networkToMessage(chosen);
     const { volume = "", replaceVolumes } = options;
@@ -67,23 +55,22 @@ export const backupRestore = defineCommand({
       replaceVolumes,
       operationId,
     };
-    const backups = await context.node.client(BackupService);
+    const backups = context.node.client(BackupService);
     const begun = await waitForAnswer(context, backup, (call) => backups.restoreBackup(request, call));
     const grants = begun.restore?.grants ?? [];
     if (grants.length > 0) {
-      const lines = [
+      await context.printer.note(
         `warning: target ${begun.target} is not encrypted, so others may have changed this backup. The VM gets:`,
         ...grants.map((grant) => `  ${grant}`),
         `If you do not expect this, run \`blixard backup job cancel ${begun.id}\`, or delete the VM.`,
-      ];
-      await context.io.stderr.write(`${lines.map(printable).join("\n")}\n`);
+      );
     }
-    for (const change of begun.restore?.changes ?? []) await context.io.stderr.write(`note: ${printable(change)}\n`);
+    for (const change of begun.restore?.changes ?? []) await context.printer.note(`note: ${change}`);
     if (!options.wait) return printJob(context, begun);
     const limit = startLimit(options.timeout);
     const job = await followJob(context, limit, begun);
     if (stopped || job.restore?.name === "") return printJob(context, job);
-    const vms = await context.node.client(VmService);
+    const vms = context.node.client(VmService);
     const restored = { vm: job.restore?.name ?? "", project: job.project };
     const { vm } = await waitForAnswer(context, restored.vm, (call) => vms.getVm(restored, call));
     const bootLimit = options.timeout === undefined ? startLimit(VM_TIMEOUT_MS) : limit;

@@ -1,5 +1,4 @@
 /** `blixard backup list` and `get` */
-import { create } from "@bufbuild/protobuf";
 import { type Backup, BackupSchema, BackupService, ListBackupsResponseSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { isOfVolume, originText } from "#kinds/backup-view.ts";
@@ -8,7 +7,7 @@ import { ageText, secondText } from "#view/time.ts";
 import { pagesOf } from "../../client/node-connection.ts";
 import { defineCommand, flag } from "../../command.ts";
 import { allProjectsOption, nodeOptions } from "../../node-options.ts";
-import { type Column, renderProperties, renderTable, withProjectColumn } from "../../output/table.ts";
+import { type Column, renderProperties, withProjectColumn } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
 import { backupArgument, choiceOptions, referenceOf, targetOption } from "./backup-options.ts";
 
@@ -22,15 +21,13 @@ export const backupList = defineCommand({
     quiet: flag("Print only the IDs, one per line.", { short: "q" }),
     ...nodeOptions,
   },
-  examples: [{ command: "blixard backup list db", explanation: "List the backups of one VM, oldest first" }],
+  examples: { "List the backups of one VM, oldest first": "blixard backup list db" },
   readOnly: true,
-  async run({ node, io, printer, signal }, { vm = "" }, { target = "", allProjects, quiet }) {
-    const { listBackups } = await node.client(BackupService);
-    const request = { vm, target, allProjects, refresh: true };
-    const pages = await Array.fromAsync(pagesOf((pageToken) => listBackups({ ...request, pageToken }, { signal })));
+  async run({ node, io, printer }, { vm = "" }, { target = "", allProjects, quiet }) {
+    const pages = await pagesOf(node.client(BackupService).listBackups, { vm, target, allProjects, refresh: true });
     const backups = pages.flatMap((page) => page.backups);
     const problems = pages.flatMap((page) => page.problems);
-    for (const problem of problems) await io.stderr.write(`warning: ${printable(problem)}\n`);
+    await printer.warn(...problems);
     if (quiet) return printer.lines(backups.map(({ id }) => printable(id)));
     const columns: readonly Column<Backup>[] = [
       { title: "ID", value: ({ id }) => id },
@@ -39,19 +36,17 @@ export const backupList = defineCommand({
       { title: "AGE", align: "right", value: ({ time }) => ageText(time, io.now()) },
       { title: "TARGET", value: (backup) => backup.target },
       { title: "POLICY", value: ({ policy }) => policy },
-      { title: "SIZE", align: "right", value: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
-      { title: "ADDED", align: "right", value: ({ storedBytes }) => approximateSize(Number(storedBytes)) },
+      { title: "SIZE", align: "right", value: ({ sizeBytes }) => approximateSize(sizeBytes) },
+      { title: "ADDED", align: "right", value: ({ storedBytes }) => approximateSize(storedBytes) },
       { title: "VERIFIED", value: checksText },
       ...(backups.some(({ foreign }) => foreign) ? [{ title: "WRITTEN BY", value: originText }] : []),
     ];
-    return printer.message(
-      ListBackupsResponseSchema,
-      create(ListBackupsResponseSchema, { backups, problems }),
-      (layout) =>
-        backups.length === 0
-          ? ["There are no backups."]
-          : renderTable(withProjectColumn(columns, allProjects), backups, layout),
-    );
+    const list = {
+      rows: backups,
+      columns: withProjectColumn(columns, allProjects),
+      whenEmpty: "There are no backups.",
+    };
+    return printer.list(ListBackupsResponseSchema, { backups, problems }, list);
   },
 });
 
@@ -59,11 +54,10 @@ export const backupGet = defineCommand({
   summary: "Shows a backup.",
   arguments: { backup: backupArgument },
   options: { ...choiceOptions, ...nodeOptions },
-  examples: [{ command: "blixard backup get db", explanation: "Show the backup that a restore would use" }],
+  examples: { "Show the backup that a restore would use": "blixard backup get db" },
   readOnly: true,
-  async run({ node, io, printer, signal }, { backup: name }, options) {
-    const { getBackup } = await node.client(BackupService);
-    const backup = await getBackup({ backup: referenceOf(name, options) }, { signal });
+  async run({ node, io, printer }, { backup: name }, options) {
+    const backup = await node.client(BackupService).getBackup({ backup: referenceOf(name, options) });
     const properties = [
       ["ID", backup.id],
       [isOfVolume(backup) ? "Volume" : "VM", `${backup.vm} (${backup.vmId})`],
@@ -73,8 +67,8 @@ export const backupGet = defineCommand({
       ["Written by", originText(backup)],
       ["Guest", guestText(backup)],
       ["Disks", disksText(backup)],
-      ["Size of disks", approximateSize(Number(backup.sizeBytes))],
-      ["Added to target", approximateSize(Number(backup.storedBytes))],
+      ["Size of disks", approximateSize(backup.sizeBytes)],
+      ["Added to target", approximateSize(backup.storedBytes)],
       ["Data verified", checkText(backup.dataCheck, io.now())],
       ["Restore tested", checkText(backup.bootCheck, io.now())],
     ] as const;

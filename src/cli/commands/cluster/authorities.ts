@@ -7,11 +7,11 @@ import {
 import { removedServersText } from "#view/cluster-texts.ts";
 import { someNames } from "#view/counts.ts";
 import { ageText } from "#view/time.ts";
-import { defineCommand, flag } from "../../command.ts";
-import { confirm } from "../../confirm.ts";
+import { defineCommand } from "../../command.ts";
+import { confirm, deletionOptions } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 import { changeOptions, nodeOptions } from "../../node-options.ts";
-import { renderProperties, type TableLayout } from "../../output/table.ts";
+import { type Property, renderProperties, type TableLayout } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
 import { startLimit, type Unfinished, VM_TIMEOUT_MS, waitFor, waitOptions } from "../../wait.ts";
 
@@ -22,11 +22,10 @@ export const clusterAuthorities = defineCommand({
   description:
     "While the authorities are being replaced, it shows the step and the nodes for which that waits. It also names the nodes that have missed a replacement, and the users with a device that still trusts an old authority.",
   options: nodeOptions,
-  examples: [{ command: "blixard cluster authorities", explanation: "Show how far a replacement is" }],
+  examples: { "Show how far a replacement is": "blixard cluster authorities" },
   readOnly: true,
   run: async (context) => {
-    const cluster = await context.node.client(ClusterService);
-    await show(context, await cluster.getAuthorities({}, { signal: context.signal }));
+    await show(context, await context.node.client(ClusterService).getAuthorities({}));
   },
 });
 
@@ -34,16 +33,16 @@ export const clusterReplaceAuthorities = defineCommand({
   summary: "Replaces the certificate authorities at once.",
   description:
     "Use this after you have removed a server whose disk somebody else may have. Afterwards, the cluster accepts nothing that an old authority has signed. Guests keep running, and logins move to the new authority by themselves. All servers must run, or be removed first. See docs/how-to/stolen-machine.md.",
-  options: { yes: flag("Do not ask.", { short: "y" }), ...waitOptions, ...changeOptions },
-  examples: [{ command: "blixard cluster replace-authorities --wait", explanation: "Lock out a stolen server" }],
+  options: { yes: deletionOptions.yes, ...waitOptions, ...changeOptions },
+  examples: { "Lock out a stolen server": "blixard cluster replace-authorities --wait" },
   run: async (context, _arguments, { yes, wait, timeout = VM_TIMEOUT_MS, operationId = "" }) => {
-    const { signal } = context;
-    const cluster = await context.node.client(ClusterService);
+    await context.node.open();
+    const cluster = context.node.client(ClusterService);
     const loss =
       "This revokes all tokens, and ends open sessions and migrations once. Nodes that are down meanwhile need a token to return.";
     await confirm(context, loss, yes);
-    const { revision } = await cluster.replaceAuthorities({ operationId }, { signal });
-    if (!wait) return show(context, await cluster.getAuthorities({}, { signal }));
+    const { revision } = await cluster.replaceAuthorities({ operationId });
+    if (!wait) return show(context, await cluster.getAuthorities({}));
     const done = await waitFor(context, startLimit(timeout), {
       name: "the replacement",
       goal: "complete",
@@ -74,7 +73,7 @@ function show({ printer, io }: CommandContext, state: GetAuthoritiesResponse): P
 function lines(state: GetAuthoritiesResponse, nowMs: number, layout: TableLayout): readonly string[] {
   const { step, replaceTime, missedNodes, pendingUsers, removedServers } = state;
   const last = replaceTime === undefined ? "none so far" : `complete since ${ageText(replaceTime, nowMs)}`;
-  const properties: readonly (readonly [string, string])[] = [
+  const properties: readonly Property[] = [
     ["For nodes and users", state.nodeAuthorities.join(", ")],
     ["For the store", state.storeAuthorities.join(", ")],
     ["Replacement", step === 0 ? last : `running for ${ageText(state.startTime, nowMs)}, ${stepText(state)}`],

@@ -7,7 +7,7 @@ import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { isDiskFull } from "#base/system-error.ts";
 import { countText } from "#view/counts.ts";
-import { anyText, defineCommand, flag, option } from "../../command.ts";
+import { defineCommand, flag, textOption } from "../../command.ts";
 import { configOptions, loadNodeConfig } from "../../config-sources.ts";
 import type { CommandContext } from "../../context.ts";
 import { nodeOptions } from "../../node-options.ts";
@@ -20,21 +20,16 @@ export const clusterRecover = defineCommand({
   description:
     "Use this when most servers are lost for good. The cluster starts again with this node as its only server. Stop the node first, and choose the server with the most recent data: changes that only the lost servers had are gone. Keep the other servers stopped meanwhile; they start empty when they return. The old data is kept next to the new data.",
   options: {
-    snapshot: option("FILE", "Restore this snapshot instead of using the node's own data.", anyText, {
-      complete: "file",
-    }),
+    snapshot: textOption("FILE", "Restore this snapshot instead of using the node's own data.", { complete: "file" }),
     yes: flag("Perform the recovery. Without this option, the command only shows the plan."),
     ...configOptions,
   },
-  examples: [
-    { command: "blixard cluster recover", explanation: "Show the plan" },
-    { command: "blixard cluster recover --yes", explanation: "Recover from this server's data" },
-    {
-      command: "blixard cluster recover --snapshot blixard.snapshot --yes",
-      explanation: "Restore a snapshot, on this machine or a new one",
-    },
-  ],
-  run: async ({ io, signal }, _arguments, options) => {
+  examples: {
+    "Show the plan": "blixard cluster recover",
+    "Recover from this server's data": "blixard cluster recover --yes",
+    "Restore a snapshot, on this machine or a new one": "blixard cluster recover --snapshot blixard.snapshot --yes",
+  },
+  run: async ({ io, printer, signal }, _arguments, options) => {
     const { config } = await loadNodeConfig(options, io);
     const { inspectSnapshot, recoverCluster } = await import("#daemon/recover-cluster.ts");
     const { snapshot: snapshotFile, yes } = options;
@@ -50,9 +45,7 @@ export const clusterRecover = defineCommand({
       await say("Later changes would be lost. Other servers would start empty. The data from before would be kept.");
       usageError("nothing was changed", "To perform the recovery, repeat the command with --yes.");
     }
-    const onMessage = (message: string): void => {
-      io.stderr.write(`${printable(message)}\n`).catch(() => undefined);
-    };
+    const onMessage = (message: string): void => void printer.note(message).catch(() => undefined);
     const { name, vmCount, oldDataPath } = await recoverCluster({ config, snapshotFile, signal, onMessage });
     await say(
       `Cluster ${name} is recovered in ${dataDir}, with ${countText(vmCount, "VM")}. Start this node now, then the others.`,
@@ -69,21 +62,16 @@ export const clusterSnapshot = defineCommand({
     file: { description: "File to write, or `-` for standard output. An existing file is replaced.", complete: "file" },
   },
   options: nodeOptions,
-  examples: [
-    {
-      command: "blixard cluster snapshot blixard.snapshot",
-      explanation: "Save a snapshot that `blixard cluster recover --snapshot` can restore",
-    },
-    {
-      command: "blixard cluster snapshot - | gpg --encrypt --recipient ops >blixard.snapshot.gpg",
-      explanation: "Encrypt a snapshot without storing it first",
-    },
-  ],
+  examples: {
+    "Save a snapshot that `blixard cluster recover --snapshot` can restore":
+      "blixard cluster snapshot blixard.snapshot",
+    "Encrypt a snapshot without storing it first":
+      "blixard cluster snapshot - | gpg --encrypt --recipient ops >blixard.snapshot.gpg",
+  },
   run: async (context, { file }) => {
     if (file === "-") return writeToStandardOutput(context);
-    const { node, io, printer, signal } = context;
+    const { node, io, printer } = context;
     const target = await findTarget(file);
-    const cluster = await node.client(ClusterService);
     // Several nodes may save to the same shared folder at the same time.
     const temporary = `${target}.${randomUUID()}.partial`;
     let bytes = 0;
@@ -94,7 +82,7 @@ export const clusterSnapshot = defineCommand({
         const hint = `Check that ${dirname(resolve(target))} is a folder to which you may write.`;
         throw new BlixardError("FILE_UNUSABLE", `${file} cannot be written`, { cause, hint });
       });
-      for await (const { data } of cluster.saveSnapshot({}, { signal, timeoutMs: 0 })) {
+      for await (const { data } of node.client(ClusterService).saveSnapshot({}, { timeoutMs: 0 })) {
         // `write` could write less without an error when the disk is nearly full.
         await output.appendFile(data);
         bytes += data.length;
@@ -111,11 +99,11 @@ export const clusterSnapshot = defineCommand({
   },
 });
 
-async function writeToStandardOutput({ node, io, signal }: CommandContext): Promise<void> {
+async function writeToStandardOutput({ node, io }: CommandContext): Promise<void> {
   if (io.stdout.isTerminal)
     usageError("a snapshot contains private keys, so it is not shown on a terminal", "Write it to a file or a pipe.");
-  const cluster = await node.client(ClusterService);
-  for await (const { data } of cluster.saveSnapshot({}, { signal, timeoutMs: 0 })) await io.stdout.write(data);
+  const cluster = node.client(ClusterService);
+  for await (const { data } of cluster.saveSnapshot({}, { timeoutMs: 0 })) await io.stdout.write(data);
 }
 
 /** Follows links, so that they stay. @throws BlixardError USAGE for a device or a pipe, which must never be replaced */

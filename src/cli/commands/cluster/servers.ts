@@ -2,7 +2,6 @@
 import {
   type ClusterMember,
   ClusterService,
-  type ControlLoop,
   type GetClusterStatusResponse,
   GetClusterStatusResponseSchema,
   ReadmitServerResponseSchema,
@@ -22,7 +21,14 @@ import {
 import { ageText, shortDuration, timestampMs } from "#view/time.ts";
 import { defineCommand } from "../../command.ts";
 import { changeOptions, nodeArgument, nodeOptions } from "../../node-options.ts";
-import { renderProperties, renderTable, type TableLayout } from "../../output/table.ts";
+import {
+  type Column,
+  type Property,
+  renderProperties,
+  renderTable,
+  tableBelow,
+  type TableLayout,
+} from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
 
 export const clusterRemove = defineCommand({
@@ -31,15 +37,11 @@ export const clusterRemove = defineCommand({
     "The node stops voting on the cluster's state, and another node that can be a server replaces it. Without such a node, the cluster tolerates fewer losses. Its VMs keep running. A node that is not a server never becomes one after this command. The command is refused when the cluster would lose its quorum or its only server. `blixard cluster readmit` undoes it.",
   arguments: { node: nodeArgument },
   options: changeOptions,
-  examples: [{ command: "blixard cluster remove node-2", explanation: "Prepare to retire its machine" }],
-  run: async ({ node: connection, printer, signal }, { node }, { operationId = "" }) => {
-    const cluster = await connection.client(ClusterService);
-    const response = await cluster.removeServer({ node, operationId }, { signal });
-    await printer.outcome(
-      RemoveServerResponseSchema,
-      response,
-      `${node} is leaving the consensus; \`blixard cluster status\` shows how many losses the cluster tolerates without it`,
-    );
+  examples: { "Prepare to retire its machine": "blixard cluster remove node-2" },
+  run: async ({ node: connection, printer }, { node }, { operationId = "" }) => {
+    const response = await connection.client(ClusterService).removeServer({ node, operationId });
+    const outcome = `${node} is leaving the consensus; \`blixard cluster status\` shows how many losses the cluster tolerates without it`;
+    await printer.outcome(RemoveServerResponseSchema, response, outcome);
   },
 });
 
@@ -47,15 +49,11 @@ export const clusterReadmit = defineCommand({
   summary: "Allows a removed node to be a server again.",
   arguments: { node: nodeArgument },
   options: changeOptions,
-  examples: [{ command: "blixard cluster readmit node-2", explanation: "Undo `cluster remove node-2`" }],
-  run: async ({ node: connection, printer, signal }, { node }, { operationId = "" }) => {
-    const cluster = await connection.client(ClusterService);
-    const response = await cluster.readmitServer({ node, operationId }, { signal });
-    await printer.outcome(
-      ReadmitServerResponseSchema,
-      response,
-      `${node} may become a server again when one is needed`,
-    );
+  examples: { "Undo `cluster remove node-2`": "blixard cluster readmit node-2" },
+  run: async ({ node: connection, printer }, { node }, { operationId = "" }) => {
+    const response = await connection.client(ClusterService).readmitServer({ node, operationId });
+    const outcome = `${node} may become a server again when one is needed`;
+    await printer.outcome(ReadmitServerResponseSchema, response, outcome);
   },
 });
 
@@ -64,11 +62,10 @@ export const clusterMembers = defineCommand({
   description:
     "Every server runs one consensus member. The status of this node's member is current; the last column shows the age of the other members' reports.",
   options: nodeOptions,
-  examples: [{ command: "blixard cluster members", explanation: "See which servers vote, and their health" }],
+  examples: { "See which servers vote, and their health": "blixard cluster members" },
   readOnly: true,
-  run: async ({ node, io, printer, signal }) => {
-    const cluster = await node.client(ClusterService);
-    const response = await cluster.getClusterStatus({}, { signal });
+  run: async ({ node, io, printer }) => {
+    const response = await node.client(ClusterService).getClusterStatus({});
     if (response.storeError !== "") throw new BlixardError("STORE_UNAVAILABLE", response.storeError);
     await printer.message(GetClusterStatusResponseSchema, response, (layout) =>
       memberTable(response.members, io.now(), layout),
@@ -81,11 +78,10 @@ export const clusterStatus = defineCommand({
   description:
     "The last table shows the control loops of the leader: when each ran last, how long it took, what it did, and how it failed last.",
   options: nodeOptions,
-  examples: [{ command: "blixard cluster status", explanation: "Show nodes, the leader and the store's health" }],
+  examples: { "Show nodes, the leader and the store's health": "blixard cluster status" },
   readOnly: true,
-  run: async ({ node, io, printer, signal }) => {
-    const cluster = await node.client(ClusterService);
-    const response = await cluster.getClusterStatus({}, { signal });
+  run: async ({ node, io, printer }) => {
+    const response = await node.client(ClusterService).getClusterStatus({});
     await printer.message(GetClusterStatusResponseSchema, response, (layout) =>
       statusLines(response, io.now(), layout),
     );
@@ -93,7 +89,7 @@ export const clusterStatus = defineCommand({
 });
 
 function statusLines(status: GetClusterStatusResponse, nowMs: number, layout: TableLayout): readonly string[] {
-  const properties: readonly (readonly [string, string])[] = [
+  const properties: readonly Property[] = [
     ["Cluster", status.name],
     ["Id", status.clusterId],
     ["Leader", leaderText(status)],
@@ -101,55 +97,39 @@ function statusLines(status: GetClusterStatusResponse, nowMs: number, layout: Ta
     ["Tolerates", toleranceText(status)],
   ];
   const members = memberTable(status.members, nowMs, layout);
-  const loops = renderTable<ControlLoop>(
-    [
-      { title: "LOOP", value: ({ name }) => name },
-      { title: "LAST PASS", value: ({ startTime }) => ageText(startTime, nowMs) },
-      { title: "TOOK", align: "right", value: ({ duration }) => shortDuration(timestampMs(duration) ?? 0) },
-      { title: "DID", value: ({ changes }) => changesText(changes) },
-      {
-        title: "LAST ERROR",
-        value: ({ lastError }) =>
-          lastError === undefined ? "" : `${ageText(lastError.time, nowMs)} ago: ${lastError.message}`,
-      },
-    ],
-    status.controlLoops,
-    layout,
-  );
+  const loops = tableBelow(status.controlLoops, layout, [
+    { title: "LOOP", value: ({ name }) => name },
+    { title: "LAST PASS", value: ({ startTime }) => ageText(startTime, nowMs) },
+    { title: "TOOK", align: "right", value: ({ duration }) => shortDuration(timestampMs(duration) ?? 0) },
+    { title: "DID", value: ({ changes }) => changesText(changes) },
+    {
+      title: "LAST ERROR",
+      value: ({ lastError }) =>
+        lastError === undefined ? "" : `${ageText(lastError.time, nowMs)} ago: ${lastError.message}`,
+    },
+  ]);
   return [
     ...renderProperties(properties, layout),
     ...(status.members.length === 0 ? [] : ["", ...members]),
-    ...(status.controlLoops.length === 0 ? [] : ["", ...loops]),
+    ...loops,
     ...(status.removedServers.length === 0 ? [] : ["", printable(removedServersText(status.removedServers))]),
   ];
 }
 
-export function memberTable(members: readonly ClusterMember[], nowMs: number, layout: TableLayout): readonly string[] {
-  return renderTable<ClusterMember>(
-    [
-      { title: "SERVER", value: memberName },
-      { title: "ROLE", value: memberRole },
-      {
-        title: "HEALTH",
-        value: memberHealth,
-        style: ({ healthy }) => (healthy ? "green" : "red"),
-      },
-      { title: "VERSION", value: ({ version }) => version },
-      { title: "TERM", align: "right", value: (member) => known(member, String(member.raftTerm)) },
-      { title: "INDEX", align: "right", value: (member) => known(member, String(member.raftIndex)) },
-      {
-        title: "DATABASE",
-        align: "right",
-        value: (member) => known(member, approximateSize(Number(member.databaseSizeBytes))),
-      },
-      { title: "REPORTED", value: ({ reportTime }) => ageText(reportTime, nowMs) },
-    ],
-    members,
-    layout,
-  );
+function memberTable(members: readonly ClusterMember[], nowMs: number, layout: TableLayout): readonly string[] {
+  return renderTable(members, layout, [
+    { title: "SERVER", value: memberName },
+    { title: "ROLE", value: memberRole },
+    { title: "HEALTH", value: memberHealth, style: ({ healthy }) => (healthy ? "green" : "red") },
+    { title: "VERSION", value: ({ version }) => version },
+    reported("TERM", (member) => String(member.raftTerm)),
+    reported("INDEX", (member) => String(member.raftIndex)),
+    reported("DATABASE", (member) => approximateSize(member.databaseSizeBytes)),
+    { title: "REPORTED", value: ({ reportTime }) => ageText(reportTime, nowMs) },
+  ]);
 }
 
 /** A member that never reported has no values. */
-function known({ reportTime }: ClusterMember, text: string): string {
-  return reportTime === undefined ? "" : text;
+function reported(title: string, text: (member: ClusterMember) => string): Column<ClusterMember> {
+  return { title, align: "right", value: (member) => (member.reportTime === undefined ? "" : text(member)) };
 }

@@ -3,12 +3,7 @@ import { pagesOf } from "../../client/node-connection.ts";
 import type { CommandContext } from "../../context.ts";
 
 /** Whether the cluster has an image or a template with this name. `GetImage` would leave a failed call in the trace. */
-export async function hasImage(
-  { node, signal }: Pick<CommandContext, "node" | "signal">,
-  name: string,
-): Promise<boolean> {
-  const service = await node.client(ImageService);
-  const pages = pagesOf((pageToken) => service.listImages({ pageToken }, { signal }));
-  for await (const { images } of pages) if (images.some((image) => image.name === name)) return true;
-  return false;
+export async function hasImage({ node }: Pick<CommandContext, "node">, name: string): Promise<boolean> {
+  const pages = await pagesOf(node.client(ImageService).listImages, {});
+  return pages.some(({ images }) => images.some((image) => image.name === name));
 }

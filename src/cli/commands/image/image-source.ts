@@ -1,11 +1,12 @@
 /** Finds the files of an import on this machine, or downloads them to it. */
 import { createHash } from "node:crypto";
+import { existsSync } from "node:fs";
 import { open, stat } from "node:fs/promises";
-import { basename, join, posix } from "node:path";
+import { basename, join } from "node:path";
+import { unescape } from "node:querystring";
 import { DiskFirmware as DiskFirmwareEnum, ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { DiskFirmware } from "#model/image/image.ts";
-import { usageError } from "../../usage-error.ts";
 import { findChecksum } from "../../download/checksum-list.ts";
 import { download } from "../../download/download.ts";
 import { displayUrl, httpGetText } from "../../download/http-get.ts";
@@ -14,6 +15,7 @@ import { isContainerImageName } from "../../registry/image-name.ts";
 import { openLayoutDirectory } from "../../registry/layout-directory.ts";
 import { pullContainerImage, type PullOptions } from "../../registry/pull-image.ts";
 import { startsLikeContainerImage } from "../../registry/saved-image.ts";
+import { usageError } from "../../usage-error.ts";
 
 /** Content of a file, wherever it comes from. */
 interface FoundFile {
@@ -22,7 +24,7 @@ interface FoundFile {
   /** It needs a kernel of Blixard's. */
   readonly isContainerImage: boolean;
   /** The image that the node takes from an archive with several. */
-  readonly containerImage?: string | undefined;
+  readonly containerImage?: string;
   /** Only a container image from a registry has a digest. */
   readonly digest?: string;
   /** Deletes a download that is no longer needed. */
@@ -32,12 +34,12 @@ interface FoundFile {
 export interface ImportFile extends FoundFile {
   readonly role: ImageFileRole;
   /** Expected checksum in hexadecimal, or empty. */
-  readonly sha256: string;
-  readonly sha512: string;
-  readonly firmware: DiskFirmwareEnum;
+  readonly sha256?: string;
+  readonly sha512?: string;
+  readonly firmware?: DiskFirmwareEnum;
 }
 
-export interface SourceOptions {
+export interface ImageToSend {
   readonly kernel?: string | undefined;
   readonly initrd?: string | undefined;
   /** Checksum of the disk in hexadecimal, or the address of a list. */
@@ -46,9 +48,6 @@ export interface SourceOptions {
   readonly disk?: string | undefined;
   /** The firmware that starts the disk. By default, the node detects it. */
   readonly firmware?: DiskFirmware | undefined;
-}
-
-export interface ImageToSend extends SourceOptions {
   readonly cmdline?: string | undefined;
   readonly guestAgent: boolean;
   /** Its files are part of Blixard, so an export names no source. */
@@ -58,12 +57,12 @@ export interface ImageToSend extends SourceOptions {
 const firmwares = { bios: DiskFirmwareEnum.BIOS, uefi: DiskFirmwareEnum.UEFI } as const;
 
 /** Whether anything of an image was given. */
-export function hasSource({ kernel, initrd, disk, sha256, sha512 }: SourceOptions): boolean {
+export function hasSource({ kernel, initrd, disk, sha256, sha512 }: ImageToSend): boolean {
   return [kernel, initrd, disk, sha256, sha512].some((option) => option !== undefined);
 }
 
 /** @throws BlixardError USAGE if these files do not form an image */
-export function requireImportable({ kernel, initrd, disk, sha256, sha512 }: SourceOptions): void {
+export function requireImportable({ kernel, initrd, disk, sha256, sha512 }: ImageToSend): void {
   if (disk === undefined && kernel === undefined)
     usageError("there is nothing to import", "Give a disk, or --kernel (with --initrd, if it needs one), or both.");
   if (initrd !== undefined && kernel === undefined)
@@ -73,7 +72,7 @@ export function requireImportable({ kernel, initrd, disk, sha256, sha512 }: Sour
 }
 
 /** Local files can be read, and addresses have a known form. @throws BlixardError IMAGE_INVALID, FILE_UNUSABLE */
-export async function requireSources({ kernel, initrd, disk }: SourceOptions): Promise<void> {
+export async function requireSources({ kernel, initrd, disk }: ImageToSend): Promise<void> {
   for (const source of [kernel, initrd, disk]) {
     if (source === undefined || isContainerImageName(source) || parseWebAddress(source) !== undefined) continue;
     await findLocalFile(source);
@@ -81,7 +80,7 @@ export async function requireSources({ kernel, initrd, disk }: SourceOptions): P
 }
 
 /** @throws BlixardError IMAGE_INVALID, DOWNLOAD_FAILED, DOWNLOAD_REFUSED, FILE_UNUSABLE */
-export async function findDisk(sources: SourceOptions, options: PullOptions): Promise<ImportFile | undefined> {
+export async function findDisk(sources: ImageToSend, options: PullOptions): Promise<ImportFile | undefined> {
   const { disk, firmware } = sources;
   if (disk === undefined) return undefined;
   return {
@@ -94,20 +93,10 @@ export async function findDisk(sources: SourceOptions, options: PullOptions): Pr
 }
 
 /** @throws like `findDisk` */
-export async function findKernel(
-  { kernel, initrd }: Pick<SourceOptions, "kernel" | "initrd">,
-  options: PullOptions,
-): Promise<readonly ImportFile[]> {
-  const wanted = [
-    [ImageFileRole.KERNEL, kernel],
-    [ImageFileRole.INITRD, initrd],
-  ] as const;
+export async function findKernel({ kernel, initrd }: ImageToSend, options: PullOptions): Promise<ImportFile[]> {
   const found: ImportFile[] = [];
-  for (const [role, source] of wanted) {
-    if (source === undefined) continue;
-    const rest = { firmware: DiskFirmwareEnum.UNSPECIFIED, sha256: "", sha512: "" };
-    found.push({ role, ...rest, ...(await findFile(source, options)) });
-  }
+  if (kernel !== undefined) found.push({ role: ImageFileRole.KERNEL, ...(await findFile(kernel, options)) });
+  if (initrd !== undefined) found.push({ role: ImageFileRole.INITRD, ...(await findFile(initrd, options)) });
   return found;
 }
 
@@ -126,7 +115,7 @@ export async function digestOfFiles(files: readonly ImportFile[], signal: AbortS
   return digests.length === 1 ? text : `sha256:${createHash("sha256").update(text).digest("hex")}`;
 }
 
-export function needsDownload({ kernel, initrd, disk }: SourceOptions): boolean {
+export function needsDownload({ kernel, initrd, disk }: ImageToSend): boolean {
   return [kernel, initrd, disk].some((source) => source !== undefined && /^(?:docker|https?):\/\//i.test(source));
 }
 
@@ -152,10 +141,11 @@ async function findLocalFile(source: string): Promise<FoundFile> {
   const status = await stat(path).catch((cause: unknown) => {
     throw new BlixardError("IMAGE_INVALID", `${path} cannot be read`, { cause, hint: hintForMissing(source) });
   });
-  if (status.isDirectory() && (await isLayout(path))) {
+  if (status.isDirectory() && existsSync(join(path, "index.json"))) {
     return { isContainerImage: true, ...(await openLayoutDirectory(path, tag)) };
   }
-  if (status.isFile() && status.size > 0) return { ...(await describeFile(path, status.size)), containerImage: tag };
+  if (status.isFile() && status.size > 0)
+    return { ...(await describeFile(path, status.size)), containerImage: tag ?? "" };
   throw new BlixardError("IMAGE_INVALID", `${path} is empty, or neither a regular file nor a container image`, {
     hint: "Give a kernel, an initrd, a disk, or the directory of a container image (OCI layout).",
   });
@@ -179,26 +169,12 @@ function hintForMissing(source: string): string {
     : "Check the path and its permissions.";
 }
 
-async function isLayout(directory: string): Promise<boolean> {
-  return (await stat(join(directory, "index.json")).catch(() => undefined)) !== undefined;
-}
-
 async function describeFile(path: string, sizeBytes: number): Promise<FoundFile> {
   return {
     sizeBytes,
     read: () => readUnchangingFile(path, () => open(path), sizeBytes),
     isContainerImage: await startsLikeContainerImage(path),
   };
-}
-
-/** Name of the file at this address. */
-function decodedNameOf({ pathname }: URL): string {
-  const name = posix.basename(pathname);
-  try {
-    return decodeURIComponent(name);
-  } catch {
-    return name;
-  }
 }
 
 const MAXIMUM_LIST_BYTES = 2 ** 20;
@@ -216,7 +192,7 @@ async function findSum(
     signal: options.signal,
   });
   const address = parseWebAddress(source);
-  const name = address === undefined ? basename(source) : decodedNameOf(address);
+  const name = address === undefined ? basename(source) : unescape(basename(address.pathname));
   const sum = findChecksum(list, name, algorithm);
   if (sum !== undefined) return sum;
   throw new BlixardError("IMAGE_INVALID", `${displayUrl(listUrl)} has no ${algorithm} checksum for ${name}`, {

@@ -1,7 +1,7 @@
 /** `blixard image import` */
 import { ImportImageResponseSchema } from "#gen/api/blixard/v1/image_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { anyText, choiceOption, defineCommand, flag, option } from "../../command.ts";
+import { choiceOption, defineCommand, flag, textOption } from "../../command.ts";
 import { changeOptions } from "../../node-options.ts";
 import { usageError } from "../../usage-error.ts";
 import { hasSource, requireImportable } from "./image-source.ts";
@@ -17,47 +17,33 @@ export const imageImport = defineCommand({
     source: { description: "Disk: a file or an address. The same as --disk.", optional: true, complete: "file" },
   },
   options: {
-    sha256: option("HEX|URL", "Expected SHA-256 of the disk as it is published, or the address of a list.", anyText),
-    sha512: option("HEX|URL", "Expected SHA-512 of the disk as it is published, or the address of a list.", anyText),
-    kernel: option("FILE", "Kernel: vmlinux (starts fastest) or bzImage.", anyText, { short: "k", complete: "file" }),
-    initrd: option("FILE", "Initial ramdisk.", anyText, { short: "i", complete: "file" }),
-    disk: option("FILE", "Disk image.", anyText, { short: "d", complete: "file" }),
+    sha256: textOption("HEX|URL", "Expected SHA-256 of the disk as it is published, or the address of a list."),
+    sha512: textOption("HEX|URL", "Expected SHA-512 of the disk as it is published, or the address of a list."),
+    kernel: textOption("FILE", "Kernel: vmlinux (starts fastest) or bzImage.", { short: "k", complete: "file" }),
+    initrd: textOption("FILE", "Initial ramdisk.", { short: "i", complete: "file" }),
+    disk: textOption("FILE", "Disk image.", { short: "d", complete: "file" }),
     firmware: choiceOption(["bios", "uefi"], "Firmware that starts the disk (default: what the disk needs)."),
-    cmdline: option("TEXT", "Kernel command line for every VM that uses this image.", anyText),
+    cmdline: textOption("TEXT", "Kernel command line for every VM that uses this image."),
     guestAgent: flag("The image runs Blixard's guest agent."),
-    authfile: option(
-      "FILE",
-      "Credentials for registries (default: those of `docker login` or `podman login`).",
-      anyText,
-      { complete: "file" },
-    ),
+    authfile: textOption("FILE", "Credentials for registries (default: those of `docker login` or `podman login`).", {
+      complete: "file",
+    }),
     plainHttp: flag("Use HTTP instead of HTTPS for the registry. Others on the network can then change the image."),
     ...changeOptions,
   },
-  examples: [
-    { command: "blixard image import debian-13", explanation: "Import an image of the catalog" },
-    { command: "blixard image import debian debian.qcow2", explanation: "Import a bootable disk" },
-    {
-      command:
-        "blixard image import debian https://images.example/debian.qcow2 --sha512 https://images.example/SHA512SUMS",
-      explanation: "Download a disk, check it and import it",
-    },
-    { command: "blixard image import nginx docker://nginx", explanation: "Import a container image from its registry" },
-    { command: "blixard image import app app.tar", explanation: "Import a container image that was saved to a file" },
-    {
-      command: "blixard image import app docker-archive:all.tar:app:v1",
-      explanation: "Import one of several container images in a file",
-    },
-    {
-      command: "blixard image import demo --kernel vmlinux --initrd initrd.cpio.gz --guest-agent",
-      explanation: "Import a kernel with its initrd",
-    },
-    {
-      command:
-        'blixard image import app --kernel vmlinuz --initrd initrd.img --disk root.ext4 --cmdline "root=/dev/vda rw console=ttyS0"',
-      explanation: "Import a kernel with a disk for its root file system",
-    },
-  ],
+  examples: {
+    "Import an image of the catalog": "blixard image import debian-13",
+    "Import a bootable disk": "blixard image import debian debian.qcow2",
+    "Download a disk, check it and import it":
+      "blixard image import debian https://images.example/debian.qcow2 --sha512 https://images.example/SHA512SUMS",
+    "Import a container image from its registry": "blixard image import nginx docker://nginx",
+    "Import a container image that was saved to a file": "blixard image import app app.tar",
+    "Import one of several container images in a file": "blixard image import app docker-archive:all.tar:app:v1",
+    "Import a kernel with its initrd":
+      "blixard image import demo --kernel vmlinux --initrd initrd.cpio.gz --guest-agent",
+    "Import a kernel with a disk for its root file system":
+      'blixard image import app --kernel vmlinuz --initrd initrd.img --disk root.ext4 --cmdline "root=/dev/vda rw console=ttyS0"',
+  },
   run: async (context, { name, source }, options) => {
     const { io, printer, trace } = context;
     if (source !== undefined && options.disk !== undefined)
@@ -78,7 +64,7 @@ export const imageImport = defineCommand({
       registry: { authFile: options.authfile, plainHttp: options.plainHttp },
     });
     const { sizeBytes = 0n, digest = "" } = response.image ?? {};
-    const size = approximateSize(Number(sizeBytes));
+    const size = approximateSize(sizeBytes);
     await printer.outcome(ImportImageResponseSchema, response, `${name} is imported: ${size}, ${digest}`);
   },
 });

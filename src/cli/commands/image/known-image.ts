@@ -7,15 +7,11 @@ import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
 import type { CommandContext } from "../../context.ts";
 import type { ImageToSend } from "./image-source.ts";
 
-export const DEMO_IMAGE = "demo";
+const DEMO_IMAGE = "demo";
 
-export async function findKnownImage(
-  { node, signal }: Pick<CommandContext, "node" | "signal">,
-  name: string,
-): Promise<ImageToSend | undefined> {
+export async function findKnownImage({ node }: CommandContext, name: string): Promise<ImageToSend | undefined> {
   if (name === DEMO_IMAGE) return findDemoImage();
-  const images = await node.client(ImageService);
-  const catalog = await images.listCatalogImages({}, { signal });
+  const catalog = await node.client(ImageService).listCatalogImages({});
   const found = catalog.images.find((image) => image.name === name);
   if (found === undefined) return undefined;
   return {

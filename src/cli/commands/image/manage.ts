@@ -1,5 +1,4 @@
 /** `blixard image list`, `share`, `unshare`, `delete` and `catalog` */
-import { create } from "@bufbuild/protobuf";
 import {
   type CatalogImage,
   DeleteImageResponseSchema,
@@ -21,18 +20,16 @@ import { type Column, withProjectColumn } from "../../output/table.ts";
 export const imageList = defineCommand({
   summary: "Lists images.",
   options: { allProjects: allProjectsOption, ...nodeOptions },
-  examples: [{ command: "blixard image list", explanation: "List all images" }],
+  examples: { "List all images": "blixard image list" },
   readOnly: true,
-  run: async ({ node, io, printer, signal }, _arguments, { allProjects }) => {
-    const images = await node.client(ImageService);
-    const all = create(ListImagesResponseSchema);
-    const pages = pagesOf((pageToken) => images.listImages({ allProjects, pageToken }, { signal }));
-    for await (const page of pages) all.images.push(...page.images);
+  run: async ({ node, io, printer }, _arguments, { allProjects }) => {
+    const pages = await pagesOf(node.client(ImageService).listImages, { allProjects });
+    const all = { images: pages.flatMap((page) => page.images) };
     const columns: readonly Column<Image>[] = [
       { title: "NAME", value: (image) => image.name },
       { title: "DIGEST", value: digestText },
       { title: "FILES", value: filesText },
-      { title: "SIZE", align: "right", value: (image) => approximateSize(Number(image.sizeBytes)) },
+      { title: "SIZE", align: "right", value: (image) => approximateSize(image.sizeBytes) },
       { title: "AGENT", value: (image) => (image.guestAgent ? "yes" : "no") },
       { title: "SHARED", value: ({ shared }) => (shared ? "yes" : "") },
       { title: "USED BY", value: (image) => image.usedBy.join(" ") },
@@ -56,9 +53,9 @@ export const imageShare = defineCommand({
   ...shape,
   description:
     "The shared image is a copy that belongs to no project, and needs no more space. A project's own image hides a shared one with the same name. Everybody can then read its content, which for a template includes the guest's memory and settings.",
-  examples: [{ command: "blixard image share debian-13", explanation: "Let all projects use an image" }],
-  run: async ({ node, printer, signal }, { image: name }, { operationId = "" }) => {
-    const response = await (await node.client(ImageService)).shareImage({ name, operationId }, { signal });
+  examples: { "Let all projects use an image": "blixard image share debian-13" },
+  run: async ({ node, printer }, { image: name }, { operationId = "" }) => {
+    const response = await node.client(ImageService).shareImage({ name, operationId });
     await printer.outcome(ShareImageResponseSchema, response, `${name} is shared with all projects`);
   },
 });
@@ -67,9 +64,9 @@ export const imageUnshare = defineCommand({
   summary: "Deletes the shared copy of an image or a template.",
   ...shape,
   description: "The command is refused while a VM uses the shared copy. The project that had the image keeps its own.",
-  examples: [{ command: "blixard image unshare debian-13", explanation: "Delete the shared copy of an image" }],
-  run: async ({ node, printer, signal }, { image: name }, { operationId = "" }) => {
-    const response = await (await node.client(ImageService)).unshareImage({ name, operationId }, { signal });
+  examples: { "Delete the shared copy of an image": "blixard image unshare debian-13" },
+  run: async ({ node, printer }, { image: name }, { operationId = "" }) => {
+    const response = await node.client(ImageService).unshareImage({ name, operationId });
     await printer.outcome(UnshareImageResponseSchema, response, `${name} is no longer shared`);
   },
 });
@@ -79,11 +76,10 @@ export const imageDelete = defineCommand({
   description: "The command is refused while a VM uses the image.",
   arguments: { image: { description: "Name of the image.", complete: "image" } },
   options: changeOptions,
-  examples: [{ command: "blixard image delete demo", explanation: "Delete an image" }],
-  run: async ({ node, printer, signal, trace }, { image }, { operationId = "" }) => {
+  examples: { "Delete an image": "blixard image delete demo" },
+  run: async ({ node, printer, trace }, { image }, { operationId = "" }) => {
     trace.setAttribute("blixard.image.name", image);
-    const images = await node.client(ImageService);
-    const response = await images.deleteImage({ name: image, operationId }, { signal });
+    const response = await node.client(ImageService).deleteImage({ name: image, operationId });
     await printer.outcome(DeleteImageResponseSchema, response, `${image} is deleted`);
   },
 });
@@ -93,11 +89,10 @@ export const imageCatalog = defineCommand({
   description:
     "`blixard image import NAME` downloads one of them and checks it. The node's configuration can replace the list: see `images.catalog_file`.",
   options: nodeOptions,
-  examples: [{ command: "blixard image catalog", explanation: "List well-known images" }],
+  examples: { "List well-known images": "blixard image catalog" },
   readOnly: true,
-  run: async ({ node, printer, signal }) => {
-    const images = await node.client(ImageService);
-    const response = await images.listCatalogImages({}, { signal });
+  run: async ({ node, printer }) => {
+    const response = await node.client(ImageService).listCatalogImages({});
     await printer.list(ListCatalogImagesResponseSchema, response, {
       rows: response.images,
       columns: [

@@ -1,29 +1,23 @@
 /** Sends an image to the node: downloads files if necessary, then streams them, with progress on stderr. */
-import { create } from "@bufbuild/protobuf";
 import type { CallOptions } from "@connectrpc/connect";
-import {
-  ImageService,
-  type ImportImageRequest,
-  ImportImageRequestSchema,
-  type ImportImageResponse,
-} from "#gen/api/blixard/v1/image_pb.ts";
-import { approximateSize } from "#base/quantity.ts";
+import { ImageService, type ImportImageResponse } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { type ImageSource, withoutCredentials } from "#model/image/image-source.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../../context.ts";
 import { createProgress, type Progress } from "../../output/progress.ts";
-import { waitForAnswer } from "../../wait.ts";
 import { isContainerImageName, resolveSource } from "../../registry/image-name.ts";
 import type { RegistryOptions } from "../../registry/registry-client.ts";
+import { waitForAnswer } from "../../wait.ts";
 import { hasImage } from "./has-image.ts";
 import {
   digestOfFiles,
   findDisk,
   findKernel,
+  type ImageToSend,
   type ImportFile,
   needsDownload,
-  type ImageToSend,
 } from "./image-source.ts";
 import { withContainerKernel } from "./known-image.ts";
 
@@ -39,17 +33,16 @@ export interface ImageToImport {
 }
 
 /** @throws BlixardError IMAGE_INVALID, DOWNLOAD_FAILED, DOWNLOAD_REFUSED, FILE_UNUSABLE; errors of the node */
-export async function sendImage(
-  { node, io, signal, trace }: Pick<CommandContext, "node" | "io" | "signal" | "trace">,
-  request: ImageToImport,
-): Promise<ImportImageResponse> {
+export async function sendImage(context: CommandContext, request: ImageToImport): Promise<ImportImageResponse> {
+  const { node, io, signal, trace } = context;
   const { name, image: given, digest: expected = "", registry = { authFile: undefined, plainHttp: false } } = request;
-  const images = await node.client(ImageService);
+  await node.open();
+  const images = node.client(ImageService);
   using progress = createProgress(io, name);
   const { isTerminal } = io.stderr;
   // This also checks that the node responds before a long download.
-  if (needsDownload(given) && (await hasImage({ node, signal }, name))) {
-    await io.stderr.write(`warning: ${name} exists already, so the import fails unless the content is the same\n`);
+  if (needsDownload(given) && (await hasImage(context, name))) {
+    await context.printer.warn(`${name} exists already, so the import fails unless the content is the same`);
   }
   const startTimeMs = io.now();
   const onProgress = createByteProgress(progress, "downloading", isTerminal);
@@ -68,9 +61,33 @@ export async function sendImage(
     });
   }
   const source = given.isBuiltIn === true ? undefined : sourceOf(given, digest, registry.plainHttp);
-  const header = headerOf({ ...request, image }, files, source);
-  const send = (call: CallOptions) => images.importImage(readPieces(header, files, progress, isTerminal), call);
-  const response = await waitForAnswer({ node, io, signal }, name, send).catch(async (error: unknown) => {
+  const header = {
+    name,
+    files: files.map((file) => ({ ...file, sizeBytes: BigInt(file.sizeBytes) })),
+    commandLine: image.cmdline ?? "",
+    guestAgent: image.guestAgent,
+    operationId: request.operationId,
+    source,
+    appliedFrom: request.appliedFrom ?? "",
+  };
+  const send = (call: CallOptions) => images.importImage(readPieces(), call);
+
+  async function* readPieces() {
+    yield { message: { case: "header", value: header } } as const;
+    const totalBytes = files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    const report = createByteProgress(progress, "importing", isTerminal);
+    let sentBytes = 0;
+    for (const file of files) {
+      for await (const value of file.read()) {
+        yield { message: { case: "data", value } } as const;
+        sentBytes += value.length;
+        report(sentBytes, totalBytes);
+      }
+    }
+    progress.update("importing", "the node verifies and stores it");
+  }
+
+  const response = await waitForAnswer(context, name, send).catch(async (error: unknown) => {
     // Downloading again only helps if the file itself was refused.
     if (fromRpcError(error).code === "IMAGE_INVALID") await removeDownloads(files);
     throw error;
@@ -98,43 +115,11 @@ async function removeDownloads(files: readonly ImportFile[]): Promise<void> {
   for (const file of files) await file.remove?.();
 }
 
-function headerOf(
-  { name, operationId, appliedFrom = "", image: { cmdline = "", guestAgent } }: ImageToImport,
-  files: readonly ImportFile[],
-  source: ImageSource | undefined,
-): ImportImageRequest {
-  return create(ImportImageRequestSchema, {
-    message: {
-      case: "header",
-      value: {
-        name,
-        files: files.map(({ role, sizeBytes, sha256, sha512, firmware, containerImage = "" }) => ({
-          role,
-          sizeBytes: BigInt(sizeBytes),
-          sha256,
-          sha512,
-          firmware,
-          containerImage,
-        })),
-        commandLine: cmdline,
-        guestAgent,
-        operationId,
-        source,
-        appliedFrom,
-      },
-    },
-  });
-}
-
 /** One line per 10 %; on a terminal, which redraws the line, one per 1 %. */
-function createByteProgress(
-  progress: Progress,
-  state: string,
-  isTerminal: boolean,
-): (bytes: number, totalBytes: number | undefined) => void {
+function createByteProgress(progress: Progress, state: string, isTerminal: boolean) {
   const steps = isTerminal ? 100 : 10;
   let shown = "";
-  return (bytes, totalBytes) => {
+  return (bytes: number, totalBytes: number | undefined): void => {
     const step =
       totalBytes === undefined ? Math.floor(bytes / UNKNOWN_STEP_BYTES) : Math.floor((bytes / totalBytes) * steps);
     const key = `${totalBytes} ${step}`;
@@ -146,24 +131,3 @@ function createByteProgress(
 }
 
 const UNKNOWN_STEP_BYTES = 16 * 2 ** 20;
-
-async function* readPieces(
-  header: ImportImageRequest,
-  files: readonly ImportFile[],
-  progress: Progress,
-  isTerminal: boolean,
-): AsyncIterable<ImportImageRequest> {
-  yield header;
-  const totalBytes = files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-  const report = createByteProgress(progress, "importing", isTerminal);
-  let sentBytes = 0;
-  for (const file of files) {
-    for await (const piece of file.read()) {
-      const value = piece as Uint8Array<ArrayBuffer>;
-      yield create(ImportImageRequestSchema, { message: { case: "data", value } });
-      sentBytes += value.length;
-      report(sentBytes, totalBytes);
-    }
-  }
-  progress.update("importing", "the node verifies and stores it");
-}

@@ -27,10 +27,9 @@ export const nodeCordon = defineCommand({
     "VMs that are on the node keep running. If the node is a server of the cluster's state, another node takes its place, if there is one.",
   arguments: { node: nodeArgument },
   options: changeOptions,
-  examples: [{ command: "blixard node cordon node-1", explanation: "Keep new VMs off a node" }],
-  run: async ({ node: connection, printer, signal }, { node }, { operationId = "" }) => {
-    const nodes = await connection.client(NodeService);
-    const response = await nodes.cordonNode({ node, operationId }, { signal });
+  examples: { "Keep new VMs off a node": "blixard node cordon node-1" },
+  run: async ({ node: connection, printer }, { node }, { operationId = "" }) => {
+    const response = await connection.client(NodeService).cordonNode({ node, operationId });
     await printer.outcome(CordonNodeResponseSchema, response, `${node} is cordoned: no new VM is placed there`);
   },
 });
@@ -40,10 +39,9 @@ export const nodeUncordon = defineCommand({
   description: "Ends a cordon or a drain. The scheduler also considers the node for pending VMs again.",
   arguments: { node: nodeArgument },
   options: changeOptions,
-  examples: [{ command: "blixard node uncordon node-1", explanation: "Allow new VMs on a node" }],
-  run: async ({ node: connection, printer, signal }, { node }, { operationId = "" }) => {
-    const nodes = await connection.client(NodeService);
-    const response = await nodes.uncordonNode({ node, operationId }, { signal });
+  examples: { "Allow new VMs on a node": "blixard node uncordon node-1" },
+  run: async ({ node: connection, printer }, { node }, { operationId = "" }) => {
+    const response = await connection.client(NodeService).uncordonNode({ node, operationId });
     await printer.outcome(UncordonNodeResponseSchema, response, `${node} takes VMs again`);
   },
 });
@@ -63,13 +61,12 @@ export const nodeRemove = defineCommand({
     ),
     ...changeOptions,
   },
-  examples: [
-    { command: "blixard node remove node-3", explanation: "Remove a node that was drained and switched off" },
-    { command: "blixard node remove node-3 --force", explanation: "Remove a node whose machine is destroyed" },
-  ],
-  run: async ({ node: connection, printer, signal }, { node }, { force, revoke, operationId = "" }) => {
-    const nodes = await connection.client(NodeService);
-    const response = await nodes.removeNode({ node, operationId, force, revoke }, { signal });
+  examples: {
+    "Remove a node that was drained and switched off": "blixard node remove node-3",
+    "Remove a node whose machine is destroyed": "blixard node remove node-3 --force",
+  },
+  run: async ({ node: connection, printer }, { node }, { force, revoke, operationId = "" }) => {
+    const response = await connection.client(NodeService).removeNode({ node, operationId, force, revoke });
     await printer.message(RemoveNodeResponseSchema, response, () => [
       printable(`${node} is being removed: the cluster forgets it when no VM is left there`),
       ...(response.wasServer ? [printable(removedServersText([node]))] : []),
@@ -85,10 +82,10 @@ export const nodeDrain = defineCommand({
     "Stops placing new VMs on the node, and moves its VMs to other nodes, a few at a time. Running VMs move while they run. If that fails four times, the VM is stopped and started on another node, or it stays if its persistent disks are on this one. Paused and suspended VMs stay, too, because their memory is there. If the node is a server, another node takes its place, if one can. `blixard node uncordon` ends the drain. With --wait, the exit code is 0 only when the machine can be switched off. It is 1 if something needs you first, such as a guest that cannot move.",
   arguments: { node: nodeArgument },
   options: { ...waitOptions, ...changeOptions },
-  examples: [{ command: "blixard node drain node-1 --wait", explanation: "Prepare for maintenance" }],
+  examples: { "Prepare for maintenance": "blixard node drain node-1 --wait" },
   run: async (context, { node }, { wait, timeout, operationId = "" }) => {
-    const nodes = await context.node.client(NodeService);
-    const response = await nodes.drainNode({ node, operationId }, { signal: context.signal });
+    const nodes = context.node.client(NodeService);
+    const response = await nodes.drainNode({ node, operationId });
     if (!wait) {
       const sentence = `${node} is being drained: \`blixard explain node ${node}\` shows when it can be switched off`;
       return context.printer.outcome(DrainNodeResponseSchema, response, sentence);

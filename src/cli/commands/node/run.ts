@@ -1,6 +1,6 @@
 /** `blixard node run` and `join`, and `blixard guardian run` */
 import { readInvitation } from "../../client/read-invitation.ts";
-import { anyText, defineCommand, option } from "../../command.ts";
+import { defineCommand, textOption } from "../../command.ts";
 import { configOptions, loadNodeConfig } from "../../config-sources.ts";
 import { printable } from "../../output/text.ts";
 import { version } from "../../version.ts";
@@ -11,20 +11,16 @@ export const nodeRun = defineCommand({
     "The node runs until SIGTERM or Ctrl-C. Its guests keep running, and the next start finds them again. In a cluster, start the node again within a minute: later, VMs that may start on another node do so. The node prints one line when it is ready. Settings take precedence in this order: flags, OTEL_* variables, BLIXARD_* variables, the configuration file.",
   options: {
     ...configOptions,
-    join: option(
+    join: textOption(
       "TOKEN@HOST:PORT",
       "Join an existing cluster with this token; `blixard cluster token create` prints it. `@FILE` reads it from a file. Needed only for the first start.",
-      anyText,
     ),
   },
-  examples: [
-    { command: "blixard node run", explanation: "Run a node with default settings" },
-    { command: "blixard node run --join TOKEN@10.0.0.1:7001", explanation: "Join a cluster" },
-    {
-      command: "blixard node run --config /etc/blixard/blixard.toml --log-format json",
-      explanation: "Run as a service",
-    },
-  ],
+  examples: {
+    "Run a node with default settings": "blixard node run",
+    "Join a cluster": "blixard node run --join TOKEN@10.0.0.1:7001",
+    "Run as a service": "blixard node run --config /etc/blixard/blixard.toml --log-format json",
+  },
   runsUntilSignal: true,
   run: async ({ io }, _arguments, options) => {
     // The daemon is loaded first, because loading takes long, and a signal must end it at once.
@@ -50,7 +46,7 @@ export const nodeJoin = defineCommand({
     },
   },
   options: { config: configOption, dataDir, bind },
-  examples: [{ command: "blixard node join TOKEN@10.0.0.1:7001", explanation: "Join a cluster" }],
+  examples: { "Join a cluster": "blixard node join TOKEN@10.0.0.1:7001" },
   run: async ({ io }, { token }, options) => {
     const { config, entries } = await loadNodeConfig(options, io);
     const invitation = await readInvitation(token, io.workingDirectory);
@@ -67,12 +63,10 @@ export const guardianRun = defineCommand({
   description:
     'The guardian is the parent process of all guests of a node. It runs until SIGTERM, which ends all guests. Run it as a service, with `runtime.guardian = "service"` in the configuration, to restart the node without its guests. It reads the node\'s configuration file, but uses only the directories.',
   options: { config: configOptions.config, dataDir: configOptions.dataDir },
-  examples: [
-    {
-      command: "blixard guardian run --config /etc/blixard/blixard.toml",
-      explanation: "Run as a service, next to the service for `blixard node run`",
-    },
-  ],
+  examples: {
+    "Run as a service, next to the service for `blixard node run`":
+      "blixard guardian run --config /etc/blixard/blixard.toml",
+  },
   run: async ({ io }, _arguments, options) => {
     const { config } = await loadNodeConfig(options, io);
     const { becomeGuardian } = await import("#daemon/guardian-program.ts");

@@ -18,11 +18,6 @@ const NEAR_LIMIT = 0.8;
 const sortKeys = ["series", "samples", "share", "overflow", "forecast", "name"] as const;
 type SortKey = (typeof sortKeys)[number];
 
-interface Forecasted {
-  readonly vms: number;
-  readonly attributeValues: number;
-}
-
 export const telemetryCardinality = defineCommand({
   summary: "Shows the number of series per metric, with a forecast for more VMs.",
   description:
@@ -37,32 +32,22 @@ export const telemetryCardinality = defineCommand({
     sort: choiceOption(sortKeys, "Column to sort by (default: series)."),
     ...nodeOptions,
   },
-  examples: [
-    {
-      command: "blixard telemetry cardinality",
-      explanation: "Show the series of each metric, and a forecast for 1,000 more VMs",
-    },
-    {
-      command: "blixard telemetry cardinality --vms 5000 --sort forecast",
-      explanation: "Check whether 5,000 more VMs stay within the limits",
-    },
-    {
-      command: `blixard telemetry cardinality -o json | jq -r '.metrics[] | select(.overflows) | .name'`,
-      explanation: "List metrics that have reached their limit",
-    },
-  ],
+  examples: {
+    "Show the series of each metric, and a forecast for 1,000 more VMs": "blixard telemetry cardinality",
+    "Check whether 5,000 more VMs stay within the limits": "blixard telemetry cardinality --vms 5000 --sort forecast",
+    "List metrics that have reached their limit": `blixard telemetry cardinality -o json | jq -r '.metrics[] | select(.overflows) | .name'`,
+  },
   readOnly: true,
-  run: async ({ node, printer, signal }, _arguments, options) => {
-    const forecasted = {
-      vms: options.vms ?? DEFAULT_VMS,
-      attributeValues: options.attributeValues ?? DEFAULT_ATTRIBUTE_VALUES,
-    };
-    const telemetry = await node.client(TelemetryService);
-    const request = { additionalVms: forecasted.vms, additionalAttributeValues: forecasted.attributeValues };
-    const response = await telemetry.getCardinality(request, { signal });
-    response.metrics.sort(comparisons[options.sort ?? "series"]);
-    await printer.message(GetCardinalityResponseSchema, response, (layout) => table(response, forecasted, layout));
-    await printer.warn(...warningsOf(response, forecasted));
+  run: async ({ node, printer }, _arguments, options) => {
+    const { vms = DEFAULT_VMS, attributeValues = DEFAULT_ATTRIBUTE_VALUES } = options;
+    const request = { additionalVms: vms, additionalAttributeValues: attributeValues };
+    const response = await node.client(TelemetryService).getCardinality(request);
+    const figureOf = sortFigures[options.sort ?? "series"];
+    response.metrics.sort((left, right) => figureOf(right) - figureOf(left) || (left.name < right.name ? -1 : 1));
+    await printer.message(GetCardinalityResponseSchema, response, (layout) =>
+      table(response, vms, attributeValues, layout),
+    );
+    await printer.warn(...warningsOf(response, vms));
   },
 });
 
@@ -70,47 +55,38 @@ function positiveNumber(text: string): number {
   return wholeNumber(text) || usageError(`"${text}" is not a valid count`, "Use a whole number of at least 1.");
 }
 
-const byName = (left: MetricCardinality, right: MetricCardinality): number => (left.name < right.name ? -1 : 1);
-const descending =
-  (valueOf: (metric: MetricCardinality) => number) =>
-  (left: MetricCardinality, right: MetricCardinality): number =>
-    valueOf(right) - valueOf(left) || byName(left, right);
-
-const comparisons: Readonly<Record<SortKey, (left: MetricCardinality, right: MetricCardinality) => number>> = {
-  series: descending(({ series }) => series),
-  samples: descending(({ samples }) => samples),
-  share: descending(shareOf),
-  overflow: descending(({ overflows }) => Number(overflows)),
-  forecast: descending(({ forecast }) => Number(forecast?.seriesWithAdditionalVms ?? 0n)),
-  name: byName,
+/** The largest figure comes first, and names decide between equal ones. */
+const sortFigures: Readonly<Record<SortKey, (metric: MetricCardinality) => number>> = {
+  series: ({ series }) => series,
+  samples: ({ samples }) => samples,
+  share: shareOf,
+  overflow: ({ overflows }) => Number(overflows),
+  forecast: ({ forecast }) => Number(forecast?.seriesWithAdditionalVms ?? 0n),
+  name: () => 0,
 };
 
 function shareOf({ series, limit }: MetricCardinality): number {
   return limit === 0 ? 0 : series / limit;
 }
 
-function table(response: GetCardinalityResponse, { vms, attributeValues }: Forecasted, layout: TableLayout) {
+function table(response: GetCardinalityResponse, vms: number, attributeValues: number, layout: TableLayout) {
   const { metrics, series, samples, forecast } = response;
-  const rows = renderTable<MetricCardinality>(
-    [
-      { title: "METRIC", value: ({ name }) => name },
-      { title: "SERIES", align: "right", value: (metric) => String(metric.series), style: colourOf },
-      { title: "LIMIT", align: "right", value: ({ limit }) => String(limit) },
-      { title: "SHARE", align: "right", value: (metric) => percent(shareOf(metric)), style: colourOf },
-      { title: "SAMPLES", align: "right", value: (metric) => String(metric.samples) },
-      { title: "OVERFLOW", align: "right", value: ({ overflows }) => (overflows === 0n ? "" : String(overflows)) },
-      { title: "PER VM", value: ({ perVm }) => (perVm ? "yes" : "") },
-      { title: `+${vms} VMS`, align: "right", value: (metric) => afterVms(metric) },
-      {
-        title: `×${attributeValues} VALUES`,
-        align: "right",
-        value: (metric) => String(metric.forecast?.seriesWithAdditionalAttribute ?? ""),
-      },
-      { title: "VMS LEFT", align: "right", value: (metric) => String(metric.forecast?.vmsUntilLimit ?? "") },
-    ],
-    metrics,
-    layout,
-  );
+  const rows = renderTable(metrics, layout, [
+    { title: "METRIC", value: ({ name }) => name },
+    { title: "SERIES", align: "right", value: (metric) => String(metric.series), style: colourOf },
+    { title: "LIMIT", align: "right", value: ({ limit }) => String(limit) },
+    { title: "SHARE", align: "right", value: (metric) => percent(shareOf(metric)), style: colourOf },
+    { title: "SAMPLES", align: "right", value: (metric) => String(metric.samples) },
+    { title: "OVERFLOW", align: "right", value: ({ overflows }) => (overflows === 0n ? "" : String(overflows)) },
+    { title: "PER VM", value: ({ perVm }) => (perVm ? "yes" : "") },
+    { title: `+${vms} VMS`, align: "right", value: afterVms },
+    {
+      title: `×${attributeValues} VALUES`,
+      align: "right",
+      value: (metric) => String(metric.forecast?.seriesWithAdditionalAttribute ?? ""),
+    },
+    { title: "VMS LEFT", align: "right", value: (metric) => String(metric.forecast?.vmsUntilLimit ?? "") },
+  ]);
   return [
     ...rows,
     "",
@@ -139,7 +115,7 @@ function colourOf(metric: MetricCardinality) {
   return shareOf(metric) > NEAR_LIMIT ? "yellow" : undefined;
 }
 
-function warningsOf({ metrics }: GetCardinalityResponse, { vms }: Forecasted): readonly string[] {
+function warningsOf({ metrics }: GetCardinalityResponse, vms: number): readonly string[] {
   return metrics.flatMap((metric) => {
     const { name, series, limit, overflows, perVm, forecast } = metric;
     if (overflows > 0n) return [`${name} has reached its limit of ${limit}: ${overflows} times one more was merged`];

@@ -12,9 +12,8 @@ import {
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { enumText } from "#view/enum-text.ts";
 import { remainingText, timestampText } from "#view/time.ts";
-import { anyText, defineCommand, flag, option } from "../../command.ts";
+import { defineCommand, flag, option, textOption } from "../../command.ts";
 import { changeOptions, nodeOptions } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 import { usageError } from "../../usage-error.ts";
 import { durationMs } from "../../values.ts";
 
@@ -32,30 +31,26 @@ export const telemetryLogLevel = defineCommand({
     },
   },
   options: {
-    operationId: option(
+    operationId: textOption(
       "ID",
       "Idempotency key: until the node restarts, repeating a request with the same ID has no further effect.",
-      anyText,
     ),
     ...nodeOptions,
   },
-  examples: [
-    { command: "blixard telemetry log-level", explanation: "Show the current level" },
-    { command: "blixard telemetry log-level debug", explanation: "Log everything" },
-  ],
-  run: async ({ node, printer, signal }, { level }, { operationId = "" }) => {
-    const telemetry = await node.client(TelemetryService);
+  examples: {
+    "Show the current level": "blixard telemetry log-level",
+    "Log everything": "blixard telemetry log-level debug",
+  },
+  run: async ({ node, printer }, { level }, { operationId = "" }) => {
+    const telemetry = node.client(TelemetryService);
     if (level === undefined) {
-      const response = await telemetry.getLogLevel({}, { signal });
-      await printer.message(GetLogLevelResponseSchema, response, () => [enumText(LogLevel, response.level)]);
-      return;
+      const response = await telemetry.getLogLevel({});
+      return printer.outcome(GetLogLevelResponseSchema, response, enumText(LogLevel, response.level));
     }
     const request = { level: levels[level as Level], operationId };
-    const response = await telemetry.setLogLevel(request, { signal });
+    const response = await telemetry.setLogLevel(request);
     const before = enumText(LogLevel, response.previousLevel);
-    await printer.message(SetLogLevelResponseSchema, response, () => [
-      `the node logs ${level} and above (was ${before})`,
-    ]);
+    await printer.outcome(SetLogLevelResponseSchema, response, `the node logs ${level} and above (was ${before})`);
   },
 });
 
@@ -67,29 +62,23 @@ export const telemetryTrace = defineCommand({
     "All nodes export every trace that involves the VM, at any sampling ratio, until the time is over. " +
     "Your tracing backend then shows these traces. `blixard vm trace` shows traces even if they are not exported.",
   options: {
-    vm: option("VM", "Name or ID of the VM.", anyText, { complete: "vm" }),
+    vm: textOption("VM", "Name or ID of the VM.", { complete: "vm" }),
     for: option("DURATION", "Duration, from 1s to 24h (default: 10m).", durationMs),
     list: flag("List the active rules."),
-    stop: option("RULE_ID", "ID of a rule to end early.", anyText),
+    stop: textOption("RULE_ID", "ID of a rule to end early."),
     ...changeOptions,
   },
-  examples: [
-    {
-      command: "blixard telemetry trace --vm web --for 10m",
-      explanation: "Export every trace of a VM for ten minutes",
-    },
-    { command: "blixard telemetry trace --list", explanation: "List active rules and their end times" },
-    {
-      command: "blixard telemetry trace --stop 0b0f7c52-7f0e-4c1e-9a51-1f2d3c4b5a69",
-      explanation: "End a rule early",
-    },
-  ],
-  run: async ({ node, printer, signal, trace, io }, _arguments, options) => {
+  examples: {
+    "Export every trace of a VM for ten minutes": "blixard telemetry trace --vm web --for 10m",
+    "List active rules and their end times": "blixard telemetry trace --list",
+    "End a rule early": "blixard telemetry trace --stop 0b0f7c52-7f0e-4c1e-9a51-1f2d3c4b5a69",
+  },
+  run: async ({ node, printer, trace, io }, _arguments, options) => {
     const { vm, list, stop, operationId = "" } = options;
     checkChoice(options);
-    const telemetry = await node.client(TelemetryService);
+    const telemetry = node.client(TelemetryService);
     if (list) {
-      const response = await telemetry.listTraceRules({}, { signal });
+      const response = await telemetry.listTraceRules({});
       await printer.list(ListTraceRulesResponseSchema, response, {
         rows: response.rules,
         columns: [
@@ -100,13 +89,13 @@ export const telemetryTrace = defineCommand({
         whenEmpty: "There are no rules. `blixard telemetry trace --vm NAME --for 10m` adds one.",
       });
     } else if (stop !== undefined) {
-      const response = await telemetry.deleteTraceRule({ ruleId: stop, operationId }, { signal });
+      const response = await telemetry.deleteTraceRule({ ruleId: stop, operationId });
       await printer.outcome(DeleteTraceRuleResponseSchema, response, `rule ${stop} has ended`);
     } else if (vm !== undefined) {
       trace.setAttribute("blixard.vm.name", vm);
       const duration = durationFromMs(options.for ?? DEFAULT_DURATION_MS);
-      const response = await telemetry.createTraceRule({ vm, duration, operationId }, { signal });
-      await printer.message(CreateTraceRuleResponseSchema, response, () => [describeRule(response.rule)]);
+      const response = await telemetry.createTraceRule({ vm, duration, operationId });
+      await printer.outcome(CreateTraceRuleResponseSchema, response, describeRule(response.rule));
     }
   },
 });
@@ -120,5 +109,5 @@ function checkChoice(options: { vm: string | undefined; for: number | undefined;
 
 function describeRule(rule: TraceRule | undefined): string {
   const until = timestampText(rule?.expireTime);
-  return printable(`traces of ${rule?.vmName ?? ""} are exported until ${until} (rule ${rule?.ruleId ?? ""})`);
+  return `traces of ${rule?.vmName ?? ""} are exported until ${until} (rule ${rule?.ruleId ?? ""})`;
 }

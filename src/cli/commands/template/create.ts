@@ -1,19 +1,19 @@
 /** `blixard template create` */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
-import { CreateTemplateResponseSchema, TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
-import { CreateVmRequestSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { CreateTemplateResponseSchema, TemplateSchema, TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
+import { CreateVmRequestSchema, type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { bootText } from "#view/image-texts.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { NEVER_INTERRUPTED } from "../../client/node-connection.ts";
 import { requireVm } from "../../client/read-vm-states.ts";
-import { anyText, defineCommand, option, type Options } from "../../command.ts";
+import { defineCommand, option, type Options, textOption } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { WaitTimeoutError } from "../../failure.ts";
 import { changeOptions } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 import { usageError } from "../../usage-error.ts";
 import { durationMs } from "../../values.ts";
 import { mergeVmDrafts, type VmDraft, withoutAbsent } from "../../vm/vm-draft.ts";
@@ -52,24 +52,20 @@ export const templateCreate = defineCommand({
     command: containerCommand,
   },
   options: {
-    vm: option("VM", "Running VM to save.", anyText, { complete: "vm" }),
-    after: option(
+    vm: textOption("VM", "Running VM to save.", { complete: "vm" }),
+    after: textOption(
       "COMMAND",
       "With --image: save the guest when this shell command succeeds in it (default: when the guest is ready).",
-      anyText,
     ),
     timeout: option("DURATION", "With --image: maximum time until the guest is ready (default: 10m).", durationMs),
     ...sourceOptions,
     ...changeOptions,
   },
-  examples: [
-    { command: "blixard template create web-ready --vm web", explanation: "Save the running VM web as a template" },
-    {
-      command:
-        "blixard template create web-ready --image debian --memory 1GiB --ssh-key ~/.ssh/id_ed25519.pub --after 'systemctl is-active nginx'",
-      explanation: "Save a guest as soon as its web server runs",
-    },
-  ],
+  examples: {
+    "Save the running VM web as a template": "blixard template create web-ready --vm web",
+    "Save a guest as soon as its web server runs":
+      "blixard template create web-ready --image debian --memory 1GiB --ssh-key ~/.ssh/id_ed25519.pub --after 'systemctl is-active nginx'",
+  },
   run: async (context, { name, command }, { vm, after, timeout, ...options }) => {
     const { io, node, printer, trace } = context;
     const draft = vmDraftFromOptions({ ...options, command }, io.environment);
@@ -80,7 +76,7 @@ export const templateCreate = defineCommand({
     if (vm !== undefined && (after !== undefined || hasSettings))
       usageError("a running VM has its settings already", "Use --vm without --image, --after and settings of a VM.");
     trace.setAttribute("blixard.image.name", name);
-    const templates = await node.client(TemplateService);
+    const templates = node.client(TemplateService);
     const save = async (source: string, operationId: string) => {
       const request = { name, vm: source, operationId, fromImage: vm === undefined };
       return waitForAnswer(context, name, (call) => templates.createTemplate(request, call));
@@ -91,12 +87,9 @@ export const templateCreate = defineCommand({
         ? await withSourceVm(context, { name, operationId, draft, after, timeoutMs: timeout }, save)
         : await save(vm, operationId ?? io.randomHex(16));
     await printer.warn(...response.warnings);
-    await printer.message(CreateTemplateResponseSchema, response, () => {
-      const { template } = response;
-      if (template === undefined) return [];
-      const size = approximateSize(Number(template.sizeBytes));
-      return [printable(`${name} is saved: ${size}. Its VMs do without a boot of ${bootText(template)}.`)];
-    });
+    const { template = create(TemplateSchema) } = response;
+    const saved = `${name} is saved: ${approximateSize(template.sizeBytes)}. Its VMs do without a boot of ${bootText(template)}.`;
+    await printer.outcome(CreateTemplateResponseSchema, response, saved);
   },
 });
 
@@ -132,37 +125,31 @@ export async function withSourceVm<T>(
   // A repeated command finds its own template.
   if (givenId === undefined) await refuseTakenName(context, name);
   const operationId = givenId ?? context.io.randomHex(16);
-  const vms = await node.client(VmService);
+  const vms = node.client(VmService);
   const settings = { bootTimeoutMs: timeoutMs, ...withoutAbsent(draft) };
   // The guest is saved in the state of its first boot, so a second one would not help.
   const fixed = { readyCommand: after, guestAgent: true, restartPolicy: "never" } as const;
   const request = create(CreateVmRequestSchema, {
-    name: `template-${name.replace(/[^a-z0-9-]/g, "-").slice(0, 40)}-${shortHash(operationId)}`,
+    name: `template-${name.replace(/[^a-z0-9-]/g, "-").slice(0, 40)}-${hash("sha256", operationId).slice(0, 6)}`,
     operationId: `${operationId.slice(-120)}:source`,
     spec: vmSpecToMessage(mergeVmDrafts({ ...settings, ...fixed }, {})),
   });
-  const remove = (): Promise<void> => removeSource(context, request.name);
-  const response = await withKnownImage(context, draft.image ?? "", () => vms.createVm(request, { signal })).catch(
-    async (error: unknown) => {
-      // The node may have stored the request.
-      if (signal.aborted) await remove();
-      throw error;
-    },
-  );
-  const vm = requireVm(response);
+  let vm: Vm | undefined;
   try {
+    vm = requireVm(await withKnownImage(context, draft.image ?? "", () => vms.createVm(request)));
     await waitForVm(context, startLimit(timeoutMs), "running", vm).catch(explainFailure);
     return await save(vm.id, operationId);
   } finally {
-    await remove();
+    // The node may have stored a request that was interrupted.
+    if (vm !== undefined || signal.aborted) await removeSource(context, request.name);
   }
 }
 
 /** Deletes the VM even after an interrupt. A failure is only a warning, so that it hides no earlier error. */
 async function removeSource({ node, printer }: CommandContext, name: string): Promise<void> {
   try {
-    const vms = await node.client(VmService);
-    await vms.deleteVm({ vm: name, force: true }, { timeoutMs: DELETION_TIMEOUT_MS });
+    const vms = node.client(VmService);
+    await vms.deleteVm({ vm: name, force: true }, { signal: NEVER_INTERRUPTED, timeoutMs: DELETION_TIMEOUT_MS });
   } catch (error) {
     const { code, message } = fromRpcError(error);
     if (code === "VM_NOT_FOUND") return;
@@ -188,8 +175,4 @@ async function refuseTakenName(context: CommandContext, name: string): Promise<v
   throw new BlixardError("IMAGE_NAME_TAKEN", `an image or a template named ${name} already exists`, {
     hint: "Choose another name, or delete it first.",
   });
-}
-
-function shortHash(text: string): string {
-  return createHash("sha256").update(text).digest("hex").slice(0, 6);
 }

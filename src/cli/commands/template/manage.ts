@@ -1,7 +1,7 @@
 /** `blixard template list`, `delete` and `get` */
-import { create } from "@bufbuild/protobuf";
 import { DeleteImageResponseSchema, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import {
+  type GetTemplateResponse,
   GetTemplateResponseSchema,
   ListTemplatesResponseSchema,
   type Template,
@@ -13,21 +13,25 @@ import { ageText, timestampText } from "#view/time.ts";
 import { pagesOf } from "../../client/node-connection.ts";
 import { defineCommand } from "../../command.ts";
 import { allProjectsOption, changeOptions, nodeOptions } from "../../node-options.ts";
-import { type Column, renderProperties, type TableLayout, withProjectColumn } from "../../output/table.ts";
+import {
+  type Column,
+  type Property,
+  renderProperties,
+  type TableLayout,
+  withProjectColumn,
+} from "../../output/table.ts";
 
 export const templateList = defineCommand({
   summary: "Lists templates.",
   options: { allProjects: allProjectsOption, ...nodeOptions },
-  examples: [{ command: "blixard template list", explanation: "List all templates" }],
+  examples: { "List all templates": "blixard template list" },
   readOnly: true,
-  run: async ({ node, io, printer, signal }, _arguments, { allProjects }) => {
-    const templates = await node.client(TemplateService);
-    const all = create(ListTemplatesResponseSchema);
-    const pages = pagesOf((pageToken) => templates.listTemplates({ allProjects, pageToken }, { signal }));
-    for await (const page of pages) all.templates.push(...page.templates);
+  run: async ({ node, io, printer }, _arguments, { allProjects }) => {
+    const pages = await pagesOf(node.client(TemplateService).listTemplates, { allProjects });
+    const all = { templates: pages.flatMap((page) => page.templates) };
     const columns: readonly Column<Template>[] = [
       { title: "NAME", value: (template) => template.name },
-      { title: "MEMORY", align: "right", value: ({ spec }) => approximateSize(Number(spec?.memoryBytes ?? 0n)) },
+      { title: "MEMORY", align: "right", value: ({ spec }) => approximateSize(spec?.memoryBytes ?? 0n) },
       { title: "MACHINE", value: machineText },
       { title: "BOOT", align: "right", value: bootText },
       { title: "SHARED", value: ({ shared }) => (shared ? "yes" : "") },
@@ -47,13 +51,12 @@ export const templateDelete = defineCommand({
   description: "The command is refused while a VM uses the template.",
   arguments: { template: { description: "Name of the template.", complete: "template" } },
   options: changeOptions,
-  examples: [{ command: "blixard template delete web-ready", explanation: "Delete a template" }],
-  run: async ({ node, printer, signal, trace }, { template: name }, { operationId = "" }) => {
+  examples: { "Delete a template": "blixard template delete web-ready" },
+  run: async ({ node, printer, trace }, { template: name }, { operationId = "" }) => {
     trace.setAttribute("blixard.image.name", name);
     // A template is an image. An image that is no template is not deleted by mistake; a retry finds neither.
-    if (operationId === "") await (await node.client(TemplateService)).getTemplate({ name }, { signal });
-    const images = await node.client(ImageService);
-    const response = await images.deleteImage({ name, operationId }, { signal });
+    if (operationId === "") await node.client(TemplateService).getTemplate({ name });
+    const response = await node.client(ImageService).deleteImage({ name, operationId });
     await printer.outcome(DeleteImageResponseSchema, response, `${name} is deleted`);
   },
 });
@@ -64,26 +67,23 @@ export const templateGet = defineCommand({
     "Machine and processor are what a node needs to continue the saved guest. On other nodes, VMs from the template boot from its disk.",
   arguments: { template: { description: "Name of the template.", complete: "template" } },
   options: nodeOptions,
-  examples: [{ command: "blixard template get web-ready", explanation: "Show a template" }],
+  examples: { "Show a template": "blixard template get web-ready" },
   readOnly: true,
-  run: async ({ node, printer, signal }, { template: name }) => {
-    const templates = await node.client(TemplateService);
-    const response = await templates.getTemplate({ name }, { signal });
-    const { template } = response;
-    await printer.message(GetTemplateResponseSchema, response, (layout) =>
-      template === undefined ? [] : details(template, layout),
-    );
+  run: async ({ node, printer }, { template: name }) => {
+    const response = await node.client(TemplateService).getTemplate({ name });
+    await printer.message(GetTemplateResponseSchema, response, (layout) => details(response, layout));
   },
 });
 
-function details(template: Template, layout: TableLayout): readonly string[] {
+function details({ template }: GetTemplateResponse, layout: TableLayout): readonly string[] {
+  if (template === undefined) return [];
   const { spec, machine } = template;
-  const properties: readonly (readonly [string, string])[] = [
+  const properties: readonly Property[] = [
     ["Name", template.name],
     ["Digest", template.digest],
-    ["Size", approximateSize(Number(template.sizeBytes))],
+    ["Size", approximateSize(template.sizeBytes)],
     ["vCPUs", String(spec?.vcpus ?? "")],
-    ["Memory", approximateSize(Number(spec?.memoryBytes ?? 0n))],
+    ["Memory", approximateSize(spec?.memoryBytes ?? 0n)],
     ["Network", spec?.network?.kind.case ?? "none"],
     ["Made from", template.fromImage ? `image ${spec?.image}` : `a running VM of image ${spec?.image}`],
     ["Machine", machineText(template)],

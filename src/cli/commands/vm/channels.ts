@@ -15,14 +15,14 @@ export const vmConsole = defineCommand({
     "The guest receives every key that you type; press Ctrl-] to leave. The command also accepts piped input. It then prints the guest's output until the VM stops or you press Ctrl-C.",
   arguments: { vm: vmArgument },
   options: connectionOptions,
-  examples: [
-    { command: "blixard vm console web", explanation: "Attach to the guest's console; press Ctrl-] to leave" },
-    { command: "echo uname -a | blixard vm console web", explanation: "Send one line" },
-  ],
+  examples: {
+    "Attach to the guest's console; press Ctrl-] to leave": "blixard vm console web",
+    "Send one line": "echo uname -a | blixard vm console web",
+  },
   run: async (context, { vm }) => {
     const { node, io } = context;
     // Ctrl-C must still work while the command connects.
-    await node.client(VmService);
+    await node.open();
     if (io.stdin.isTerminal) await io.stderr.write(`Attached to ${vm}. Ctrl-] leaves.\r\n`);
     using _raw = io.stdin.rawMode();
     try {
@@ -60,10 +60,10 @@ export const vmSsh = defineCommand({
     },
   },
   options: sshOptions,
-  examples: [
-    { command: "blixard vm ssh web", explanation: "Log in" },
-    { command: "blixard vm ssh web -- 'sudo journalctl -b | tail'", explanation: "Run a command line in the guest" },
-  ],
+  examples: {
+    "Log in": "blixard vm ssh web",
+    "Run a command line in the guest": "blixard vm ssh web -- 'sudo journalctl -b | tail'",
+  },
   run: async (context, { vm, command }, options) => ({
     program: "ssh",
     args: [...(await connectSshTo(vm, options, context, command.join(" "))), "--", vm, ...command],
@@ -76,12 +76,7 @@ export const vmSshProxy = defineCommand({
     "Use it as the ProxyCommand of ssh, in ~/.ssh/config or in tools that use ssh, such as rsync and Ansible. `blixard vm ssh` does so itself.",
   arguments: { vm: vmArgument },
   options: connectionOptions,
-  examples: [
-    {
-      command: "ssh -o ProxyCommand='blixard vm ssh-proxy %h' debian@web",
-      explanation: "Log in with ssh's own options",
-    },
-  ],
+  examples: { "Log in with ssh's own options": "ssh -o ProxyCommand='blixard vm ssh-proxy %h' debian@web" },
   run: (context, { vm }) =>
     connectChannel(context, "connectVmSsh", vm, async function* (leave) {
       yield* context.io.stdin.read();
@@ -93,13 +88,13 @@ export const vmSshProxy = defineCommand({
 const MAXIMUM_PIECE_BYTES = 32 * 1024;
 
 /** @param readInput may call `leave`, which ends the connection without an error */
-export async function connectChannel(
+async function connectChannel(
   { node, io, signal }: CommandContext,
   method: "attachVmConsole" | "connectVmSsh",
   vm: string,
   readInput: (leave: () => void) => AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  const vms = await node.client(VmService);
+  const vms = node.client(VmService);
   const left = new AbortController();
   const input = readInput(() => left.abort());
   const options = { signal: AbortSignal.any([signal, left.signal]), timeoutMs: 0 };

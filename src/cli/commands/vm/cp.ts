@@ -27,11 +27,11 @@ export const vmCp = defineCommand({
     allLinks: flag("Also copy links that lead out of a folder from the guest. Use it only for guests that you trust."),
     ...agentOrSshOptions,
   },
-  examples: [
-    { command: "blixard vm cp ./site web:/srv/www", explanation: "Copy a folder into the guest" },
-    { command: "blixard vm cp web:/var/log/syslog .", explanation: "Copy a file out of the guest" },
-    { command: "blixard vm cp *.html images web:/srv/www/", explanation: "Copy several files and a folder" },
-  ],
+  examples: {
+    "Copy a folder into the guest": "blixard vm cp ./site web:/srv/www",
+    "Copy a file out of the guest": "blixard vm cp web:/var/log/syslog .",
+    "Copy several files and a folder": "blixard vm cp *.html images web:/srv/www/",
+  },
   run: async (context, { paths }, options) => {
     const given = paths.map(parseCopyPath);
     const sources = given.slice(0, -1);

@@ -5,33 +5,32 @@ import {
   CreateVmRequestSchema,
   type CreateVmResponse,
   CreateVmResponseSchema,
+  type Vm,
   VmService,
 } from "#gen/api/blixard/v1/vm_pb.ts";
-import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { BlixardError } from "#base/errors.ts";
-import { parseVmName } from "#model/names.ts";
+import { parseOperationId, parseVmName } from "#model/names.ts";
+import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
-import { anyText, defineCommand, flag, option } from "../../command.ts";
-import { usageError } from "../../usage-error.ts";
+import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { defineCommand, flag, option, textOption } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
+import { usageError } from "../../usage-error.ts";
+import { wholeNumber } from "../../values.ts";
 import { mergeVmDrafts } from "../../vm/vm-draft.ts";
 import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm/vm-options.ts";
+import type { WaitOptions } from "../../wait.ts";
 import { hasImage } from "../image/has-image.ts";
-import { createMany, parseCount } from "./create-many.ts";
-import { operationOptions, finishVmOperation } from "./vm-operation.ts";
+import { changeSeveralVms, finishVmOperation, operationOptions } from "./vm-operation.ts";
 
 const createOptions = {
-  file: option(
+  file: textOption(
     "FILE",
     "File with one [[vm]], as for `blixard apply`, or `-` for standard input. Options on the command line override it.",
-    anyText,
-    {
-      short: "f",
-      complete: "file",
-    },
+    { short: "f", complete: "file" },
   ),
   ...vmSpecOptions,
-  template: option("TEMPLATE", "Template whose guest the VM continues, instead of an image.", anyText, {
+  template: textOption("TEMPLATE", "Template whose guest the VM continues, instead of an image.", {
     complete: "template",
   }),
   count: option("N", "Create this many VMs, named NAME-1 to NAME-N.", parseCount),
@@ -50,39 +49,23 @@ export const vmCreate = defineCommand({
     command: containerCommand,
   },
   options: { ...createOptions, ...operationOptions },
-  examples: [
-    {
-      command: "blixard vm create web --image demo --publish 8080:80 --wait",
-      explanation: "Create a microVM and forward host port 8080 to it",
-    },
-    {
-      command: "blixard vm create db --image debian --vcpus 2 --memory 1GiB --disk name=data,size=10GiB,persistent",
-      explanation: "Create a VM with a persistent disk",
-    },
-    {
-      command: "blixard vm create web --image app --env GREETING=hello -- serve --port 80",
-      explanation: "Create a VM from a container image, with an environment variable and a command",
-    },
-    {
-      command: "blixard vm create job --template web-ready --wait",
-      explanation: "Create a VM that continues where a saved guest was",
-    },
-    {
-      command: "blixard vm create job --template web-ready --count 50 --wait",
-      explanation: "Create the VMs job-1 to job-50",
-    },
-    {
-      command: "blixard vm create -f vm.toml --label tier=web",
-      explanation: "Create a VM from a file and add a label",
-    },
-  ],
+  examples: {
+    "Create a microVM and forward host port 8080 to it": "blixard vm create web --image demo --publish 8080:80 --wait",
+    "Create a VM with a persistent disk":
+      "blixard vm create db --image debian --vcpus 2 --memory 1GiB --disk name=data,size=10GiB,persistent",
+    "Create a VM from a container image, with an environment variable and a command":
+      "blixard vm create web --image app --env GREETING=hello -- serve --port 80",
+    "Create a VM that continues where a saved guest was": "blixard vm create job --template web-ready --wait",
+    "Create the VMs job-1 to job-50": "blixard vm create job --template web-ready --count 50 --wait",
+    "Create a VM from a file and add a label": "blixard vm create -f vm.toml --label tier=web",
+  },
   run: async (given, { name, command }, options) => {
-    const { io, trace, signal } = given;
+    const { io, trace } = given;
     const file = await loadFile(options.file, given);
     await using node = file?.project && options.project === undefined ? given.node.inProject(file.project) : undefined;
     const context = { ...given, node: node ?? given.node };
-    const chosenName = name ?? file?.name;
-    if (chosenName === undefined)
+    const chosenName = name ?? file?.name ?? "";
+    if (chosenName === "")
       usageError("the VM needs a name", "Write `blixard vm create NAME …`, or `name = …` in the file.");
     // A wrong name must fail before the demo image is imported.
     parseVmName(chosenName);
@@ -91,8 +74,8 @@ export const vmCreate = defineCommand({
     trace.setAttribute("blixard.operation.id", operationId);
     const stopped = options.stopped || file?.stopped === true;
     const draft = vmDraftFromOptions({ ...options, command }, io.environment);
-    const template = options.template ?? (draft.image === undefined ? file?.template : undefined);
-    const count = options.count ?? file?.count;
+    const template = options.template ?? (draft.image === undefined ? file?.template || undefined : undefined);
+    const count = options.count ?? file?.count ?? 0;
     const request = create(CreateVmRequestSchema, {
       name: chosenName,
       operationId,
@@ -101,13 +84,10 @@ export const vmCreate = defineCommand({
       spec: vmSpecToMessage(mergeVmDrafts(draft, file?.spec ?? {}, template)),
     });
     const createVm = async (numbered: CreateVmRequest): Promise<CreateVmResponse> => {
-      const vms = await context.node.client(VmService);
-      return withKnownImage(context, numbered.spec?.image ?? "", () => vms.createVm(numbered, { signal }));
+      const vms = context.node.client(VmService);
+      return withKnownImage(context, numbered.spec?.image ?? "", () => vms.createVm(numbered));
     };
-    if (count !== undefined) {
-      await createMany(context, { count, request, options, createVm });
-      return;
-    }
+    if (count > 0) return createMany(context, { count, request, options, createVm });
     const operation = { goal: stopped ? "stopped" : "running", verb: "created", options } as const;
     await finishVmOperation(context, operation, CreateVmResponseSchema, await createVm(request));
   },
@@ -134,19 +114,15 @@ export async function withKnownImage<T>(context: CommandContext, name: string, c
 async function importDemoImage(context: CommandContext): Promise<void> {
   // If this fails, so does the creation, and its error names the VM.
   if (await hasImage(context, "demo").catch(() => true)) return;
-  const [{ findDemoImage }, { sendImage }] = await Promise.all([
-    import("../image/known-image.ts"),
-    import("../image/send-image.ts"),
-  ]);
+  const { findDemoImage } = await import("../image/known-image.ts");
+  const { sendImage } = await import("../image/send-image.ts");
   await sendImage(context, { name: "demo", image: findDemoImage(), operationId: context.io.randomHex(16) });
 }
 
 async function loadFile(path: string | undefined, context: CommandContext) {
   if (path === undefined) return undefined;
-  const [{ loadFiles }, { vmDraftOf }] = await Promise.all([
-    import("../../file/read-file.ts"),
-    import("../../file/file-format.ts"),
-  ]);
+  const { loadFiles } = await import("../../file/read-file.ts");
+  const { vmDraftOf } = await import("../../file/file-format.ts");
   const { tables, path: shown } = await loadFiles(path, context);
   const [table] = tables;
   if (table?.declaration.content.case !== "vm" || tables.length > 1) {
@@ -156,13 +132,71 @@ async function loadFile(path: string | undefined, context: CommandContext) {
     );
   }
   const { name, project, content } = table.declaration;
-  const { template, count, stopped } = content.value;
-  return {
-    name: name || undefined,
-    project,
-    template: template || undefined,
-    count: count || undefined,
-    stopped,
-    spec: vmDraftOf(table.values),
-  };
+  return { ...content.value, name, project, spec: vmDraftOf(table.values) };
+}
+
+/** @throws BlixardError USAGE */
+export function parseCount(text: string): number {
+  const count = wholeNumber(text);
+  if (count >= 1 && count <= MAXIMUM_COUNT) return count;
+  return usageError(`${count} is not a number of VMs`, `Use 1 to ${MAXIMUM_COUNT}.`);
+}
+
+export interface CreateMany {
+  readonly count: number;
+  /** Each VM gets its name and its operation ID with a number, so a repeated command has no further effect. */
+  readonly request: CreateVmRequest;
+  readonly options: WaitOptions;
+  readonly createVm: (request: CreateVmRequest) => Promise<{ readonly vm?: Vm | undefined }>;
+}
+
+async function createMany(context: CommandContext, many: CreateMany): Promise<void> {
+  const { count, request, options, createVm } = many;
+  if (count > 1) refuseSharedValues(request);
+  const numbered = (number: number): CreateVmRequest => ({
+    ...request,
+    name: `${request.name}-${number}`,
+    operationId: `${request.operationId}-${number}`,
+  });
+  // The last name and ID are the longest.
+  parseVmName(numbered(count).name);
+  parseOperationId(numbered(count).operationId);
+  let answered = 0;
+  try {
+    // What is wrong with the first is wrong with all, for example an unknown image.
+    const first = await createVm(numbered(1));
+    await changeSeveralVms(context, {
+      goal: request.stopped ? "stopped" : "running",
+      verb: "created",
+      references: Array.from({ length: count }, (_, index) => numbered(index + 1).name),
+      options,
+      async call(_name, index) {
+        const response = index === 0 ? first : await createVm(numbered(index + 1));
+        answered++;
+        return response;
+      },
+    });
+  } catch (error) {
+    // Without this ID, the names of those that exist would be taken.
+    if (context.signal.aborted && answered < count) {
+      await context.printer.note(
+        `Some VMs may exist. To create the others, repeat the command with --operation-id ${request.operationId}.`,
+      );
+    }
+    throw error;
+  }
+}
+
+/** @throws BlixardError USAGE if a value can belong to one VM only. Without this check, the other VMs would not start. */
+function refuseSharedValues({ spec }: CreateVmRequest): void {
+  const network = spec?.network?.kind;
+  const port = network?.case === "user" ? network.value.ports.find(({ hostPort }) => hostPort !== 0) : undefined;
+  if (port !== undefined) {
+    usageError(
+      `host port ${port.hostPort} can belong to one VM only, but --count creates several`,
+      `Use \`--publish ${port.guestPort}${port.protocol === "udp" ? "/udp" : ""}\`: the node then chooses a free port for each VM.`,
+    );
+  }
+  if (network?.case === "bridge" && network.value.macAddress !== "")
+    usageError("--count creates several VMs, and each needs its own MAC address", "Leave out --mac-address.");
 }

@@ -12,16 +12,10 @@ export const vmDelete = defineCommand({
     "Its volumes are detached, and keep their data. Its own persistent disks go to the trash, from which `blixard trash restore` brings the VM back for a day. On a terminal, the command asks first if the VM has such disks.",
   arguments: { vm: vmsArgument },
   options: { force: forceOption, ...deletionOptions, ...operationOptions },
-  examples: [
-    {
-      command: "blixard vm delete web --wait",
-      explanation: "Stop a VM, delete its disks and wait until it is gone",
-    },
-    {
-      command: "blixard vm delete $(blixard vm list --quiet --label tier=test)",
-      explanation: "Delete all VMs with a label",
-    },
-  ],
+  examples: {
+    "Stop a VM, delete its disks and wait until it is gone": "blixard vm delete web --wait",
+    "Delete all VMs with a label": "blixard vm delete $(blixard vm list --quiet --label tier=test)",
+  },
   run: async (context, { vm: references }, { force, purge, yes, ...options }) => {
     if (!yes && context.io.stdin.isTerminal) await askForDisks(context, references, purge);
     await changeVms(context, references, { method: "deleteVm", fields: { force, purge }, goal: "deleted", options });
@@ -29,11 +23,11 @@ export const vmDelete = defineCommand({
 });
 
 async function askForDisks(context: CommandContext, references: readonly string[], purge: boolean): Promise<void> {
-  const vms = await context.node.client(VmService);
+  const vms = context.node.client(VmService);
   const losses: string[] = [];
   for (const reference of new Set(references)) {
     // The deletion itself reports what is wrong with a name.
-    const found = await vms.getVm({ vm: reference }, { signal: context.signal }).catch(() => undefined);
+    const found = await vms.getVm({ vm: reference }).catch(() => undefined);
     if (found?.vm?.spec === undefined) continue;
     const spec = vmSpecFromMessage(found.vm.spec);
     const disks = spec.disks.flatMap(({ name, kind }) => (kind === "persistent" ? name : []));

@@ -1,11 +1,11 @@
 /** `blixard vm exec` */
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { quoteWordsForShell } from "#base/shell-words.ts";
-import { anyText, defineCommand, flag, option, repeatedByKey } from "../../command.ts";
+import { defineCommand, flag, option, textOption } from "../../command.ts";
 import { vmArgument } from "../../node-options.ts";
 import { reportFailure } from "../../run-command.ts";
 import { usageError } from "../../usage-error.ts";
-import { durationMs, keyValue, recordOf } from "../../values.ts";
+import { durationMs, pairsOption } from "../../values.ts";
 import { execInGuest } from "../../vm/vm-exec.ts";
 import { agentOrSshOptions, connectSshTo } from "../../vm/vm-ssh.ts";
 
@@ -23,27 +23,24 @@ export const vmExec = defineCommand({
   },
   options: {
     tty: flag("Give the command a terminal, for programs such as top.", { short: "t" }),
-    env: repeatedByKey("NAME=VALUE", "Environment variable for the command.", keyValue, { short: "e" }),
-    workdir: option(
-      "DIRECTORY",
-      "Working directory (default: that of a container image, or the user's home).",
-      anyText,
-      { short: "w" },
-    ),
+    env: pairsOption("NAME=VALUE", "Environment variable for the command.", "e"),
+    workdir: textOption("DIRECTORY", "Working directory (default: that of a container image, or the user's home).", {
+      short: "w",
+    }),
     timeout: option("DURATION", "Kill the command after this time (default: no limit).", durationMs),
     ...agentOrSshOptions,
   },
-  examples: [
-    { command: "blixard vm exec web -- systemctl status nginx", explanation: "Run a command in the guest" },
-    { command: "blixard vm exec web -- tee notes.txt <notes.txt", explanation: "Pass standard input to a command" },
-    { command: "blixard vm exec web -t -u root -- sh", explanation: "Open a shell as root" },
-  ],
+  examples: {
+    "Run a command in the guest": "blixard vm exec web -- systemctl status nginx",
+    "Pass standard input to a command": "blixard vm exec web -- tee notes.txt <notes.txt",
+    "Open a shell as root": "blixard vm exec web -t -u root -- sh",
+  },
   run: async (context, { vm, command }, { tty, env, workdir, timeout, ssh, ...options }) => {
     if (command.length === 0) usageError("there is no command to run", "Write it after `--`.");
     if (!ssh) {
       const wanted = {
         arguments: [...command],
-        environment: recordOf(env),
+        environment: env,
         user: options.user ?? "",
         directory: workdir ?? "",
         ...(timeout ? { timeout: durationFromMs(timeout) } : {}),
@@ -55,7 +52,8 @@ export const vmExec = defineCommand({
         return reportFailure(outcome.error, "table", context.io, exitCode);
       }
     }
-    const variables = env.length === 0 ? [] : ["env", ...env.map(({ key, value }) => `${key}=${value}`)];
+    const pairs = Object.entries(env).map(([name, value]) => `${name}=${value}`);
+    const variables = pairs.length === 0 ? [] : ["env", ...pairs];
     const line = [...(workdir === undefined ? [] : [["cd", "--", workdir]]), [...variables, ...command]]
       .map(quoteWordsForShell)
       .join(" && ");

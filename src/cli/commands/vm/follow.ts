@@ -37,18 +37,18 @@ export const vmLogs = defineCommand({
     raw: flag("Keep control sequences, even on a terminal."),
     ...nodeOptions,
   },
-  examples: [
-    { command: "blixard vm logs web --tail 100", explanation: "Print the last 100 lines" },
-    { command: "blixard vm logs web -f", explanation: "Print the whole log and follow new output" },
-  ],
+  examples: {
+    "Print the last 100 lines": "blixard vm logs web --tail 100",
+    "Print the whole log and follow new output": "blixard vm logs web -f",
+  },
   readOnly: true,
   run: async (context, { vm }, { follow, tail, raw }) => {
-    const { node, io, printer, signal } = context;
-    const vms = await node.client(VmService);
+    const { node, io, printer } = context;
+    const vms = node.client(VmService);
     const request = { vm, follow, ...tail };
     const filter = io.stdout.isTerminal && !raw ? createTerminalFilter() : undefined;
     const open = (isResumed: boolean) =>
-      vms.readVmLog(isResumed ? { vm, follow, tailLines: 0 } : request, { signal, timeoutMs: 0 });
+      vms.readVmLog(isResumed ? { vm, follow, tailLines: 0 } : request, { timeoutMs: 0 });
     const messages = follow ? resumeStream(context, open, "Output until then is not shown.") : open(false);
     for await (const message of messages) {
       if (printer.format !== "table") {
@@ -74,14 +74,14 @@ export const vmWatch = defineCommand({
     "The command runs until Ctrl-C, or until the only VM is deleted. With -o json, it prints one WatchVmsResponse per line.",
   arguments: { vm: { description: "Name or ID of the only VM to show.", optional: true, complete: "vm" } },
   options: { ...filterOptions, allProjects: allProjectsOption, ...nodeOptions },
-  examples: [
-    { command: "blixard vm watch", explanation: "List all VMs, then print every change" },
-    { command: "blixard vm watch web -o json", explanation: "Watch one VM, with one JSON object per line" },
-  ],
+  examples: {
+    "List all VMs, then print every change": "blixard vm watch",
+    "Watch one VM, with one JSON object per line": "blixard vm watch web -o json",
+  },
   readOnly: true,
   run: async (context, { vm }, options) => {
-    const { node, io, printer, signal } = context;
-    const vms = await node.client(VmService);
+    const { node, io, printer } = context;
+    const vms = node.client(VmService);
     const names = new Map<string, string>();
     const { allProjects } = options;
     const nameOf = (each: Vm): string => (allProjects ? qualifiedName(each) : each.name);
@@ -90,7 +90,7 @@ export const vmWatch = defineCommand({
     const isFiltered = !equals(VmFilterSchema, filter, create(VmFilterSchema));
     const request = { filter, allProjects, ...(vm !== undefined && { vm }) };
     const known = new Map<string, Vm>();
-    const open = (isResumed: boolean) => onlyChanges(vms.watchVms(request, { signal, timeoutMs: 0 }), known, isResumed);
+    const open = (isResumed: boolean) => onlyChanges(vms.watchVms(request, { timeoutMs: 0 }), known, isResumed);
     for await (const message of resumeStream(context, open, "Only the result of changes until then is shown.")) {
       const { event } = message;
       if (event.case === "changed") names.set(event.value.id, nameOf(event.value));
@@ -141,11 +141,12 @@ const RETRY_MS = 1_000;
  * @param open begins the stream; `isResumed` if an earlier one has delivered messages
  * @param consequence what the user has to know after an interruption
  */
-export async function* resumeStream<T>(
+async function* resumeStream<T>(
   { node, io, signal }: CommandContext,
   open: (isResumed: boolean) => AsyncIterable<T>,
   consequence: string,
 ): AsyncGenerator<T> {
+  await node.open();
   let isResumed = false;
   for (let failures = 0; ; failures++) {
     const startMs = io.now();
@@ -172,18 +173,11 @@ export async function* resumeStream<T>(
  * A stream that follows VMs has ended. It is complete only if it was about one VM, and that VM is deleted.
  * @throws BlixardError NODE_UNREACHABLE
  */
-export async function requireDeleted(
-  { node, signal }: CommandContext,
-  vm: string | undefined,
-  stream: "log" | "watch",
-): Promise<void> {
-  if (vm !== undefined) {
-    const vms = await node.client(VmService);
-    const found = await vms.getVm({ vm }, { signal }).catch(fromRpcError);
-    if (
-      found instanceof BlixardError ? found.code === "VM_NOT_FOUND" : found.vm?.desiredState === DesiredVmState.DELETED
-    )
-      return;
-  }
+async function requireDeleted({ node }: CommandContext, vm: string | undefined, stream: string): Promise<void> {
+  const found = vm === undefined ? undefined : await node.client(VmService).getVm({ vm }).catch(fromRpcError);
+  if (
+    found instanceof BlixardError ? found.code === "VM_NOT_FOUND" : found?.vm?.desiredState === DesiredVmState.DELETED
+  )
+    return;
   throw new BlixardError("NODE_UNREACHABLE", `the node ended the ${stream} early`, { hint: "Run the command again." });
 }

@@ -26,7 +26,7 @@ import {
 import { requireVm } from "../../client/read-vm-states.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions, vmArgument } from "../../node-options.ts";
-import { renderProperties, renderTable, type TableLayout } from "../../output/table.ts";
+import { type Property, renderProperties, renderTable, tableBelow, type TableLayout } from "../../output/table.ts";
 
 export const vmGet = defineCommand({
   summary: "Shows one VM and the reason for its state.",
@@ -34,20 +34,18 @@ export const vmGet = defineCommand({
     "For a running VM, shows what it uses; `blixard vm top -o json` has these figures for programs. For a pending VM, shows why each node was rejected. After an exit, shows the cause and the last output of the hypervisor.",
   arguments: { vm: vmArgument },
   options: nodeOptions,
-  examples: [
-    { command: "blixard vm get web", explanation: "Show all details of a VM" },
-    { command: "blixard vm get web -o yaml", explanation: "Show the API's response as YAML" },
-  ],
+  examples: {
+    "Show all details of a VM": "blixard vm get web",
+    "Show the API's response as YAML": "blixard vm get web -o yaml",
+  },
   readOnly: true,
-  run: async ({ node, io, printer, signal }, { vm: name }) => {
-    const vms = await node.client(VmService);
-    const response = await vms.getVm({ vm: name }, { signal });
+  run: async ({ node, io, printer }, { vm: name }) => {
+    const response = await node.client(VmService).getVm({ vm: name });
     const vm = requireVm(response);
     const hasUsage = printer.format === "table" && vm.status?.startTime !== undefined;
+    const figures = hasUsage ? node.client(UsageService).getVmUsage({ vm: vm.id }) : undefined;
     // The details matter most when something is wrong, so they do not depend on the figures.
-    const usage = hasUsage
-      ? await (await node.client(UsageService)).getVmUsage({ vm: vm.id }, { signal }).then(usageProperties, () => [])
-      : [];
+    const usage = await figures?.then(usageProperties, () => []);
     await printer.message(GetVmResponseSchema, response, (layout) => vmDetails(vm, io.now(), layout, usage));
   },
 });
@@ -56,15 +54,16 @@ export function vmDetails(
   vm: Vm,
   nowMs: number,
   layout: TableLayout,
-  usage: readonly (readonly [string, string])[] = [],
+  usage: readonly Property[] = [],
 ): readonly string[] {
   const { status } = vm;
-  const exit = status?.lastExit;
-  const properties: readonly (readonly [string, string])[] = [
+  const age = ageText(status?.stateTime, nowMs);
+  const isBehind = status !== undefined && status.observedGeneration < vm.generation;
+  const properties: readonly Property[] = [
     ["Name", vm.name],
     ["Project", vm.project === DEFAULT_PROJECT ? "" : vm.project],
     ["Id", vm.id],
-    ["State", joined(stateName(status?.state), ageSuffix(status?.stateTime, nowMs))],
+    ["State", joined(stateName(status?.state), age && `for ${age}`)],
     ["Why", joined(status?.message ?? "", status?.reason ? `(${status.reason})` : "")],
     ["Error", status?.errorCode ?? ""],
     ...(status?.warnings ?? []).map((warning) => ["Warning", warning] as const),
@@ -88,14 +87,11 @@ export function vmDetails(
     ["Reboots", String(status?.reboots ?? 0)],
     ["Next restart", timestampText(status?.nextRestartTime)],
     ["Last exit", lastExitText(vm)],
-    ["Exit details", exit?.detail ?? ""],
+    ["Exit details", status?.lastExit?.detail ?? ""],
     ["Created", changeText(vm.metadata?.created) || timestampText(vm.createTime)],
     ["Changed", vm.operations.length > 1 ? changeText(vm.metadata?.updated) : ""],
     ["Started", timestampText(status?.startTime)],
-    [
-      "Generation",
-      `${vm.generation}${status !== undefined && status.observedGeneration < vm.generation ? ` (the node has acted on ${status.observedGeneration})` : ""}`,
-    ],
+    ["Generation", `${vm.generation}${isBehind ? ` (the node has acted on ${status.observedGeneration})` : ""}`],
     ["Trace", vm.origin?.traceId ?? ""],
   ];
   return [...renderProperties(properties, layout), ...refusalLines(vm, layout), ...operationLines(vm, layout)];
@@ -104,40 +100,20 @@ export function vmDetails(
 function refusalLines(vm: Vm, layout: TableLayout): readonly string[] {
   const refusals = groupRefusals(vm.status?.refusals ?? []);
   if (refusals.length === 0) return [];
-  return [
-    "",
-    "No node is suitable:",
-    ...renderTable(
-      [
-        { title: "NODE", value: (refusal) => refusal.nodeIds.join(",") || "-" },
-        { title: "REASON", value: (refusal) => refusal.reason },
-        { title: "MESSAGE", value: (refusal) => refusal.text },
-      ],
-      refusals,
-      // The messages are what people look for here.
-      { ...layout, width: undefined },
-    ),
-  ];
+  // The messages are what people look for here.
+  const table = renderTable(refusals, { ...layout, width: undefined }, [
+    { title: "NODE", value: (refusal) => refusal.nodeIds.join(",") || "-" },
+    { title: "REASON", value: (refusal) => refusal.reason },
+    { title: "MESSAGE", value: (refusal) => refusal.text },
+  ]);
+  return ["", "No node is suitable:", ...table];
 }
 
 function operationLines(vm: Vm, layout: TableLayout): readonly string[] {
-  if (vm.operations.length === 0) return [];
-  return [
-    "",
-    ...renderTable(
-      [
-        { title: "OPERATION", value: (operation) => operation.kind },
-        { title: "TIME", value: (operation) => timestampText(operation.time) },
-        { title: "ID", value: (operation) => operation.operationId },
-        { title: "TRACE", value: (operation) => operation.trace?.traceId ?? "" },
-      ],
-      vm.operations,
-      layout,
-    ),
-  ];
-}
-
-function ageSuffix(time: Parameters<typeof ageText>[0], nowMs: number): string {
-  const age = ageText(time, nowMs);
-  return age === "" ? "" : `for ${age}`;
+  return tableBelow(vm.operations, layout, [
+    { title: "OPERATION", value: (operation) => operation.kind },
+    { title: "TIME", value: (operation) => timestampText(operation.time) },
+    { title: "ID", value: (operation) => operation.operationId },
+    { title: "TRACE", value: (operation) => operation.trace?.traceId ?? "" },
+  ]);
 }

@@ -13,23 +13,18 @@ import { vmStates } from "#model/vm/vm.ts";
 import { ageText } from "#view/time.ts";
 import { boundPorts, portsText, stateName, whyNotRunning } from "#view/vm-texts.ts";
 import { pagesOf } from "../../client/node-connection.ts";
-import { anyText, defineCommand, flag, option, type OptionValues, repeated, repeatedByKey } from "../../command.ts";
+import { defineCommand, flag, type OptionValues, repeated, textOption } from "../../command.ts";
 import { allProjectsOption, nodeOptions } from "../../node-options.ts";
 import type { StyleName } from "../../output/style.ts";
 import { type Column, withProjectColumn } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
 import { usageError } from "../../usage-error.ts";
-import { keyValue, recordOf } from "../../values.ts";
+import { labelOption } from "../../values.ts";
 
 export const filterOptions = {
-  label: repeatedByKey(
-    "KEY=VALUE",
-    "Show only VMs with this label. With several labels, a VM must have all.",
-    keyValue,
-    { short: "l" },
-  ),
+  label: labelOption("Show only VMs with this label. With several labels, a VM must have all."),
   state: repeated("STATE", "Show only VMs in this state.", stateOf, { values: vmStates }),
-  node: option("NODE", "Show only VMs on this node.", anyText, { complete: "node" }),
+  node: textOption("NODE", "Show only VMs on this node.", { complete: "node" }),
 };
 
 function stateOf(text: string): VmState {
@@ -40,8 +35,8 @@ function stateOf(text: string): VmState {
 
 export function createFilter(options: OptionValues<typeof filterOptions>): VmFilter {
   return create(VmFilterSchema, {
-    labels: recordOf(options.label),
-    states: [...options.state],
+    labels: options.label,
+    states: options.state,
     ...(options.node !== undefined && { nodeId: options.node }),
   });
 }
@@ -57,38 +52,31 @@ export const vmList = defineCommand({
     }),
     ...nodeOptions,
   },
-  examples: [
-    { command: "blixard vm list", explanation: "List all VMs" },
-    { command: "blixard vm list --label tier=web --state failed", explanation: "List failed VMs with a label" },
-    { command: "blixard vm stop $(blixard vm list --quiet --node node-1)", explanation: "Stop all VMs of a node" },
-  ],
+  examples: {
+    "List all VMs": "blixard vm list",
+    "List failed VMs with a label": "blixard vm list --label tier=web --state failed",
+    "Stop all VMs of a node": "blixard vm stop $(blixard vm list --quiet --node node-1)",
+  },
   readOnly: true,
-  run: async ({ node, io, printer, signal }, _arguments, options) => {
-    const vms = await node.client(VmService);
-    const all = create(ListVmsResponseSchema);
+  run: async ({ node, io, printer }, _arguments, options) => {
+    const vms = node.client(VmService);
     const { allProjects } = options;
     const filter = createFilter(options);
-    for await (const page of pagesOf((pageToken) => vms.listVms({ filter, allProjects, pageToken }, { signal }))) {
-      all.vms.push(...page.vms);
-      all.orphanCount = page.orphanCount;
-    }
-    if (options.quiet) {
-      await printer.lines(all.vms.map(({ id, name }) => printable(allProjects ? id : name)));
-      return;
-    }
+    const pages = await pagesOf(vms.listVms, { filter, allProjects });
+    const all = { vms: pages.flatMap((page) => page.vms), orphanCount: pages.at(-1)?.orphanCount ?? 0 };
+    if (options.quiet) return printer.lines(all.vms.map(({ id, name }) => printable(allProjects ? id : name)));
     await printer.list(ListVmsResponseSchema, all, {
       rows: all.vms,
       columns: withProjectColumn(vmColumns(io.now()), allProjects),
       whenEmpty: equals(VmFilterSchema, filter, create(VmFilterSchema)) ? "There are no VMs." : "No VM matches.",
     });
     if (all.vms.length === 0 && !allProjects) {
-      const elsewhere = await vms.listVms({ filter, allProjects: true, pageSize: 1 }, { signal });
-      if (elsewhere.vms.length > 0)
-        await io.stderr.write("Other projects have some: add --project or --all-projects.\n");
+      const elsewhere = await vms.listVms({ filter, allProjects: true, pageSize: 1 });
+      if (elsewhere.vms.length > 0) await printer.note("Other projects have some: add --project or --all-projects.");
     }
     if (all.orphanCount > 0) {
-      await io.stderr.write(
-        `${all.orphanCount} more on the nodes without a record in the cluster: see \`blixard trash list -A\`\n`,
+      await printer.note(
+        `${all.orphanCount} more on the nodes without a record in the cluster: see \`blixard trash list -A\``,
       );
     }
   },
@@ -100,7 +88,7 @@ export function vmColumns(nowMs: number): readonly Column<Vm>[] {
     { title: "STATE", value: (vm) => stateName(vm.status?.state), style: (vm) => stateStyle(vm.status?.state) },
     { title: "NODE", value: (vm) => vm.status?.nodeId ?? "" },
     { title: "VCPUS", align: "right", value: (vm) => String(vm.spec?.vcpus ?? "") },
-    { title: "MEMORY", align: "right", value: (vm) => approximateSize(Number(vm.spec?.memoryBytes ?? 0n)) },
+    { title: "MEMORY", align: "right", value: (vm) => approximateSize(vm.spec?.memoryBytes ?? 0n) },
     { title: "IMAGE", value: (vm) => vm.spec?.image ?? "" },
     { title: "ADDRESS", value: (vm) => vm.address },
     { title: "PORTS", value: (vm) => portsText(boundPorts(vm)) },

@@ -8,9 +8,8 @@ import {
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { foldSpans } from "#view/fold-spans.ts";
 import { timeAgo } from "#view/relative-time.ts";
-import { shortDuration } from "#view/time.ts";
-import { shortName, toWaterfallSpans, traceSentence } from "#view/trace-texts.ts";
-import { anyText, defineCommand, flag, option } from "../../command.ts";
+import { durationText, shortName, toWaterfallSpans, traceSentence } from "#view/trace-texts.ts";
+import { defineCommand, flag, textOption } from "../../command.ts";
 import type { CliIo } from "../../io.ts";
 import { nodeOptions, vmArgument } from "../../node-options.ts";
 import { supportsUnicode } from "../../output/style.ts";
@@ -26,45 +25,38 @@ export const vmTrace = defineCommand({
     "The trace comes from the node's memory. It is available at any sampling ratio and without a tracing backend. It includes the spans that programs in the guest have sent to localhost over OTLP.",
   arguments: { vm: vmArgument },
   options: {
-    operation: option(
+    operation: textOption(
       "create|latest|move|backup|ID",
       "Operation to show (default: create). `move` is the last move to another node, and `backup` the last backup. `blixard vm get` lists the IDs of operations.",
-      anyText,
       { values: ["create", "latest", "move", "backup"] },
     ),
     list: flag("List the latest traces of the VM and of its application."),
-    id: option("TRACE", "Trace to show, by its ID from --list.", anyText),
+    id: textOption("TRACE", "Trace to show, by its ID from --list."),
     attributes: flag("Show the attributes of spans.", { short: "a" }),
     all: flag("Also show calls to the store that succeeded within 100 ms."),
     ...nodeOptions,
   },
-  examples: [
-    { command: "blixard vm trace web", explanation: "See how long each step of the creation took" },
-    {
-      command: "blixard vm trace web --operation move",
-      explanation: "See how the VM came back after its node was lost",
-    },
-    {
-      command: "blixard vm trace web --operation latest -a",
-      explanation: "Show the latest operation with all attributes",
-    },
-    { command: "blixard vm trace web --list", explanation: "Find the traces of the application's requests" },
-  ],
+  examples: {
+    "See how long each step of the creation took": "blixard vm trace web",
+    "See how the VM came back after its node was lost": "blixard vm trace web --operation move",
+    "Show the latest operation with all attributes": "blixard vm trace web --operation latest -a",
+    "Find the traces of the application's requests": "blixard vm trace web --list",
+  },
   readOnly: true,
-  run: async ({ node, io, printer, signal }, { vm }, { operation, list, id, ...shown }) => {
+  run: async ({ node, io, printer }, { vm }, { operation, list, id, ...shown }) => {
     if ([list, id !== undefined, operation !== undefined].filter(Boolean).length > 1) {
       usageError("--operation, --list and --id exclude each other", "Use one of them.");
     }
-    const telemetry = await node.client(TelemetryService);
+    const telemetry = node.client(TelemetryService);
     if (list) {
-      const found = await telemetry.searchTraces({ vm }, { signal });
+      const found = await telemetry.searchTraces({ vm });
       return printer.message(SearchTracesResponseSchema, found, (layout) => [
         ...listLines(found.traces, layout, io.now()),
         ...silentLines(found.silentNodes),
       ]);
     }
     const subject = id === undefined ? ({ case: "vm", value: vm } as const) : ({ case: "traceId", value: id } as const);
-    const response = await telemetry.getTrace({ subject, operation: operation ?? "" }, { signal });
+    const response = await telemetry.getTrace({ subject, operation: operation ?? "" });
     await printer.message(GetTraceResponseSchema, response, (layout) => traceLines(response, shown, layout, io));
   },
 });
@@ -75,19 +67,14 @@ function silentLines(nodeIds: readonly string[]): readonly string[] {
 
 function listLines(traces: readonly TraceSummary[], layout: TableLayout, nowMs: number): readonly string[] {
   if (traces.length === 0) return ["The nodes have no traces of this VM in their memory."];
-  const durationMs = (trace: TraceSummary): number => Number(trace.endTimeUnixNano - trace.startTimeUnixNano) / 1e6;
-  return renderTable<TraceSummary>(
-    [
-      { title: "TRACE", value: ({ traceId }) => traceId },
-      { title: "BEGAN", value: ({ startTimeUnixNano }) => timeAgo(Number(startTimeUnixNano) / 1e6, nowMs) },
-      { title: "DURATION", align: "right", value: (trace) => shortDuration(durationMs(trace)) },
-      { title: "SPANS", align: "right", value: ({ spans }) => String(spans) },
-      { title: "SERVICE", value: ({ service }) => service },
-      { title: "NAME", value: ({ name, failed }) => `${shortName(name)}${failed ? " (failed)" : ""}` },
-    ],
-    traces,
-    layout,
-  );
+  return renderTable<TraceSummary>(traces, layout, [
+    { title: "TRACE", value: ({ traceId }) => traceId },
+    { title: "BEGAN", value: ({ startTimeUnixNano }) => timeAgo(Number(startTimeUnixNano) / 1e6, nowMs) },
+    { title: "DURATION", align: "right", value: durationText },
+    { title: "SPANS", align: "right", value: ({ spans }) => String(spans) },
+    { title: "SERVICE", value: ({ service }) => service },
+    { title: "NAME", value: ({ name, failed }) => `${shortName(name)}${failed ? " (failed)" : ""}` },
+  ]);
 }
 
 function traceLines(
@@ -98,11 +85,8 @@ function traceLines(
 ): readonly string[] {
   const { spans: shown, folded } = all ? { spans: trace.spans, folded: "" } : foldSpans(trace.spans);
   const spans = toWaterfallSpans(shown, attributes);
-  const waterfall = renderWaterfall(spans, {
-    width: layout.width ?? WIDTH_WITHOUT_TERMINAL,
-    ...(layout.style === undefined ? {} : { style: layout.style }),
-    unicode: supportsUnicode(io.environment),
-  });
+  const { width = WIDTH_WITHOUT_TERMINAL } = layout;
+  const waterfall = renderWaterfall(spans, { ...layout, width, unicode: supportsUnicode(io.environment) });
   const lost =
     trace.droppedSpans === 0n
       ? []

@@ -6,7 +6,6 @@ import { vmSpecFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { anyText, defineCommand, flag, repeated } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { changeOptions, vmArgument } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 import { usageError } from "../../usage-error.ts";
 import { mergeNetworks, type NetworkDraft } from "../../vm/vm-draft.ts";
 import { changeableSpecOptions, containerCommand, vmDraftFromOptions } from "../../vm/vm-options.ts";
@@ -26,29 +25,16 @@ export const vmUpdate = defineCommand({
     ),
     ...changeOptions,
   },
-  examples: [
-    {
-      command: "blixard vm update web --label tier=front --remove-label test",
-      explanation: "Change the labels of a VM",
-    },
-    {
-      command: "blixard vm update web --memory 2GiB --publish 8080:80 && blixard vm restart web",
-      explanation: "Give a VM more memory, and publish a port",
-    },
-    {
-      command: "blixard vm update web --cpu-limit 0.5 --disk-iops none",
-      explanation: "Limit a running VM to half a CPU, and remove its limit on disk operations",
-    },
-    {
-      command: "blixard vm update db --image postgres-18 --replace-root-disk && blixard vm restart db --wait",
-      explanation: "Give a VM a new image, and keep the data on its other disks",
-    },
-  ],
-  run: async (
-    context,
-    { vm, command },
-    { removeLabel, removeVolume, unprotect, replaceRootDisk, operationId = "", ...options },
-  ) => {
+  examples: {
+    "Change the labels of a VM": "blixard vm update web --label tier=front --remove-label test",
+    "Give a VM more memory, and publish a port":
+      "blixard vm update web --memory 2GiB --publish 8080:80 && blixard vm restart web",
+    "Limit a running VM to half a CPU, and remove its limit on disk operations":
+      "blixard vm update web --cpu-limit 0.5 --disk-iops none",
+    "Give a VM a new image, and keep the data on its other disks":
+      "blixard vm update db --image postgres-18 --replace-root-disk && blixard vm restart db --wait",
+  },
+  run: async (context, { vm, command }, { unprotect, replaceRootDisk, operationId = "", ...options }) => {
     const { network, ...others } = vmDraftFromOptions({ ...options, command }, context.io.environment);
     if (unprotect && others.protect === true)
       usageError("--protect and --unprotect contradict each other", "Give one of them.");
@@ -56,31 +42,20 @@ export const vmUpdate = defineCommand({
     const spec = vmSpecToMessage({ ...others, network: merged, ...(unprotect && { protect: false }) });
     // Elsewhere, a VM without a lifetime has no such field.
     if (others.lifetimeMs === 0) spec.lifetime = durationFromMs(0);
-    const removedLabels = [...removeLabel];
-    const request = {
-      vm,
-      spec,
-      removedLabels,
-      removedVolumes: [...removeVolume],
-      expectedNetwork,
-      operationId,
-      replaceRootDisk,
-    };
-    const vms = await context.node.client(VmService);
-    const response = await vms.updateVm(request, { signal: context.signal });
-    await context.printer.message(UpdateVmResponseSchema, response, () => {
-      const name = response.vm?.name ?? vm;
-      const pending = response.vm === undefined ? "" : pendingText(response.vm);
-      return [printable(`${name} is updated${pending === "" ? "" : `. Pending: ${pending}`}`)];
-    });
+    const { removeLabel: removedLabels, removeVolume: removedVolumes } = options;
+    const request = { vm, spec, removedLabels, removedVolumes, expectedNetwork, operationId, replaceRootDisk };
+    const response = await context.node.client(VmService).updateVm(request);
+    const pending = response.vm === undefined ? "" : pendingText(response.vm);
+    const outcome = `${response.vm?.name ?? vm} is updated${pending && `. Pending: ${pending}`}`;
+    await context.printer.outcome(UpdateVmResponseSchema, response, outcome);
   },
 });
 
 /** The API takes the whole network, and refuses it if another request changes the one that is read here. */
-async function completeNetwork({ node, signal }: CommandContext, vm: string, draft: NetworkDraft = {}) {
+async function completeNetwork({ node }: CommandContext, vm: string, draft: NetworkDraft = {}) {
   if (Object.values(draft).every((value) => value === undefined)) return {};
-  const vms = await node.client(VmService);
-  const found = (await vms.getVm({ vm }, { signal })).vm;
+  const vms = node.client(VmService);
+  const found = (await vms.getVm({ vm })).vm;
   const spec = found?.pending?.spec ?? found?.spec;
   const merged = mergeNetworks(draft, spec === undefined ? {} : vmSpecFromMessage(spec).network);
   return { merged, expectedNetwork: spec?.network };

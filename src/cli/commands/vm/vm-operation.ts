@@ -1,5 +1,5 @@
 /** What all commands that change VMs do: a call, then an optional wait. */
-import { create, type DescMessage, type Message } from "@bufbuild/protobuf";
+import type { DescMessage, Message } from "@bufbuild/protobuf";
 import type { Client } from "@connectrpc/connect";
 import { ListVmsResponseSchema, type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
@@ -13,7 +13,6 @@ import { flag, type OptionValues } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { InterruptedError, WaitTimeoutError } from "../../failure.ts";
 import { changeOptions } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 import { judgeVm, waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
 import { startLimit, VM_TIMEOUT_MS, type WaitOptions, waitOptions } from "../../wait.ts";
 
@@ -50,12 +49,10 @@ export async function changeVms<M extends ChangeMethod>(
   change: VmChange<M>,
 ): Promise<void> {
   const method: ChangeMethod = change.method;
-  const { goal, options } = change;
-  const { operationId = "" } = options;
+  const { operationId = "" } = change.options;
   const fields: object = change.fields ?? {};
   async function call(vm: string, operationId: string): Promise<VmResponse> {
-    const vms = await context.node.client(VmService);
-    return vms[method]({ ...fields, vm, operationId }, { signal: context.signal });
+    return context.node.client(VmService)[method]({ ...fields, vm, operationId });
   }
   const [vm = "", ...others] = new Set(references);
   if (others.length === 0)
@@ -64,13 +61,11 @@ export async function changeVms<M extends ChangeMethod>(
   const operationIdOf = (reference: string): string => (operationId === "" ? "" : `${operationId}-${reference}`);
   for (const reference of references) parseOperationId(operationIdOf(reference));
   // If there is no node, the command fails once, and not for each VM.
-  await context.node.client(VmService);
+  await context.node.open();
   await changeSeveralVms(context, {
-    goal,
+    ...change,
     references: [vm, ...others],
-    options,
     call: (reference) => call(reference, operationIdOf(reference)),
-    describe: (changed) => resultSentence(change, changed),
   });
 }
 
@@ -90,7 +85,7 @@ export async function finishVmOperation(
 }
 
 /** The VM's state, or what is being done to it if the operation still has to change the state. */
-export function resultSentence({ goal, verb = goal, options: { wait } }: VmOperation, vm: Vm): string {
+function resultSentence({ goal, verb = goal, options: { wait } }: VmOperation, vm: Vm): string {
   if (wait && (goal === "scrubbed" || goal === "repaired")) return `the copy of ${vm.name} is ${diskCopyText(vm)}`;
   if (wait) return goal === "deleted" ? `${vm.name} is deleted` : vmSentence(vm);
   // The node has not seen this request yet. If it has acted on all earlier ones, its state is current.
@@ -100,13 +95,10 @@ export function resultSentence({ goal, verb = goal, options: { wait } }: VmOpera
 
 const CONCURRENT_CALLS = 16;
 
-export interface SeveralVms {
-  readonly goal: WaitGoal;
+export interface SeveralVms extends VmOperation {
   /** Name or ID of each VM. */
   readonly references: readonly string[];
-  readonly options: WaitOptions;
   readonly call: (reference: string, index: number) => Promise<{ readonly vm?: Vm | undefined }>;
-  readonly describe: (vm: Vm) => string;
 }
 
 /** Sends all requests, then waits for one VM after the other. @throws BlixardError if one failed, after all others */
@@ -122,9 +114,7 @@ export async function changeSeveralVms(context: CommandContext, several: Several
     results[index] = await resultOf(context, () => waitForVm(context, limit, goal, vm));
   }
   const vms = results.filter((result): result is Vm => !(result instanceof BlixardError));
-  await context.printer.message(ListVmsResponseSchema, create(ListVmsResponseSchema, { vms }), () =>
-    vms.map((vm) => printable(several.describe(vm))),
-  );
+  await context.printer.outcome(ListVmsResponseSchema, { vms }, ...vms.map((vm) => resultSentence(several, vm)));
   throwFailures(references, results);
 }
 

@@ -20,12 +20,9 @@ export const volumeAttach = defineCommand({
     vm: vmArgument,
   },
   options: operationOptions,
-  examples: [
-    { command: "blixard volume attach uploads:/srv/uploads web --wait", explanation: "Mount a volume in a running VM" },
-  ],
+  examples: { "Mount a volume in a running VM": "blixard volume attach uploads:/srv/uploads web --wait" },
   async run(context, { volume, vm }, { operationId = "", ...options }) {
-    const vms = await context.node.client(VmService);
-    await vms.updateVm({ vm, spec: { volumes: [volume] }, operationId }, { signal: context.signal });
+    await context.node.client(VmService).updateVm({ vm, spec: { volumes: [volume] }, operationId });
     await report(context, splitVolume(volume).name, "attached", options);
   },
 });
@@ -36,25 +33,23 @@ export const volumeDetach = defineCommand({
     "A container image unmounts it as soon as no program uses it. In other guests, unmount it first. The volume keeps its data.",
   arguments: { volume: { description: "Name or ID of the volume.", complete: { kind: "volume" } } },
   options: operationOptions,
-  examples: [{ command: "blixard volume detach uploads --wait", explanation: "Take a volume from its VM" }],
+  examples: { "Take a volume from its VM": "blixard volume detach uploads --wait" },
   async run(context, { volume }, { operationId = "", ...options }) {
-    const { node, signal } = context;
-    const { metadata, status } = await (await node.client(VolumeService)).getVolume({ name: volume }, { signal });
+    const { node } = context;
+    const { metadata, status } = await node.client(VolumeService).getVolume({ name: volume });
     const name = metadata?.name ?? volume;
     const vm = status?.vm ?? "";
     if (vm !== "") {
-      const vms = await node.client(VmService);
-      const isWanted = (await vms.getVm({ vm }, { signal })).vm?.spec?.volumes.some(
-        (text) => splitVolume(text).name === name,
-      );
-      if (isWanted === true) await vms.updateVm({ vm, removedVolumes: [name], operationId }, { signal });
+      const vms = node.client(VmService);
+      const isWanted = (await vms.getVm({ vm })).vm?.spec?.volumes.some((text) => splitVolume(text).name === name);
+      if (isWanted === true) await vms.updateVm({ vm, removedVolumes: [name], operationId });
     }
     await report(context, name, "detached", options);
   },
 });
 
 async function report(context: CommandContext, name: string, goal: Goal, options: WaitOptions): Promise<void> {
-  const volumes = await context.node.client(VolumeService);
+  const volumes = context.node.client(VolumeService);
   const isReached = ({ status }: Volume): boolean => (goal === "attached" ? status?.state === goal : status?.vm === "");
   const volume = options.wait
     ? await waitFor(context, startLimit(options.timeout ?? VM_TIMEOUT_MS), {
@@ -66,7 +61,7 @@ async function report(context: CommandContext, name: string, goal: Goal, options
         },
         judge: (found) => (isReached(found) ? undefined : describeUnfinished(name, goal, found)),
       })
-    : await volumes.getVolume({ name }, { signal: context.signal });
+    : await volumes.getVolume({ name });
   const { vm = "", message = "" } = volume.status ?? {};
   const line = `volume ${name} is ${isReached(volume) ? "" : "being "}${goal}${vm && ` ${goal === "attached" ? "to" : "from"} ${vm}`}`;
   await context.printer.outcome(VolumeSchema, volume, `${line}${message && `; ${message}`}`);

@@ -10,8 +10,8 @@ import { secondText, timestampMs } from "#view/time.ts";
 import { commandInProject } from "../data/address.ts";
 import { type Polled, usePolled } from "../data/live-data.ts";
 import { listAll, type Listed } from "../data/node-calls.ts";
-import { type Change, ChangeButton, type Changes, useChanges } from "../parts/changes.tsx";
-import { Loaded, PageHeader, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
+import { type Change, ChangeButton, type Changes, changesColumn, useChanges } from "../parts/changes.tsx";
+import { Loaded, PageHeader, Paragraph, Section, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Incomplete, Table } from "../parts/table.tsx";
 
 const SHOWN_JOBS = 5;
@@ -27,17 +27,13 @@ interface Known {
 function useBackups(vm: string): Polled<Known> {
   return usePolled(async (calls, call) => {
     const problems = new Set<string>();
-    const backups = await listAll(
-      (pageToken) => calls.backups.listBackups({ vm, pageToken }, call),
-      (page) => {
-        for (const problem of page.problems) problems.add(problem);
-        return page.backups;
-      },
-    );
-    const jobs = await listAll(
-      (pageToken) => calls.backups.listBackupJobs({ vm, pageToken }, call),
-      (page) => page.jobs,
-    );
+    const listBackups = (page: object) => calls.backups.listBackups({ ...page, vm }, call);
+    const listJobs = (page: object) => calls.backups.listBackupJobs({ ...page, vm }, call);
+    const backups = await listAll(listBackups, call, (page) => {
+      for (const problem of page.problems) problems.add(problem);
+      return page.backups;
+    });
+    const jobs = await listAll(listJobs, call, (page) => page.jobs);
     return { backups, problems: [...problems], jobs: jobs.items };
   });
 }
@@ -79,60 +75,39 @@ export function VmBackups({ vm }: { readonly vm: Vm }) {
         </div>
       }
     >
-      {summary === "" ? null : (
-        <p>
-          <Sentence text={summary} />
-        </p>
-      )}
+      {summary === "" ? null : <Paragraph text={summary} />}
       <Loaded of={known}>{(value) => <Backups {...value} changes={changes} hidesVm />}</Loaded>
       {changes.dialog}
     </Section>
   );
 }
 
-function Backups({
-  backups,
-  problems,
-  jobs,
-  changes,
-  hidesVm = false,
-}: Known & { readonly changes: Changes; readonly hidesVm?: boolean }) {
+type BackupsProps = Known & { readonly changes: Changes; readonly hidesVm?: boolean };
+
+const vmColumn: Column<Backup> = {
+  title: "VM",
+  kind: "name",
+  cell: (backup) =>
+    isOfVolume(backup) ? subjectText(backup) : <a href={`${vmPath(backup.vm)}/storage`}>{backup.vm}</a>,
+};
+
+function Backups({ backups, problems, jobs, changes, hidesVm = false }: BackupsProps) {
   const time: Column<Backup> = { title: "Taken", cell: (backup) => <Time at={backup.time} /> };
-  const names: readonly Column<Backup>[] = hidesVm
-    ? [{ ...time, kind: "name" }]
-    : [
-        {
-          title: "VM",
-          kind: "name",
-          cell: (backup) =>
-            isOfVolume(backup) ? subjectText(backup) : <a href={`${vmPath(backup.vm)}/storage`}>{backup.vm}</a>,
-        },
-        time,
-      ];
   const columns: readonly Column<Backup>[] = [
-    ...names,
+    ...(hidesVm ? [{ ...time, kind: "name" } as const] : [vmColumn, time]),
     {
       title: "Target",
       shownFrom: "medium",
       cell: ({ target }) => <a href={objectPath(backupTargetKind, target)}>{target}</a>,
     },
     { title: "Policy", shownFrom: "wide", cell: ({ policy }) => policy },
-    { title: "Size", kind: "number", shownFrom: "medium", cell: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
-    {
-      title: "Added",
-      kind: "number",
-      shownFrom: "wide",
-      cell: ({ storedBytes }) => approximateSize(Number(storedBytes)),
-    },
+    { title: "Size", kind: "number", shownFrom: "medium", cell: ({ sizeBytes }) => approximateSize(sizeBytes) },
+    { title: "Added", kind: "number", shownFrom: "wide", cell: ({ storedBytes }) => approximateSize(storedBytes) },
     { title: "Verified", shownFrom: "medium", cell: checksText },
-    {
-      title: "Actions",
-      kind: "controls",
-      cell: (backup) =>
-        (isOfVolume(backup) ? [restoring(backup)] : [testing(backup), restoring(backup)]).map((change) => (
-          <ChangeButton key={change.answer} changes={changes} change={change} subject={subjectOf(backup)} />
-        )),
-    },
+    changesColumn(changes, subjectOf, (backup) => [
+      ...(isOfVolume(backup) ? [] : [testing(backup)]),
+      restoring(backup),
+    ]),
   ];
   const newestFirst = backups.items.toSorted(
     (left, right) => (timestampMs(right.time) ?? 0) - (timestampMs(left.time) ?? 0),
@@ -140,9 +115,7 @@ function Backups({
   return (
     <>
       {problems.map((problem) => (
-        <p key={problem} class="problem">
-          <Sentence text={problem} />
-        </p>
+        <Paragraph key={problem} class="problem" text={problem} />
       ))}
       {newestFirst.length === 0 ? (
         <p class="muted">There are no backups.</p>
@@ -175,9 +148,7 @@ const jobColumns: readonly Column<BackupJob>[] = [
     cell: (job) => (
       <>
         <StateMark state={jobStateText(job)} kind={jobMarks[job.state] ?? "pending"} />
-        <p class="muted small">
-          <Sentence text={job.failure?.message || jobText(job)} />
-        </p>
+        <Paragraph class="muted small" text={job.failure?.message || jobText(job)} />
       </>
     ),
   },

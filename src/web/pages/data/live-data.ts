@@ -24,22 +24,18 @@ export interface Loading<T> {
 /** Follows one VM. Its value is null when it has been deleted. */
 export function useVm(name: string): Loading<Vm | null> {
   const calls = useCalls();
-  const isVisible = useVisibility();
   const [live, setLive] = useState<Loading<Vm | null>>({ value: undefined, failure: undefined });
-  useEffect(() => {
-    if (!isVisible) return undefined;
-    const end = new AbortController();
+  useWhileVisible([calls, name], (signal) => {
     const watch = async (onProgress: () => void): Promise<void> => {
       let vm: Vm | null = null;
-      for await (const { event } of calls.vms.watchVms({ vm: name }, { signal: end.signal })) {
+      for await (const { event } of calls.vms.watchVms({ vm: name }, { signal })) {
         onProgress();
         if (event.case !== "synced") vm = event.case === "changed" ? event.value : null;
         setLive({ value: vm, failure: undefined });
       }
     };
-    void followStream(end.signal, watch, (failure) => setLive(({ value }) => ({ value, failure })));
-    return () => end.abort();
-  }, [calls, name, isVisible]);
+    return followStream(signal, watch, (failure) => setLive(({ value }) => ({ value, failure })));
+  });
   return live;
 }
 
@@ -80,45 +76,43 @@ export function usePolled<T>(
   { key = "", revision = "", intervalMs = POLL_INTERVAL_MS }: PollOptions = {},
 ): Polled<T> {
   const calls = useCalls();
-  const isVisible = useVisibility();
   const [answer, setAnswer] = useState<{ key: string; value?: T; failure?: BlixardError }>({ key });
   const [reloads, setReloads] = useState(0);
   const latestLoad = useRef(load);
   latestLoad.current = load;
-  useEffect(() => {
-    if (!isVisible) return undefined;
-    const end = new AbortController();
-    const poll = async (): Promise<void> => {
-      while (!end.signal.aborted) {
-        const startMs = performance.now();
-        try {
-          const value = await latestLoad.current(calls, { signal: end.signal });
-          if (!end.signal.aborted) setAnswer({ key, value });
-        } catch (error) {
-          if (!end.signal.aborted)
-            setAnswer((last) => ({ ...(last.key === key ? last : { key }), failure: toFailure(error) }));
-          // Each attempt would be a line in the audit log.
-          if (toFailure(error).code === "PERMISSION_DENIED") return;
-        }
-        const restMs = Math.min((performance.now() - startMs) * REST_PER_WORK, LONGEST_REST_MS);
-        await new Promise((resolve) => setTimeout(resolve, Math.max(intervalMs, restMs)));
+  useWhileVisible([calls, key, revision, intervalMs, reloads], async (signal) => {
+    while (!signal.aborted) {
+      const startMs = performance.now();
+      try {
+        const value = await latestLoad.current(calls, { signal });
+        if (!signal.aborted) setAnswer({ key, value });
+      } catch (error) {
+        if (!signal.aborted)
+          setAnswer((last) => ({ ...(last.key === key ? last : { key }), failure: toFailure(error) }));
+        // Each attempt would be a line in the audit log.
+        if (toFailure(error).code === "PERMISSION_DENIED") return;
       }
-    };
-    void poll();
-    return () => end.abort();
-  }, [calls, key, revision, intervalMs, isVisible, reloads]);
+      const restMs = Math.min((performance.now() - startMs) * REST_PER_WORK, LONGEST_REST_MS);
+      await new Promise((resolve) => setTimeout(resolve, Math.max(intervalMs, restMs)));
+    }
+  });
   const { value, failure } = answer.key === key ? answer : {};
   return { value, failure, reload: useCallback(() => setReloads((count) => count + 1), []) };
 }
 
-export function useVisibility(): boolean {
+/** Runs `work` while the page is visible, and again when an input changes. Its signal is aborted at the end. */
+export function useWhileVisible(inputs: readonly unknown[], work: (signal: AbortSignal) => Promise<void>): void {
   const [isVisible, setVisible] = useState(!document.hidden);
   useEffect(() => {
     const update = (): void => setVisible(!document.hidden);
     document.addEventListener("visibilitychange", update);
     return () => document.removeEventListener("visibilitychange", update);
   }, []);
-  return isVisible;
+  useEffect(() => {
+    const end = new AbortController();
+    if (isVisible) void work(end.signal);
+    return () => end.abort();
+  }, [...inputs, isVisible]);
 }
 
 /** The value when it has not changed for a moment, so that not every key causes a call. */

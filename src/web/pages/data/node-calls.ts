@@ -1,5 +1,5 @@
 /** Calls to the node, through the server of `blixard ui`. */
-import { Code, ConnectError, createClient, type Interceptor } from "@connectrpc/connect";
+import { type CallOptions, Code, ConnectError, createClient, type Interceptor } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-web";
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
@@ -92,11 +92,13 @@ export interface Listed<T> {
 
 /** Reads a list that the node sends in pages. */
 export async function listAll<Page extends { readonly nextPageToken: string }, T>(
-  read: (pageToken: string) => Promise<Page>,
+  list: (request: { pageToken: string }, call: CallOptions) => Promise<Page>,
+  call: CallOptions,
   itemsOf: (page: Page) => readonly T[],
 ): Promise<Listed<T>> {
-  const pages = [await read("")];
+  const pages: Page[] = [];
   const nextToken = (): string => pages.at(-1)?.nextPageToken ?? "";
-  while (nextToken() !== "" && pages.length < MAXIMUM_PAGES) pages.push(await read(nextToken()));
+  do pages.push(await list({ pageToken: nextToken() }, call));
+  while (nextToken() !== "" && pages.length < MAXIMUM_PAGES);
   return { items: pages.flatMap(itemsOf), isComplete: nextToken() === "" };
 }

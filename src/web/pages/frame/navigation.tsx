@@ -52,6 +52,7 @@ export function Navigation({ address }: { readonly address: Address }) {
     ...(address.project === "" ? [objectPath(projectKind)] : []),
   ];
   const shown = links.filter(([, path]) => !hidden.includes(path));
+  const ordered = shown.toSorted(([left], [right]) => groups.indexOf(left) - groups.indexOf(right));
   return (
     <header class="side" data-open={isOpen}>
       <a class="brand" href="/">
@@ -64,20 +65,16 @@ export function Navigation({ address }: { readonly address: Address }) {
       </button>
       <Finder />
       <nav aria-label="Pages">
-        {groups
-          .filter((group) => shown.some((link) => link[0] === group))
-          .map((group) => (
-            <div key={group}>
-              {group === "" ? null : <p>{group}</p>}
-              {shown
-                .filter((link) => link[0] === group)
-                .map(([, path, title]) => (
-                  <a key={path} href={path} aria-current={current === path ? "page" : undefined}>
-                    {title}
-                  </a>
-                ))}
-            </div>
-          ))}
+        {[...Map.groupBy(ordered, ([group]) => group)].map(([group, own]) => (
+          <div key={group}>
+            {group === "" ? null : <p>{group}</p>}
+            {own.map(([, path, title]) => (
+              <a key={path} href={path} aria-current={current === path ? "page" : undefined}>
+                {title}
+              </a>
+            ))}
+          </div>
+        ))}
       </nav>
     </header>
   );

@@ -10,17 +10,14 @@ import { commandInProject } from "../data/address.ts";
 import { type Polled, usePolled } from "../data/live-data.ts";
 import { listAll, type Listed } from "../data/node-calls.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
-import { CommandLine, Empty, Loaded, PageHeader, Section, Time } from "../parts/parts.tsx";
-import { type Column, Incomplete, Table } from "../parts/table.tsx";
+import { CommandLine, Loaded, PageHeader, Section, Time } from "../parts/parts.tsx";
+import { type Column, ListTable, Table } from "../parts/table.tsx";
 
 const CATALOG_INTERVAL_MS = 300_000;
 
 export function ImagesPage() {
   const list = usePolled(({ images }, call) =>
-    listAll(
-      (pageToken) => images.listImages({ pageToken }, call),
-      (page) => page.images.filter((image) => !isTemplate(image)),
-    ),
+    listAll(images.listImages, call, (page) => page.images.filter((image) => !isTemplate(image))),
   );
   const columns: readonly Column<Image>[] = [
     { title: "Files", shownFrom: "wide", cell: filesText },
@@ -38,12 +35,7 @@ export function ImagesPage() {
 }
 
 export function TemplatesPage() {
-  const list = usePolled(({ templates }, call) =>
-    listAll(
-      (pageToken) => templates.listTemplates({ pageToken }, call),
-      (page) => page.templates,
-    ),
-  );
+  const list = usePolled(({ templates }, call) => listAll(templates.listTemplates, call, (page) => page.templates));
   const columns: readonly Column<Template>[] = [
     { title: "Machine", shownFrom: "wide", cell: machineText },
     { title: "Saves a boot of", kind: "number", shownFrom: "wide", cell: bootText },
@@ -90,7 +82,7 @@ function Sources<T extends Image | Template>({ noun, list, columns: own, childre
       ),
     },
     ...own,
-    { title: "Size", kind: "number", shownFrom: "medium", cell: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
+    { title: "Size", kind: "number", shownFrom: "medium", cell: ({ sizeBytes }) => approximateSize(sizeBytes) },
     {
       title: "Used by",
       shownFrom: "medium",
@@ -120,23 +112,15 @@ function Sources<T extends Image | Template>({ noun, list, columns: own, childre
   ];
   return (
     <>
-      <Loaded of={list}>
-        {({ items, isComplete }) => (
-          <>
-            {items.length === 0 ? (
-              <Empty>{children}</Empty>
-            ) : (
-              <Table
-                label={`All ${noun}s`}
-                columns={columns}
-                rows={items}
-                keyOf={({ name, project }) => `${project}/${name}`}
-              />
-            )}
-            {isComplete ? null : <Incomplete count={items.length} command={commandInProject(noun, "list")} />}
-          </>
-        )}
-      </Loaded>
+      <ListTable
+        label={`All ${noun}s`}
+        list={list}
+        columns={columns}
+        keyOf={({ name, project }) => `${project}/${name}`}
+        command={commandInProject(noun, "list")}
+      >
+        {children}
+      </ListTable>
       {changes.dialog}
     </>
   );

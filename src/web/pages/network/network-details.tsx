@@ -25,10 +25,7 @@ export function NetworkDetails({ name }: { readonly name: string }) {
       const [report, inside, { items }] = await Promise.all([
         connections.inspectNetwork({ name }, call),
         vms.searchVms({ network: name, pageSize: MAXIMUM_ENDS }, call),
-        listAll(
-          (pageToken) => objects(serviceKind).list({ pageToken }, call),
-          (page) => page.items.filter((item) => isMessage(item, ServiceSchema)),
-        ),
+        listAll(objects(serviceKind).list, call, (page) => page.items.filter((item) => isMessage(item, ServiceSchema))),
       ]);
       const own = items.filter(({ spec }) => spec?.network === name);
       const membersOf = ({ status }: Service): readonly string[] => status?.members.map(({ vmName }) => vmName) ?? [];
@@ -61,7 +58,7 @@ function Details({ report: { flows, nodes, truncated }, services, vms, vmCount }
       ),
     },
     { title: "Packets", kind: "number", shownFrom: "medium", cell: ({ packets }) => packets.toLocaleString("en") },
-    { title: "Bytes", kind: "number", shownFrom: "medium", cell: ({ bytes }) => approximateSize(Number(bytes)) },
+    { title: "Bytes", kind: "number", shownFrom: "medium", cell: ({ bytes }) => approximateSize(bytes) },
     {
       title: "Actions",
       kind: "controls",

@@ -84,7 +84,7 @@ const memberColumns: readonly Column<ClusterMember>[] = [
   },
   reported("Term", ({ raftTerm }) => String(raftTerm)),
   reported("Index", ({ raftIndex }) => raftIndex.toLocaleString("en")),
-  reported("Database", ({ databaseSizeBytes }) => approximateSize(Number(databaseSizeBytes))),
+  reported("Database", ({ databaseSizeBytes }) => approximateSize(databaseSizeBytes)),
   { title: "Version", shownFrom: "wide", cell: ({ version }) => version },
   { title: "Reported", shownFrom: "wide", cell: ({ reportTime }) => <Time at={reportTime} /> },
 ];

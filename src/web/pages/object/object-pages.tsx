@@ -8,18 +8,8 @@ import { commandInProject, navigate } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
-import {
-  CommandLine,
-  Empty,
-  Loaded,
-  PageHeader,
-  Paragraph,
-  Properties,
-  Section,
-  Sentence,
-  Time,
-} from "../parts/parts.tsx";
-import { type Column, Incomplete, Table } from "../parts/table.tsx";
+import { CommandLine, Loaded, PageHeader, Paragraph, Properties, Section, Sentence, Time } from "../parts/parts.tsx";
+import { type Column, ListTable } from "../parts/table.tsx";
 
 const INTERVAL_MS = 2_000;
 
@@ -29,14 +19,10 @@ function commandOf({ name, isProject }: Kind, ...words: readonly string[]): stri
 }
 
 export function ObjectsPage({ kind }: { readonly kind: Kind }) {
-  const list = usePolled(
-    ({ objects }, call) =>
-      listAll(
-        (pageToken) => objects(kind).list({ pageToken }, call),
-        ({ items }) => items,
-      ),
-    { intervalMs: INTERVAL_MS },
-  );
+  const list = usePolled(({ objects }, call) => listAll(objects(kind).list, call, ({ items }) => items), {
+    intervalMs: INTERVAL_MS,
+  });
+  const command = commandOf(kind, "list");
   const title = kindTitle(kind);
   const columns: readonly Column<ObjectOf>[] = [
     { title: "Name", kind: "name", cell: ({ metadata: { name } }) => <a href={objectPath(kind, name)}>{name}</a> },
@@ -60,21 +46,10 @@ export function ObjectsPage({ kind }: { readonly kind: Kind }) {
       <PageHeader title={title}>
         <p class="muted">{`${kind.summary.charAt(0).toUpperCase()}${kind.summary.slice(1)}.`}</p>
       </PageHeader>
-      <Loaded of={list}>
-        {({ items, isComplete }) => (
-          <>
-            {items.length > 0 ? (
-              <Table label={title} columns={columns} rows={items} keyOf={({ metadata }) => metadata.id} />
-            ) : (
-              <Empty>
-                <p>There are no {title.toLowerCase()}. To create one:</p>
-                <CommandLine>{commandOf(kind, "create", ...kind.example)}</CommandLine>
-              </Empty>
-            )}
-            {isComplete ? null : <Incomplete count={items.length} command={commandOf(kind, "list")} />}
-          </>
-        )}
-      </Loaded>
+      <ListTable label={title} list={list} columns={columns} keyOf={({ metadata }) => metadata.id} command={command}>
+        <p>There are no {title.toLowerCase()}. To create one:</p>
+        <CommandLine>{commandOf(kind, "create", ...kind.example)}</CommandLine>
+      </ListTable>
     </>
   );
 }

@@ -5,34 +5,24 @@ import { canRestore, kindText, purgeLossText, restoreLossText } from "#view/tras
 import { commandInProject } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
-import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
-import { Empty, Loaded, PageHeader, Time } from "../parts/parts.tsx";
-import { type Column, Incomplete, Table } from "../parts/table.tsx";
+import { type Change, changesColumn, useChanges } from "../parts/changes.tsx";
+import { PageHeader, Time } from "../parts/parts.tsx";
+import { type Column, ListTable } from "../parts/table.tsx";
 
 export function TrashPage() {
-  const list = usePolled(({ trash }, call) =>
-    listAll(
-      (pageToken) => trash.listTrash({ pageToken }, call),
-      ({ items }) => items,
-    ),
-  );
+  const list = usePolled(({ trash }, call) => listAll(trash.listTrash, call, ({ items }) => items));
   const changes = useChanges(list.reload);
+  const changesOf = (item: TrashItem) => (canRestore(item) ? [restoring(item), purging(item)] : [purging(item)]);
+  const command = commandInProject("trash", "list");
   const columns: readonly Column<TrashItem>[] = [
     { title: "Name", kind: "name", cell: ({ name }) => name || "(unknown)" },
     { title: "Kind", shownFrom: "medium", cell: kindText },
     { title: "State", cell: ({ state }) => state },
     { title: "Why", kind: "prose", shownFrom: "medium", cell: ({ reason }) => reason },
-    { title: "Size", kind: "number", shownFrom: "wide", cell: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
+    { title: "Size", kind: "number", shownFrom: "wide", cell: ({ sizeBytes }) => approximateSize(sizeBytes) },
     { title: "Since", shownFrom: "medium", cell: ({ time }) => <Time at={time} /> },
     { title: "Gone for good", shownFrom: "medium", cell: ({ purgeTime }) => <Time at={purgeTime} /> },
-    {
-      title: "Actions",
-      kind: "controls",
-      cell: (item) =>
-        (canRestore(item) ? [restoring(item), purging(item)] : [purging(item)]).map((change) => (
-          <ChangeButton key={change.answer} changes={changes} change={change} subject={item.name || item.id} />
-        )),
-    },
+    changesColumn(changes, ({ name, id }) => name || id, changesOf),
   ];
   return (
     <>
@@ -42,18 +32,9 @@ export function TrashPage() {
           stopped. If a restore loses later writes, you are asked first.
         </p>
       </PageHeader>
-      <Loaded of={list}>
-        {({ items, isComplete }) => (
-          <>
-            {items.length === 0 ? (
-              <Empty>The trash is empty.</Empty>
-            ) : (
-              <Table label="Items in the trash" columns={columns} rows={items} keyOf={({ id }) => id} />
-            )}
-            {isComplete ? null : <Incomplete count={items.length} command={commandInProject("trash", "list")} />}
-          </>
-        )}
-      </Loaded>
+      <ListTable label="Items in the trash" list={list} columns={columns} keyOf={({ id }) => id} command={command}>
+        The trash is empty.
+      </ListTable>
       {changes.dialog}
     </>
   );

@@ -84,6 +84,15 @@ export function ChangeButton({ changes, change, children, subject }: ChangeButto
   );
 }
 
+/** This last column of a table has a button for each change of a row. */
+export function changesColumn<T>(changes: Changes, subjectOf: (row: T) => string, changesOf: (row: T) => Change[]) {
+  const cell = (row: T) =>
+    changesOf(row).map((change) => (
+      <ChangeButton key={change.answer} changes={changes} change={change} subject={subjectOf(row)} />
+    ));
+  return { title: "Actions", kind: "controls", cell } as const;
+}
+
 interface QuestionProps {
   readonly change: Change;
   readonly failure?: BlixardError;

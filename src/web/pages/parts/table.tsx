@@ -1,6 +1,9 @@
 /** Every table. Long ones have pages. Narrow ones leave out columns. */
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
+import type { Loading } from "../data/live-data.ts";
+import type { Listed } from "../data/node-calls.ts";
+import { Empty, Loaded } from "./parts.tsx";
 
 export const PAGE_LENGTH = 100;
 
@@ -89,6 +92,27 @@ export function Table<T>({ label, columns, rows, keyOf, paging }: TableProps<T>)
         </nav>
       )}
     </div>
+  );
+}
+
+interface ListTableProps<T> extends Omit<TableProps<T>, "rows"> {
+  readonly list: Loading<Listed<T>>;
+  /** This command shows the whole list, if `listAll` has not read it to its end. */
+  readonly command: string;
+  /** The children are shown in place of an empty list. */
+  readonly children: ComponentChildren;
+}
+
+export function ListTable<T>({ list, command, children, ...table }: ListTableProps<T>) {
+  return (
+    <Loaded of={list}>
+      {({ items, isComplete }) => (
+        <>
+          {items.length === 0 ? <Empty>{children}</Empty> : <Table {...table} rows={items} />}
+          {isComplete ? null : <Incomplete count={items.length} command={command} />}
+        </>
+      )}
+    </Loaded>
   );
 }
 

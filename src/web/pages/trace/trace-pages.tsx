@@ -2,8 +2,7 @@
 import { durationFromMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { SearchTracesResponse, Span, TraceSummary } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { tracePath, vmPath } from "#view/paths.ts";
-import { shortDuration } from "#view/time.ts";
-import { shortName } from "#view/trace-texts.ts";
+import { durationText, shortName } from "#view/trace-texts.ts";
 import { keepProject, setSearch } from "../data/address.ts";
 import { usePolled, useSettled } from "../data/live-data.ts";
 import { Empty, Loaded, PageHeader, Section, Select, StateMark, Time } from "../parts/parts.tsx";
@@ -160,10 +159,6 @@ const columns: readonly Column<TraceSummary>[] = [
   vmColumn,
   { title: "Service", shownFrom: "wide", cell: ({ service }) => service },
   { title: "Steps", kind: "number", shownFrom: "wide", cell: ({ spans }) => spans },
-  {
-    title: "Duration",
-    kind: "number",
-    cell: ({ startTimeUnixNano, endTimeUnixNano }) => shortDuration(Number(endTimeUnixNano - startTimeUnixNano) / 1e6),
-  },
+  { title: "Duration", kind: "number", cell: durationText },
   { title: "Began", shownFrom: "medium", cell: (trace) => <Began at={trace} /> },
 ];

@@ -6,7 +6,7 @@ import { foldSpans } from "#view/fold-spans.ts";
 import { tracePath } from "#view/paths.ts";
 import { orderSpans, type TreeRow } from "#view/span-tree.ts";
 import { shortDuration } from "#view/time.ts";
-import { attributeLines, type Axis, shortName, timeAxis, toWaterfallSpans } from "#view/trace-texts.ts";
+import { attributeLines, type Axis, durationText, shortName, timeAxis, toWaterfallSpans } from "#view/trace-texts.ts";
 import { type Loading, usePolled } from "../data/live-data.ts";
 import { Loaded, Sentence } from "../parts/parts.tsx";
 
@@ -109,8 +109,8 @@ interface SpanRowProps {
 }
 
 function SpanRow({ row: { span, continues }, axis, isOpen, onToggle }: SpanRowProps) {
-  const start = Number(span.startUnixNano - axis.startUnixNano) / axis.lengthNano;
-  const length = Number(span.endUnixNano - span.startUnixNano) / axis.lengthNano;
+  const start = Number(span.startTimeUnixNano - axis.startTimeUnixNano) / axis.lengthNano;
+  const length = Number(span.endTimeUnixNano - span.startTimeUnixNano) / axis.lengthNano;
   const indent = { paddingInlineStart: `${Math.min(continues.length, MAXIMUM_INDENT) * 0.75}rem` };
   return (
     <>
@@ -120,7 +120,7 @@ function SpanRow({ row: { span, continues }, axis, isOpen, onToggle }: SpanRowPr
           {shortName(span.name)}
         </span>
         <span class="service">{span.service}</span>
-        <span class="duration">{shortDuration(Number(span.endUnixNano - span.startUnixNano) / 1e6)}</span>
+        <span class="duration">{durationText(span)}</span>
         <span class="track" aria-hidden="true" data-waits={span.name.startsWith("vm.wait")}>
           <span style={{ insetInlineStart: `${start * 100}%`, width: `${length * 100}%` }} />
         </span>

@@ -7,7 +7,7 @@ import { vmPath } from "#view/paths.ts";
 import { commandInProject, navigate } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { useVmSearch } from "../data/vm-search.ts";
-import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
+import { type Change, ChangeButton, changesColumn, useChanges } from "../parts/changes.tsx";
 import { Empty, Loaded, PageHeader, Section, Sentence, Time } from "../parts/parts.tsx";
 import { type Column, PAGE_LENGTH, Table } from "../parts/table.tsx";
 
@@ -59,19 +59,13 @@ export function VmSnapshots({ vm }: { readonly vm: Vm }) {
     { revision: names.join(), intervalMs: INTERVAL_MS },
   );
   const changes = useChanges(snapshots.reload);
+  const changesOf = ({ name }: VmSnapshot) => [restoring(vm, name), deleting(vm, name)];
   const columns: readonly Column<VmSnapshot>[] = [
     { title: "Name", kind: "name", cell: ({ name }) => name },
     { title: "Disks", shownFrom: "medium", cell: snapshotDisksText },
     { title: "Guest", shownFrom: "medium", cell: snapshotGuestText },
     { title: "Created", shownFrom: "medium", cell: ({ createTime }) => <Time at={createTime} /> },
-    {
-      title: "Actions",
-      kind: "controls",
-      cell: ({ name }) =>
-        [restoring(vm, name), deleting(vm, name)].map((change) => (
-          <ChangeButton key={change.answer} changes={changes} change={change} subject={name} />
-        )),
-    },
+    changesColumn(changes, ({ name }) => name, changesOf),
   ];
   const buttons = (
     <div class="actions">

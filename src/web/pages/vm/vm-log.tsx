@@ -1,9 +1,9 @@
 /** The end of a VM's serial log, which follows new output. */
-import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { BlixardError } from "#base/errors.ts";
 import { describeLogGap } from "#view/log-gap.ts";
 import { createTerminalFilter } from "#view/terminal-filter.ts";
-import { followStream, useVisibility } from "../data/live-data.ts";
+import { followStream, useWhileVisible } from "../data/live-data.ts";
 import { useCalls } from "../data/node-calls.ts";
 import { LoadFailure, Section } from "../parts/parts.tsx";
 
@@ -15,15 +15,12 @@ const MAXIMUM_CHARACTERS = 200_000;
 /** @param startedAt another start of the guest begins the log again */
 export function VmLog({ vm, startedAt }: { readonly vm: string; readonly startedAt: string }) {
   const calls = useCalls();
-  const isVisible = useVisibility();
   const [text, setText] = useState<string>();
   const [failure, setFailure] = useState<BlixardError>();
   const box = useRef<HTMLPreElement>(null);
   const isAtEnd = useRef(true);
 
-  useEffect(() => {
-    if (!isVisible) return undefined;
-    const end = new AbortController();
+  useWhileVisible([calls, vm, startedAt], (signal) => {
     const follow = async (onProgress: () => void): Promise<void> => {
       const filter = createTerminalFilter();
       const request = { vm, follow: true, tailLines: FIRST_LINES };
@@ -31,11 +28,11 @@ export function VmLog({ vm, startedAt }: { readonly vm: string; readonly started
       let frame = 0;
       const show = (): void => {
         frame = 0;
-        if (end.signal.aborted) return;
+        if (signal.aborted) return;
         setText(shown);
         setFailure(undefined);
       };
-      for await (const message of calls.vms.readVmLog(request, { signal: end.signal })) {
+      for await (const message of calls.vms.readVmLog(request, { signal })) {
         onProgress();
         shown = (shown + describeLogGap(message) + filter(message.data)).slice(-MAXIMUM_CHARACTERS);
         // A guest can write more often than the screen changes.
@@ -44,12 +41,9 @@ export function VmLog({ vm, startedAt }: { readonly vm: string; readonly started
       show();
     };
     const timer = setTimeout(() => setText((last) => last ?? ""), EMPTY_AFTER_MS);
-    void followStream(end.signal, follow, setFailure);
-    return () => {
-      clearTimeout(timer);
-      end.abort();
-    };
-  }, [calls, vm, startedAt, isVisible]);
+    signal.addEventListener("abort", () => clearTimeout(timer));
+    return followStream(signal, follow, setFailure);
+  });
 
   useLayoutEffect(() => {
     if (isAtEnd.current && box.current !== null) box.current.scrollTop = box.current.scrollHeight;

@@ -105,7 +105,7 @@ function Status({ vm }: { readonly vm: Vm }) {
   const properties: readonly Property[] = [
     ["Warnings", status?.warnings.join(" ") ?? ""],
     ["Image", spec?.image ?? ""],
-    ["Size", `${countText(spec?.vcpus ?? 0, "vCPU")}, ${approximateSize(Number(spec?.memoryBytes ?? 0n))} of memory`],
+    ["Size", `${countText(spec?.vcpus ?? 0, "vCPU")}, ${approximateSize(spec?.memoryBytes ?? 0n)} of memory`],
     ["Address", vm.address],
     ["Checks", checksText(vm)],
     ["Ports", portsText(portsOf(vm))],

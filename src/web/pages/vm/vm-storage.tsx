@@ -47,7 +47,7 @@ function diskProperties(vm: Vm): readonly Property[] {
         ? "none: the image runs in memory"
         : `${approximateSize(rootBytes)}, from the image ${spec?.image}`,
     ],
-    ...own.map(({ name, sizeBytes, kind }): Property => [name, `${approximateSize(Number(sizeBytes))}, ${kind.case}`]),
+    ...own.map(({ name, sizeBytes, kind }): Property => [name, `${approximateSize(sizeBytes)}, ${kind.case}`]),
     ["Disk copy", diskCopyText(vm)],
     ["Older disks", vm.olderDisks.map(olderDisksText).join("\n")],
   ];
@@ -61,6 +61,6 @@ const volumeColumns: readonly Column<VmVolume>[] = [
       <StateMark state={volumeStateText(volume)} kind={volume.state === "attached" ? "running" : "pending"} />
     ),
   },
-  { title: "Size", kind: "number", cell: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
+  { title: "Size", kind: "number", cell: ({ sizeBytes }) => approximateSize(sizeBytes) },
   { title: "Mounted at", shownFrom: "medium", cell: ({ path }) => path },
 ];

@@ -39,12 +39,12 @@ export const vmExport = defineCommand({
     force: flag("Replace files that exist.", { short: "f" }),
     ...nodeOptions,
   },
-  examples: [
-    { command: "blixard vm export db", explanation: "Save all disks of a VM in this folder" },
-    { command: "blixard vm export db data.qcow2 --disk pgdata", explanation: "Save one volume" },
-  ],
+  examples: {
+    "Save all disks of a VM in this folder": "blixard vm export db",
+    "Save one volume": "blixard vm export db data.qcow2 --disk pgdata",
+  },
   async run({ node, io, printer, signal }, { vm, file: first = `${vm}.qcow2` }, { disk: disks, force }) {
-    const { exportVm } = await node.client(BackupService);
+    const { exportVm } = node.client(BackupService);
     const outputs: Output[] = [];
     await using cleanUp = new AsyncDisposableStack();
 
@@ -69,7 +69,7 @@ export const vmExport = defineCommand({
     const call = cleanUp.adopt(new AbortController(), (each) => each.abort());
     const options = { signal: AbortSignal.any([signal, call.signal]), timeoutMs: 0 };
     progress.update("preparing", "");
-    for await (const { message } of exportVm({ vm, disks: [...disks] }, options)) {
+    for await (const { message } of exportVm({ vm, disks }, options)) {
       if (message.case === "disk") await begin(message.value.name, Number(message.value.sizeBytes));
       const output = outputs.at(-1);
       if (message.case !== "data" || output === undefined) continue;

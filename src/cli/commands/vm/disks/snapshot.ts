@@ -25,9 +25,9 @@ export const vmSnapshotCreate = defineCommand({
     name: { description: "Name of the snapshot: lower-case letters, digits, '-', '_' and '.'." },
   },
   options: changeOptions,
-  examples: [{ command: "blixard vm snapshot create web before-upgrade", explanation: "Save the disks of web" }],
+  examples: { "Save the disks of web": "blixard vm snapshot create web before-upgrade" },
   async run(context, { vm, name }, { operationId = context.io.randomHex(16) }) {
-    const vms = await context.node.client(VmService);
+    const vms = context.node.client(VmService);
     const response = await waitForAnswer(context, `snapshot ${name}`, (call) =>
       vms.createVmSnapshot({ vm, name, operationId }, call),
     );
@@ -39,11 +39,10 @@ export const vmSnapshotList = defineCommand({
   summary: "Lists the snapshots of a VM.",
   arguments: { vm: vmArgument },
   options: nodeOptions,
-  examples: [{ command: "blixard vm snapshot list web", explanation: "List the snapshots of web" }],
+  examples: { "List the snapshots of web": "blixard vm snapshot list web" },
   readOnly: true,
-  run: async ({ node, io, printer, signal }, { vm }) => {
-    const vms = await node.client(VmService);
-    const response = await vms.listVmSnapshots({ vm }, { signal });
+  run: async ({ node, io, printer }, { vm }) => {
+    const response = await node.client(VmService).listVmSnapshots({ vm });
     await printer.list(ListVmSnapshotsResponseSchema, response, {
       rows: response.snapshots,
       columns: [
@@ -63,26 +62,21 @@ export const vmSnapshotRestore = defineCommand({
     "The VM must be stopped. What was written to its disks since the snapshot is lost, unless another snapshot has it. Disks that the VM did not have then, a root disk that was replaced since, and its settings stay as they are. All snapshots remain. On a terminal, the command asks first.",
   arguments: { vm: vmArgument, name: snapshotArgument },
   options: { yes: deletionOptions.yes, ...changeOptions },
-  examples: [
-    {
-      command: "blixard vm stop web --wait && blixard vm snapshot restore web before-upgrade && blixard vm start web",
-      explanation: "Go back to the disks of before-upgrade",
-    },
-  ],
+  examples: {
+    "Go back to the disks of before-upgrade":
+      "blixard vm stop web --wait && blixard vm snapshot restore web before-upgrade && blixard vm start web",
+  },
   async run(context, { vm, name }, { yes, operationId = context.io.randomHex(16) }) {
     if (!yes && context.io.stdin.isTerminal) {
       const loss = `What was written to the disks and volumes of ${vm} after ${name} is lost, unless another snapshot has it.`;
       await confirm(context, loss, false);
     }
-    const vms = await context.node.client(VmService);
+    const vms = context.node.client(VmService);
     const response = await waitForAnswer(context, `snapshot ${name}`, (call) =>
       vms.restoreVmSnapshot({ vm, name, operationId }, call),
     );
-    await context.printer.outcome(
-      RestoreVmSnapshotResponseSchema,
-      response,
-      ...restoredLines(vm, name, response.snapshot),
-    );
+    const lines = restoredLines(vm, name, response.snapshot);
+    await context.printer.outcome(RestoreVmSnapshotResponseSchema, response, ...lines);
   },
 });
 
@@ -101,9 +95,9 @@ export const vmSnapshotDelete = defineCommand({
   description: "The disks of the VM and its other snapshots do not change. The VM may run.",
   arguments: { vm: vmArgument, name: snapshotArgument },
   options: changeOptions,
-  examples: [{ command: "blixard vm snapshot delete web before-upgrade", explanation: "Delete a snapshot" }],
+  examples: { "Delete a snapshot": "blixard vm snapshot delete web before-upgrade" },
   async run(context, { vm, name }, { operationId = context.io.randomHex(16) }) {
-    const vms = await context.node.client(VmService);
+    const vms = context.node.client(VmService);
     const response = await waitForAnswer(context, `snapshot ${name}`, (call) =>
       vms.deleteVmSnapshot({ vm, name, operationId }, call),
     );

@@ -1394,6 +1394,8 @@ export type PlacementRefusal = Message<"blixard.v1.PlacementRefusal"> & {
   reason: string;
 
   /**
+   * It continues a sentence that begins with the node: "is cordoned". Without a node, it is the whole sentence.
+   *
    * @generated from field: string message = 3;
    */
   message: string;
