@@ -4,7 +4,7 @@ import { randomBytes, randomInt } from "node:crypto";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { readProcessStat } from "#process/identity.ts";
-import { openCopySession } from "#runtime/qemu/copy/copy-session.ts";
+import { openCopySession } from "#runtime/copy/copy-session.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { type CopyHost, createCopyScene, DISK } from "#test/support/copy-scene.ts";
 import { never } from "#test/support/qemu-scene.ts";
@@ -71,7 +71,11 @@ function cpuTicksOf(pid: number): number {
 
 async function mirrorDirectly({ qemu: { execute }, files }: CopyHost, keeper: CopyHost): Promise<void> {
   using session = openCopySession(keeper.route, clock, never);
-  const { ticket = assert.fail("there is no ticket") } = await session.ask({ kind: "ticket", disk: DISK.name });
+  const { ticket = assert.fail("there is no ticket") } = await session.ask({
+    kind: "ticket",
+    disk: DISK.name,
+    sizeBytes: 0,
+  });
   const dir = join(files.directory.root, "direct");
   await mkdir(dir);
   await writeFile(join(dir, "keys.psk"), `blixard:${ticket.key}\n`);

@@ -13,7 +13,7 @@ import {
   newDiskSet,
   retireDiskSet,
 } from "#model/disks/disk-set.ts";
-import { currentDiskCopy, mayStartElsewhere } from "#model/vm/disk-copy.ts";
+import { currentDiskCopy, mayStartElsewhere, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { MAXIMUM_DISKS, splitVolume, type WantedVolume } from "#model/vm/vm-disk.ts";
@@ -181,7 +181,9 @@ export function followVmReport(
   { nodeId, timeMs }: Reporter,
 ): { readonly volume: VolumeObject; readonly placement: VmPlacement } | undefined {
   const disk = volumesOf({ intent, placement }).find((each) => each.volume.id === change.volumeId);
-  const isOwner = placement.nodeId === nodeId && placement.epoch === change.epoch;
+  // Any other copy would lack this disk.
+  const copy = change.kind === "taken" ? (nextDiskCopyOf(placement) ?? currentDiskCopy(placement)) : undefined;
+  const isOwner = placement.nodeId === nodeId && (copy ?? placement).epoch === change.epoch;
   if (!isOwner || disk?.volume.nextSetId !== change.diskSetId) return undefined;
   const { from, to } = NODE_STEPS[change.kind];
   if (disk.volume.state !== from) return disk.volume.state === to ? { volume, placement } : undefined;
@@ -196,11 +198,9 @@ export function followVmReport(
     const diskSets = [...others, releasedFileOf(disk, { nodeId, timeMs })];
     return { placement: next, volume: withData(volume, { diskSets }) };
   }
-  // A copy that counts as complete would lack this disk.
-  if (currentDiskCopy(placement) !== undefined || sourceSetIdOn(data, nodeId) !== disk.volume.sourceSetId)
-    return undefined;
-  // This node's file is part of the VM's disk set now.
-  const others = data.diskSets.filter((set) => set.nodeId !== nodeId || !isLive(set));
+  if (sourceSetIdOn(data, nodeId) !== disk.volume.sourceSetId) return undefined;
+  // This node moves its file into the VM's disk set. A VM with a copy may fail over before that, so the record stays.
+  const others = data.diskSets.filter((set) => copy !== undefined || set.nodeId !== nodeId || !isLive(set));
   const cause = { reason: `the volume was attached to VM ${intent.name}`, timeMs };
   const diskSets = changeDiskSets(others, (set) => retireDiskSet(set, cause));
   return { placement: next, volume: withData(volume, { vmId: intent.id, hasData: true, diskSets }) };

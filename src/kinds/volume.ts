@@ -289,6 +289,10 @@ function whyWaiting({ vm, disk }: VolumeUser, data: VolumeData): string | undefi
   if (vm.status.state === "paused" && disk.volume.state !== "attached") {
     return `it waits until VM ${vm.intent.name}, which is paused, runs again`;
   }
+  const copy = completeDiskCopy(vm.placement);
+  if (disk.volume.state === "arriving" && copy !== undefined) {
+    return `its data is being copied to ${copy.toNodeId}, which has the copy of VM ${vm.intent.name}`;
+  }
   const own = incomingFilesOf(data).find((file) => file.nodeId === vm.placement?.nodeId);
   if (disk.volume.state !== "waiting" || own === undefined) return undefined;
   return completeFilesOf(data).some(({ nodeId }) => Object.hasOwn(data.nodeAddresses, nodeId))

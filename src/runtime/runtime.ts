@@ -69,8 +69,8 @@ export interface LaunchRequest {
 /** A guest has ended, and left its disks equal to their copy. */
 export interface CopyAtRest {
   readonly epoch: number;
-  /** Shows the runtime whether the disks have changed since. */
-  readonly fingerprint: string;
+  /** Shows the runtime whether a disk has changed since. The keys are the names of the disks. */
+  readonly fingerprints: ReadonlyMap<string, string>;
 }
 
 /** The copy of a VM's disks. `hasDisks`: it was kept here before. */
@@ -123,8 +123,8 @@ export interface Runtime {
   launch(request: LaunchRequest, signal: AbortSignal): Promise<Machine>;
   /**
    * Keeps a copy of the disks of a VM whose guest runs on another host. Creates them if no copy was kept before,
-   * from idle disk sets if there are any. Repeating it has no further effect. The copy ends with `launch`,
-   * which uses its disks, or with `remove`.
+   * from idle disk sets if there are any. Call it again when the VM's volumes change: the copy takes those that have
+   * arrived, and drops those that the VM has given up. It ends with `launch`, which uses its disks, or with `remove`.
    * @throws BlixardError DISK_FULL, DISK_MISSING, TOOL_MISSING
    */
   keepCopy(request: CopyRequest, signal: AbortSignal): Promise<void>;

@@ -1,6 +1,7 @@
 /** The files of volumes on this host, and their way to and from guests (`model/vm/vm-volumes.ts`). All can be repeated. */
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
+import type { CopyRoute } from "./runtime.ts";
 
 export interface Volumes extends VolumeFiles {
   /**
@@ -8,16 +9,18 @@ export interface Volumes extends VolumeFiles {
    * launch, `adopt` or `plug` that names it. @throws BlixardError DISK_MISSING, DISK_FULL
    */
   stage(vmId: string, disk: VolumeDisk): Promise<void>;
+  /** Stages an equal file beside the complete copy. @throws BlixardError NODE_UNREACHABLE; the signal's reason */
+  sendStaged(vmId: string, disk: VolumeDisk, copy: CopyRoute, signal: AbortSignal): Promise<void>;
   /** Makes a staged file one of the disks. It has no effect if there is none. */
   adopt(vmId: string, disk: VolumeDisk): Promise<void>;
   /** How large the VM's running machine has it. Undefined: it has no such disk. */
   pluggedBytes(vmId: string, disk: VolumeDisk): Promise<number | undefined>;
   /**
-   * Gives the running machine the disk, or its new size. Its disks must not be copied meanwhile.
+   * Gives the running machine the disk, or its new size. If it has a copy, that must be complete.
    * @throws BlixardError DISK_MISSING, DISK_NOT_MOUNTABLE, HYPERVISOR_FAILED, VM_STATE_CONFLICT
    */
   plug(vmId: string, disk: VolumeDisk): Promise<void>;
-  /** Takes it from the running machine, which has written everything then. Its disks must not be copied meanwhile. */
+  /** Takes it from the running machine, which has written everything then. If it has a copy, that must be complete. */
   unplug(vmId: string, disk: VolumeDisk): Promise<void>;
   /** Lets the guest find the disk. With a path, it mounts it, and grows its file system. @throws BlixardError GUEST_* */
   mount(vmId: string, disk: VmDisk): Promise<void>;

@@ -2,34 +2,79 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
+import { VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { withCluster } from "./support/test-cluster.ts";
+import { type TestCluster, withCluster } from "./support/test-cluster.ts";
 
 const RAW = "/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_raw";
 
+async function setUp(cluster: TestCluster) {
+  let caller = cluster.machine(1);
+  const cli = (line: string, ...more: readonly string[]) => caller.node.cli([...line.split(" "), ...more]);
+  async function run(line: string, ...more: readonly string[]): Promise<string> {
+    const { exitCode, stdout, stderr } = await cli(line, ...more);
+    assert.equal(exitCode, 0, `${line}: ${stderr}`);
+    return stdout;
+  }
+  const inGuest = (script: string) =>
+    run("vm exec app --user root -- sh -c", `echo 3 >/proc/sys/vm/drop_caches; ${script}`);
+  const create = (more: string) => run(`vm create app --image app --memory 128MiB --ready-command true --wait ${more}`);
+  const statusOf = async (name: string) => (await caller.client(VolumeService).getVolume({ name })).status;
+  for (const image of ["app", "patched"]) {
+    await writeContainerImage(caller.node.directory, ["-c", `echo ${image}; trap exit QUIT; tail -f /dev/null & wait`]);
+    await run(`image import ${image}`, join(caller.node.directory, "layers"));
+  }
+  async function crash(machine: typeof caller): Promise<void> {
+    await machine.crash();
+    caller = cluster.others(machine)[0] ?? assert.fail("the cluster has other nodes");
+  }
+  const getVm = async () => (await caller.client(VmService).getVm({ vm: "app" })).vm ?? assert.fail();
+  return { cli, run, inGuest, create, statusOf, getVm, crash };
+}
+
+test("a VM keeps its copy while volumes come, grow and go, and fails over with all of them", (context) =>
+  withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
+    const { run, inGuest, create, statusOf, getVm, crash } = await setUp(cluster);
+    for (const name of ["data", "logs", "late"]) await run(`volume create ${name} --size 32MiB --copies 2`);
+    await create("--volume data:/data");
+    await waitFor("both copies", async () => (await statusOf("data"))?.hasAllCopies);
+    const { diskCopy, status: before } = await getVm();
+    async function whileProtected(line: string): Promise<void> {
+      await run(line);
+      assert.deepEqual((await getVm()).diskCopy, diskCopy, line);
+    }
+
+    await whileProtected("volume attach logs:/logs app --wait");
+    await inGuest("echo first >/logs/file; sync");
+    await whileProtected("vm snapshot create app before");
+    await whileProtected("volume update logs --size 256MiB");
+    await waitFor("its file system to grow", async () => Number(await inGuest("stat -f -c %b /logs")) > 50_000);
+    await inGuest("echo second >>/logs/file; sync");
+    await whileProtected("volume detach logs --wait");
+    await whileProtected("volume attach logs:/logs app --wait");
+    await whileProtected("vm stop app --wait");
+    await whileProtected("volume attach late:/late app --wait");
+    await whileProtected("volume update data --size 64MiB");
+    await whileProtected("vm start app --wait");
+    await inGuest("echo third | tee -a /logs/file /late/file /data/file; sync");
+    assert.deepEqual((await getVm()).diskCopy, diskCopy);
+    await run("vm scrub app --wait");
+
+    await crash(cluster.machineOf(before?.nodeId ?? ""));
+    await waitFor("the failover", async () => {
+      const status = (await getVm().catch(() => undefined))?.status;
+      return status?.state === VmState.RUNNING && status.nodeId === diskCopy?.nodeId;
+    });
+    assert.equal(await inGuest("cat /logs/file /late/file /data/file"), "first\nsecond\nthird\nthird\nthird\n");
+    for (const line of ["stop app --wait", "snapshot restore app before", "start app --wait"]) await run(`vm ${line}`);
+    assert.equal(await inGuest("cat /logs/file"), "first\n");
+  }));
+
 test("volumes keep their data through growth, a suspension, a move, a snapshot, a new image, another VM and the loss of a node", (context) =>
   withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
-    let caller = cluster.machine(1);
-    const cli = (line: string, ...more: readonly string[]) => caller.node.cli([...line.split(" "), ...more]);
-    async function run(line: string, ...more: readonly string[]): Promise<string> {
-      const { exitCode, stdout, stderr } = await cli(line, ...more);
-      assert.equal(exitCode, 0, `${line}: ${stderr}`);
-      return stdout;
-    }
-    const inGuest = (script: string) =>
-      run("vm exec app --user root -- sh -c", `echo 3 >/proc/sys/vm/drop_caches; ${script}`);
-    const create = (more: string) =>
-      run(`vm create app --image app --memory 128MiB --ready-command true --wait ${more}`);
-    const statusOf = async (name: string) => (await caller.client(VolumeService).getVolume({ name })).status;
-    for (const image of ["app", "patched"]) {
-      await writeContainerImage(caller.node.directory, [
-        "-c",
-        `echo ${image}; trap exit QUIT; tail -f /dev/null & wait`,
-      ]);
-      await run(`image import ${image}`, join(caller.node.directory, "layers"));
-    }
+    const { cli, run, inGuest, create, statusOf, crash } = await setUp(cluster);
     await run("volume create data --size 32MiB --copies 2");
     for (const name of ["logs", "raw"]) await run(`volume create ${name} --size 32MiB`);
     const untilProtected = () => waitFor("both copies", async () => (await statusOf("data"))?.hasAllCopies);
@@ -73,8 +118,7 @@ test("volumes keep their data through growth, a suspension, a move, a snapshot, 
     assert.match(await run("vm snapshot restore app before"), /as in before: data, logs, raw\n.*--image app\n/);
     const lost = cluster.machineOf((await statusOf("data"))?.nodeIds[0] ?? "");
     await run("vm delete app --wait");
-    await lost.crash();
-    caller = cluster.others(lost)[0] ?? assert.fail("the cluster has other nodes");
+    await crash(lost);
     await waitFor("another copy", async () => {
       const status = await statusOf("data").catch(() => undefined);
       return status?.hasAllCopies === true && !status.nodeIds.includes(lost.id);

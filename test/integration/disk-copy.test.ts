@@ -13,7 +13,7 @@ import { succeeds } from "#base/waiting.ts";
 import { noSnapshots } from "#model/vm/vm-snapshot.ts";
 import { connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { endProcess, signalProcess } from "#process/kill-ladder.ts";
-import { openCopySession } from "#runtime/qemu/copy/copy-session.ts";
+import { openCopySession } from "#runtime/copy/copy-session.ts";
 import { CONTROL_SOCKET } from "#runtime/qemu/copy/relay-protocol.ts";
 import { connectSecurely } from "#runtime/qemu/copy/secure-nbd.ts";
 import type { CopyAtRest } from "#runtime/runtime.ts";
@@ -225,7 +225,7 @@ test("only the holder of the newest ticket reaches a copy, and only with encrypt
   const clock = createSystemClock({ keepsAlive: true });
   using session = openCopySession(host.route, clock, never);
   const getTicket = async () => {
-    const { ticket = assert.fail() } = await session.ask({ kind: "ticket", disk: "data" });
+    const { ticket = assert.fail() } = await session.ask({ kind: "ticket", disk: "data", sizeBytes: 0 });
     return { ...ticket, host: host.route.host };
   };
   const [{ key }, ticket] = [await getTicket(), await getTicket()];

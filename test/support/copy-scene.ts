@@ -12,7 +12,8 @@ import { connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
-import { type CopyServer, createCopyServer } from "#runtime/qemu/copy/copy-server.ts";
+import { type CopyServer, createCopyServer } from "#runtime/copy/copy-server.ts";
+import { createCopyFiles } from "#runtime/qemu/copy/copy-files.ts";
 import { createDiskMirror, type DiskMirror } from "#runtime/qemu/copy/mirror-disks.ts";
 import { startWithCopy } from "#runtime/qemu/copy/mirror-state.ts";
 import { endRelay } from "#runtime/qemu/copy/relay-link.ts";
@@ -82,7 +83,7 @@ export class CopyHost {
     this.#vmsDir = vmsDir;
     this.#request = request;
     this.files = { vmId: request.vmId, directory: vmDirectoryOf(vmsDir, request.vmId), host: tools };
-    this.#server = createCopyServer(vmsDir, tools, testCopyPorts);
+    this.#server = createCopyServer(createCopyFiles(vmsDir, tools, testCopyPorts));
   }
 
   get qemu() {
@@ -174,7 +175,7 @@ export class CopyHost {
 
   async startDaemon(): Promise<void> {
     this.stopDaemon();
-    this.#server = createCopyServer(this.#vmsDir, tools, testCopyPorts);
+    this.#server = createCopyServer(createCopyFiles(this.#vmsDir, tools, testCopyPorts));
     if (this.#qemu === undefined)
       return this.#server.keep({ ...this.#request, epoch: this.#epoch, hasDisks: true }, never);
     const { process, execute } = this.#qemu;

@@ -1,6 +1,8 @@
 /** How the state of a VM changes on the node that has the copy of its disks. Pure. */
 import type { Moment } from "#base/clock.ts";
+import { hasSameContent } from "#base/same-content.ts";
 import { COPY_DAMAGED, COPY_UNUSABLE } from "#model/vm/vm-disk-sets.ts";
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { acknowledge, enterState, newObservation, settle, type VmObservation } from "./vm-observation.ts";
 
@@ -11,7 +13,16 @@ const CHECK_INTERVAL_MS = 2000;
 export function copyKept(observed: VmObservation, assignment: VmAssignment, now: Moment): VmObservation {
   const message = "its node has a copy of its disks, and starts it from that";
   const kept = enterState(asCopy(observed, assignment), "scheduled", "disk_copy", message, now.timeMs);
-  return { ...kept, hasDisks: true, copyCheckAtMs: now.monotonicMs + CHECK_INTERVAL_MS };
+  return {
+    ...kept,
+    hasDisks: true,
+    copyCheckAtMs: now.monotonicMs + CHECK_INTERVAL_MS,
+    copiedVolumes: volumeDisksOf(assignment.spec),
+  };
+}
+
+export function isCopyPrepared({ copyCheckAtMs, copiedVolumes = [] }: VmObservation, { spec }: VmAssignment): boolean {
+  return copyCheckAtMs !== undefined && hasSameContent(copiedVolumes, volumeDisksOf(spec));
 }
 
 /** A machine may have waited here for a guest that did not come. It does not count as a start of the VM. */

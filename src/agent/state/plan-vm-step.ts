@@ -19,6 +19,7 @@ import { COPY_DAMAGED } from "#model/vm/vm-disk-sets.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { haveSameLimits } from "#model/vm/vm-limits.ts";
 import { isSender } from "#model/vm/vm-migration.ts";
+import { isCopyPrepared } from "./copy-observation.ts";
 import type { StopPurpose } from "./machine-observation.ts";
 import { isKept, type VmObservation } from "./vm-observation.ts";
 import { findAwaitedVolume } from "#model/vm/vm-volumes.ts";
@@ -82,11 +83,12 @@ export function planVmStep(goal: VmGoal, observed: VmObservation, nowMs: number)
 
 /**
  * Whether a new goal interrupts the current step. A launch is cancelled if the VM should no longer run. A graceful stop
- * is forced if a user requests it. All other steps are completed first.
+ * is forced if a user requests it. The transfer of a volume gives way to any request. All other steps are completed first.
  */
 export function supersedes(goal: VmGoal, underWay: VmAction): boolean {
   const wantsMachine = goal.kind === "assigned" && wantsGuest(goal.assignment);
   if (underWay.kind === "launch") return !wantsMachine;
+  if (underWay.kind === "follow_volumes") return true;
   if (underWay.kind === "migrate") return !wantsMachine || !isSender(goal.assignment);
   if (underWay.kind === "receive") return goal.kind === "orphaned" || goal.assignment.role !== "receiver";
   if (underWay.kind === "keep_copy") return goal.kind === "orphaned" || !keepsCopy(goal.assignment);
@@ -140,8 +142,8 @@ function needsLimits({ spec }: VmAssignment, { machine }: VmObservation): boolea
 function planAssignment(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
   if (assignment.role === "former") return planLeaving(assignment, observed);
   if (isCalledOff(assignment, observed)) return { kind: "drop_arrival" };
-  if (assignment.role === "receiver") return planReceiver(observed, nowMs);
-  if (keepsCopy(assignment)) return planCopy(observed, nowMs);
+  if (assignment.role === "receiver") return planReceiver(assignment, observed, nowMs);
+  if (keepsCopy(assignment)) return planCopy(assignment, observed, nowMs);
   // This holds even if the guest is halted or has ended: only the control plane knows whether it has left already.
   const isMoving = isSender(assignment) && assignment.migration?.epoch !== observed.failedMigration;
   if (isMoving && observed.machine?.phase !== "arriving") return { kind: "migrate" };
@@ -164,18 +166,21 @@ function isCalledOff({ migration, diskCopy }: VmAssignment, { machine }: VmObser
   return migration?.epoch !== epoch && diskCopy?.epoch !== epoch;
 }
 
-function planCopy({ reason, copyCheckAtMs = 0, machine }: VmObservation, nowMs: number): VmStep {
+function planCopy(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
+  const { reason, copyCheckAtMs = 0, machine } = observed;
   if (machine !== undefined) return { kind: "none", reason: "a restored store has forgotten that the VM runs here" };
   if (reason === COPY_DAMAGED) return { kind: "none", reason: "the copy is damaged" };
-  return nowMs < copyCheckAtMs
+  return nowMs < copyCheckAtMs && isCopyPrepared(observed, assignment)
     ? { kind: "wait", untilMs: copyCheckAtMs, reason: "another node writes to the copy" }
     : { kind: "keep_copy" };
 }
 
 /** The other node still has the VM. */
-function planReceiver(observed: VmObservation, nowMs: number): VmStep {
+function planReceiver(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
   if (observed.machine !== undefined) return { kind: "none", reason: "the guest is arriving" };
-  return observed.isOffered && observed.copyCheckAtMs !== undefined ? { kind: "receive" } : planCopy(observed, nowMs);
+  return observed.isOffered && observed.copyCheckAtMs !== undefined
+    ? { kind: "receive" }
+    : planCopy(assignment, observed, nowMs);
 }
 
 function planLeaving(assignment: VmAssignment, observed: VmObservation): VmStep {

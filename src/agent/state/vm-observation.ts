@@ -17,6 +17,7 @@ import type { VmLimits } from "#model/vm/vm-limits.ts";
 import type { VmMigration } from "#model/vm/vm-placement.ts";
 import { transition } from "#model/vm/vm-transitions.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
+import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
 import {
   type DiskSetReport,
   type ReadinessSource,
@@ -115,6 +116,8 @@ export interface VmObservation {
   readonly migrationPauseMs?: number | undefined;
   /** The disks are a copy of those on another node, and are checked again at this time. Undefined: they are not ready. */
   readonly copyCheckAtMs: number | undefined;
+  /** The copy was last prepared for these volumes. */
+  readonly copiedVolumes?: readonly VolumeDisk[];
   /** The last time that the node followed the volumes of its assignment. Undefined: this daemon has not done so. */
   readonly volumes?: FollowedVolumes | undefined;
   readonly diskSets: readonly DiskSetReport[];

@@ -10,7 +10,7 @@
  * The same holds for a next copy: it gets every write and every snapshot until the store has said that it has ended.
  */
 import { outgoingCopyOf } from "#model/vm/disk-copy.ts";
-import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/errors.ts";
 import { hasDifferences } from "#model/vm/vm-disk-sets.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
@@ -35,10 +35,11 @@ export interface DiskCopier {
   /** Ends the present copy. Another one begins afterwards. */
   end(reason: string): Promise<void>;
   /**
-   * Does `work`, which changes the snapshots here and on the complete copy. A next copy begins again afterwards.
-   * @returns undefined if no copy is known to be complete
+   * Does `work`, which changes the disks here and on the complete copy. A next copy begins again afterwards. A copy that is
+   * incomplete or cannot follow ends, and `work` is repeated without it.
+   * @param what names the change, such as "a change of the snapshots"
    */
-  withCompleteCopy<T>(work: (copy: CopyRoute) => Promise<T>): Promise<T | undefined>;
+  change<T>(what: string, work: (copy?: CopyRoute) => Promise<T>): Promise<T>;
   /** Resolves when this next copy has become the copy. @throws BlixardError VM_STATE_CONFLICT; the reason of `signal` */
   awaitReplacement(next: VmDiskCopy, signal: AbortSignal): Promise<void>;
 }
@@ -51,6 +52,12 @@ interface Why {
   readonly reason: string;
   readonly hasFailed?: boolean;
 }
+
+const COPY_FAILURES: ReadonlySet<ErrorCode> = new Set([
+  "NODE_UNREACHABLE",
+  "HYPERVISOR_FAILED",
+  "HYPERVISOR_UNRESPONSIVE",
+]);
 
 /** @param stopped aborted when the daemon stops. The copy continues with the next one */
 export function createDiskCopier(environment: VmEnvironment, stopped: AbortSignal): DiskCopier {
@@ -67,7 +74,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   /** The same for next copies. */
   let abandonedEpoch = 0;
   let failedEpoch = 0;
-  let snapshotChanges: Promise<unknown> = Promise.resolve();
+  let diskChanges: Promise<unknown> = Promise.resolve();
   const changed = createWakeSignal(clock);
   /** The machine that has last written to a copy. */
   let writer: Machine | undefined;
@@ -149,7 +156,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   /** Its failure ends nothing else. Its success is followed by an assignment in which it is the copy. */
   async function keepNext(next: CopiedMachine, signal: AbortSignal): Promise<void> {
     try {
-      await unlessAborted(snapshotChanges, signal);
+      await unlessAborted(diskChanges, signal);
       await keeper.keepNext(next, signal);
     } catch (error) {
       signal.throwIfAborted();
@@ -196,6 +203,33 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     return copy?.state === "complete" && copy.epoch > endedEpoch ? copy : undefined;
   }
 
+  /** Returns undefined if there is no complete copy that can follow. */
+  async function withCompleteCopy<T>(what: string, work: (copy: CopyRoute) => Promise<T>) {
+    if (assignment === undefined) return undefined;
+    const { vmId } = assignment;
+    const copy = await settleCopy(vmId, `${what} interrupted it`, stopped);
+    try {
+      return copy && { result: await work(routeTo(environment, vmId, copy)) };
+    } catch (error) {
+      if (COPY_FAILURES.has(toBlixardError(error).code)) return undefined;
+      throw error;
+    }
+  }
+
+  async function without<T>(reason: string, work: () => Promise<T>): Promise<T> {
+    if (assignment === undefined || assignment.spec.diskCopies === 1) return last.then(work);
+    await forgetCopies(assignment, reason, stopped);
+    pauses++;
+    update();
+    await last;
+    try {
+      return await work();
+    } finally {
+      pauses--;
+      update();
+    }
+  }
+
   return {
     follow(nextAssignment, nextMachine) {
       if (nextAssignment === assignment && nextMachine === machine) return;
@@ -206,13 +240,11 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       update(isNewMachine);
       changed.wake();
     },
-    async withCompleteCopy(work) {
-      if (assignment === undefined) return undefined;
-      const { vmId } = assignment;
-      const settled = settleCopy(vmId, "the snapshots changed", stopped);
-      const result = settled.then((copy) => copy && work(routeTo(environment, vmId, copy)));
-      snapshotChanges = succeeds(Promise.allSettled([snapshotChanges, result]));
-      return result;
+    async change(what, work) {
+      const attempt = withCompleteCopy(what, work);
+      diskChanges = succeeds(Promise.allSettled([diskChanges, attempt]));
+      const done = await attempt;
+      return done === undefined ? without(`it could not follow ${what}`, work) : done.result;
     },
     async awaitReplacement({ epoch, toNodeId }, signal) {
       const isUnderWay = (): boolean => machine !== undefined && assignment?.nextDiskCopy?.epoch === epoch;
@@ -237,18 +269,6 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       if (assignment !== undefined) await forgetCopies(assignment, reason, stopped);
       update();
     },
-    async without(reason, work) {
-      if (assignment === undefined || assignment.spec.diskCopies === 1) return last.then(work);
-      await forgetCopies(assignment, reason, stopped);
-      pauses++;
-      update();
-      await last;
-      try {
-        return await work();
-      } finally {
-        pauses--;
-        update();
-      }
-    },
+    without,
   };
 }

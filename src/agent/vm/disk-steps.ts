@@ -7,7 +7,7 @@ import { isLive, newDiskSetId } from "#model/disks/disk-set.ts";
 import { hasLastingData } from "#model/vm/vm-disk-sets.ts";
 import type { KeptVm, VmAssignment } from "#model/vm/vm.ts";
 import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
-import { copyDamaged, copyKept } from "../state/copy-observation.ts";
+import { copyDamaged, copyKept, isCopyPrepared } from "../state/copy-observation.ts";
 import { settle, vmRemoved } from "../state/vm-observation.ts";
 import {
   activateDisks,
@@ -25,10 +25,11 @@ export async function keepCopy(context: StepContext, order: StepOrder, signal: A
   const { clock, runtime, vmTelemetry } = environment;
   const { assignment } = order;
   const { vmId, vmName } = assignment;
-  const { hasDisks, copyCheckAtMs } = vm.life.observed;
+  const { hasDisks } = vm.life.observed;
+  const isPrepared = isCopyPrepared(vm.life.observed, assignment);
   let damage = hasDisks ? await runtime.checkCopy(vmId, "idle") : undefined;
   try {
-    if (damage === undefined && copyCheckAtMs === undefined) damage = await prepareCopy(context, order, signal);
+    if (damage === undefined && !isPrepared) damage = await prepareCopy(context, order, signal);
   } catch (error) {
     if (assignment.role !== "receiver" || hasDisks || assignedDiskSet(assignment)?.hasData || signal.aborted)
       throw error;

@@ -68,7 +68,7 @@ export async function executeStep(
     case "follow_disk_sets":
       return followDiskSets(context, order.assignment);
     case "follow_volumes":
-      return followVolumes(context, order);
+      return followVolumes(context, order, untilSuperseded());
     case "await_volume":
       return context.vm.observe(
         awaitsVolume(context.vm.life.observed, order.assignment, step.name, context.environment.clock.now()),

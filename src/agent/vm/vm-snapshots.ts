@@ -9,16 +9,10 @@ import { guestSpecOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { DiskCopier } from "./disk-copier.ts";
 
-const COPY_FAILURES: ReadonlySet<ErrorCode> = new Set([
-  "NODE_UNREACHABLE",
-  "HYPERVISOR_FAILED",
-  "HYPERVISOR_UNRESPONSIVE",
-]);
-
 /** @throws BlixardError SNAPSHOT_UNSUPPORTED, VM_STATE_CONFLICT; errors of `Runtime.changeSnapshots` */
 export async function changeVmSnapshots(
   { runtime, vmTelemetry }: Pick<VmEnvironment, "runtime" | "vmTelemetry">,
-  copier: Pick<DiskCopier, "withCompleteCopy" | "without">,
+  copier: Pick<DiskCopier, "change">,
   assignment: VmAssignment,
   change: SnapshotChange,
 ): Promise<VmSnapshot> {
@@ -31,16 +25,8 @@ export async function changeVmSnapshots(
   return vmTelemetry.telemetry.tracing.span(vmSnapshot, { attributes }, async () => {
     checkSnapshotChange(assignment, change.kind);
     for (const disk of volumeDisksOf(guestSpecOf(assignment.spec))) await runtime.volumes.adopt(assignment.vmId, disk);
-    try {
-      const snapshot = await copier.withCompleteCopy((copy) => runtime.changeSnapshots(assignment.vmId, change, copy));
-      if (snapshot !== undefined) return snapshot;
-    } catch (error) {
-      if (!COPY_FAILURES.has(toBlixardError(error).code)) throw error;
-    }
-    // The next copy gets the snapshots. The operation ID prevents a second change.
-    return copier.without("it could not follow a change of the snapshots", () =>
-      runtime.changeSnapshots(assignment.vmId, change),
-    );
+    // If it is repeated without the copy, the operation ID prevents a second change.
+    return copier.change("a change of the snapshots", (copy) => runtime.changeSnapshots(assignment.vmId, change, copy));
   });
 }
 

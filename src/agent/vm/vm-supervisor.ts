@@ -72,7 +72,7 @@ export interface VmSupervisor {
   release(): void;
   /** The snapshots of its disks, oldest first. From then on, the status contains their names. */
   readonly readSnapshots: () => Promise<readonly VmSnapshot[]>;
-  readonly copier: Pick<DiskCopier, "without" | "withCompleteCopy">;
+  readonly copier: Pick<DiskCopier, "change" | "without">;
   readonly guestSignals: GuestSignals;
   setChecks(checks: readonly VmCheck[]): void;
   /** Cancels a launch. A running guest keeps running. */

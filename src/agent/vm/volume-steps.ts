@@ -1,5 +1,7 @@
 /** The node's part of the rules in `model/vm/vm-volumes.ts`. Every step can be repeated after a crash. */
+import type { Clock } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError, isPassing } from "#base/errors.ts";
+import { retryWhile } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { VmDisk, VolumeReport } from "#model/vm/vm-disk.ts";
 import { doneReportOf, isLeaving, type VolumeDisk } from "#model/vm/vm-volumes.ts";
@@ -10,9 +12,19 @@ import { type StepContext, unlessStopped } from "./step-context.ts";
 import type { StepOrder } from "./step-effects.ts";
 
 const MAXIMUM_PROBLEM_LENGTH = 600;
+/** The node of the copy may not have heard of a volume yet, or may restart. A guest's writes wait just as long for it. */
+const COPY_PATIENCE_MS = 20_000;
+const COPY_RETRY = { initialMs: 50, maximumMs: 1_000 };
 
-/** A disk that fails holds up neither the others nor the VM. The status says why, and it is tried again. */
-export async function followVolumes(context: StepContext, { assignment }: StepOrder): Promise<void> {
+/**
+ * A disk that fails holds up neither the others nor the VM. The status says why, and it is tried again.
+ * @param signal interrupts a transfer to the copy, which continues in the next step of this kind
+ */
+export async function followVolumes(
+  context: StepContext,
+  { assignment }: StepOrder,
+  signal: AbortSignal,
+): Promise<void> {
   const { vm, environment } = context;
   const { spec, vmId } = assignment;
   const instanceId = vm.machine?.instanceId;
@@ -20,7 +32,8 @@ export async function followVolumes(context: StepContext, { assignment }: StepOr
   const problems: string[] = [];
   for (const disk of spec.disks.toSorted(outerFirst)) {
     const { name, volume } = disk;
-    const failure = await followDisk(context, assignment, disk);
+    const failure = await followDisk(context, assignment, disk, signal);
+    if (failure !== undefined && signal.aborted) return;
     if (volume !== undefined) reports.push({ ...doneReportOf({ ...disk, volume }), ...failure });
     if (failure !== undefined) problems.push(`${volume === undefined ? "disk" : "volume"} ${name}: ${failure.problem}`);
   }
@@ -38,12 +51,13 @@ async function followDisk(
   context: StepContext,
   assignment: VmAssignment,
   disk: VmDisk,
+  signal: AbortSignal,
 ): Promise<DiskFailure | undefined> {
   const { vm, environment } = context;
   const { volume, path } = disk;
   let isDone = false;
   try {
-    if (volume !== undefined) await unlessStopped(vm, followVolume(context, assignment, { ...disk, volume }));
+    if (volume !== undefined) await unlessStopped(vm, followVolume(context, assignment, { ...disk, volume }, signal));
     // A guest that does not answer must not keep its disks from being copied.
     isDone = true;
     // A guest that has just booted has mounted them already, unless its image cannot.
@@ -66,16 +80,23 @@ function outerFirst(left: VmDisk, right: VmDisk): number {
   return rankOf(left) - rankOf(right);
 }
 
-async function followVolume(context: StepContext, assignment: VmAssignment, disk: VolumeDisk): Promise<void> {
+async function followVolume(
+  context: StepContext,
+  assignment: VmAssignment,
+  disk: VolumeDisk,
+  signal: AbortSignal,
+): Promise<void> {
   const { vm, environment } = context;
   const { volumes } = environment.runtime;
-  const { vmId, epoch } = assignment;
+  const { vmId } = assignment;
   const { name, volume } = disk;
+  const what = `a change of volume ${name}`;
   const file = { volumeId: volume.id, diskSetId: volume.nextSetId };
   const pluggedBytes = vm.machine === undefined ? undefined : await volumes.pluggedBytes(vmId, disk);
-  async function report(kind: "taken" | "unplugged"): Promise<void> {
+  async function report(kind: "taken" | "unplugged", epoch = assignment.epoch): Promise<void> {
     if (await environment.changeVolume({ ...file, kind, vmId, epoch })) return;
-    throw new BlixardError("VM_STATE_CONFLICT", "the cluster has changed the volume or the VM meanwhile");
+    // The next assignment says what to do instead, so this trouble passes.
+    throw new BlixardError("STORE_UNAVAILABLE", "the cluster has changed the volume or the VM meanwhile");
   }
   switch (volume.state) {
     case "waiting":
@@ -85,17 +106,20 @@ async function followVolume(context: StepContext, assignment: VmAssignment, disk
       if (damage !== undefined)
         throw new BlixardError("DISK_MISSING", `the copy of the VM's disks is damaged: ${damage}`);
       await volumes.stage(vmId, disk);
-      return vm.copier.without(`volume ${name} was attached`, () => report("taken"));
+      const copy = await vm.copier.change(what, async (route) => {
+        if (route !== undefined)
+          await withPatience(environment.clock, signal, () => volumes.sendStaged(vmId, disk, route, signal));
+        return route;
+      });
+      return report("taken", copy?.epoch);
     }
-    case "attached": {
+    case "attached":
       if (vm.machine === undefined || (pluggedBytes ?? 0) >= disk.sizeBytes) return;
-      const reason = `volume ${name} ${pluggedBytes === undefined ? "was attached" : "grew"}`;
-      return vm.copier.without(reason, () => volumes.plug(vmId, disk));
-    }
+      return vm.copier.change(what, () => volumes.plug(vmId, disk));
     case "leaving":
       if (pluggedBytes !== undefined) {
         await volumes.unmount(vmId, disk);
-        await vm.copier.without(`volume ${name} was detached`, () => volumes.unplug(vmId, disk));
+        await vm.copier.change(what, () => volumes.unplug(vmId, disk));
       }
       return report("unplugged");
     case "released":
@@ -105,6 +129,15 @@ async function followVolume(context: StepContext, assignment: VmAssignment, disk
       if (await environment.changeVolume({ ...file, kind: "stored" })) return;
       throw new BlixardError("STORE_UNAVAILABLE", "the cluster has not recorded the file on this node");
   }
+}
+
+function withPatience(clock: Clock, signal: AbortSignal, send: () => Promise<void>): Promise<void> {
+  let untilMs: number | undefined;
+  function mayRetry(error: unknown): boolean {
+    untilMs ??= clock.monotonicMs() + COPY_PATIENCE_MS;
+    return toBlixardError(error).code === "NODE_UNREACHABLE" && clock.monotonicMs() < untilMs;
+  }
+  return retryWhile({ clock, backoff: COPY_RETRY, signal }, mayRetry, send);
 }
 
 /** Resolves with whether the node has the volume's file. A damaged file counts as missing, but damage to other disks does not matter. */

@@ -15,6 +15,7 @@
  * - A VM without persistent disks has no sets. Its files end when it leaves its node.
  * - If volumes were the only persistent disks of a deleted VM, its sets expire as soon as the volumes have left them.
  * - An attach moves the volume's file into the VM's set on the same node, so it is no longer a set of its own.
+ * - A VM's copy drops the disk of a detached volume when the volume's own sets are complete (`vm-volumes.ts`).
  * - A node keeps an obsolete set if a guest has run on it without the store's knowledge. The set becomes `found`.
  */
 import { BlixardError } from "#base/errors.ts";

@@ -87,15 +87,11 @@ export function planAssignments(
   for (const nodeId of activeNodesOf(placement)) {
     const part = partOf(placement, nodeId, placement.epoch);
     const earlier = previous.get(nodeId);
-    if (part.role === "primary") {
-      const own = part.migration === undefined ? withLiveSettings(request, intent, placement) : request;
-      assignments.set(nodeId, { ...own, ...part });
-    } else if (earlier?.role === part.role && earlier.epoch === part.epoch) {
-      assignments.set(nodeId, { ...earlier, ...part });
-    } else {
-      const cause = part.migration?.trace;
-      assignments.set(nodeId, { ...request, ...part, cause, placedTimeMs: undefined, arrival: undefined });
-    }
+    const isKnown = earlier?.role === part.role && earlier.epoch === part.epoch;
+    const passedOn = { ...request, cause: part.migration?.trace, placedTimeMs: undefined, arrival: undefined };
+    const own = part.role === "primary" ? request : isKnown ? earlier : passedOn;
+    const live = part.migration === undefined ? withLiveSettings(own, intent, placement) : own;
+    assignments.set(nodeId, { ...live, ...part });
   }
   return assignments;
 }

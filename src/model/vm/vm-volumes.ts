@@ -14,6 +14,8 @@
  * Both steps of the node are transactions over the placement and the volume. A guest gets the disk only after the first,
  * and the file counts only after the second. The VM keeps a released disk, and with it its older sets, until the file has
  * its copies. So if a node is destroyed in between, a user can go back to an older set.
+ *
+ * A complete copy of the VM's disks stays complete. It gets the file before the first step, and keeps it until it is gone.
  */
 import { newDiskSetId } from "../disks/disk-set.ts";
 import type { DiskVolume, VmDisk, VolumeReport, WantedVolume } from "./vm-disk.ts";
@@ -28,7 +30,10 @@ export interface VolumeFile {
   readonly diskSetId: string;
 }
 
-/** A node reports this. For a VM, `diskSetId` is the `nextSetId` of the disk's volume. */
+/**
+ * A node reports this. For a VM, `diskSetId` is the `nextSetId` of the disk's volume, and the epoch is that of its
+ * placement. If a copy has taken the volume as well, it is that of the copy.
+ */
 export type VolumeChange = VolumeFile &
   (
     | { readonly kind: "taken" | "unplugged"; readonly vmId: string; readonly epoch: number }
@@ -63,7 +68,8 @@ export function volumesOf({ intent, placement }: VolumeSource): readonly VolumeD
     const wanted = disks.get(id);
     if (state === "leaving" && wanted !== undefined) disks.set(id, withVolumeState(disk, "attached"));
     else if (hasArrived(disk)) disks.set(id, disk);
-    else if (wanted !== undefined) disks.set(id, { ...disk, path: wanted.path });
+    // The path decides whether its file is formatted, so another path needs another attempt.
+    else if (wanted !== undefined && wanted.path === disk.path) disks.set(id, disk);
   }
   return [...disks.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
 }
@@ -94,6 +100,11 @@ export function ownDisksOf({ disks }: Pick<VmSpec, "disks">): readonly VmDisk[] 
 export function guestSpecOf(spec: VmSpec): VmSpec {
   const disks = spec.disks.filter(({ volume }) => volume === undefined || volume.state === "attached");
   return disks.length === spec.disks.length ? spec : { ...spec, disks };
+}
+
+/** Returns the disks that a copy has. */
+export function copiedDisksOf({ disks }: Pick<VmSpec, "disks">): readonly VmDisk[] {
+  return disks.filter(hasArrived);
 }
 
 /** A guest must not start without this volume. */
@@ -127,7 +138,7 @@ export function findVolumeReport(
   return isCurrent && report.sizeBytes === sizeBytes ? report : undefined;
 }
 
-/** The guest has exactly the volumes that its user wants. Only then can its disks be copied, or it be saved or moved. */
+/** The guest has exactly the volumes that its user wants. Only then can a copy begin, or the guest be saved or moved. */
 export function areVolumesSettled(vm: Vm): boolean {
   return volumesOf(vm).every(
     (disk) =>
@@ -142,6 +153,6 @@ export function isLeaving({ volume }: VmDisk): boolean {
 }
 
 /** The volume has been among the VM's disks, so it may also be in their copy and in older sets. */
-export function hasArrived({ volume }: VolumeDisk): boolean {
-  return volume.state !== "waiting" && volume.state !== "arriving";
+export function hasArrived({ volume }: VmDisk): boolean {
+  return volume?.state !== "waiting" && volume?.state !== "arriving";
 }

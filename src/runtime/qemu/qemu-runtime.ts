@@ -30,9 +30,10 @@ import { createEndedGuests, type EndedGuests } from "./machine/ended-guests.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import { createGuardianLink, type GuardianLink } from "./monitor/guardian-link.ts";
-import { type CopyServer, createCopyServer } from "./copy/copy-server.ts";
-import { openCopySession } from "./copy/copy-session.ts";
-import { type AroundSnapshot, withCopiedSnapshots } from "./copy/copy-snapshots.ts";
+import { type CopyServer, createCopyServer } from "../copy/copy-server.ts";
+import { createCopyFiles } from "./copy/copy-files.ts";
+import { openCopySession } from "../copy/copy-session.ts";
+import { type AroundSnapshot, withCopiedSnapshots } from "../copy/copy-snapshots.ts";
 import type { CopyPorts } from "./copy/disk-server.ts";
 import { endRelay } from "./copy/relay-link.ts";
 import { readSnapshotRecord } from "./disks/snapshot-record.ts";
@@ -239,7 +240,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     client,
     addMachine: machines.add,
   };
-  const copies = createCopyServer(vmsDir, host, options.copyPorts);
+  const copies = createCopyServer(createCopyFiles(vmsDir, host, options.copyPorts));
   const bridges = watchBridges({ guests: machines.bridged, tools, clock, tasks: telemetry.tasks, logger });
   const inOrder = createVmQueues();
   const settleDisks = (vmId: string) => finishSnapshots(snapshotDisksOf({ vmsDir, host, machines }, vmId));

@@ -1,11 +1,22 @@
 /** Volumes with QEMU: their files, the machines that have them, and the guests that mount them. */
 import { finishSnapshots } from "../change-snapshots.ts";
+import { sendVolume } from "../copy/catch-up.ts";
+import { openCopySession } from "../copy/copy-session.ts";
 import type { Volumes } from "../volumes.ts";
-import type { VmFiles } from "./disks/confined-qemu-img.ts";
+import { senderOf } from "./copy/disk-server.ts";
+import { inspectDisk, type VmFiles } from "./disks/confined-qemu-img.ts";
 import { prepareFileSystem } from "./disks/file-system.ts";
+import { readSnapshotRecord } from "./disks/snapshot-record.ts";
 import { describeDisk } from "./disks/vm-description.ts";
 import { withStorageErrors } from "./disks/vm-disks.ts";
-import { adoptStaged, createVolumeFiles, releaseVolume, requireVolume, stageVolume } from "./disks/volume-files.ts";
+import {
+  adoptStaged,
+  createVolumeFiles,
+  releaseVolume,
+  requireVolume,
+  stagedName,
+  stageVolume,
+} from "./disks/volume-files.ts";
 import { vmDirectoryOf } from "./host/vm-directory.ts";
 import type { LaunchHost } from "./machine/launch-host.ts";
 import { tellGuest } from "./machine/machine-volumes.ts";
@@ -30,6 +41,13 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
   return {
     ...createVolumeFiles(vmsDir),
     stage: async (vmId, disk) => withDisks(vmId, REASON, () => stageVolume(filesOf(vmId), disk, NEVER)),
+    async sendStaged(vmId, disk, copy, signal) {
+      const files = filesOf(vmId);
+      const name = stagedName(disk.name);
+      const staged = { name, ...(await inspectDisk(files, name)), send: senderOf(files, { name, base: undefined }) };
+      using session = openCopySession(copy, parts().host.clock, signal);
+      await sendVolume({ session, record: await readSnapshotRecord(files.directory) }, disk, staged);
+    },
     adopt: async (vmId, disk) =>
       withDisks(vmId, "a snapshot", () => withStorageErrors(() => adoptStaged(filesOf(vmId), disk))),
     pluggedBytes: async (vmId, disk) => machineOf(vmId).volumes.pluggedBytes(disk),
@@ -42,9 +60,10 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
           await prepareFileSystem(files, disk, NEVER);
         }
         await describeDisk(files.directory, disk.name, disk);
-        await machine.volumes.plug(disk);
+        await machine.diskCopy.changeDisks(() => machine.volumes.plug(disk));
       }),
-    unplug: async (vmId, disk) => withDisks(vmId, REASON, () => machineOf(vmId).volumes.unplug(disk)),
+    unplug: async (vmId, disk) =>
+      withDisks(vmId, REASON, () => machineOf(vmId).diskCopy.changeDisks(() => machineOf(vmId).volumes.unplug(disk))),
     mount: async (vmId, disk) => tellGuest(machineOf(vmId).guest, parts().host.clock, "add", disk),
     unmount: async (vmId, disk) => tellGuest(machineOf(vmId).guest, parts().host.clock, "remove", disk),
     release: async (vmId, disk) =>

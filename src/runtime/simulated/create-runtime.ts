@@ -3,11 +3,12 @@ import { BlixardError } from "#base/errors.ts";
 import type { ImageFileRole } from "#model/image/image.ts";
 import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import { changeSnapshots, finishSnapshots } from "../change-snapshots.ts";
-import { type AroundSnapshot, withCopiedSnapshots } from "../qemu/copy/copy-snapshots.ts";
+import { type AroundSnapshot, withCopiedSnapshots } from "../copy/copy-snapshots.ts";
 import type { CopyRoute, GuestSave, LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
 import { createVmQueues, type VmQueues } from "../vm-queues.ts";
 import { createBackups } from "./backups.ts";
-import { type CopyServer, createCopyServer } from "./copy-server.ts";
+import { type CopyServer, createCopyServer } from "../copy/copy-server.ts";
+import { createCopyFiles } from "./copy-files.ts";
 import { requireCompleteCopy } from "./disk-mirror.ts";
 import { createDiskSets, removeDirectory } from "./disk-sets.ts";
 import type { Guest } from "./guest.ts";
@@ -37,7 +38,7 @@ const NEVER = new AbortController().signal;
 export function createRuntime(daemon: Daemon): Runtime {
   const { host } = daemon;
   const { files } = host;
-  const copies = createCopyServer(daemon);
+  const copies = createCopyServer(createCopyFiles(daemon));
   const inOrder = createVmQueues();
   const parts: Parts = { daemon, copies, machines: new Map(), inOrder, halts: createVmQueues() };
 
@@ -58,13 +59,17 @@ export function createRuntime(daemon: Daemon): Runtime {
     }),
     recover: () => recover(parts),
     launch: (request, signal) => withDisks(request.vmId, "a start", () => launch(parts, request, signal), signal),
-    keepCopy: copies.keepCopy,
-    openCopy: copies.openCopy,
-    closeCopy: copies.closeCopy,
-    checkCopy: copies.checkCopy,
+    keepCopy: copies.keep,
+    openCopy: copies.open,
+    closeCopy: copies.close,
+    checkCopy: copies.check,
     diskSets: createDiskSets(daemon, (vmId) => daemon.withoutReading(vmId, "a move", () => copies.end(vmId))),
     backups: createBackups(daemon, inOrder),
-    volumes: createVolumes(daemon, (vmId, work) => withDisks(vmId, "a change of its volumes", work)),
+    volumes: createVolumes(
+      daemon,
+      (vmId, work) => withDisks(vmId, "a change of its volumes", work),
+      (guest, work) => whileHalted(parts, guest, work),
+    ),
     keptVmIds: () => daemon.wait("call").then(() => files.keptVmIds()),
     async describe(vmId) {
       await daemon.wait("call");
@@ -124,7 +129,7 @@ async function launch(parts: Parts, request: LaunchRequest, signal: AbortSignal)
   }
   // The guest that arrives still writes to the copy.
   if (request.arriving === undefined) {
-    await copies.closeCopy(vmId);
+    await copies.close(vmId);
     await finishSnapshots(openSnapshotDisks(daemon, vmId));
   }
   return addMachine(parts, await launchGuest(daemon, request, signal));
@@ -193,7 +198,7 @@ async function changeAllSnapshots(parts: Parts, vmId: string, change: SnapshotCh
   return await changeSnapshots(disks, change, daemon.clock);
 }
 
-/** The guest and its copy get a snapshot without a write in between. A crash leaves the guest halted. */
+/** The guest and its copy change without a write in between. A crash leaves the guest halted. */
 function whileHalted({ daemon, halts }: Parts, guest: Guest, work: () => Promise<void>): Promise<void> {
   return halts(guest.vmId, async () => {
     await daemon.betweenWrites(guest, () => guest.halt());

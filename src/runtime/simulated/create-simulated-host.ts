@@ -70,7 +70,7 @@ export function createSimulatedHost(options: SimulatedHostOptions): SimulatedHos
     },
     writeCopy(vmId, key, writes) {
       const server = host.copyServers.get(vmId);
-      if (server?.key !== key) return false;
+      if (server?.key !== key || writes.some(({ name }) => !server.files.has(name))) return false;
       for (const write of writes) {
         const file = server.files.get(write.name);
         if (file !== undefined) writeFile(file, write, true);

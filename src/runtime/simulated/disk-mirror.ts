@@ -2,12 +2,12 @@
 import { BlixardError } from "#base/errors.ts";
 import { backoffMs, unlessAborted } from "#base/waiting.ts";
 import { noSnapshots, type SnapshotRecord } from "#model/vm/vm-snapshot.ts";
-import { sendRecord } from "../qemu/copy/catch-up.ts";
-import type { CopySession, SessionAnswer } from "../qemu/copy/copy-session.ts";
+import { sendRecord, sendSnapshots } from "../copy/catch-up.ts";
+import type { CopySession, SessionAnswer } from "../copy/copy-session.ts";
 import type { CopyRoute, MachineDiskCopy } from "../runtime.ts";
 import type { Guest, Mirror } from "./guest.ts";
 import type { Daemon } from "./daemon.ts";
-import { openSession, readContent, sendContent } from "./sessions.ts";
+import { openSession, readContent, sendContent, sourceOf } from "./sessions.ts";
 import { GARBAGE } from "./simulated-host.ts";
 
 const MAXIMUM_WAIT_MS = 20_000;
@@ -84,8 +84,8 @@ export function createDiskCopy(daemon: Daemon, guest: Guest): MachineDiskCopy {
       guest.mirror = { epoch, isComplete: true };
     },
     async atRest() {
-      const { mirror, fingerprint } = guest;
-      return isUsable(mirror) && fingerprint !== undefined ? { epoch: mirror.epoch, fingerprint } : undefined;
+      const { mirror, fingerprints } = guest;
+      return isUsable(mirror) && fingerprints !== undefined ? { epoch: mirror.epoch, fingerprints } : undefined;
     },
     wasBegun: async () => guest.mirror !== undefined,
     end,
@@ -145,7 +145,8 @@ async function catchUp(copying: Copying, isRepair: boolean): Promise<number> {
   const { daemon, guest, route, signal } = copying;
   const ready = await awaitCopy(copying);
   using session = ready.session;
-  await sendSnapshots(copying, session, ready.copied, isRepair);
+  const disks = [...guest.openDisks].map(([name, { file }]) => sourceOf(name, file));
+  await sendSnapshots({ session, record: recordOf(copying), isRepair }, disks, ready.copied);
   // The guest's writes go to both hosts only once there is a connection.
   const mirror: Mirror = { epoch: route.epoch, isComplete: false };
   const sinceMs = daemon.host.clock.monotonicMs();
@@ -186,37 +187,6 @@ async function awaitCopy({ daemon, route, signal }: Copying) {
   }
 }
 
-/** As in `qemu/copy/catch-up.ts`, the copy first gets the content of each snapshot that it lacks. */
-async function sendSnapshots(
-  copying: Copying,
-  session: CopySession,
-  copied: SessionAnswer["disks"],
-  isRepair: boolean,
-) {
-  const { openDisks } = copying.guest;
-  const record = recordOf(copying);
-  const otherDisks = new Set(copied?.map(({ name }) => name)).symmetricDifference(openDisks);
-  for (const name of otherDisks) {
-    throw new BlixardError("VM_STATE_CONFLICT", `only one of the two nodes has disk ${name}`);
-  }
-  for (const [disk, { file }] of openDisks) {
-    const there = copied?.find(({ name }) => name === disk);
-    const wanted = record.snapshots.map(({ tag }) => tag).filter((tag) => file.snapshots.has(tag));
-    const kept = there?.tags.filter((tag) => !isRepair && wanted.includes(tag)) ?? [];
-    for (const tag of there?.tags.filter((each) => !kept.includes(each)) ?? []) {
-      await session.ask({ kind: "snapshot", action: "discard", tag, disks: [disk] });
-    }
-    if (there?.sizeBytes !== file.sizeBytes) await session.ask({ kind: "resize", disk, sizeBytes: file.sizeBytes });
-    for (const tag of wanted.filter((each) => !kept.includes(each))) {
-      const snapshot = file.snapshots.get(tag);
-      if (snapshot === undefined) throw new BlixardError("TOOL_FAILED", `disk ${disk} has no snapshot ${tag}`);
-      await sendContent(session, disk, snapshot.content);
-      await session.ask({ kind: "snapshot", action: "take", tag, disks: [disk] });
-    }
-  }
-  await sendRecord(session, record);
-}
-
 /**
  * Gets permissions for the guest's writes until `isDone`.
  * @param sinceMs starts the time limit, which otherwise starts when a write begins to wait
@@ -224,7 +194,7 @@ async function sendSnapshots(
 async function feed(copying: Copying, mirror: Mirror, isDone: () => boolean, sinceMs?: number): Promise<void> {
   const { daemon, guest, route, signal } = copying;
   const limitMs = copying.isNext ? NEXT_WAIT_MS : MAXIMUM_WAIT_MS;
-  for (let failures = 0; !isDone(); failures++) {
+  for (let failures = 0; !isDone() && guest.openDisks.size > 0; failures++) {
     if (failures > 0) await daemon.clock.delay(backoffMs(failures - 1, RETRY), signal);
     const nowMs = daemon.host.clock.monotonicMs();
     const leftMs = (sinceMs ?? mirror.waiting?.sinceMs ?? nowMs) + limitMs - nowMs;
@@ -234,7 +204,7 @@ async function feed(copying: Copying, mirror: Mirror, isDone: () => boolean, sin
     if (mirror.ticket !== undefined) continue;
     using session = openSession(daemon, route, signal);
     const timeoutMs = Math.min(TICKET_TIMEOUT_MS, leftMs);
-    const answer = await session.ask({ kind: "ticket", disk: "" }, { timeoutMs }).catch(() => undefined);
+    const answer = await askForTickets(session, guest, timeoutMs).catch(() => undefined);
     signal.throwIfAborted();
     // The relay connects directly, and that path can fail while the daemons reach each other.
     const isReachable = daemon.host.reach === undefined || daemon.host.reach(route.nodeId) !== undefined;
@@ -242,6 +212,13 @@ async function feed(copying: Copying, mirror: Mirror, isDone: () => boolean, sin
     mirror.ticket = { nodeId: route.nodeId, key: answer.ticket.key };
     guest.deliver();
   }
+}
+
+async function askForTickets(session: CopySession, { openDisks }: Guest, timeoutMs: number) {
+  let answer: SessionAnswer | undefined;
+  for (const [disk, { file }] of openDisks)
+    answer = await session.ask({ kind: "ticket", disk, sizeBytes: file.sizeBytes }, { timeoutMs });
+  return answer;
 }
 
 function hasEnded(): BlixardError {

@@ -4,8 +4,8 @@ import { BlixardError } from "#base/errors.ts";
 import { NOT_NEEDED } from "#base/waiting.ts";
 import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
-import type { DiskFault, GuestBoot, LaunchRequest, MachineEvent } from "../runtime.ts";
-import { type DiskFile, fingerprintOf, syncFile, writeFile } from "./host-files.ts";
+import type { CopyAtRest, DiskFault, GuestBoot, LaunchRequest, MachineEvent } from "../runtime.ts";
+import { type DiskFile, fingerprintsOf, syncFile, writeFile } from "./host-files.ts";
 import { endUse, type Host } from "./host-state.ts";
 import { type DiskWrite, GARBAGE, type GuestDisk, type SimulatedGuest } from "./simulated-host.ts";
 
@@ -52,7 +52,7 @@ export class Guest implements SimulatedGuest {
   /** It is to replace `mirror`. */
   nextMirror: Mirror | undefined;
   /** This is set if the guest has ended cleanly. */
-  fingerprint: string | undefined;
+  fingerprints: CopyAtRest["fingerprints"] | undefined;
   hasBegun = false;
   hasLeft = false;
   /** All its memory has come from the other host. */
@@ -255,7 +255,7 @@ export class Guest implements SimulatedGuest {
     const { clock } = this.#host;
     const { waiting, ticket: copy } = mirror;
     if (waiting === undefined) return;
-    if (!this.#send(mirror, waiting.writes)) return mirror.onTrouble?.();
+    if (waiting.writes.length > 0 && !this.#send(mirror, waiting.writes)) return mirror.onTrouble?.();
     mirror.waiting = undefined;
     const waitedMs = clock.monotonicMs() - waiting.sinceMs;
     if (copy !== undefined && waitedMs >= RESEND_MS) {
@@ -300,7 +300,7 @@ export class Guest implements SimulatedGuest {
     host.guests.delete(vmId);
     host.exits.set(vmId, { instanceId: this.request.instanceId, exit });
     endUse(host, vmId, "the end of the guest");
-    if (isClean) this.fingerprint = fingerprintOf(host.files.vms.get(vmId), this.openDisks.keys());
+    if (isClean) this.fingerprints = fingerprintsOf(host.files.vms.get(vmId), this.openDisks.keys());
     if (isClean) this.sync();
     this.#observer?.report({ kind: "exited", exit });
     this.#exit.resolve(exit);

@@ -146,11 +146,11 @@ export function syncFile(file: DiskFile): void {
   file.syncedContent = file.content;
 }
 
-/** It changes when a disk is added, replaced or written to. It is undefined if a file is missing. */
-export function fingerprintOf(directory: VmDirectory | undefined, names: Iterable<string>): string | undefined {
-  const parts = [...names].toSorted().map((name) => {
+/** A fingerprint changes when its disk is replaced or written to. A missing file has none. */
+export function fingerprintsOf(directory: VmDirectory | undefined, names: Iterable<string>): Map<string, string> {
+  const entries = [...names].flatMap((name) => {
     const file = directory?.files.get(name);
-    return file && `${name} ${file.id} ${file.changes}`;
+    return file === undefined ? [] : [[name, `${file.id} ${file.changes}`] as const];
   });
-  return parts.includes(undefined) ? undefined : parts.join("\n");
+  return new Map(entries);
 }

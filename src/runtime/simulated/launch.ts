@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import type { LaunchRequest } from "../runtime.ts";
 import { Guest } from "./guest.ts";
-import { fingerprintOf } from "./host-files.ts";
+import { fingerprintsOf } from "./host-files.ts";
 import type { Daemon } from "./daemon.ts";
 import { type Host, requireUsable } from "./host-state.ts";
 import { forgetSuspension, makeDisks, planDisks } from "./vm-disks.ts";
@@ -16,10 +16,13 @@ export async function launchGuest(daemon: Daemon, request: LaunchRequest, signal
     throw new BlixardError("DISK_MISSING", `VM ${vmName} was not restored completely`);
   }
   if (request.forgetsMemory && arriving === undefined) await forgetSuspension(daemon, before);
+  const earlier = planDisks(request)
+    .map(({ name }) => name)
+    .filter((name) => before?.files.has(`${name}.arriving`) !== true);
   await makeDisks(daemon, request, signal);
   await daemon.wait("call", signal);
   const earlierExit = host.exits.get(vmId);
-  const guest = spawn(host, request);
+  const guest = spawn(host, request, earlier);
   try {
     await daemon.wait("launch", signal);
     if (host.happens("launch_fails")) throw new BlixardError("HYPERVISOR_FAILED", "the hypervisor did not start");
@@ -41,7 +44,8 @@ export async function beginGuest(daemon: Daemon, guest: Guest): Promise<void> {
   if (!guest.hasEnded) guest.begin();
 }
 
-function spawn(host: Host, request: LaunchRequest): Guest {
+/** @param earlier names the disks, without volumes that were staged on both hosts */
+function spawn(host: Host, request: LaunchRequest, earlier: readonly string[]): Guest {
   const { vmId, vmName, spec, arriving, copy } = request;
   const directory = host.files.directoryOf(vmId);
   const isResumed = arriving === undefined && directory.isSuspended === true;
@@ -56,11 +60,11 @@ function spawn(host: Host, request: LaunchRequest): Guest {
   const guest = new Guest(host, request, arriving === undefined ? (isResumed ? "resume" : "boot") : "arrival");
   for (const { sizeBytes, ...disk } of planDisks(request)) {
     const file = requireUsable(directory.files.get(disk.name), disk.name);
-    if (file.sizeBytes < sizeBytes) Object.assign(file, { sizeBytes, changes: file.changes + 1 });
+    file.sizeBytes = Math.max(file.sizeBytes, sizeBytes);
     guest.openDisks.set(disk.name, { ...disk, file, content: file.content });
   }
   if (copy !== undefined) {
-    const isSame = fingerprintOf(directory, guest.openDisks.keys()) === copy.fingerprint;
+    const isSame = [...fingerprintsOf(directory, earlier)].every(([name, now]) => copy.fingerprints.get(name) === now);
     guest.mirror = { epoch: copy.epoch, isComplete: true, start: isSame ? "same_disks" : "other_disks" };
   }
   host.guests.set(vmId, guest);

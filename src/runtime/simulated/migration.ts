@@ -1,10 +1,11 @@
 /** Sends a guest to another host, and receives one, as in `qemu/transfer/`. */
 import { BlixardError } from "#base/errors.ts";
+import { serveLocally } from "../copy/copy-server.ts";
 import { type ConnectChannel, type GuestState, type MachineMigration, MEMORY_CHANNEL } from "../runtime.ts";
 import { requireCompleteCopy } from "./disk-mirror.ts";
 import type { Guest } from "./guest.ts";
 import type { Daemon } from "./daemon.ts";
-import { openSession, serveSession } from "./sessions.ts";
+import { openSession } from "./sessions.ts";
 import { forgetSuspension } from "./vm-disks.ts";
 
 export const simulatedState: GuestState = {
@@ -47,7 +48,7 @@ export function createMigration(daemon: Daemon, guest: Guest): MachineMigration 
     },
     async openArrival() {
       requireArriving();
-      return serveSession(async (_epoch, request, data) => {
+      return serveLocally(async (_epoch, request, data) => {
         await daemon.wait("call");
         requireArriving();
         if (request.kind !== "write") return;

@@ -1,8 +1,10 @@
-/** Copies and migrations send the messages of `qemu/copy/copy-session.ts`. The data of a disk is its content as text. */
-import { type Duplex, duplexPair } from "node:stream";
-import { type CopySession, openCopySession, serveCopySession } from "../qemu/copy/copy-session.ts";
+/** Copies and migrations send the messages of `copy/copy-session.ts`. The data of a disk is its content as text. */
+import { BlixardError } from "#base/errors.ts";
+import type { SourceDisk } from "../copy/catch-up.ts";
+import { type CopiedDisk, type CopySession, openCopySession } from "../copy/copy-session.ts";
 import type { CopyRoute } from "../runtime.ts";
 import type { Daemon } from "./daemon.ts";
+import type { DiskFile } from "./host-files.ts";
 
 export function openSession({ clock }: Daemon, route: CopyRoute, signal: AbortSignal): CopySession {
   const session = openCopySession(route, clock, signal);
@@ -22,13 +24,17 @@ export function openSession({ clock }: Daemon, route: CopyRoute, signal: AbortSi
   };
 }
 
-/** Returns the caller's end of the connection. */
-export function serveSession(answer: Parameters<typeof serveCopySession>[1]): Duplex {
-  const [far, near] = duplexPair();
-  far.on("error", () => undefined).once("close", () => near.destroy());
-  near.once("close", () => far.destroy());
-  serveCopySession(near, answer).catch(() => near.destroy());
-  return far;
+export function describeFile(name: string, { sizeBytes, snapshots }: DiskFile): CopiedDisk {
+  return { name, sizeBytes, tags: [...snapshots.keys()] };
+}
+
+export function sourceOf(name: string, file: DiskFile): SourceDisk {
+  async function send(session: CopySession, target: string, tag?: string): Promise<void> {
+    const state = tag === undefined ? file : file.snapshots.get(tag);
+    if (state === undefined) throw new BlixardError("TOOL_FAILED", `disk ${name} has no snapshot ${tag}`);
+    await sendContent(session, target, state.content);
+  }
+  return { ...describeFile(name, file), send };
 }
 
 export async function sendContent(session: CopySession, disk: string, content: number): Promise<void> {

@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { noSnapshots, withDiskTags } from "#model/vm/vm-snapshot.ts";
 import type { SnapshotDisks } from "../change-snapshots.ts";
-import type { AroundSnapshot } from "../qemu/copy/copy-snapshots.ts";
+import type { AroundSnapshot } from "../copy/copy-snapshots.ts";
 import { type DiskFile, diskNamesOf, overwriteFile, type VmDirectory } from "./host-files.ts";
 import type { Daemon } from "./daemon.ts";
 import { requireUsable } from "./host-state.ts";

@@ -3,12 +3,14 @@ import { BlixardError } from "#base/errors.ts";
 import { withDiskTags } from "#model/vm/vm-snapshot.ts";
 import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
 import { finishSnapshots } from "../change-snapshots.ts";
+import { sendVolume } from "../copy/catch-up.ts";
 import { withoutVolumes } from "../qemu/disks/vm-description.ts";
 import type { VolumeFiles, Volumes } from "../volumes.ts";
 import type { Guest } from "./guest.ts";
 import type { DiskFile, DiskState } from "./host-files.ts";
 import type { Daemon } from "./daemon.ts";
-import { diskMissing, type Host } from "./host-state.ts";
+import { diskMissing, type Host, requireUsable } from "./host-state.ts";
+import { openSession, sourceOf } from "./sessions.ts";
 import { adoptSnapshots, openSnapshotDisks } from "./snapshots.ts";
 
 const nameOf = ({ volumeId, diskSetId }: VolumeFile): string => `${volumeId}-${diskSetId}`;
@@ -18,14 +20,14 @@ const fileNamed = (name: string): VolumeFile => ({ volumeId: name.slice(0, -13),
 export function createVolumes(
   daemon: Daemon,
   withDisks: <T>(vmId: string, work: () => Promise<T>) => Promise<T>,
+  whileHalted: (guest: Guest, work: () => Promise<void>) => Promise<void>,
 ): Volumes {
   const { host } = daemon;
   const { files, guests, onEvent } = host;
 
-  function refuseWhileCopied({ vmId, mirror }: Guest): void {
-    if (mirror === undefined) return;
-    onEvent({ kind: "misused", message: `the volumes of VM ${vmId} change while its disks are copied` });
-    throw new BlixardError("HYPERVISOR_FAILED", "the disks are being copied");
+  function changeDisks(guest: Guest, work: () => void): Promise<void> {
+    const change = (): Promise<void> => daemon.callHypervisor(guest).then(work);
+    return guest.mirror === undefined ? change() : whileHalted(guest, change);
   }
 
   function tellGuest(vmId: string, work: (guest: Guest) => void): Promise<void> {
@@ -42,22 +44,22 @@ export function createVolumes(
     const plugged = guest.openDisks.get(name)?.file;
     const file = plugged ?? (await requireVolume(daemon, vmId, disk));
     await describeDisk(daemon, vmId, name, disk);
-    await daemon.callHypervisor(guest);
-    if (plugged === undefined || file.sizeBytes < sizeBytes) refuseWhileCopied(guest);
-    file.sizeBytes = Math.max(file.sizeBytes, sizeBytes);
-    if (plugged !== undefined) return;
-    const seen = { name, volumeId: volume.id, isPersistent: true, content: file.content };
-    guest.openDisks.set(name, { ...seen, file });
-    onEvent({ kind: "disks_opened", vmId, how: "plug", disks: [seen] });
+    await changeDisks(guest, () => {
+      for (const mirror of guest.mirrors) mirror.ticket = undefined;
+      file.sizeBytes = Math.max(file.sizeBytes, sizeBytes);
+      if (plugged !== undefined) return;
+      const seen = { name, volumeId: volume.id, isPersistent: true, content: file.content };
+      guest.openDisks.set(name, { ...seen, file });
+      onEvent({ kind: "disks_opened", vmId, how: "plug", disks: [seen] });
+    });
   }
 
   async function unplug(vmId: string, { name }: VolumeDisk): Promise<void> {
     const guest = daemon.requireGuest(vmId);
-    await daemon.callHypervisor(guest);
-    if (!guest.openDisks.has(name)) return;
-    refuseWhileCopied(guest);
-    guest.sync(name);
-    guest.openDisks.delete(name);
+    await changeDisks(guest, () => {
+      guest.sync(name);
+      guest.openDisks.delete(name);
+    });
   }
 
   async function release(vmId: string, disk: VolumeDisk): Promise<boolean> {
@@ -90,6 +92,13 @@ export function createVolumes(
   return {
     ...createVolumeFiles(daemon),
     stage: (vmId, disk) => withDisks(vmId, () => stage(vmId, disk)),
+    async sendStaged(vmId, disk, copy, signal) {
+      await daemon.wait("transfer", signal);
+      const { files: folder, record } = files.directoryOf(vmId);
+      const staged = sourceOf(disk.name, requireUsable(folder.get(`${disk.name}.arriving`), disk.name));
+      using session = openSession(daemon, copy, signal);
+      await sendVolume({ session, record }, disk, staged);
+    },
     adopt: (vmId, disk) => withDisks(vmId, () => adoptStaged(daemon, vmId, disk)),
     async pluggedBytes(vmId, { name }) {
       const guest = daemon.requireGuest(vmId);
@@ -148,7 +157,7 @@ function replaceFile({ onEvent }: Host, folder: Map<string, DiskFile>, name: str
 }
 
 /** Makes a staged file the VM's disk. */
-async function adoptStaged(daemon: Daemon, vmId: string, { name, volume }: VolumeDisk): Promise<void> {
+export async function adoptStaged(daemon: Daemon, vmId: string, { name, volume }: VolumeDisk): Promise<void> {
   const directory = daemon.host.files.vms.get(vmId);
   const staged = directory?.files.get(`${name}.arriving`);
   if (directory === undefined || staged === undefined) return;

@@ -199,6 +199,8 @@ scenario(
 scenario("a VM does not go back to older disks that lack one of its volumes", async (scene) => {
   await createVolume(scene, 2);
   await scene.createCopiedVm();
+  await scene.vms.restartVm({ vm: "db", force: true });
+  await scene.pass(200);
   await untilUnprotected(scene, attach(scene, "db"));
   await scene.settle(scene.vms.stopVm({ vm: "db", force: true }));
   const last = contentsOn(await scene.machineOf("db")).at(-1);

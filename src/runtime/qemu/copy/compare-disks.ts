@@ -9,7 +9,7 @@
  */
 import { hash } from "node:crypto";
 import { ALLOCATION, type ByteRange, hasData, type NbdClient } from "#nbd/nbd-client.ts";
-import type { CopySession } from "./copy-session.ts";
+import type { CopySession } from "../../copy/copy-session.ts";
 
 export interface ComparedDisk {
   readonly name: string;

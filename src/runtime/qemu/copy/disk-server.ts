@@ -17,9 +17,11 @@ import { descriptorOf, listenInChild, tuneListener } from "#process/child-listen
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import { identitySchema } from "#process/identity.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
+import type { SourceDisk } from "../../copy/catch-up.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { diskFileName } from "../disks/vm-disks.ts";
 import { diskTables } from "../plan/disk-arguments.ts";
+import { sendDifferences, withoutLock } from "./compare-disks.ts";
 import { KEY_IDENTITY } from "./secure-nbd.ts";
 
 export interface ServedDisk {
@@ -81,10 +83,18 @@ export async function startDiskServer(
   }
 }
 
-/** Reads a snapshot, also while a guest uses the disk: its tables and data never change. */
-export async function openSnapshot(files: VmFiles, disk: ServedDisk, tag: string): Promise<NbdClient> {
+/** Implements `SourceDisk.send`. */
+export function senderOf(files: VmFiles, disk: ServedDisk): SourceDisk["send"] {
+  return async (session, name, tag) => {
+    using source = await openUnchanging(files, disk, tag);
+    await sendDifferences({ name, source, session, whileLocked: withoutLock });
+  };
+}
+
+/** A guest may use the disk while a snapshot is read, because its tables and data never change. */
+async function openUnchanging(files: VmFiles, disk: ServedDisk, tag: string | undefined): Promise<NbdClient> {
   await using base = disk.base && (await open(disk.base.path, "r"));
-  const options = ["--read-only", `--load-snapshot=snapshot.name=${tag}`];
+  const options = ["--read-only", ...(tag === undefined ? [] : [`--load-snapshot=snapshot.name=${tag}`])];
   const { started, listener } = listenInChild(files.directory.root, "snapshot.sock", (descriptor) =>
     spawnServer(files, disk, options, [descriptor, ...(base ? [base.fd] : [])], { isShared: true }),
   );

@@ -5,7 +5,7 @@ import type { Tasks } from "#base/tasks.ts";
 import { backoffMs } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyRoute } from "../../runtime.ts";
-import { openCopySession } from "./copy-session.ts";
+import { openCopySession } from "../../copy/copy-session.ts";
 import type { RelayLink, RelayStatus } from "./relay-link.ts";
 
 export interface RelayFeed {
@@ -47,12 +47,12 @@ export function feedRelay(options: RelayFeedOptions, signal: AbortSignal): Relay
   let retryAtMs = 0;
   let isAsking = false;
 
-  async function getTickets(relay: RelayLink, disks: readonly string[]): Promise<void> {
+  async function getTickets(relay: RelayLink, disks: RelayStatus["needTickets"]): Promise<void> {
     isAsking = true;
     using session = openCopySession(route, clock, signal);
     try {
-      for (const disk of disks) {
-        const { ticket } = await session.ask({ kind: "ticket", disk }, { timeoutMs: TICKET_TIMEOUT_MS });
+      for (const { name: disk, sizeBytes } of disks) {
+        const { ticket } = await session.ask({ kind: "ticket", disk, sizeBytes }, { timeoutMs: TICKET_TIMEOUT_MS });
         if (ticket !== undefined) await relay.connect(route.epoch, disk, { ...ticket, host: route.host });
       }
       problem = "";

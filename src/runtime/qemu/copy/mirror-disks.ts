@@ -1,5 +1,5 @@
 /**
- * Keeps a copy of a guest's disks on another host (`copy-server.ts` is the other half).
+ * Keeps a copy of a guest's disks on another host (`copy-files.ts` is the other half).
  *
  *   begin ─► the copy gets the snapshots ─► the guest's writes go to both hosts ─► the copy gets what else differs
  *         ─► complete ─► end: the guest writes here alone
@@ -15,24 +15,27 @@ import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { atMost, NOT_NEEDED, pause, succeeds } from "#base/waiting.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
-import type { CopyRoute, MachineDiskCopy, MachineEvent } from "../../runtime.ts";
+import type { CopyAtRest, CopyRoute, MachineDiskCopy, MachineEvent } from "../../runtime.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { readSnapshotRecord } from "../disks/snapshot-record.ts";
 import { query } from "../monitor/qmp-query.ts";
-import { awaitCopy } from "./await-copy.ts";
-import { sendRecord, sendSnapshots, type SourceDisk } from "./catch-up.ts";
+import { awaitCopy } from "../../copy/await-copy.ts";
+import { sendRecord, sendSnapshots, type SourceDisk } from "../../copy/catch-up.ts";
 import { sendDifferences } from "./compare-disks.ts";
-import { type CopySession, openCopySession } from "./copy-session.ts";
-import type { RunningCopy } from "./copy-snapshots.ts";
-import type { ServedDisk } from "./disk-server.ts";
+import { type CopySession, openCopySession } from "../../copy/copy-session.ts";
+import type { RunningCopy } from "../../copy/copy-snapshots.ts";
+import { senderOf, type ServedDisk } from "./disk-server.ts";
 import type { RelayFeed } from "./feed-relay.ts";
 import { awaitConnections, awaitReturn, limitWaits } from "./limit-waits.ts";
 import * as jobs from "./mirror-jobs.ts";
-import { fingerprintOf, type MirrorState, openMirrorState, settleNext } from "./mirror-state.ts";
+import { fingerprintsOf, type MirrorState, openMirrorState, settleNext } from "./mirror-state.ts";
 import { createMirrorTargets } from "./mirror-targets.ts";
 import { connectRelay, endRelay, hasRelay, readRelaySettings, type RelayLink, startRelay } from "./relay-link.ts";
+import type { RelaySettings } from "./relay-protocol.ts";
 
 export interface DiskMirror extends MachineDiskCopy, RunningCopy {
+  /** Does `work`, which adds, grows or removes a disk. With a copy, which must be complete, the guest is halted meanwhile. */
+  changeDisks(work: () => Promise<void>): Promise<void>;
   /** Call this each time before the guest runs. */
   beforeRunning(): Promise<void>;
   /** Call this at once when QEMU has ended by itself, with all writes finished. */
@@ -46,7 +49,7 @@ export interface DiskMirrorOptions extends jobs.MirrorHost {
   readonly instanceId: string;
   readonly tasks: Tasks;
   readonly hypervisor: ProcessIdentity | undefined;
-  /** They do not change while there is a copy. */
+  /** While there is a copy, they change only in `changeDisks`. */
   readonly disks: () => readonly (jobs.MirroredDisk & ServedDisk)[];
   /** Does `work` while the guest is halted. */
   readonly whileHalted: (work: () => Promise<void>) => Promise<void>;
@@ -70,7 +73,7 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
   const turns = createSlots(1);
   const inTurn = <T>(work: () => Promise<T>): Promise<T> => turns.run(lifetime, work);
   let current: { readonly route: CopyRoute; readonly feed: RelayFeed; readonly over: AbortController } | undefined;
-  let fingerprint: string | undefined;
+  let fingerprints: CopyAtRest["fingerprints"] | undefined;
 
   function startFeed(route: CopyRoute): RelayFeed {
     current?.over.abort(NOT_NEEDED);
@@ -132,6 +135,8 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     await relay.open(lifetime);
     // An earlier daemon may have stopped while it ended one.
     await jobs.endJobs(options);
+    await relay.followDisks();
+    current?.feed.hurry();
     await jobs.startJobs(options, disks(), known.epoch);
     await jobs.awaitJobs(options, disks().length);
     await state.change(() => ({ phase: "complete" }));
@@ -153,6 +158,21 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     const known = await state.read();
     if (known?.phase !== "complete" || known.start === "other_disks") throw hasEnded();
     await jobs.checkJobs(options, disks().length);
+  }
+
+  async function whileDetached(work: () => Promise<void>): Promise<void> {
+    const detached = async (): Promise<void> => {
+      // Otherwise, new jobs would hide that writes have been left out.
+      await requireComplete();
+      await state.change(() => ({ phase: "detached" }));
+      try {
+        await jobs.endJobs(options);
+        await work();
+      } finally {
+        await attach();
+      }
+    };
+    await options.exclusively(() => options.whileHalted(() => inTurn(detached)));
   }
 
   async function end(): Promise<void> {
@@ -216,28 +236,15 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     },
     wasBegun: () => hasRelay(root),
     end,
-    async whileDetached(work) {
-      const { feed } = requireCurrent();
-      const detached = async (): Promise<void> => {
-        // Otherwise, new jobs would hide that writes have been left out.
-        await requireComplete();
-        await state.change(() => ({ phase: "detached" }));
-        try {
-          await jobs.endJobs(options);
-          await work();
-        } finally {
-          feed.hurry();
-          await attach();
-        }
-      };
-      await options.exclusively(() => options.whileHalted(() => inTurn(detached)));
-    },
+    whileDetached,
+    changeDisks: async (work) =>
+      (await state.read()) === undefined ? work() : targets.withoutScrub(() => whileDetached(work)),
     requireComplete,
-    onCleanExit: () => void (fingerprint = fingerprintOf(files.directory, disks())),
+    onCleanExit: () => void (fingerprints = fingerprintsOf(files.directory, disks())),
     async atRest() {
       const known = await state.read();
       const isEqual = known?.phase === "complete" && known.start !== "other_disks";
-      return isEqual && fingerprint !== undefined ? { epoch: known.epoch, fingerprint } : undefined;
+      return isEqual && fingerprints !== undefined ? { epoch: known.epoch, fingerprints } : undefined;
     },
     beforeRunning: async () => ((await state.read())?.phase === "detached" ? inTurn(attach) : undefined),
   };
@@ -253,6 +260,10 @@ function keepRelay(options: DiskMirrorOptions) {
 
   const readSettings = async () => hypervisor && readRelaySettings(root, hypervisor);
 
+  async function inspectSettings(): Promise<RelaySettings> {
+    return { disks: (await inspectDisks(options)).map(({ name, sizeBytes }) => ({ name, sizeBytes })) };
+  }
+
   function adopt<Link extends RelayLink | undefined>(next: Link): Link {
     link = next;
     if (lifetime.aborted) next?.[Symbol.dispose]();
@@ -266,15 +277,18 @@ function keepRelay(options: DiskMirrorOptions) {
   async function start(): Promise<RelayLink> {
     if (hypervisor === undefined) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
     // QEMU is not asked after a relay has crashed, because its monitor may then wait for a write.
-    const settings = (await readSettings()) ?? {
-      disks: (await inspectDisks(options)).map(({ name, sizeBytes }) => ({ name, sizeBytes })),
-    };
+    const settings = (await readSettings()) ?? (await inspectSettings());
     return adopt(await startRelay(files, hypervisor, settings, clock));
   }
 
   return {
     open: (signal: AbortSignal) =>
       turns.run(lifetime, async () => (signal.throwIfAborted(), (await find()) ?? start())),
+    /** Call this while QEMU has no jobs. */
+    async followDisks(): Promise<void> {
+      const settings = await inspectSettings();
+      await turns.run(lifetime, async () => ((await find()) ?? (await start())).configure(settings));
+    },
     /** Replaces a relay that has crashed or hangs. @returns whether a relay now confirms all writes by itself */
     release: () =>
       turns.run(lifetime, async () => {
@@ -303,7 +317,7 @@ async function prepareCopy(
   const { session, copied } = await awaitCopy(route, { vmId: files.vmId, clock, tasks }, signal);
   try {
     const record = await readSnapshotRecord(files.directory);
-    await sendSnapshots({ files, session, disks: await inspectDisks(options), copied, record, isRepair });
+    await sendSnapshots({ session, record, isRepair }, await inspectDisks(options), copied);
     return session;
   } catch (error) {
     session[Symbol.dispose]();
@@ -311,13 +325,13 @@ async function prepareCopy(
   }
 }
 
-async function inspectDisks({ execute, disks }: DiskMirrorOptions): Promise<readonly SourceDisk[]> {
+async function inspectDisks({ execute, disks, files }: DiskMirrorOptions): Promise<readonly SourceDisk[]> {
   const nodes = await query(execute, "query-named-block-nodes", { flat: true });
   return disks().map((disk) => {
     const { "virtual-size": sizeBytes, snapshots = [] } =
       nodes.find((node) => node["node-name"] === disk.node)?.image ?? {};
     if (sizeBytes === undefined) throw new BlixardError("HYPERVISOR_FAILED", `the guest has no disk ${disk.name}`);
-    return { ...disk, sizeBytes, tags: snapshots.map(({ name }) => name) };
+    return { name: disk.name, sizeBytes, tags: snapshots.map(({ name }) => name), send: senderOf(files, disk) };
   });
 }
 

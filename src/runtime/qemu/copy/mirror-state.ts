@@ -83,29 +83,35 @@ function ifMissing(error: NodeJS.ErrnoException): string {
 /**
  * Call this before the guest's QEMU starts, when its files are ready. No write of that guest then completes without the
  * copy, whichever daemon lets it run.
+ * @param disks are those of the guest, without volumes that were staged on both hosts
  */
 export function startWithCopy(
   directory: VmDirectory,
   instanceId: string,
-  { epoch, fingerprint }: CopyAtRest,
-  disks: readonly Pick<QemuDisk, "name" | "growToBytes">[],
+  { epoch, fingerprints }: CopyAtRest,
+  disks: readonly { readonly name: string }[],
 ): Promise<void> {
-  const grows = disks.some(({ growToBytes }) => growToBytes !== undefined);
-  const start = !grows && fingerprintOf(directory, disks) === fingerprint ? "same_disks" : "other_disks";
+  const isSame = fingerprintsOf(directory, disks)
+    ?.entries()
+    .every(([name, now]) => fingerprints.get(name) === now);
+  const start = isSame === true ? "same_disks" : "other_disks";
   return openMirrorState(directory, instanceId).write({ epoch, phase: "detached", start });
 }
 
 /**
- * It changes when a disk is added, removed, replaced or written to, also by hand. Undefined: a file cannot be inspected.
- * It is synchronous, so that nothing can come between the end of a guest and this look at its files.
+ * A fingerprint changes when its disk is replaced or written to, also by hand. There are none if a file cannot be inspected.
+ * This is synchronous, so that nothing can come between the end of a guest and this look at its files.
  */
-export function fingerprintOf(directory: VmDirectory, disks: readonly { readonly name: string }[]): string | undefined {
+export function fingerprintsOf(
+  directory: VmDirectory,
+  disks: readonly { readonly name: string }[],
+): CopyAtRest["fingerprints"] | undefined {
   try {
-    const parts = disks.map(({ name }) => {
+    const entries = disks.map(({ name }) => {
       const { ino, size, mtimeNs } = statSync(join(directory.guest, diskFileName(name)), { bigint: true });
-      return `${name} ${ino} ${size} ${mtimeNs}`;
+      return [name, `${ino} ${size} ${mtimeNs}`] as const;
     });
-    return parts.toSorted().join("\n");
+    return new Map(entries);
   } catch {
     return undefined;
   }

@@ -4,7 +4,7 @@ import type { Tasks } from "#base/tasks.ts";
 import { NOT_NEEDED } from "#base/waiting.ts";
 import type { CopyRoute, MachineEvent } from "../../runtime.ts";
 import { type ComparedDisk, countDifferences } from "./compare-disks.ts";
-import { type CopySession, openCopySession } from "./copy-session.ts";
+import { type CopySession, openCopySession } from "../../copy/copy-session.ts";
 import { feedRelay, type RelayFeed } from "./feed-relay.ts";
 import { limitWaits } from "./limit-waits.ts";
 import * as jobs from "./mirror-jobs.ts";
@@ -30,6 +30,7 @@ export function createMirrorTargets(options: MirrorTargetsOptions) {
   const { vmId, state, relay, disks, clock, tasks, lifetime } = options;
   /** The relay has one lock, and QEMU one export. */
   const comparisons = createSlots(1);
+  let interruption = new AbortController();
 
   /** The file says which copies must confirm a write. The relay may be new, or may have missed a change. */
   async function openRelay(signal: AbortSignal): Promise<RelayLink> {
@@ -83,7 +84,25 @@ export function createMirrorTargets(options: MirrorTargetsOptions) {
     });
   }
 
+  /** Does `work` while nothing reads the disks. A scrub begins again afterwards. */
+  function withoutScrub(work: () => Promise<void>): Promise<void> {
+    interruption.abort(NOT_NEEDED);
+    interruption = new AbortController();
+    return comparisons.run(lifetime, () => jobs.removeExports(options).then(work));
+  }
+
   async function scrub(route: CopyRoute, isUrgent: boolean, signal: AbortSignal) {
+    for (;;) {
+      const interrupted = interruption.signal;
+      try {
+        return await findDifferences(route, isUrgent, AbortSignal.any([signal, interrupted]));
+      } catch (error) {
+        if (!interrupted.aborted) throw error;
+      }
+    }
+  }
+
+  async function findDifferences(route: CopyRoute, isUrgent: boolean, signal: AbortSignal) {
     using session = openCopySession(route, clock, signal);
     let restedAtMs = clock.monotonicMs();
     async function rest(): Promise<void> {
@@ -98,5 +117,5 @@ export function createMirrorTargets(options: MirrorTargetsOptions) {
     return found;
   }
 
-  return { openRelay, feedUntil, whileFed, compareDisks, scrub };
+  return { openRelay, feedUntil, whileFed, compareDisks, scrub, withoutScrub };
 }

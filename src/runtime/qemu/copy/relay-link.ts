@@ -24,6 +24,7 @@ import type { Ticket } from "./secure-nbd.ts";
 /** Methods reject with BlixardError HYPERVISOR_FAILED if the relay has ended or hangs. Disposing of it leaves the relay running. */
 export interface RelayLink extends Disposable {
   readonly isOpen: boolean;
+  configure(settings: RelaySettings): Promise<void>;
   setTargets(epochs: readonly number[]): Promise<void>;
   status(epoch: number): Promise<RelayStatus>;
   connect(epoch: number, disk: string, ticket: Ticket): Promise<void>;
@@ -36,11 +37,12 @@ export interface RelayLink extends Disposable {
   release(): Promise<void>;
 }
 
+const disksSchema = z.array(z.object({ name: z.string(), sizeBytes: z.number() }));
 const statusSchema = z.object({
-  /** Of the oldest write that is not confirmed. */
+  /** The oldest write that is not confirmed has waited for this long. */
   waitingMs: z.number(),
   isConnected: z.boolean(),
-  needTickets: z.array(z.string()),
+  needTickets: disksSchema,
   /** Why the last connection or write has failed. Empty: a write has succeeded since. */
   problem: z.string(),
   /** Long waits that have ended since the last status. */
@@ -51,7 +53,7 @@ const rangesSchema = z.array(z.object({ offset: z.number(), length: z.number() }
 const recordSchema = z.object({
   relay: identitySchema,
   hypervisor: identitySchema,
-  settings: z.object({ disks: z.array(z.object({ name: z.string(), sizeBytes: z.number() })) }),
+  settings: z.object({ disks: disksSchema }),
 });
 
 /** When run from source, it is in this folder; in a bundle, it is beside the entry point. */
@@ -148,6 +150,10 @@ async function openLink(root: string, clock: Clock): Promise<RelayLink> {
   return {
     get isOpen() {
       return !socket.destroyed;
+    },
+    async configure(settings) {
+      await replaceVolatileFile(join(root, RECORD), JSON.stringify({ ...(await readRecord(root)), settings }));
+      await ask({ kind: "configure", settings }, z.null());
     },
     setTargets: async (epochs) => void (await ask({ kind: "targets", epochs }, z.null())),
     status: (epoch) => ask({ kind: "status", epoch }, statusSchema),

@@ -21,7 +21,7 @@ interface Disk {
   readonly sizeBytes: number;
 }
 
-/** The daemon is told this about one copy. */
+/** The relay reports this about one copy. */
 interface Target {
   problem: string;
   readonly waits: { startTimeMs: number; timeMs: number }[];
@@ -33,13 +33,14 @@ const OPTION_REPLY = { magic: 0x3e889045565a9n, ack: 1, info: 3, unsupported: 2 
 /** It has flags, and accepts trim and zeros. It needs no flush, because the server syncs each request. */
 const EXPORT_FLAGS = 0b110_0001;
 const MAXIMUM_OPTION_BYTES = 4096;
+/** A guest has at most nine disks, and QEMU may connect again before a connection has ended. */
+const MAXIMUM_CONNECTIONS = 24;
 const REPORTED_WAIT_MS = 100;
 const MAXIMUM_WAITS = 64;
 const WATCH_INTERVAL_MS = 500;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 const [, settingsText = ""] = process.argv.slice(2);
-const settings = JSON.parse(settingsText) as RelaySettings;
 const targets = new Map<number, Target>();
 const relayOptions = {
   clock: { monotonicMs: () => performance.now() },
@@ -56,9 +57,19 @@ const relayOptions = {
     else waits.push(wait);
   },
 };
-const disks = new Map<string, Disk>(
-  settings.disks.map(({ name, sizeBytes }) => [name, { relay: createRelayDisk(relayOptions), sizeBytes }]),
-);
+const disks = new Map<string, Disk>();
+
+function configure(settings: RelaySettings): void {
+  const sizes = new Map(settings.disks.map(({ name, sizeBytes }) => [name, sizeBytes]));
+  for (const [name, { relay, sizeBytes }] of disks) {
+    if (sizes.get(name) === sizeBytes) continue;
+    relay.release();
+    disks.delete(name);
+  }
+  for (const [name, sizeBytes] of sizes) {
+    disks.getOrInsertComputed(name, () => ({ relay: createRelayDisk(relayOptions), sizeBytes }));
+  }
+}
 
 function targetOf(epoch: number): Target {
   return targets.getOrInsertComputed(epoch, () => ({ problem: "", waits: [], connecting: new Set() }));
@@ -120,6 +131,8 @@ function serveDaemon(socket: Socket): void {
   function answer(command: RelayCommand): unknown {
     const disk = "disk" in command ? disks.get(command.disk) : undefined;
     switch (command.kind) {
+      case "configure":
+        return configure(command.settings);
       case "targets":
         for (const { relay } of disks.values()) relay.setTargets(command.epochs);
         return undefined;
@@ -153,7 +166,9 @@ function takeStatus(epoch: number): unknown {
   return {
     waitingMs: Math.max(0, ...disks.values().map(({ relay }) => relay.waitingMs(epoch))),
     isConnected: unconnected.length === 0,
-    needTickets: unconnected.filter(([, disk]) => !connecting.has(disk)).map(([name]) => name),
+    needTickets: unconnected
+      .filter(([, disk]) => !connecting.has(disk))
+      .map(([name, { sizeBytes }]) => ({ name, sizeBytes })),
     problem,
     waits: waits.splice(0),
   };
@@ -161,7 +176,7 @@ function takeStatus(epoch: number): unknown {
 
 function listen(fd: number, onConnection: (socket: Socket) => void): void {
   const server = createServer((socket) => onConnection(socket.on("error", () => undefined)));
-  server.maxConnections = 2 * disks.size + 4;
+  server.maxConnections = MAXIMUM_CONNECTIONS;
   server.listen({ fd });
 }
 
@@ -176,6 +191,7 @@ function hasHypervisor(): boolean {
   }
 }
 
+configure(JSON.parse(settingsText) as RelaySettings);
 listen(DESCRIPTORS.control, serveDaemon);
 listen(DESCRIPTORS.qemu, (socket) => {
   greetQemu(socket).catch(() => socket.destroy());

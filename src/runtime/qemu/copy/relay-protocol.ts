@@ -8,8 +8,10 @@ export interface RelaySettings {
 }
 
 export type RelayCommand =
-  /** These copies must confirm each write. A new relay confirms none until it is told. */
+  /** These copies must confirm each write. A new relay confirms none until it gets this command. */
   | { readonly kind: "targets"; readonly epochs: readonly number[] }
+  /** The guest has these disks now. Those that have not changed keep their connections. */
+  | { readonly kind: "configure"; readonly settings: RelaySettings }
   | { readonly kind: "status"; readonly epoch: number }
   | { readonly kind: "connect"; readonly epoch: number; readonly disk: string; readonly ticket: Ticket }
   /** One lock at a time. It ends with the daemon's connection. */

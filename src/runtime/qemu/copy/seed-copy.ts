@@ -6,6 +6,7 @@
 import { chmod, chown, link, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { succeeds } from "#base/waiting.ts";
+import { copiedDisksOf } from "#model/vm/vm-volumes.ts";
 import { syncDirectory, syncFile } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
@@ -22,7 +23,7 @@ const USABLE: ReadonlySet<number | undefined> = new Set([0, 3]);
 /** A disk for which this fails stays missing, and is created empty. */
 export async function seedCopy(files: VmFiles, request: CopyRequest, signal: AbortSignal): Promise<void> {
   const { directory } = files;
-  const names = [...(request.image.disk ? [OVERLAY_NAME] : []), ...request.spec.disks.map(({ name }) => name)];
+  const names = [...(request.image.disk ? [OVERLAY_NAME] : []), ...copiedDisksOf(request.spec).map(({ name }) => name)];
   for (const setId of request.seedSetIds ?? []) {
     const older = vmDirectoryOf(directory.older, setId);
     for (const name of names) {

@@ -5,6 +5,7 @@
  */
 import { open, readFile } from "node:fs/promises";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { systemCodeOf } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile, syncFile } from "#process/durable-file.ts";
@@ -26,10 +27,13 @@ interface CopyFile {
 /** Exit code of `qemu-img check`. It has another one for unused clusters, which each crash can leave. */
 const CORRUPT = 2;
 
-/** Does nothing if the files have a record already. */
-export async function recordCopy(directory: VmDirectory, names: readonly string[]): Promise<void> {
-  if ((await readRecord(directory)) !== undefined) return;
-  await writeRecord(directory, await Promise.all(names.map((name) => inspect(directory, name))));
+/** The copy consists of these files from now on. @returns the other files that it had */
+export async function recordCopy(directory: VmDirectory, names: readonly string[]): Promise<readonly string[]> {
+  const recorded = (await readRecord(directory)) ?? [];
+  const describe = async (name: string) => recorded.find((file) => file.name === name) ?? inspect(directory, name);
+  const files = await Promise.all(names.map(describe));
+  if (!isDeepStrictEqual(files, recorded)) await writeRecord(directory, files);
+  return recorded.map(({ name }) => name).filter((name) => !names.includes(name));
 }
 
 /** Call this before a change that may make the files smaller. The next check records their sizes again. */

@@ -46,21 +46,14 @@ export async function qemuImgOnDisk(
   disk: string,
   lastArgs: readonly string[] = [],
 ): Promise<string> {
-  return outputOf(disk, await runQemuImg(files, args, diskFileName(disk), lastArgs));
-}
-
-function outputOf(disk: string, result: RunResult): string {
+  const result = await runQemuImg(files, args, diskFileName(disk), lastArgs);
   if (result.code === 0) return result.stdout;
   throw new BlixardError("TOOL_FAILED", `disk ${disk}: ${messageOf("qemu-img", result)}`);
 }
 
 /** Size of a disk that nobody uses, and the tags of its snapshots. */
-export async function inspectDisk(
-  files: VmFiles,
-  disk: string,
-  fileName = diskFileName(disk),
-): Promise<{ sizeBytes: number; tags: string[] }> {
-  const text = outputOf(disk, await runQemuImg(files, ["info", "--output=json"], fileName));
+export async function inspectDisk(files: VmFiles, disk: string): Promise<{ sizeBytes: number; tags: string[] }> {
+  const text = await qemuImgOnDisk(files, ["info", "--output=json"], disk);
   const info = parseJson(imageInfo, text, (problem) => unreadable("qemu-img info", problem));
   return { sizeBytes: info["virtual-size"] ?? 0, tags: (info.snapshots ?? []).map(({ name }) => name) };
 }

@@ -31,18 +31,13 @@ const extents = z.array(
 export async function prepareFileSystem(files: VmFiles, disk: VmDisk, signal: AbortSignal): Promise<void> {
   const { name, path, volume } = disk;
   if (path === undefined) return;
-  const map = async (...options: readonly string[]) => {
-    const text = await qemuImgOnDisk(files, ["map", "--output=json", ...options], name);
-    return parseJson(extents, text, (problem) => unreadable("qemu-img map", problem)).filter(({ data }) => data);
-  };
-  const [first] = await map(`--max-length=${EXT_MAGIC.offset + 2}`);
+  const first = await findFirstBlock(files, name);
   if (first?.start === 0 && first.offset !== undefined) {
     await using file = await open(join(files.directory.guest, diskFileName(name)), "r");
     const { buffer } = await file.read(Buffer.alloc(2), 0, 2, first.offset + EXT_MAGIC.offset);
     if (buffer.readUInt16LE() === EXT_MAGIC.value) return;
   }
-  const isBlank = first === undefined && (await map()).length + (await inspectDisk(files, name)).tags.length === 0;
-  if (isBlank) return format(files, disk, signal);
+  if (first === undefined && (await formatIfBlank(files, disk, name, signal))) return;
   const what = `${volume === undefined ? "disk" : "volume"} ${name}`;
   throw new BlixardError(
     "DISK_NOT_MOUNTABLE",
@@ -56,7 +51,25 @@ export async function prepareFileSystem(files: VmFiles, disk: VmDisk, signal: Ab
   );
 }
 
-async function format({ vmId, directory, host }: VmFiles, { name, sizeBytes }: VmDisk, signal: AbortSignal) {
+async function findData(files: VmFiles, name: string, ...options: readonly string[]) {
+  const text = await qemuImgOnDisk(files, ["map", "--output=json", ...options], name);
+  return parseJson(extents, text, (problem) => unreadable("qemu-img map", problem)).find(({ data }) => data);
+}
+
+const findFirstBlock = (files: VmFiles, name: string) => findData(files, name, `--max-length=${EXT_MAGIC.offset + 2}`);
+
+/** Resolves with whether it has done so. @param storedAs is the name that the disk's file has now */
+export async function formatIfBlank(
+  files: VmFiles,
+  disk: VmDisk,
+  storedAs: string,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { vmId, directory, host } = files;
+  const { name, sizeBytes } = disk;
+  // The map of a whole disk with data is long.
+  const data = (await findFirstBlock(files, storedAs)) ?? (await findData(files, storedAs));
+  if (data !== undefined || (await inspectDisk(files, storedAs)).tags.length > 0) return false;
   const { tools, confinement } = host;
   const folder = join(directory.root, "formatting");
   const raw = join(folder, "disk.raw");
@@ -67,7 +80,7 @@ async function format({ vmId, directory, host }: VmFiles, { name, sizeBytes }: V
     const environment = { ...jailed.environment, MKE2FS_CONFIG: config };
     await runCommandOrThrow({ ...jailed, args, environment, timeoutMs: TIMEOUT_MS, signal });
   };
-  await replaceFile({ dir: directory.guest, user }, diskFileName(name), async (target) => {
+  await replaceFile({ dir: directory.guest, user }, diskFileName(storedAs), async (target) => {
     await removeTree(folder);
     await mkdir(folder, { mode: 0o700 });
     try {
@@ -81,4 +94,5 @@ async function format({ vmId, directory, host }: VmFiles, { name, sizeBytes }: V
       await removeTree(folder);
     }
   });
+  return true;
 }

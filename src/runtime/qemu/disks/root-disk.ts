@@ -54,7 +54,7 @@ export async function replaceRootDisk(
     for (const path of rootFiles(directory)) await rm(path, { force: true });
     if (returning !== undefined) {
       await restoreRoot(directory, returning);
-      await adoptSnapshots(files, OVERLAY_NAME, diskFileName(OVERLAY_NAME));
+      await adoptSnapshots(files, OVERLAY_NAME);
     }
     const surplus = kept.length < MAXIMUM_KEPT_ROOTS ? undefined : kept.slice(1).find((name) => name !== returning);
     if (surplus !== undefined) await rm(join(directory.previousRoots, surplus), { recursive: true });

@@ -7,6 +7,7 @@ import { noSnapshots, type SnapshotRecord, withDiskTags } from "#model/vm/vm-sna
 import { replaceDurableFile } from "#process/durable-file.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { inspectDisk, runQemuImg, type VmFiles } from "./confined-qemu-img.ts";
+import { diskFileName } from "./vm-disks.ts";
 
 /** @throws BlixardError DATA_DIRECTORY_CORRUPT: otherwise, a VM could start with disks of different moments */
 export async function readSnapshotRecord({ snapshots: path }: Pick<VmDirectory, "snapshots">): Promise<SnapshotRecord> {
@@ -36,12 +37,12 @@ export async function changeSnapshotRecord(
  * The VM gets a file that may have been one of its disks before, and that nobody uses. What it has of the VM's snapshots
  * belongs to them again. Other snapshots in it, of another VM or deleted since, only take space, and are removed.
  */
-export async function adoptSnapshots(files: VmFiles, disk: string, fileName: string): Promise<void> {
+export async function adoptSnapshots(files: VmFiles, disk: string, storedAs = disk): Promise<void> {
   // A damaged file stays as it is, and must still be able to leave.
-  const { tags } = await inspectDisk(files, disk, fileName).catch(() => ({ tags: [] }));
+  const { tags } = await inspectDisk(files, storedAs).catch(() => ({ tags: [] }));
   const { snapshots } = await changeSnapshotRecord(files.directory, (record) => withDiskTags(record, disk, tags));
   for (const tag of tags) {
     const isNeeded = snapshots.some((snapshot) => snapshot.tag === tag && snapshot.disks.includes(disk));
-    if (!isNeeded) await runQemuImg(files, ["snapshot", "-d", tag], fileName);
+    if (!isNeeded) await runQemuImg(files, ["snapshot", "-d", tag], diskFileName(storedAs));
   }
 }

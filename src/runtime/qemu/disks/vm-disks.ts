@@ -43,9 +43,9 @@ export function diskFileName(name: string): string {
   return name === OVERLAY_NAME ? "root.qcow2" : `disk-${name}.qcow2`;
 }
 
-/** Undefined: the file is not a disk. */
+/** Returns undefined for other files, also for those of volumes that still arrive, whose names contain a dot. */
 export function diskNameOf(fileName: string): string | undefined {
-  const [, name] = /^(?:disk-)?(.+)\.qcow2$/.exec(fileName) ?? [];
+  const [, name] = /^(?:disk-)?([^.]+)\.qcow2$/.exec(fileName) ?? [];
   return name !== undefined && diskFileName(name) === fileName ? name : undefined;
 }
 
@@ -93,7 +93,7 @@ export async function makeDisksDirectory(dir: string): Promise<void> {
   });
 }
 
-const ensureFile: typeof replaceFile = (place, name, create) =>
+export const ensureFile: typeof replaceFile = (place, name, create) =>
   withStorageErrors(async () => {
     if (!(await exists(join(place.dir, name)))) await replaceFile(place, name, create);
   });

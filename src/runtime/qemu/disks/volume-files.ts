@@ -15,12 +15,14 @@ import { syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { VolumeFiles } from "../../volumes.ts";
 import type { VmFiles } from "./confined-qemu-img.ts";
+import { formatIfBlank } from "./file-system.ts";
 import { adoptSnapshots, changeSnapshotRecord } from "./snapshot-record.ts";
 import { describeDisk } from "./vm-description.ts";
 import {
   createDisk,
   diskFileName,
   diskMissing,
+  ensureFile,
   exists,
   makeDisksDirectory,
   replaceFile,
@@ -37,21 +39,20 @@ function fileNameOf({ volumeId, diskSetId }: VolumeFile): string {
 
 const folderOf = (vmsDir: string): string => join(vmsDir, ".volumes");
 const pathOf = (vmsDir: string, file: VolumeFile): string => join(folderOf(vmsDir), fileNameOf(file));
-/** Not the name of a disk, so snapshots and guests leave it alone while the volume may still go to another VM. */
-const stagedName = ({ name }: VolumeDisk): string => `${diskFileName(name)}.arriving`;
+/** Snapshots and guests leave a file with this name alone, because the volume may still go to another VM. */
+export const stagedName = (volume: string): string => `${volume}.arriving`;
+export const pathOfDisk = ({ directory }: Pick<VmFiles, "directory">, name: string): string =>
+  join(directory.guest, diskFileName(name));
 
 async function makeFolder(vmsDir: string): Promise<void> {
   if ((await mkdir(folderOf(vmsDir), { recursive: true, mode: 0o700 })) !== undefined) await syncDirectory(vmsDir);
 }
 
-async function requireFile(path: string): Promise<string> {
+/** Nothing may write to the file. @throws BlixardError DISK_MISSING */
+export async function findVolumeFile(vmsDir: string, file: VolumeFile): Promise<string> {
+  const path = pathOf(vmsDir, file);
   if (await exists(path)) return path;
   throw new BlixardError("DISK_MISSING", `the file of a volume is missing: ${path}`);
-}
-
-/** Nothing may write to the file. @throws BlixardError DISK_MISSING */
-export function findVolumeFile(vmsDir: string, file: VolumeFile): Promise<string> {
-  return requireFile(pathOf(vmsDir, file));
 }
 
 /** Makes a complete disk on the same file system the file of a volume. */
@@ -71,7 +72,7 @@ export function createVolumeFiles(vmsDir: string): VolumeFiles {
     },
     has: async (file) => exists(pathOf(vmsDir, file)),
     async *read(file) {
-      yield* createReadStream(await requireFile(pathOf(vmsDir, file)), { highWaterMark: PIECE_BYTES });
+      yield* createReadStream(await findVolumeFile(vmsDir, file), { highWaterMark: PIECE_BYTES });
     },
     write: (file, content) =>
       withStorageErrors(async () => {
@@ -101,32 +102,57 @@ async function writeSparse(path: string, content: AsyncIterable<Uint8Array>): Pr
   await file.truncate(sizeBytes);
 }
 
-/** If the VM has taken the volume already, the staged file may be its only one, so it stays if this fails. */
-export async function stageVolume({ vmId, directory, host }: VmFiles, disk: VolumeDisk, signal: AbortSignal) {
-  const { id: volumeId, sourceSetId: diskSetId } = disk.volume;
+/**
+ * A repetition stages the same file, because the VM may have taken the volume already, and its copy may have this file
+ * system. So the file has a second name, which contains the attempt.
+ */
+export async function stageVolume(files: VmFiles, disk: VolumeDisk, signal: AbortSignal): Promise<void> {
+  const { vmId, directory, host } = files;
+  const { id: volumeId, sourceSetId: diskSetId, nextSetId } = disk.volume;
+  const place = { dir: directory.guest, user: host.confinement.userOf(vmId) };
+  const staged = stagedName(disk.name);
+  const attempt = `${disk.name}.${nextSetId}`;
   await makeDisksDirectory(directory.guest);
-  await replaceFile({ dir: directory.guest, user: host.confinement.userOf(vmId) }, stagedName(disk), async (path) =>
-    diskSetId === ""
-      ? createDisk({ findQemuImg: () => findTool("qemu-img", host.tools), signal }, path, [], disk.sizeBytes)
-      : link(await requireFile(pathOf(dirname(directory.root), { volumeId, diskSetId })), path),
-  );
+  const linkSource = async (path: string) =>
+    link(await findVolumeFile(dirname(directory.root), { volumeId, diskSetId }), path);
+  if (diskSetId === "") await ensureEmptyDisk(files, attempt, disk.sizeBytes);
+  else await ensureFile(place, diskFileName(attempt), linkSource);
+  if (disk.path !== undefined) await formatIfBlank(files, disk, attempt, signal);
+  await replaceFile(place, diskFileName(staged), (path) => link(pathOfDisk(files, attempt), path));
   // Renaming a link over the same file does nothing.
-  await rm(join(directory.guest, `${stagedName(disk)}.partial`), { force: true });
+  await rm(`${pathOfDisk(files, staged)}.partial`, { force: true });
+  await removeArrivals(files, (volume, name) => volume === disk.name && name !== staged && name !== attempt);
   await syncDirectory(directory.root);
+}
+
+/** It has no effect if the file exists. */
+export function ensureEmptyDisk({ vmId, directory, host }: VmFiles, name: string, sizeBytes: number): Promise<void> {
+  const place = { dir: directory.guest, user: host.confinement.userOf(vmId) };
+  const tool = { findQemuImg: () => findTool("qemu-img", host.tools), signal: new AbortController().signal };
+  return ensureFile(place, diskFileName(name), (path) => createDisk(tool, path, [], sizeBytes));
+}
+
+/** Removes files that were made for the arrival of volumes. None of them is a disk. */
+export async function removeArrivals(files: VmFiles, isOver: (volume: string, name: string) => boolean): Promise<void> {
+  for (const fileName of await readdir(files.directory.guest)) {
+    const [, name, volume = ""] = /^disk-(([^.]+)\.\w+)\.qcow2$/.exec(fileName) ?? [];
+    if (name !== undefined && isOver(volume, name)) await rm(pathOfDisk(files, name), { force: true });
+  }
 }
 
 /** Makes a staged file the VM's disk. Call it only when the store says that the VM has the volume. */
 export async function adoptStaged(files: VmFiles, disk: VolumeDisk): Promise<void> {
   const { guest } = files.directory;
-  const staged = join(guest, stagedName(disk));
-  const path = join(guest, diskFileName(disk.name));
+  const staged = pathOfDisk(files, stagedName(disk.name));
+  const path = pathOfDisk(files, disk.name);
   if (!(await exists(staged))) return;
   const { id: volumeId, sourceSetId: diskSetId } = disk.volume;
   if (diskSetId !== "") {
-    await adoptSnapshots(files, disk.name, stagedName(disk));
-    // This is only the other name of the same file.
+    await adoptSnapshots(files, disk.name, stagedName(disk.name));
+    // The staged file has the same content. On the VM's node, it is even the same file.
     await createVolumeFiles(dirname(files.directory.root)).remove({ volumeId, diskSetId });
   }
+  await removeArrivals(files, (volume, name) => volume === disk.name && name !== stagedName(volume));
   // It is outdated, unless the store was restored from before the VM got it.
   if (await exists(path)) await rename(path, `${path}.replaced`);
   await rename(staged, path);
@@ -136,7 +162,7 @@ export async function adoptStaged(files: VmFiles, disk: VolumeDisk): Promise<voi
 /** A volume is never replaced by an empty disk. @throws BlixardError DISK_MISSING */
 export async function requireVolume(files: VmFiles, disk: VolumeDisk): Promise<void> {
   await withStorageErrors(() => adoptStaged(files, disk));
-  const path = join(files.directory.guest, diskFileName(disk.name));
+  const path = pathOfDisk(files, disk.name);
   if (!(await exists(path))) throw diskMissing(disk.name, path);
 }
 
@@ -145,7 +171,7 @@ export async function releaseVolume(files: VmFiles, disk: VolumeDisk): Promise<b
   const { directory } = files;
   const { name, volume } = disk;
   const vmsDir = dirname(directory.root);
-  const source = join(directory.guest, diskFileName(name));
+  const source = pathOfDisk(files, name);
   const target = pathOf(vmsDir, { volumeId: volume.id, diskSetId: volume.nextSetId });
   await withStorageErrors(async () => {
     await adoptStaged(files, disk);

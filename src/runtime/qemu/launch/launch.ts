@@ -31,11 +31,11 @@ import type { VmDirectory } from "../host/vm-directory.ts";
 import { planContinuation } from "../plan/machine-compatibility.ts";
 import { networkQueuesOf } from "../plan/guest-devices.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
-import { ensureDisks, ensureUefiVariables, OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
+import { ensureDisks, ensureUefiVariables, exists, OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
 import { ensureNetwork, removeTap, type VmNetworkPlan } from "../network/vm-network.ts";
 import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { prepareFileSystem } from "../disks/file-system.ts";
-import { requireVolume } from "../disks/volume-files.ts";
+import { pathOfDisk, requireVolume, stagedName } from "../disks/volume-files.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
 
 // Another program may take a chosen port before QEMU opens it.
@@ -52,6 +52,10 @@ export async function launchVm(
 ): Promise<QemuMachine> {
   // This comes first, because the cluster no longer counts on this memory, even if the launch fails.
   if (asked.forgetsMemory && asked.arriving === undefined) await forgetSuspension(directory);
+  const staged = new Set<string>();
+  for (const { name } of volumeDisksOf(asked.spec)) {
+    if (await exists(pathOfDisk({ directory }, stagedName(name)))) staged.add(name);
+  }
   const { request, disks } = await timePhase("disks", host, async () => {
     const hasNewRoot = await replaceRootDisk({ vmId: asked.vmId, directory, host }, asked, () =>
       giveUpSavedState(directory),
@@ -59,7 +63,8 @@ export async function launchVm(
     const based = await onOwnBase(directory, asked);
     return { request: based, disks: await makeDisks(based, { directory, hasNewRoot }, host, signal) };
   });
-  if (request.copy !== undefined) await startWithCopy(directory, request.instanceId, request.copy, disks);
+  const earlier = disks.filter(({ name }) => !staged.has(name));
+  if (request.copy !== undefined) await startWithCopy(directory, request.instanceId, request.copy, earlier);
   const launch = { request, directory, host, signal };
   const saved = await findResumeSource(request, directory, host);
   if (saved?.memoryPath === undefined || planContinuation(saved.machine, host).opensMemoryReadOnly === true) {

@@ -3,7 +3,7 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
 import type { GuestChannel } from "../../guest-channel.ts";
-import type { AroundSnapshot } from "../copy/copy-snapshots.ts";
+import type { AroundSnapshot } from "../../copy/copy-snapshots.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";

@@ -140,7 +140,7 @@ test("a node that repeats an attach after it has deleted the volume's earlier fi
   for (const _ of [1, 2]) await stageVolume(vm.files, data(10), signal);
   // The store has said that the VM has the volume, but the VM's assignment is still the earlier one.
   await createVolumeFiles(vmsDir).remove({ volumeId, diskSetId: diskSetId(10) });
-  await assert.rejects(stageVolume(vm.files, data(10), signal), { code: "DISK_MISSING" });
+  await stageVolume(vm.files, data(10), signal);
   await requireVolume(vm.files, data(10));
   assert.equal(await vm.read("data"), 2);
 });

@@ -9,7 +9,7 @@ import type { SnapshotDisks } from "../../change-snapshots.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
 import { inspectDisk, qemuImgOnDisk } from "../disks/confined-qemu-img.ts";
 import { readSnapshotRecord } from "../disks/snapshot-record.ts";
-import type { AroundSnapshot } from "../copy/copy-snapshots.ts";
+import type { AroundSnapshot } from "../../copy/copy-snapshots.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { isSuspended } from "./suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";

@@ -1,145 +1,92 @@
 /**
- * Copies of disks whose guest runs on another host (`mirror-disks.ts` is the other half). The guest's writes go to one
+ * The files of copies whose guest runs on another host (`mirror-disks.ts` is the other half). The guest's writes go to one
  * process for each disk (`disk-server.ts`), which outlives this daemon. Each connection of the other host's relay gets a
  * new process, and the previous one ends first, so no late write can follow a newer one. All else arrives as requests
- * (`copy-session.ts`).
+ * (`copy-server.ts`).
  */
-import { mkdir, readFile, rm } from "node:fs/promises";
+import { mkdir, readFile, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { type Duplex, duplexPair } from "node:stream";
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
+import { withDiskTags } from "#model/vm/vm-snapshot.ts";
+import { copiedDisksOf, guestSpecOf, hasArrived, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
-import { replaceDurableFile, replaceVolatileFile } from "#process/durable-file.ts";
+import { replaceDurableFile, replaceVolatileFile, syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import { isAlive } from "#process/identity.ts";
 import { endProcess } from "#process/kill-ladder.ts";
+import type { CopyFiles } from "../../copy/copy-server.ts";
 import type { CopyRequest } from "../../runtime.ts";
-import { createVmQueues } from "../../vm-queues.ts";
 import { checkCopy, checkTables, forgetSizes, recordCopy } from "../disks/check-copy.ts";
 import { qemuImgOnDisk, inspectDisk, type VmFiles } from "../disks/confined-qemu-img.ts";
+import { changeSnapshotRecord } from "../disks/snapshot-record.ts";
 import { descriptionOf, writeVmDescription } from "../disks/vm-description.ts";
-import { ensureDisks, exists, withStorageErrors } from "../disks/vm-disks.ts";
+import {
+  diskFileName,
+  diskNameOf,
+  ensureDisks,
+  exists,
+  readVirtualSize,
+  withStorageErrors,
+} from "../disks/vm-disks.ts";
+import { adoptStaged, ensureEmptyDisk, pathOfDisk, removeArrivals, stagedName } from "../disks/volume-files.ts";
 import { vmDirectoryOf } from "../host/vm-directory.ts";
 import { hashBlocks, markWindows } from "./compare-disks.ts";
-import { serveCopySession, type SessionAnswer, type SessionRequest } from "./copy-session.ts";
+import { incomingName, type SessionAnswer, type SessionRequest } from "../../copy/copy-session.ts";
 import { type CopyPorts, type DiskServer, type ServedDisk, serverSchema, startDiskServer } from "./disk-server.ts";
 import { connectSecurely } from "./secure-nbd.ts";
 import { seedCopy } from "./seed-copy.ts";
 
-export interface CopyServer {
-  /** As `Runtime.keepCopy`. */
-  keep(request: CopyRequest, signal: AbortSignal): Promise<void>;
-  /** As `Runtime.openCopy`. */
-  open(vmId: string): Promise<Duplex>;
-  /** As `Runtime.checkCopy`. */
-  check(vmId: string, when: "idle" | "start", onlyDisk?: string): Promise<string | undefined>;
-  /** Nobody writes to the copy any more. Its disks remain. */
-  end(vmId: string): Promise<void>;
-  /** As `Runtime.closeCopy`. */
-  close(vmId: string): Promise<void>;
-  /** Ends the sessions. The guests' writes continue. */
-  stop(): void;
+/** The processes that write to a copy, and this daemon's connections to them while there is a session. */
+interface Writers {
+  readonly servers: Servers;
+  readonly clients: Map<string, NbdClient>;
 }
 
-interface KeptCopy {
-  readonly epoch: number;
+interface KeptCopy extends Writers {
   readonly files: VmFiles;
   readonly ports: CopyPorts;
   readonly disks: readonly ServedDisk[];
-  readonly servers: Servers;
-  /** This daemon's connections to the servers, while there is a session. */
-  readonly clients: Map<string, NbdClient>;
-  readonly sessions: Set<Duplex>;
-  /** The last session that has changed something. Earlier ones are late, and are refused. */
-  changingSession: number;
+  /** Volumes that arrive may have these files. */
+  readonly incoming: readonly ServedDisk[];
 }
 
-/** By the name of the disk. */
+/** The keys are the names of the disks. */
 type Servers = Map<string, DiskServer>;
 
 const SERVERS_FILE = "copy-servers.json";
-const CHANGES: ReadonlySet<SessionRequest["kind"]> = new Set(["reset", "resize", "snapshot", "record", "write"]);
 const SNAPSHOT_OPTIONS = { take: "-c", restore: "-a", discard: "-d" } as const;
 
-export function createCopyServer(vmsDir: string, host: VmFiles["host"], ports: CopyPorts): CopyServer {
-  const copies = new Map<string, KeptCopy>();
-  const inOrder = createVmQueues();
+export function createCopyFiles(vmsDir: string, host: VmFiles["host"], ports: CopyPorts): CopyFiles {
+  const known = new Map<string, Writers>();
   const filesOf = (vmId: string): VmFiles => ({ vmId, directory: vmDirectoryOf(vmsDir, vmId), host });
-  let sessionCount = 0;
-
-  function forget(vmId: string): KeptCopy | undefined {
-    const copy = copies.get(vmId);
-    copies.delete(vmId);
-    for (const session of copy?.sessions ?? []) session.destroy();
-    if (copy !== undefined) closeClients(copy);
-    return copy;
-  }
-
-  async function end(vmId: string): Promise<void> {
-    const known = forget(vmId)?.servers;
-    await inOrder(vmId, async () => {
-      const servers = known ?? (await readServers(filesOf(vmId)));
-      await Promise.all([...servers.values()].map(endServer));
-    });
-  }
-
+  // The servers of an earlier daemon continue.
+  const writersOf = async (vmId: string): Promise<Writers> =>
+    known.get(vmId) ?? { servers: await readServers(filesOf(vmId)), clients: new Map() };
   return {
-    async keep(request, signal) {
-      const { vmId, epoch } = request;
-      if (copies.get(vmId)?.epoch === epoch) return;
-      if (copies.has(vmId)) await end(vmId);
+    async prepare(request, signal) {
+      const { vmId, spec } = request;
       const files = filesOf(vmId);
-      await inOrder(vmId, async () => {
-        const disks = await prepareFiles(files, request, signal);
-        // The servers of an earlier daemon continue.
-        const state = { servers: await readServers(files), clients: new Map(), sessions: new Set<Duplex>() };
-        signal.throwIfAborted();
-        copies.set(vmId, { epoch, files, ports, disks, ...state, changingSession: 0 });
-      });
+      const writers = known.getOrInsert(vmId, await writersOf(vmId));
+      const disks = await prepareFiles(files, request, signal);
+      const arriving = volumeDisksOf(spec).filter(({ volume }) => volume.state === "arriving");
+      const incoming = arriving.map(({ name }) => ({ name: incomingName(name), base: undefined }));
+      const copy = { ...writers, files, ports, disks, incoming };
+      await withStorageErrors(() => dropOtherFiles(copy));
+      return (...asked) => answer(copy, ...asked);
     },
-    async open(vmId) {
-      const copy = copies.get(vmId);
-      if (copy === undefined) throw new BlixardError("VM_NOT_ON_NODE", `there is no copy of VM ${vmId} here`);
-      const [far, near] = duplexPair();
-      const session = ++sessionCount;
-      copy.sessions.add(near);
-      far.on("error", () => undefined).once("close", () => near.destroy());
-      near.once("close", () => {
-        far.destroy();
-        copy.sessions.delete(near);
-        if (copy.sessions.size === 0) closeClients(copy);
-      });
-      serveCopySession(near, (epoch, request, data) =>
-        inOrder(vmId, async () => {
-          const isLate = CHANGES.has(request.kind) && session < copy.changingSession;
-          if (copies.get(vmId) !== copy || epoch !== copy.epoch || isLate || near.destroyed) {
-            throw new BlixardError("VM_NOT_ON_NODE", `the request is for another copy of VM ${vmId}, or is late`);
-          }
-          if (CHANGES.has(request.kind)) copy.changingSession = session;
-          return answer(copy, request, data).finally(() => copy.sessions.size === 0 && closeClients(copy));
-        }),
-      ).catch(() => near.destroy());
-      return far;
+    findDamage: (vmId, onlyDisk) => checkCopy(filesOf(vmId).directory, onlyDisk),
+    checkTables: (vmId, onlyDisk) => checkTables(filesOf(vmId), onlyDisk),
+    onIdle(vmId) {
+      const writers = known.get(vmId);
+      if (writers !== undefined) closeClients(writers);
     },
-    async check(vmId, when, onlyDisk) {
-      const files = filesOf(vmId);
-      // A request may be about to make a file smaller.
-      const damage = await inOrder(vmId, () => checkCopy(files.directory, onlyDisk));
-      if (damage === undefined && when === "idle") return undefined;
-      await end(vmId);
-      return damage ?? checkTables(files, onlyDisk);
+    async endWrites(vmId) {
+      await endServers(await writersOf(vmId));
+      known.delete(vmId);
     },
-    end,
-    async close(vmId) {
-      await end(vmId);
-      // A guest may get other files, which is no damage if these disks are a copy again later.
-      await rm(filesOf(vmId).directory.copyFiles, { force: true });
-    },
-    stop() {
-      for (const vmId of copies.keys()) forget(vmId);
-    },
+    forgetFiles: (vmId) => rm(filesOf(vmId).directory.copyFiles, { force: true }),
   };
 }
 
@@ -151,9 +98,10 @@ async function prepareFiles(files: VmFiles, request: CopyRequest, signal: AbortS
     // The saved memory of a template does not match these disks, so the VM boots from them.
     await replaceDurableFile(directory.continued, "");
     // The VM may get more disks before it starts here.
-    await writeVmDescription(directory.copyDescription, descriptionOf(request));
+    await writeVmDescription(directory.copyDescription, descriptionOf({ ...request, spec: guestSpecOf(spec) }));
     // The guest has run on these disks, or was about to. They are only a copy now.
     await rm(directory.description, { force: true });
+    for (const disk of volumeDisksOf(spec).filter(hasArrived)) await adoptStaged(files, disk);
   });
   if (!hasDisks) await seedCopy(files, request, signal);
   const disks = await ensureDisks({
@@ -161,43 +109,61 @@ async function prepareFiles(files: VmFiles, request: CopyRequest, signal: AbortS
     image,
     rootSizeBytes: spec.diskSizeBytes,
     isRootPersistent: true,
-    disks: spec.disks,
+    disks: copiedDisksOf(spec),
     areMade: hasDisks,
     user: host.confinement.userOf(vmId),
     findQemuImg: () => findTool("qemu-img", host.tools),
     signal,
   });
-  const names = disks.map(({ fileName }) => fileName);
-  await withStorageErrors(() => recordCopy(directory, names));
   const base = (await exists(directory.base)) ? ({ path: directory.base, format: "raw" } as const) : image.disk;
   return disks.map((disk) => ({ name: disk.name, base: disk.base && base }));
 }
 
+/** These are the files of volumes that the VM has given up, or that no longer arrive. */
+async function dropOtherFiles(copy: KeptCopy): Promise<void> {
+  const { files, disks, servers } = copy;
+  const isUnknown = (name: string): boolean => findDisk(copy, name) === undefined;
+  await endServers(copy, [...servers.keys()].filter(isUnknown));
+  await removeArrivals(files, (volume) => isUnknown(incomingName(volume)));
+  const fileNames = disks.map(({ name }) => diskFileName(name));
+  for (const name of (await recordCopy(files.directory, fileNames)).flatMap((file) => diskNameOf(file) ?? [])) {
+    await rm(pathOfDisk(files, name), { force: true });
+    await changeSnapshotRecord(files.directory, (record) => withDiskTags(record, name, []));
+  }
+}
+
 async function answer(copy: KeptCopy, request: SessionRequest, data: Buffer): Promise<SessionAnswer | void> {
   const { files } = copy;
+  const inspect = async (name: string) => ({ name, ...(await inspectDisk(files, name)) });
   switch (request.kind) {
-    case "reset": {
+    case "reset":
       await endServers(copy);
-      const inspect = async ({ name }: ServedDisk) => ({ name, ...(await inspectDisk(files, name)) });
-      return { disks: await Promise.all(copy.disks.map(inspect)) };
+      return { disks: await Promise.all(copy.disks.map(({ name }) => inspect(name))) };
+    case "expect": {
+      const name = incomingName(request.disk);
+      await endServers(copy, [name]);
+      await ensureEmptyDisk(files, name, request.sizeBytes);
+      return { disks: [await inspect(name)] };
     }
+    case "stage":
+      await endServers(copy, [incomingName(request.disk)]);
+      await rename(pathOfDisk(files, incomingName(request.disk)), pathOfDisk(files, stagedName(request.disk)));
+      return syncDirectory(files.directory.guest);
     case "resize":
-      return whileAtRest(copy, () =>
-        qemuImgOnDisk(files, ["resize", "-q", "--shrink"], diskOf(copy, request.disk).name, [
-          String(request.sizeBytes),
-        ]),
-      );
+      return resize(copy, request);
     case "snapshot": {
       const { action, tag } = request;
       const change = async (name: string): Promise<void> => {
         if (action === "discard" && !(await inspectDisk(files, name)).tags.includes(tag)) return;
         await qemuImgOnDisk(files, ["snapshot", SNAPSHOT_OPTIONS[action], tag], name);
       };
-      return whileAtRest(copy, () => Promise.all(request.disks.map((name) => change(diskOf(copy, name).name))));
+      return whileAtRest(copy, request.disks, change);
     }
     case "record":
       return replaceDurableFile(files.directory.snapshots, data.toString());
     case "ticket": {
+      const path = pathOfDisk(files, diskOf(copy, request.disk).name);
+      if ((await readVirtualSize(path, "qcow2")) < request.sizeBytes) await resize(copy, request);
       const { port, key } = await replaceServer(copy, request.disk);
       return { ticket: { port, key } };
     }
@@ -218,17 +184,32 @@ async function answer(copy: KeptCopy, request: SessionRequest, data: Buffer): Pr
   }
 }
 
+function resize(copy: KeptCopy, { disk, sizeBytes }: { disk: string; sizeBytes: number }): Promise<void> {
+  return whileAtRest(copy, [disk], () =>
+    qemuImgOnDisk(copy.files, ["resize", "-q", "--shrink"], disk, [String(sizeBytes)]),
+  );
+}
+
 /** qemu-img needs the files for itself, and may make them smaller. */
-async function whileAtRest(copy: KeptCopy, work: () => Promise<unknown>): Promise<void> {
-  await endServers(copy);
+async function whileAtRest(
+  copy: KeptCopy,
+  names: readonly string[],
+  work: (name: string) => Promise<unknown>,
+): Promise<void> {
+  const disks = names.map((name) => diskOf(copy, name));
+  await endServers(copy, names);
   const damage = await checkCopy(copy.files.directory);
   if (damage !== undefined) throw new BlixardError("DISK_MISSING", damage);
   await forgetSizes(copy.files.directory);
-  await work();
+  await Promise.all(disks.map(({ name }) => work(name)));
 }
 
-function diskOf({ disks }: KeptCopy, name: string): ServedDisk {
-  const disk = disks.find((each) => each.name === name);
+function findDisk({ disks, incoming }: KeptCopy, name: string): ServedDisk | undefined {
+  return [...disks, ...incoming].find((each) => each.name === name);
+}
+
+function diskOf(copy: KeptCopy, name: string): ServedDisk {
+  const disk = findDisk(copy, name);
   if (disk === undefined) throw new BlixardError("DISK_MISSING", `the copy has no disk ${name}`);
   return disk;
 }
@@ -254,7 +235,7 @@ async function replaceServer(copy: KeptCopy, name: string): Promise<DiskServer> 
   });
 }
 
-async function endServers(copy: KeptCopy, names: readonly string[] = [...copy.servers.keys()]): Promise<void> {
+async function endServers(copy: Writers, names: readonly string[] = [...copy.servers.keys()]): Promise<void> {
   closeClients(copy, names);
   await Promise.all(names.flatMap((name) => copy.servers.get(name) ?? []).map(endServer));
 }
@@ -264,7 +245,7 @@ async function endServer({ identity }: DiskServer): Promise<void> {
   throw new BlixardError("HYPERVISOR_UNRESPONSIVE", `process ${identity.pid} writes to a copy, and does not end`);
 }
 
-function closeClients({ clients }: KeptCopy, names: readonly string[] = [...clients.keys()]): void {
+function closeClients({ clients }: Writers, names: readonly string[] = [...clients.keys()]): void {
   for (const name of names) {
     clients.get(name)?.[Symbol.dispose]();
     clients.delete(name);

@@ -11,7 +11,7 @@ import { BlixardError, causeChain } from "#base/errors.ts";
 import { parseJson, parseValue } from "#base/json.ts";
 import { unlessAborted, withDeadline } from "#base/waiting.ts";
 import { type ByteReader, createByteReader } from "#nbd/byte-reader.ts";
-import { COPY_CHANNEL, type CopyRoute } from "../../runtime.ts";
+import { COPY_CHANNEL, type CopyRoute } from "../runtime.ts";
 
 const MAXIMUM_PART_BYTES = 2 ** 24;
 const disk = z.string();
@@ -26,8 +26,12 @@ const requestSchema = z.union([
   z.object({ kind: z.literal("snapshot"), action: z.enum(["take", "restore", "discard"]), tag, disks: z.array(disk) }),
   /** The data is the record of the snapshots. */
   z.object({ kind: z.literal("record") }),
-  /** Replaces the server of a disk. */
-  z.object({ kind: z.literal("ticket"), disk }),
+  /** Makes the incoming file of a volume, unless an interrupted transfer has left one. The answer describes it. */
+  z.object({ kind: z.literal("expect"), disk, attempt: z.string(), sizeBytes: bytes }),
+  /** That file is complete. It becomes a disk of the copy when the VM has taken the volume. */
+  z.object({ kind: z.literal("stage"), disk, attempt: z.string() }),
+  /** Replaces the server of a disk. A disk that is smaller than the guest's grows first. */
+  z.object({ kind: z.literal("ticket"), disk, sizeBytes: bytes }),
   z.object({ kind: z.literal("windows"), disk }),
   z.object({ kind: z.literal("hash"), disk, ...range, blockBytes: bytes.check(z.gte(512)) }),
   /** The data is that of the ranges which are not zeros. */
@@ -43,6 +47,10 @@ const answerSchema = z.partial(
   }),
 );
 export type SessionAnswer = z.output<typeof answerSchema> & { readonly data?: Buffer };
+export type CopiedDisk = NonNullable<SessionAnswer["disks"]>[number];
+
+/** Requests name the file of a volume so until it is complete. No name of a disk contains a dot. */
+export const incomingName = (volume: string): string => `${volume}.incoming`;
 
 export interface CopySession extends Disposable {
   /** One at a time. @throws BlixardError NODE_UNREACHABLE, also if that node refuses; the signal's reason */

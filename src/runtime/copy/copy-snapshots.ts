@@ -3,7 +3,7 @@
  * host lists, and has them: it hears first of a new one, and last of a deleted one.
  */
 import { succeeds } from "#base/waiting.ts";
-import type { SnapshotDisks } from "../../change-snapshots.ts";
+import type { SnapshotDisks } from "../change-snapshots.ts";
 import { sendRecord, SNAPSHOT_TIMEOUT_MS } from "./catch-up.ts";
 import type { CopySession } from "./copy-session.ts";
 

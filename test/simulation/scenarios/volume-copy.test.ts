@@ -1,0 +1,99 @@
+/** A VM keeps its complete copy while its volumes change. The checkers fail each story in which a write is lost. */
+import assert from "node:assert/strict";
+import { MEBIBYTE } from "../workload/operation.ts";
+import { listTrash } from "./recovery.ts";
+import { contentsOn, type Scene, scenario } from "./scene.ts";
+
+const FAILOVER_MS = 90_000;
+
+const volumeOf = async (scene: Scene) => (await scene.volumes.getVolume({ name: "data" })).status ?? assert.fail();
+const changes = {
+  attach: (scene: Scene) => scene.vms.updateVm({ vm: "db", spec: { volumes: ["data"] } }),
+  grow: (scene: Scene) => scene.volumes.updateVolume({ name: "data", spec: { sizeBytes: 2n * MEBIBYTE } }),
+  detach: (scene: Scene) => scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] }),
+};
+
+/** The volume has data and a part of the VM's snapshot, and is detached. */
+async function setUp(scene: Scene) {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  const machines = await scene.createCopiedVm({ volumes: ["data"] });
+  await scene.vms.createVmSnapshot({ vm: "db", name: "before" });
+  await scene.settle(changes.detach(scene));
+  return machines;
+}
+
+for (const state of ["running", "stopped"]) {
+  scenario(`a ${state} VM keeps the same copy through an attach, a growth and a detach`, async (scene) => {
+    const { first, second } = await setUp(scene);
+    const { diskCopy } = await scene.vm("db");
+    for (const change of Object.values(changes)) {
+      if (state === "stopped") await scene.change("stop", "db");
+      await scene.settle<unknown>(change(scene));
+      if (state === "stopped") await scene.change("start", "db");
+      await scene.expectVm("db", { state: "running", volumesSettled: true, diskCopy });
+      assert.deepEqual(contentsOn(second), contentsOn(first));
+    }
+    assert.deepEqual(await listTrash(scene), []);
+  });
+}
+
+/** The transfer of a volume takes 2 s, and the other steps take milliseconds. */
+const MOMENTS_MS = { attach: [1000, 2030, 2060, 2090, 2700], grow: [20, 40, 700], detach: [20, 40, 60, 1000] };
+
+for (const change of ["attach", "grow", "detach"] as const) {
+  for (const delayMs of MOMENTS_MS[change]) {
+    scenario(
+      `a VM fails over if its node is lost ${delayMs} ms after a request to ${change} a volume`,
+      async (scene) => {
+        const { first, second } = await setUp(scene);
+        if (change !== "attach") await scene.settle(changes.attach(scene));
+        await changes[change](scene);
+        await scene.pass(delayMs);
+        first.powerOff();
+        await scene.pass(FAILOVER_MS);
+        await scene.expectVm("db", { state: "running", nodeId: second.id, volumesSettled: true });
+        assert.equal((await volumeOf(scene)).hasAllCopies, true);
+        const { snapshots } = await scene.vms.listVmSnapshots({ vm: "db" });
+        assert.deepEqual(snapshots[0]?.disks.toSorted(), change === "detach" ? ["own"] : ["data", "own"]);
+
+        first.start();
+        await scene.pass(FAILOVER_MS);
+        assert.deepEqual(first.host.storedDisks(), [], "the node that has returned keeps no file");
+      },
+    );
+  }
+}
+
+scenario("an attach waits for the daemon of the copy's node while that restarts", async (scene) => {
+  const { second } = await setUp(scene);
+  const { diskCopy } = await scene.vm("db");
+  await changes.attach(scene);
+  second.killDaemon();
+  await scene.pass(5000);
+  assert.match((await volumeOf(scene)).message, new RegExp(`is being copied to ${second.id}`));
+  second.start();
+  await scene.pass();
+  await scene.expectVm("db", { volumesSettled: true, diskCopy });
+});
+
+scenario("an attach succeeds although the copy's node is lost, and the VM gets another copy", async (scene) => {
+  const { first, second } = await setUp(scene);
+  await changes.attach(scene);
+  second.powerOff();
+  await scene.pass(FAILOVER_MS);
+  const diskCopy = { state: "complete", nodeId: scene.otherThan(first, second).id };
+  await scene.expectVm("db", { volumesSettled: true, diskCopy });
+});
+
+scenario("a user can stop a VM, and call the attach off, while the volume is sent to the copy", async (scene) => {
+  const { second } = await setUp(scene);
+  const { diskCopy } = await scene.vm("db");
+  await changes.attach(scene);
+  await scene.pass(200);
+  await scene.vms.stopVm({ vm: "db" });
+  await scene.pass(1000);
+  await scene.expectVm("db", { state: "stopped" });
+  await scene.settle(changes.detach(scene));
+  await scene.expectVm("db", { diskCopy });
+  assert.equal(second.host.storedDisks().length, 2, "it has the VM's own disk, and the volume's file");
+});
