@@ -80,7 +80,7 @@ export async function benchBackups(): Promise<BenchmarkRow[]> {
       await runInGuest(
         runtime,
         machine,
-        `dd if=/dev/urandom of=/dev/vda bs=1M count=${PLACE_MIB} seek=${seek} conv=fsync`,
+        `dd if=/dev/urandom of=/dev/sda bs=1M count=${PLACE_MIB} seek=${seek} conv=fsync`,
       );
     }
     next.push(await measurePair(round, "next"));

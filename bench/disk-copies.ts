@@ -26,7 +26,7 @@ const DOWNTIME_MS = 1_000;
 const WRITE_LOOP = `now() { read up _ </proc/uptime; now=\${up%.*}\${up#*.}; }
 now; last=$now; longest=0
 while [ ! -e /tmp/stop ]; do
-  echo $last >/dev/vdb; now
+  echo $last >/dev/sdb; now
   [ $((now - last)) -le $longest ] || longest=$((now - last))
   usleep 50000; now; last=$now
 done; echo $longest >/tmp/longest`;
@@ -78,7 +78,7 @@ export async function benchDiskCopies(): Promise<BenchmarkRow[]> {
   const settings = ["--memory", `${MEMORY_MIB}MiB`, "--disk-copies", "2", ...disks.flatMap((disk) => ["--disk", disk])];
   await node.json(["vm", "create", "db", "--image", "demo", "--restart", "always", ...settings, "--wait"]);
   // `sync` does not flush a device without a file system. A crash then loses data, which has to be sent again.
-  const fill = `for i in $(seq 0 ${Math.ceil(DATA_MIB / 16) - 1}); do dd if=/tmp/some of=/dev/vda bs=16M seek=$i oflag=direct conv=fsync; done`;
+  const fill = `for i in $(seq 0 ${Math.ceil(DATA_MIB / 16) - 1}); do dd if=/tmp/some of=/dev/sda bs=16M seek=$i oflag=direct conv=fsync; done`;
   await run(witness, `head -c ${16 * MEBIBYTE} /dev/urandom >/tmp/some; ${fill}; rm /tmp/some`);
   await measure(`for the first copy of ${DATA_MIB} MiB`, {}, () => node.json(["node", "uncordon", second.id]));
 
@@ -128,8 +128,8 @@ async function run({ node }: ClusterMachine, script: string): Promise<string> {
 function changeData(caller: ClusterMachine): Promise<string> {
   const count = DATA_MIB * CHANGES_PER_MIB;
   const places = Array.from({ length: Math.ceil(count / 100) }, () => randomInt(count)).join(" ");
-  const write = "dd if=/dev/urandom of=/dev/vda bs=64k count=1 seek=$i iflag=fullblock oflag=direct";
-  return run(caller, `set -e; for i in ${places}; do ${write}; done; dd if=/dev/null of=/dev/vda conv=fsync`);
+  const write = "dd if=/dev/urandom of=/dev/sda bs=64k count=1 seek=$i iflag=fullblock oflag=direct";
+  return run(caller, `set -e; for i in ${places}; do ${write}; done; dd if=/dev/null of=/dev/sda conv=fsync`);
 }
 
 async function restart(cluster: TestCluster, machine: ClusterMachine, signal: NodeJS.Signals): Promise<void> {

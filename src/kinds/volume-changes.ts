@@ -21,6 +21,7 @@ import { isBeingDeleted, isStopped, isSuspended, wantedSettings } from "#model/v
 import {
   effectiveSpecOf,
   hasArrived,
+  isOwn,
   type VolumeChange,
   type VolumeDisk,
   volumesOf,
@@ -85,7 +86,7 @@ function checkChange(vm: Vm, next: VmIntent): void {
   const { intent, placement, status } = vm;
   const { name } = intent;
   const spec = effectiveSpecOf({ intent: next, placement });
-  for (const disk of volumesOf(vm).filter(hasArrived)) checkArrivedVolume(disk, next);
+  for (const disk of volumesOf(vm).filter(hasArrived)) if (!isOwn(disk)) checkArrivedVolume(disk, next);
   if (spec.disks.length > MAXIMUM_DISKS) {
     throw conflict(`VM ${name} would have more than ${MAXIMUM_DISKS} disks`, "Wait until its volumes are detached.");
   }
@@ -176,21 +177,22 @@ export function followVmReport(
     volume,
     intent,
     placement,
-  }: { readonly volume: VolumeObject; readonly intent: VmIntent; readonly placement: VmPlacement },
+  }: { readonly volume: VolumeObject | undefined; readonly intent: VmIntent; readonly placement: VmPlacement },
   change: Extract<VolumeChange, { readonly vmId: string }>,
   { nodeId, timeMs }: Reporter,
-): { readonly volume: VolumeObject; readonly placement: VmPlacement } | undefined {
-  const disk = volumesOf({ intent, placement }).find((each) => each.volume.id === change.volumeId);
+): { readonly volume: VolumeObject | undefined; readonly placement: VmPlacement } | undefined {
+  const isMeant = ({ volume: { id, nextSetId } }: VolumeDisk): boolean =>
+    id === change.volumeId && nextSetId === change.diskSetId;
+  const disk = volumesOf({ intent, placement }).find(isMeant);
   // Any other copy would lack this disk.
   const copy = change.kind === "taken" ? (nextDiskCopyOf(placement) ?? currentDiskCopy(placement)) : undefined;
   const isOwner = placement.nodeId === nodeId && (copy ?? placement).epoch === change.epoch;
-  if (!isOwner || disk?.volume.nextSetId !== change.diskSetId) return undefined;
+  if (!isOwner || disk === undefined) return undefined;
   const { from, to } = NODE_STEPS[change.kind];
   if (disk.volume.state !== from) return disk.volume.state === to ? { volume, placement } : undefined;
-  const volumes = placement.volumes.map((each) =>
-    each.volume.id === change.volumeId ? withVolumeState(disk, to) : each,
-  );
+  const volumes = placement.volumes.map((each) => (isMeant(each) ? withVolumeState(disk, to) : each));
   const next = { ...placement, volumes };
+  if (volume === undefined) return isOwn(disk) ? { volume, placement: next } : undefined;
   const data = dataOf(volume);
   if (change.kind === "unplugged") {
     // A recovered store may have found the file of this very detach.

@@ -28,7 +28,7 @@ import {
   vmMoveReasons,
   type VmPlacement,
 } from "#model/vm/vm-placement.ts";
-import { ownDisksOf, type VolumeDisk, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { type VolumeDisk, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import {
   type VmAssignment,
   type VmIntent,
@@ -108,7 +108,7 @@ const effectiveSpecCodec: Codec<VmSpec, EffectiveSpecRecord> = {
     restoreUnknown(
       spec,
       create(EffectiveSpecRecordSchema, {
-        spec: encodedSpecCodec.toWire({ ...spec, disks: ownDisksOf(spec) }),
+        spec: encodedSpecCodec.toWire({ ...spec, disks: spec.disks.filter(({ volume }) => volume === undefined) }),
         volumes: volumeDisksOf(spec).map(volumeDiskMapping.toWire),
       }),
     ),

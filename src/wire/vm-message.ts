@@ -19,7 +19,7 @@ import { requestFieldName } from "#model/vm/vm-fields.ts";
 import { needsStop } from "#model/vm/vm-intent.ts";
 import { differingFields, findRootChange } from "#model/vm/vm-update.ts";
 import { creationOf, statusWithHistory } from "#model/vm/vm-history.ts";
-import { areVolumesSettled, effectiveSpecOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { areVolumesSettled, effectiveSpecOf, isOwn, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { timeToMessage, traceCodec } from "./common-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
 import { vmSpecToReply } from "./vm-spec-codec.ts";
@@ -68,7 +68,9 @@ export function listedVmToMessage(vm: Vm): VmMessage {
     diskCopy: diskCopy && diskCopyToMessage(diskCopy),
     nextDiskCopy: nextDiskCopy?.state === "copying" ? diskCopyToMessage(nextDiskCopy) : undefined,
     olderDisks: olderDisksOf(placement).map(diskSetMapping.toWire),
-    volumes: volumeDisksOf(effective).map(({ volume, ...disk }) => volumeToMessage({ ...disk, ...volume })),
+    volumes: volumeDisksOf(effective)
+      .filter((disk) => !isOwn(disk))
+      .map(({ volume, ...disk }) => volumeToMessage({ ...disk, ...volume })),
     effectiveDiskCopies: effective.diskCopies,
     needsItsDisks: effective.onNodeLoss === "hold",
     pending: pendingToMessage(vm),

@@ -16,7 +16,7 @@ test("a VM with two disk copies starts on the second node with everything that i
     const create = ["--image", "demo", "--memory", "128MiB", "--disk", "name=data,size=16MiB,persistent"];
     await node.json(["vm", "create", "db", ...create, "--disk-copies", "2", "--wait"]);
     const before = await copied(cluster.machine(1));
-    const write = ["vm", "exec", "db", "--", "sh", "-c", "echo precious >/dev/vda; sync"];
+    const write = ["vm", "exec", "db", "--", "sh", "-c", "echo precious >/dev/sda; sync"];
     assert.equal((await node.cli(write)).exitCode, 0);
     const shown = await node.cli(["vm", "get", "db"]);
     assert.match(shown.stdout, new RegExp(`Disk copy +complete on ${before.diskCopy?.nodeId}`));
@@ -26,7 +26,7 @@ test("a VM with two disk copies starts on the second node with everything that i
     const witness = cluster.others(lost)[0] ?? assert.fail("the cluster has other nodes");
     const after = await copied(witness, before.diskCopy?.nodeId);
     assert.notEqual(after.diskCopy?.nodeId, lost.id);
-    const read = await witness.node.cli(["vm", "exec", "db", "--", "head", "-n", "1", "/dev/vda"]);
+    const read = await witness.node.cli(["vm", "exec", "db", "--", "head", "-n", "1", "/dev/sda"]);
     assert.equal(read.stdout, "precious\n", read.stderr);
     const explained = await witness.node.cli(["explain", "vm", "db"]);
     assert.match(explained.stdout, /has a complete copy of its disks/);
@@ -44,8 +44,8 @@ test("a VM with two disk copies starts on the second node with everything that i
       async () => (await caller.node.cli(["vm", "start", "db"])).exitCode === 0,
     );
     await copied(caller, after.diskCopy?.nodeId);
-    const disks = await caller.node.cli(["vm", "exec", "db", "--", "sh", "-c", "head -n 1 /dev/vda; ls /dev/vdb"]);
-    assert.equal(disks.stdout, "precious\n/dev/vdb\n", disks.stderr);
+    const disks = await caller.node.cli(["vm", "exec", "db", "--", "sh", "-c", "head -n 1 /dev/sda; ls /dev/sdb"]);
+    assert.equal(disks.stdout, "precious\n/dev/sdb\n", disks.stderr);
   }));
 
 test("snapshots survive moves and a failover, and a move to the copy leaves the VM protected", (context) =>
@@ -55,13 +55,13 @@ test("snapshots survive moves and a failover, and a move to the copy leaves the 
     const create = ["--image", "demo", "--memory", "128MiB", "--disk", "name=data,size=16MiB,persistent"];
     await node.json(["vm", "create", "db", ...create, "--disk-copies", "2", "--wait"]);
     const first = await copied(cluster.machine(1));
-    await run(node, "echo one >/dev/vda; sync");
+    await run(node, "echo one >/dev/sda; sync");
     await node.json(["vm", "snapshot", "create", "db", "one"]);
-    await run(node, "echo two >/dev/vda; sync");
+    await run(node, "echo two >/dev/sda; sync");
     assert.deepEqual((await copied(cluster.machine(1))).diskCopy, first.diskCopy, "it is still the same copy");
 
     await node.json(["vm", "migrate", "db", "--wait"]);
-    await run(node, "echo three >/dev/vda; sync");
+    await run(node, "echo three >/dev/sda; sync");
     const [swapped] = await cluster.machine(1).vms();
     assert.deepEqual(
       [swapped?.status?.nodeId, swapped?.diskCopy?.nodeId, swapped?.diskCopy?.state, swapped?.olderDisks],
@@ -78,11 +78,11 @@ test("snapshots survive moves and a failover, and a move to the copy leaves the 
     const keeper = cluster.machineOf((await copied(third, third.id)).diskCopy?.nodeId ?? "");
     await third.crash();
     await copied(keeper, keeper.id);
-    assert.equal(await run(keeper.node, "head -n 1 /dev/vda"), "three\n");
+    assert.equal(await run(keeper.node, "head -n 1 /dev/sda"), "three\n");
     await keeper.node.json(["vm", "stop", "db", "--wait"]);
     await keeper.node.json(["vm", "snapshot", "restore", "db", "one"]);
     await keeper.node.json(["vm", "start", "db", "--wait"]);
-    assert.equal(await run(keeper.node, "head -n 1 /dev/vda"), "one\n");
+    assert.equal(await run(keeper.node, "head -n 1 /dev/sda"), "one\n");
   }));
 
 test("a clone with a volume keeps its copy through a restart, is drained to it, and survives a failover", (context) =>
@@ -132,7 +132,7 @@ test("a scrub in the background finds a changed block on either node, and a repa
     await importDemoImage(node);
     const create = ["--image", "demo", "--memory", "128MiB", "--disk", "name=data,size=16MiB,persistent"];
     await node.json(["vm", "create", "db", ...create, "--disk-copies", "2", "--wait"]);
-    await run(node, "echo precious >/dev/vda; sync");
+    await run(node, "echo precious >/dev/sda; sync");
     const { id, status, diskCopy } = await copied(caller);
     const fileOn = (nodeId = "", directory = id): string =>
       join(cluster.machineOf(nodeId).node.dataDirectory, "vms", directory, "guest", "disk-data.qcow2");
@@ -165,7 +165,7 @@ test("a scrub in the background finds a changed block on either node, and a repa
     await node.json(["vm", "stop", "db", "--wait"]);
     await node.json(["trash", "restore", good.id, "--yes"]);
     await node.json(["vm", "start", "db", "--wait"]);
-    assert.equal(await run(node, "head -n 1 /dev/vda"), "precious\n");
+    assert.equal(await run(node, "head -n 1 /dev/sda"), "precious\n");
   }));
 
 async function run(caller: TestNode, script: string): Promise<string> {

@@ -102,7 +102,7 @@ test("a span whose write waits for the copy of its disk says so, with a link to 
     if ((await readFile(`/proc/${pid}/comm`, "utf8").catch(() => "")) === "qemu-nbd\n") servers.push(pid);
   }
   assert.ok(servers.length > 0);
-  await run(PROGRAM, "2", `${UNTIL_GO}; dd if=/dev/zero of=/dev/vda bs=4k count=1 conv=fsync`);
+  await run(PROGRAM, "2", `${UNTIL_GO}; dd if=/dev/zero of=/dev/sda bs=4k count=1 conv=fsync`);
   for (const pid of servers) process.kill(pid, "SIGSTOP");
   try {
     await run(": >/tmp/go; until pidof dd; do sleep 0.1; done; sleep 0.5");
@@ -117,7 +117,7 @@ test("a span in which the host's disk is full says so, with a link to the fault"
   using _ = second.watch.expectError(/the host cannot write disk \S+ of VM web/);
   const filler = join(disksOfSecond(), "filler");
   await assert.rejects(writeFile(filler, Buffer.alloc(256 * 2 ** 20)), { code: "ENOSPC" });
-  await run(PROGRAM, "3", "sleep 1; dd if=/dev/urandom of=/dev/vda bs=1M count=2 conv=fsync");
+  await run(PROGRAM, "3", "sleep 1; dd if=/dev/urandom of=/dev/sda bs=1M count=2 conv=fsync");
   await waitFor("the pause", async () => (await readVm()).status.state === "VM_STATE_PAUSED");
   await rm(filler);
   await spanOf("3", /^halted/);
@@ -164,12 +164,12 @@ test("a span that is open while its node is drained says so, and its program sta
 });
 
 test("a snapshot has complete file systems, and a program that starts from it is another instance", async () => {
-  await run("mke2fs /dev/vda && mkdir /data && mount /dev/vda /data && echo unsynced >/data/file");
+  await run("mke2fs /dev/sda && mkdir /data && mount /dev/sda /data && echo unsynced >/data/file");
   assert.match(await blixard("vm", "snapshot", "create", "web", "one", "-o", "json"), /SNAPSHOT_GUEST_FROZEN/);
   await blixard("vm", "stop", "web", "--force", "--wait");
   await blixard("vm", "snapshot", "restore", "web", "one");
   await blixard("vm", "start", "web", "--wait");
-  assert.equal(await run("mkdir /data && mount /dev/vda /data && cat /data/file"), "unsynced\n");
+  assert.equal(await run("mkdir /data && mount /dev/sda /data && cat /data/file"), "unsynced\n");
   await run(PROGRAM, "6", "true");
   const { resource } = await spanOf("6", /job/);
   assert.notEqual(resource["service.instance.id"], firstJob.resource["service.instance.id"]);

@@ -39,7 +39,7 @@ function withScene(context: TestContext, work: (scene: Scene) => Promise<void>):
     await node.json(["vm", "create", "db", ...create, "--disk-copies", "2", "--wait"]);
     const { status, diskCopy } = await until("the copy", isWhole);
     // `sync` does not flush a device without a file system, so a power failure could lose the write.
-    await inGuest("echo precious | dd of=/dev/vda conv=fsync");
+    await inGuest("echo precious | dd of=/dev/sda conv=fsync");
     const [first, second] = [cluster.machineOf(status?.nodeId ?? ""), cluster.machineOf(diskCopy?.nodeId ?? "")];
     await work({ first, second, witness, until, inGuest });
   });
@@ -77,14 +77,14 @@ test("a copy whose file is gone is made again, and a VM whose copy is gone goes 
     assert.match(started.stderr, /the copy of its disks is unusable: .*disk-data.qcow2 is missing/);
     await first.start();
     await until("the VM to be back", (vm) => isWhole(vm) && vm.status?.nodeId === first.id);
-    assert.equal(await inGuest("head -n 1 /dev/vda"), "precious\n");
+    assert.equal(await inGuest("head -n 1 /dev/sda"), "precious\n");
   }));
 
 test("after two failures in a row, the older disk is kept and shown, and the VM can continue from it", (context) =>
   withScene(context, async ({ first, second, witness, until, inGuest }) => {
     await first.crash();
     await until("the failover", ({ status }) => status?.nodeId === second.id && status.state === VmState.RUNNING);
-    await inGuest("echo newer | dd of=/dev/vda conv=fsync");
+    await inGuest("echo newer | dd of=/dev/sda conv=fsync");
     await second.crash();
     await first.start();
     await until("the second loss", ({ status }) => status?.state === VmState.LOST);
@@ -99,7 +99,7 @@ test("after two failures in a row, the older disk is kept and shown, and the VM 
       return (await witness.node.cli(["trash", "restore", "db", "--yes"])).exitCode === 0;
     });
     const restored = await until("the VM to run", ({ status }) => status?.state === VmState.RUNNING);
-    assert.equal(await inGuest("head -n 1 /dev/vda"), "precious\n");
+    assert.equal(await inGuest("head -n 1 /dev/sda"), "precious\n");
     assert.deepEqual(
       restored.olderDisks.map(({ nodeId }) => nodeId),
       [second.id],
@@ -119,7 +119,7 @@ test("a guest's writes do not wait longer than the limit, if the copy's file is 
   withScene(context, async ({ second, until, inGuest }) => {
     async function write(text: string): Promise<void> {
       // By the guest's clock, because a connection to the guest takes seconds on a busy machine.
-      const uptimes = await inGuest(`cat /proc/uptime; echo ${text} >/dev/vda; sync; cat /proc/uptime`);
+      const uptimes = await inGuest(`cat /proc/uptime; echo ${text} >/dev/sda; sync; cat /proc/uptime`);
       const [before = 0, after = Number.NaN] = uptimes.split("\n").map((line) => Number.parseFloat(line));
       const tookMs = Math.round((after - before) * 1000);
       context.diagnostic(`${text}: the write took ${tookMs} ms`);
@@ -140,7 +140,7 @@ test("a VM does not start from a copy that was truncated unnoticed, and goes bac
     const path = await onlyDiskFile(second);
     const record = join(path, "../../copy-files.json");
     const earlier = await readFile(record);
-    await inGuest("dd if=/dev/urandom of=/dev/vda bs=1M seek=1 count=8; sync");
+    await inGuest("dd if=/dev/urandom of=/dev/sda bs=1M seek=1 count=8; sync");
     await Promise.all([first.crash(), second.node.endDaemon("SIGKILL")]);
     // As if the file had grown only after the last check.
     await writeFile(record, earlier);
@@ -150,5 +150,5 @@ test("a VM does not start from a copy that was truncated unnoticed, and goes bac
     assert.match(status?.message ?? "", /disk-data.qcow2 is corrupt/);
     await first.start();
     await until("the VM to be back", (vm) => isWhole(vm) && vm.status?.nodeId === first.id);
-    assert.equal(await inGuest("head -n 1 /dev/vda"), "precious\n");
+    assert.equal(await inGuest("head -n 1 /dev/sda"), "precious\n");
   }));

@@ -35,7 +35,7 @@ test("no role change disturbs a guest, a move, a disk copy, a session, a publish
     });
 
     const work =
-      "nc -ll -p 7 -e cat & touch /tmp/$0; while [ ! -e /tmp/done ]; do date >/dev/vda; sync; sleep 1; done; kill $! 2>&-; echo finished >/dev/console";
+      "nc -ll -p 7 -e cat & touch /tmp/$0; while [ ! -e /tmp/done ]; do date >/dev/sda; sync; sleep 1; done; kill $! 2>&-; echo finished >/dev/console";
     const session = ["vm", "exec", "db", "--", "sh", "-c", work];
     const sessions = [node.cli([...session, demoted.id]), runCli([...session, promoted.id], { environment: login })];
     const exec = (command: string) => node.cli(["vm", "exec", "db", "--", "sh", "-c", command]);

@@ -54,11 +54,13 @@ test("a VM keeps its copy while volumes come, grow and go, and fails over with a
     await inGuest("echo second >>/logs/file; sync");
     await whileProtected("volume detach logs --wait");
     await whileProtected("volume attach logs:/logs app --wait");
+    await whileProtected("vm update app --disk name=own,size=16MiB,persistent,path=/own");
+    await waitFor("the disk", async () => (await getVm()).volumesSettled);
     await whileProtected("vm stop app --wait");
     await whileProtected("volume attach late:/late app --wait");
     await whileProtected("volume update data --size 64MiB");
     await whileProtected("vm start app --wait");
-    await inGuest("echo third | tee -a /logs/file /late/file /data/file; sync");
+    await inGuest("echo third | tee -a /logs/file /late/file /data/file /own/file; sync");
     assert.deepEqual((await getVm()).diskCopy, diskCopy);
     await run("vm scrub app --wait");
 
@@ -67,7 +69,10 @@ test("a VM keeps its copy while volumes come, grow and go, and fails over with a
       const status = (await getVm().catch(() => undefined))?.status;
       return status?.state === VmState.RUNNING && status.nodeId === diskCopy?.nodeId;
     });
-    assert.equal(await inGuest("cat /logs/file /late/file /data/file"), "first\nsecond\nthird\nthird\nthird\n");
+    assert.equal(
+      await inGuest("cat /logs/file /late/file /data/file /own/file"),
+      "first\nsecond\nthird\nthird\nthird\nthird\n",
+    );
     for (const line of ["stop app --wait", "snapshot restore app before", "start app --wait"]) await run(`vm ${line}`);
     assert.equal(await inGuest("cat /logs/file"), "first\n");
   }));

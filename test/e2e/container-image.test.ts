@@ -75,10 +75,10 @@ test("the program of a container image runs as its user, writes to the log, and 
   more.push("--guest-telemetry", "off");
   // The first run fails, and the next one finds what it has written.
   const own =
-    '[ -e /tmp/kept ] || { echo data >/tmp/kept; exit 1; }; trap "" QUIT; echo "$(id -u):$(id -g) $GREETING $1 $(cat /tmp/kept) $0 $(env | grep HOSTNAME) $(ulimit -n) $(readlink /dev/disk/by-id/virtio-data)"; while :; do sleep 1; done';
+    '[ -e /tmp/kept ] || { echo data >/tmp/kept; exit 1; }; trap "" QUIT; echo "$(id -u):$(id -g) $GREETING $1 $(cat /tmp/kept) $0 $(env | grep HOSTNAME) $(ulimit -n) $(readlink /dev/disk/by-id/scsi-*_data)"; while :; do sleep 1; done';
   await run("create", "other", "--image", "app", ...settings, ...more, "--", "-c", own, "sh", "a  b");
   await waitFor("the VM's own command runs", async () =>
-    (await run("logs", "other")).includes("7:8 good morning a  b data sh HOSTNAME=other 65536 ../../vdb"),
+    (await run("logs", "other")).includes("7:8 good morning a  b data sh HOSTNAME=other 65536 ../../sda"),
   );
   await waitFor("it is ready", async () => (await statusOf(node, "other")).state === "VM_STATE_RUNNING");
   assert.equal(await run("exec", "other", "--", "sh", "-c", "id -u; echo $TOKEN"), "7\nsecret\n");

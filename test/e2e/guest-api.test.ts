@@ -122,7 +122,7 @@ test("vm cp copies a folder in and out", async () => {
 });
 
 test("its load, disk latency and waits are on the metrics page and in vm get", async () => {
-  await vm.run("dd if=/dev/zero of=/dev/vda bs=64k count=16 conv=fsync");
+  await vm.run("dd if=/dev/zero of=/dev/sda bs=64k count=16 conv=fsync");
   const { metrics } = await node.endpoints();
   const names = ["cpu_wait_time", "cpu_load_1m", "disk_operation_time", "network_io"];
   await waitFor("the metrics", async () => {

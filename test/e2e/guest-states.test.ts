@@ -112,7 +112,7 @@ describe("a guest's state", () => {
       await runInGuest(runtime, machine, "true");
       await using console = await machine.console(never);
       await console.write(
-        Buffer.from("dd if=/dev/zero of=/dev/vda bs=1M count=50 conv=fsync && echo all-is-''there\n"),
+        Buffer.from("dd if=/dev/zero of=/dev/sda bs=1M count=50 conv=fsync && echo all-is-''there\n"),
       );
       const paused = await waitFor("the pause", () => events.find((event) => event.kind === "paused"));
       assert.deepEqual(paused.fault, { reason: "disk_full", disk: "data", message: "No space left on device" });

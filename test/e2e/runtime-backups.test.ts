@@ -32,7 +32,7 @@ const MEBIBYTE = 2 ** 20;
 const IMAGE_DISK = noise("image", 8 * MEBIBYTE);
 /** Each number is first on one disk, then on the other. It is printed when it is on both. */
 const COUNT =
-  "i=0; while :; do i=$((i+1)); for d in a b; do printf %08d $i | dd of=/dev/vd$d conv=fsync 2>/dev/null; done; echo at=$i.; done";
+  "i=0; while :; do i=$((i+1)); for d in vda sda; do printf %08d $i | dd of=/dev/$d conv=fsync 2>/dev/null; done; echo at=$i.; done";
 
 const scenes = useQemuScenes();
 const archive = workerArchive();
@@ -135,13 +135,13 @@ describe("a backup", () => {
     assert.ok((await readFile(raw)).equals(await partOf("second", "root")), "an export has the whole disk");
 
     const restored = await boot(runtime, copy);
-    const output = await runInGuest(runtime, restored, "echo; head -c 8 /dev/vdb; echo");
+    const output = await runInGuest(runtime, restored, "echo; head -c 8 /dev/sda; echo");
     assert.equal(Number(/^(\d{8})\r$/m.exec(output)?.[1]), number);
     assert.match(String(await reading.explain(new Error("closed"))), /gave way to a start/);
     assert.ok(!(await readdir(join(scenes.scene.vmsDir, copy.vmId, "guest"))).includes("backup"));
 
     // The file is only in the guest's memory until the agent freezes its file system.
-    const format = "busybox mke2fs /dev/vdb && mkdir /data && mount /dev/vdb /data";
+    const format = "busybox mke2fs /dev/sda && mkdir /data && mount /dev/sda /data";
     await runInGuest(runtime, restored, `${format} && echo unsynced-$((6 * 7)) >/data/file`);
     await using frozen = await read(runtime, copy, "frozen");
     assert.match(

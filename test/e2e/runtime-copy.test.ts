@@ -24,7 +24,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 
 const MEBIBYTE = 1024 * 1024;
 /** Each number is printed when it is on the disk. */
-const COUNT = "i=0; while :; do i=$((i+1)); printf %08d $i | dd of=/dev/vdb conv=fsync 2>/dev/null; echo at=$i.; done";
+const COUNT = "i=0; while :; do i=$((i+1)); printf %08d $i | dd of=/dev/sda conv=fsync 2>/dev/null; echo at=$i.; done";
 
 let scenes: readonly [QemuScene, QemuScene];
 let hosts: readonly [Runtime, Runtime];
@@ -85,7 +85,7 @@ async function swap(from: Runtime, machine: Machine, to: Runtime, epoch: number)
   await send(calledOff);
   await calledOff.shutdown({ timeoutMs: 0, force: true });
   await machine.resume();
-  await runInGuest(from, machine, "echo stayed >/dev/vdb; sync");
+  await runInGuest(from, machine, "echo stayed >/dev/sda; sync");
 
   const moved = await to.launch(arriving, never);
   await moved.diskCopy.prepare();
@@ -141,7 +141,7 @@ describe("a copy of a VM's disks", () => {
     const added = { name: "more", sizeBytes: MEBIBYTE, kind: "persistent" } as const;
     request = { ...request, spec: { ...request.spec, disks: [...request.spec.disks, added] } };
     const second = await boot(there, true);
-    assert.match(await runInGuest(there, second, "echo; head -n 1 /dev/vda; ls /dev/vd?"), /^before\r\n.*\/dev\/vdc/ms);
+    assert.match(await runInGuest(there, second, "echo; head -n 1 /dev/vda; ls /dev/sd?"), /^before\r\n.*\/dev\/sdb/ms);
     const snapshots = (host: Runtime, kind: SnapshotChange["kind"], name: string, copy?: CopyRoute) =>
       host.changeSnapshots(vmId, { kind, name, operationId: randomUUID() }, copy);
     await runInGuest(there, second, "echo early >/dev/vda; sync");
@@ -155,7 +155,7 @@ describe("a copy of a VM's disks", () => {
 
     const moved = await swap(there, second, back, 9);
     assert.equal((await nextEvent(moved.events[Symbol.asyncIterator]())).kind, "ready");
-    assert.match(await runInGuest(back, moved, "echo; head -n 1 /dev/vdb; echo moved >/dev/vda; sync"), /^stayed/m);
+    assert.match(await runInGuest(back, moved, "echo; head -n 1 /dev/sda; echo moved >/dev/vda; sync"), /^stayed/m);
     assert.deepEqual(await moved.diskCopy.scrub({ isUrgent: true }, never), []);
 
     await moved.shutdown({ timeoutMs: 60_000, force: false });

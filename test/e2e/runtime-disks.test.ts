@@ -59,11 +59,11 @@ describe("a guest's disks", () => {
     const seen = await runInGuest(
       runtime,
       first,
-      "head -n 1 /dev/vda; cat /sys/block/vda/serial /sys/block/vdb/serial /sys/block/vdb/size",
+      "head -n 1 /dev/vda; cat /sys/block/vda/serial; tail -c +5 /sys/block/sda/device/vpd_pg80; cat /sys/block/sda/size",
     );
     assert.match(seen, /original content\r\n/);
     assert.match(seen, /root\r?\n?data\r?\n?32768/);
-    await runInGuest(runtime, first, "echo on-root >/dev/vda; echo on-data >/dev/vdb; sync");
+    await runInGuest(runtime, first, "echo on-root >/dev/vda; echo on-data >/dev/sda; sync");
     const usage = await first.usage();
     assert.deepEqual(
       usage.disks.map((disk) => [disk.name, disk.readBytes > 0, disk.writtenBytes > 0, disk.writeOperations > 0]),
@@ -85,7 +85,7 @@ describe("a guest's disks", () => {
     const kept = await runInGuest(
       runtime,
       second,
-      "head -n 1 /dev/vda; head -n 1 /dev/vdb; cat /sys/block/vd[abc]/size",
+      "head -n 1 /dev/vda; head -n 1 /dev/sda; cat /sys/block/vda/size /sys/block/sd?/size",
     );
     assert.match(kept, /on-root\r\non-data\r\n24576\r\n65536\r\n2048/);
     await second.shutdown({ timeoutMs: 0, force: true });
@@ -101,11 +101,11 @@ describe("a guest's disks", () => {
     const disks = [{ name: "data", sizeBytes: MEBIBYTE, kind: "persistent" }] as const;
     const request = launchRequest(image, { disks, rootDisk: "persistent", onNodeLoss: "hold" });
     const first = await boot(runtime, request);
-    await runInGuest(runtime, first, "echo on-root >/dev/vda; echo on-data >/dev/vdb; sync");
+    await runInGuest(runtime, first, "echo on-root >/dev/vda; echo on-data >/dev/sda; sync");
     await first.shutdown({ timeoutMs: 0, force: true });
 
     const second = await boot(runtime, { ...request, image: next, hasDisks: true, rootResetTimeMs: 1 });
-    const seen = await runInGuest(runtime, second, "head -n 1 /dev/vda; head -n 1 /dev/vdb");
+    const seen = await runInGuest(runtime, second, "head -n 1 /dev/vda; head -n 1 /dev/sda");
     assert.match(seen, /next version\r\non-data/);
     const kept = join(scene.vmsDir, request.vmId, "previous-roots");
     await waitFor("the old root disk is deleted", () => !existsSync(kept));

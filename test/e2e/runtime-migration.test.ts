@@ -79,14 +79,14 @@ describe("a running guest", () => {
     assert.ok(from !== undefined && to !== undefined);
     const first = await from.launch(request, never);
     assert.equal((await nextEvent(first.events[Symbol.asyncIterator]())).kind, "ready");
-    await runInGuest(from, first, "kept=in-memory; echo on-disk >/dev/vda; echo more >/dev/vdb");
+    await runInGuest(from, first, "kept=in-memory; echo on-disk >/dev/vda; echo more >/dev/sda");
     const warnings: Error[] = [];
     process.on("warning", (warning) => warnings.push(warning));
     const second = await moveGuest(to, request, first);
     assert.deepEqual(warnings, []);
     await end(first);
     await from.remove(first.vmId);
-    const seen = await runInGuest(to, second, "echo; echo $kept; head -n 1 /dev/vda; head -n 1 /dev/vdb; date +now=%s");
+    const seen = await runInGuest(to, second, "echo; echo $kept; head -n 1 /dev/vda; head -n 1 /dev/sda; date +now=%s");
     assert.match(seen, /^in-memory\r\non-disk\r\nmore\r\n/m);
     const seconds = Number(/now=(\d+)/.exec(seen)?.[1]);
     assert.ok(Math.abs(seconds - Date.now() / 1000) < 10, `its clock says ${seconds}`);

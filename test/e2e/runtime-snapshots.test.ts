@@ -22,8 +22,8 @@ import { waitFor } from "#test/support/wait-for.ts";
 const MEBIBYTE = 1024 * 1024;
 /** Each number is first on one disk, then on the other. It is printed when it is on both. */
 const COUNT =
-  "i=0; while :; do i=$((i+1)); for d in a b; do printf %08d $i | dd of=/dev/vd$d conv=fsync 2>/dev/null; done; echo at=$i.; done";
-const READ = "echo; head -c 8 /dev/vda; echo; head -c 8 /dev/vdb; echo";
+  "i=0; while :; do i=$((i+1)); for d in vda sda; do printf %08d $i | dd of=/dev/$d conv=fsync 2>/dev/null; done; echo at=$i.; done";
+const READ = "echo; head -c 8 /dev/vda; echo; head -c 8 /dev/sda; echo";
 
 const scenes = useQemuScenes();
 
@@ -101,15 +101,18 @@ describe("a snapshot", () => {
     const [onRoot, onData] = await readNumbers(runtime, second);
     assert.ok(onRoot === onData || onRoot === onData + 1, `${onRoot} and ${onData} are of one moment`);
     assert.ok(onData >= before && onRoot <= after + 1, `${onData} is between ${before} and ${after}`);
-    assert.match(await runInGuest(runtime, second, "cat /sys/block/vd[abc]/size"), /24576\r\n65536\r\n2048/);
-    await runInGuest(runtime, second, "echo new >/dev/vda; echo new >/dev/vdb; echo new >/dev/vdc; sync");
+    assert.match(
+      await runInGuest(runtime, second, "cat /sys/block/vda/size /sys/block/sd?/size"),
+      /24576\r\n65536\r\n2048/,
+    );
+    await runInGuest(runtime, second, "echo new >/dev/vda; echo new >/dev/sda; echo new >/dev/sdb; sync");
     await runtime.changeSnapshots(vmId, change("create", "three"));
     await second.shutdown({ timeoutMs: 0, force: true });
 
     await runtime.changeSnapshots(vmId, change("restore", "one"));
     const third = await boot(runtime, changed);
     assert.deepEqual(await readNumbers(runtime, third), [onRoot, onData]);
-    assert.match(await runInGuest(runtime, third, "head -n 1 /dev/vdc"), /new\r\n/, "it is in no snapshot");
+    assert.match(await runInGuest(runtime, third, "head -n 1 /dev/sdb"), /new\r\n/, "it is in no snapshot");
     await runtime.changeSnapshots(vmId, change("delete", "one"));
     await third.shutdown({ timeoutMs: 0, force: true });
     await runtime.changeSnapshots(vmId, change("delete", "three"));
@@ -127,7 +130,7 @@ describe("a snapshot", () => {
     const leave = async (change: (record: SnapshotRecord) => SnapshotRecord): Promise<void> =>
       writeFile(recordPath, JSON.stringify(change(JSON.parse(await readFile(recordPath, "utf8")) as SnapshotRecord)));
     const first = await boot(crashed, request, false);
-    await runInGuest(crashed, first, "printf 00000001 >/dev/vda; printf 00000001 >/dev/vdb; sync");
+    await runInGuest(crashed, first, "printf 00000001 >/dev/vda; printf 00000001 >/dev/sda; sync");
     await crashed.changeSnapshots(vmId, change("create", "kept"));
     await crashed.changeSnapshots(vmId, change("create", "half"));
     // The disks had it already, but not the record.
@@ -146,7 +149,7 @@ describe("a snapshot", () => {
       ["kept"],
     );
     assert.equal((await tagsOf(vmId)).length, 2, "nothing is left of the other one");
-    await runInGuest(runtime, recovered.machine, "printf 00000002 >/dev/vda; printf 00000002 >/dev/vdb; sync");
+    await runInGuest(runtime, recovered.machine, "printf 00000002 >/dev/vda; printf 00000002 >/dev/sda; sync");
     await recovered.machine.shutdown({ timeoutMs: 0, force: true });
     // No disk was back yet.
     await leave((record) => ({ ...record, restoring: record.snapshots[0] }));

@@ -55,7 +55,7 @@ test("a VM without Blixard's agent is running when its QEMU guest agent responds
     "cd /sys/class/virtio-ports",
     "port=$(dirname $(grep -l org.qemu.guest_agent.0 */name))",
     "mkdir -p /var/run",
-    "busybox mke2fs /dev/vda && mkdir /data && mount /dev/vda /data",
+    "busybox mke2fs /dev/sda && mkdir /data && mount /dev/sda /data",
     "(while date >/data/now && sync && echo written >/dev/ttyS0; do sleep 1; done) &",
     "/usr/sbin/qemu-ga --method virtio-serial --path /dev/$port --daemonize",
   ];

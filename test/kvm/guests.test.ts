@@ -47,14 +47,14 @@ test("a suspended guest continues with its memory", async () => {
 });
 
 test("a snapshot of a running guest brings its disk back", async () => {
-  const write = (text: string): Promise<string> => host.exec("web", `echo ${text} | dd of=/dev/vda conv=fsync`);
+  const write = (text: string): Promise<string> => host.exec("web", `echo ${text} | dd of=/dev/sda conv=fsync`);
   await write("first");
   await host.blixard("vm", "snapshot", "create", "web", "good");
   await write("later");
   await host.blixard("vm", "stop", "web", "--wait");
   await host.blixard("vm", "snapshot", "restore", "web", "good");
   await host.blixard("vm", "start", "web", "--wait");
-  assert.equal(await host.exec("web", "head -c 5 /dev/vda"), "first");
+  assert.equal(await host.exec("web", "head -c 5 /dev/sda"), "first");
   await host.blixard("vm", "delete", "web", "--force", "--wait");
 });
 

@@ -39,7 +39,7 @@ test("its disk does no more operations than its limit allows", async () => {
   const now = "cut -d ' ' -f 1 /proc/uptime";
   const times = await host.exec(
     "busy",
-    `${now}; dd if=/dev/zero of=/dev/vda oflag=direct bs=4k count=30 2>/dev/null; ${now}`,
+    `${now}; dd if=/dev/zero of=/dev/sda oflag=direct bs=4k count=30 2>/dev/null; ${now}`,
   );
   const [start = 0, end = 0] = times.split("\n").map(Number);
   assert.ok(end - start > 2.5, times);

@@ -29,11 +29,11 @@ test("a clean shutdown of the host shuts its guests down, and does not count as 
 
 test("after a power failure, a guest starts again with what it had flushed", async () => {
   const before = await host.statusOf("db");
-  await host.exec("db", "echo flushed | dd of=/dev/vda conv=fsync");
+  await host.exec("db", "echo flushed | dd of=/dev/sda conv=fsync");
   await host.cutPower();
   await host.boot();
   assert.equal((await waitForNextRun(before)).accelerator, "kvm");
-  assert.equal(await host.exec("db", "head -c 7 /dev/vda"), "flushed");
+  assert.equal(await host.exec("db", "head -c 7 /dev/sda"), "flushed");
 });
 
 test("a suspended guest continues after a boot in which KVM appears later than the node", async () => {

@@ -73,7 +73,7 @@ for (const release of ["bookworm", "trixie"]) {
 
     test("the demo image runs with egress, and with nothing but the dependencies", async () => {
       await sh("blixard vm create web --image demo --egress --disk name=data,size=16MiB,persistent --wait");
-      await sh("blixard vm exec web -- sh -c 'echo kept | dd of=/dev/vda conv=fsync'");
+      await sh("blixard vm exec web -- sh -c 'echo kept | dd of=/dev/sda conv=fsync'");
     });
 
     test("a guest in a private network gets its address and finds its name, under the restrictions of the units", async () => {
@@ -113,7 +113,7 @@ for (const release of ["bookworm", "trixie"]) {
       assert.equal(await sh("find /etc /usr /var/cache -name '*blixard*' -not -path '/var/cache/man/*'"), "");
       await install(upgrade);
       await waitForGuest();
-      assert.equal(await sh("blixard vm exec web -- head -c 4 /dev/vda"), "kept");
+      assert.equal(await sh("blixard vm exec web -- head -c 4 /dev/sda"), "kept");
       assert.match(await sh("blixard vm logs web"), /reboot: Power down/);
     });
 

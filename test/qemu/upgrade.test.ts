@@ -71,16 +71,16 @@ describe("a guest of an older QEMU", () => {
         .filter(({ name }) => name === "qemu.spawn")
         .map(({ attributes }) => String(attributes["blixard.runtime.hypervisor_version"]).split(".")[0]);
     const guest = await startReady(runtime);
-    await runInGuest(runtime, guest, "kept=in-memory; echo on-disk >/dev/vda");
+    await runInGuest(runtime, guest, "kept=in-memory; echo on-disk >/dev/sda");
     await install(newer);
     assert.match(await runInGuest(runtime, guest, "echo; echo $kept"), /^in-memory/m);
     await runtime.suspend(guest.vmId);
     await end(guest);
     const resumed = await startReady(runtime);
-    assert.match(await runInGuest(runtime, resumed, "echo; echo $kept; head -n 1 /dev/vda"), /^in-memory\r\non-disk/m);
+    assert.match(await runInGuest(runtime, resumed, "echo; echo $kept; head -n 1 /dev/sda"), /^in-memory\r\non-disk/m);
     await end(resumed);
     const restarted = await startReady(runtime);
-    assert.match(await runInGuest(runtime, restarted, 'echo; echo "<$kept>"; head -n 1 /dev/vda'), /^<>\r\non-disk/m);
+    assert.match(await runInGuest(runtime, restarted, 'echo; echo "<$kept>"; head -n 1 /dev/sda'), /^<>\r\non-disk/m);
     await end(restarted);
     const [before, ...later] = versions();
     assert.notEqual(before, later[0]);
@@ -108,10 +108,10 @@ describe("a guest of an older QEMU", () => {
     assert.ok(from !== undefined && to !== undefined);
     const vm = { vmId: randomUUID() };
     const first = await startReady(from, vm);
-    await runInGuest(from, first, "kept=in-memory; echo on-disk >/dev/vda");
+    await runInGuest(from, first, "kept=in-memory; echo on-disk >/dev/sda");
     const second = await moveGuest(to, request, first);
     await end(first);
-    assert.match(await runInGuest(to, second, "echo; echo $kept; head -n 1 /dev/vda"), /^in-memory\r\non-disk/m);
+    assert.match(await runInGuest(to, second, "echo; echo $kept; head -n 1 /dev/sda"), /^in-memory\r\non-disk/m);
     await end(second);
   });
 });

@@ -41,7 +41,6 @@ export function anInstanceNote(changes: Partial<InstanceNote> = {}, plan: Partia
     renewCommand: "",
     publishedPorts: [],
     disks: [],
-    diskNodes: [],
     basePath: undefined,
     tapName: undefined,
     bridge: undefined,

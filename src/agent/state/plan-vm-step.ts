@@ -16,6 +16,7 @@
  */
 import { hasSameContent } from "#base/same-content.ts";
 import { COPY_DAMAGED } from "#model/vm/vm-disk-sets.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { haveSameLimits } from "#model/vm/vm-limits.ts";
 import { isSender } from "#model/vm/vm-migration.ts";
@@ -67,7 +68,7 @@ export type VmAction =
   /** Does what the states of its volumes ask for: takes, attaches, grows, detaches and releases them. */
   | { readonly kind: "follow_volumes" }
   /** Reports that the guest starts only when this volume has arrived. */
-  | { readonly kind: "await_volume"; readonly name: string }
+  | { readonly kind: "await_volume"; readonly disk: VmDisk }
   /** Finds out what data the node has of an orphan, and reports it. */
   | { readonly kind: "keep" };
 
@@ -127,7 +128,7 @@ function planVolumes(step: VmStep, assignment: VmAssignment, observed: VmObserva
     const awaited = findAwaitedVolume(spec);
     if (awaited === undefined) return step;
     const isReported = observed.reason === WAITING_FOR_VOLUME && observed.observedGeneration === assignment.generation;
-    if (!isReported) return { kind: "await_volume", name: awaited.name };
+    if (!isReported) return { kind: "await_volume", disk: awaited };
     if (dueAtMs === undefined) return { kind: "none", reason: "a volume has not arrived" };
   }
   if (dueAtMs === undefined || (step.kind === "wait" && step.untilMs < dueAtMs)) return step;

@@ -1,8 +1,8 @@
 /** What a node knows about the volumes of a VM, and when it has to look at them again. Pure. */
 import { backoffMs } from "#base/waiting.ts";
-import type { VolumeReport } from "#model/vm/vm-disk.ts";
+import type { VmDisk, VolumeReport } from "#model/vm/vm-disk.ts";
 import type { VmAssignment, VmSpec } from "#model/vm/vm.ts";
-import { findVolumeReport, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { describeVmDisk, findVolumeReport, statusCommandOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { acknowledge, enterState, type FollowedVolumes, type VmObservation } from "./vm-observation.ts";
 
 export const WAITING_FOR_VOLUME = "waiting_for_volume";
@@ -19,8 +19,7 @@ export function volumesDueAtMs(spec: VmSpec, observed: VmObservation): number | 
   if (observed.machine !== undefined && observed.machine.phase !== "ready") return undefined;
   const followed = followedVolumes(observed);
   if (followed !== undefined && isAbout(followed, spec)) return followed.retryAtMs;
-  const hasWork = spec.disks.some(({ volume, path }) => volume !== undefined || path !== undefined);
-  return hasWork || followed !== undefined ? 0 : undefined;
+  return volumeDisksOf(spec).length > 0 || followed !== undefined ? 0 : undefined;
 }
 
 function isAbout({ reports }: FollowedVolumes, spec: VmSpec): boolean {
@@ -64,9 +63,9 @@ export function volumesFollowed(
 export function awaitsVolume(
   observed: VmObservation,
   assignment: VmAssignment,
-  name: string,
+  disk: VmDisk,
   timeMs: number,
 ): VmObservation {
-  const message = `it waits for volume ${name}; \`blixard volume get ${name}\` says where its data is`;
+  const message = `it waits for ${describeVmDisk(disk)}; \`${statusCommandOf(disk, assignment.vmName)}\` says why`;
   return enterState(acknowledge(observed, assignment), "preparing", WAITING_FOR_VOLUME, message, timeMs);
 }

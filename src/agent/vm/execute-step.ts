@@ -71,7 +71,7 @@ export async function executeStep(
       return followVolumes(context, order, untilSuperseded());
     case "await_volume":
       return context.vm.observe(
-        awaitsVolume(context.vm.life.observed, order.assignment, step.name, context.environment.clock.now()),
+        awaitsVolume(context.vm.life.observed, order.assignment, step.disk, context.environment.clock.now()),
       );
     case "limit":
       return limit(context, order);

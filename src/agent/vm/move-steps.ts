@@ -39,7 +39,7 @@ export async function migrate(context: StepContext, order: StepOrder, signal: Ab
   const end = await transferGuest(context, order, signal);
   if (end.kind === "arrived") vm.observe(guestSent(vm.life.observed, assignment, clock.now()));
   if (!(await endMigration(environment, assignment, end, vm.stopped))) {
-    // The other node has the VM. This one is about to be told to give it up.
+    // The other node has the VM. The next assignment tells this one to give it up.
     await unlessAborted(new Promise(() => undefined), signal).catch(() => undefined);
     return;
   }

@@ -4,7 +4,14 @@ import { BlixardError, causeChain, toBlixardError, isPassing } from "#base/error
 import { retryWhile } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { VmDisk, VolumeReport } from "#model/vm/vm-disk.ts";
-import { doneReportOf, isLeaving, type VolumeDisk } from "#model/vm/vm-volumes.ts";
+import {
+  describeVmDisk,
+  doneReportOf,
+  isLeaving,
+  isOwn,
+  type VolumeDisk,
+  volumeDisksOf,
+} from "#model/vm/vm-volumes.ts";
 import { volumesFollowed } from "../state/volume-observation.ts";
 import { markDisksAsRun } from "./claim-disks.ts";
 import { chooseDisks } from "./disk-steps.ts";
@@ -30,12 +37,11 @@ export async function followVolumes(
   const instanceId = vm.machine?.instanceId;
   const reports: VolumeReport[] = [];
   const problems: string[] = [];
-  for (const disk of spec.disks.toSorted(outerFirst)) {
-    const { name, volume } = disk;
+  for (const disk of volumeDisksOf(spec).toSorted(outerFirst)) {
     const failure = await followDisk(context, assignment, disk, signal);
     if (failure !== undefined && signal.aborted) return;
-    if (volume !== undefined) reports.push({ ...doneReportOf({ ...disk, volume }), ...failure });
-    if (failure !== undefined) problems.push(`${volume === undefined ? "disk" : "volume"} ${name}: ${failure.problem}`);
+    reports.push({ ...doneReportOf(disk), ...failure });
+    if (failure !== undefined) problems.push(`${describeVmDisk(disk)}: ${failure.problem}`);
   }
   for (const problem of new Set(problems).difference(new Set(vm.life.observed.volumes?.problems))) {
     environment.vmTelemetry.telemetry.logger.warn(problem, { "blixard.vm.id": vmId });
@@ -50,19 +56,17 @@ type DiskFailure = Pick<VolumeReport, "isDone" | "isPassing" | "problem">;
 async function followDisk(
   context: StepContext,
   assignment: VmAssignment,
-  disk: VmDisk,
+  disk: VolumeDisk,
   signal: AbortSignal,
 ): Promise<DiskFailure | undefined> {
   const { vm, environment } = context;
-  const { volume, path } = disk;
   let isDone = false;
   try {
-    if (volume !== undefined) await unlessStopped(vm, followVolume(context, assignment, { ...disk, volume }, signal));
+    await unlessStopped(vm, followVolume(context, assignment, disk, signal));
     // A guest that does not answer must not keep its disks from being copied.
     isDone = true;
     // A guest that has just booted has mounted them already, unless its image cannot.
-    const isForGuest = volume === undefined ? path !== undefined : volume.state === "attached";
-    if (isForGuest && vm.machine !== undefined)
+    if (disk.volume.state === "attached" && vm.machine !== undefined)
       await unlessStopped(vm, environment.runtime.volumes.mount(assignment.vmId, disk));
     return undefined;
   } catch (error) {
@@ -90,7 +94,7 @@ async function followVolume(
   const { volumes } = environment.runtime;
   const { vmId } = assignment;
   const { name, volume } = disk;
-  const what = `a change of volume ${name}`;
+  const what = `a change of ${describeVmDisk(disk)}`;
   const file = { volumeId: volume.id, diskSetId: volume.nextSetId };
   const pluggedBytes = vm.machine === undefined ? undefined : await volumes.pluggedBytes(vmId, disk);
   async function report(kind: "taken" | "unplugged", epoch = assignment.epoch): Promise<void> {
@@ -102,6 +106,8 @@ async function followVolume(
     case "waiting":
       return;
     case "arriving": {
+      // A recovered store has forgotten that the guest has this disk.
+      if (isOwn(disk) && pluggedBytes !== undefined) return report("taken");
       const damage = await claimDisks(context, assignment);
       if (damage !== undefined)
         throw new BlixardError("DISK_MISSING", `the copy of the VM's disks is damaged: ${damage}`);

@@ -5,7 +5,7 @@ import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { statusOfVolume, userOf, type VolumeObject } from "#kinds/volume.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
-import { areVolumesSettled, effectiveSpecOf, findAwaitedVolume, volumesOf } from "#model/vm/vm-volumes.ts";
+import { areVolumesSettled, effectiveSpecOf, findAwaitedVolume, isOwn, wantedVolumesOf } from "#model/vm/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { filesOf, requireVolume } from "./detached-volumes.ts";
@@ -77,7 +77,12 @@ function requireRequestedDisks(job: BackupJob, intent: VmIntent): void {
 function isReadyForBackup(vm: Vm): boolean {
   const { intent, status } = vm;
   const awaited = findAwaitedVolume(effectiveSpecOf(vm));
-  if (awaited?.volume.state === "waiting" && intent.desiredState === "stopped" && status.state === "stopped") {
+  if (
+    awaited?.volume.state === "waiting" &&
+    !isOwn(awaited) &&
+    intent.desiredState === "stopped" &&
+    status.state === "stopped"
+  ) {
     throw new BlixardError("VM_STATE_CONFLICT", `VM ${intent.name} gets volume ${awaited.name} only when it starts`, {
       hint: `Start it once: \`blixard vm start ${intent.name}\`.`,
     });
@@ -90,7 +95,7 @@ function isReadyForBackup(vm: Vm): boolean {
 function settingsOf(view: StoreView, intent: VmIntent): BackupSettings {
   const { spec, isNodeLossDefault } = intent;
   const onNodeLoss = isNodeLossDefault || spec.diskCopies > 1 ? undefined : spec.onNodeLoss;
-  const volumes = volumesOf({ intent }).map(({ volume }) =>
+  const volumes = wantedVolumesOf(intent).map((volume) =>
     describeVolume(requireVolume(view, intent.project, volume.id)),
   );
   return create(BackupSettingsSchema, { spec: vmSpecToMessage({ ...spec, onNodeLoss }), volumes });

@@ -184,10 +184,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       const user = volume && userOf(cache.snapshot(), volume);
       const isReplaced = user?.vm.placement?.nodeId === nodeId && user.disk.volume.sourceSetId === change.diskSetId;
       if (change.kind === "found" && isReplaced) return false;
-      return (
-        volume !== undefined &&
-        options.volumes.change(nameOf(volumeKind, volume), change, { nodeId, timeMs: clock.now() })
-      );
+      return options.volumes.change(volume && nameOf(volumeKind, volume), change, { nodeId, timeMs: clock.now() });
     },
     findLogDestination: async (vmId) => planLogDestination(cache.snapshot(), vmId, nodeId),
     async resolveImage(name) {

@@ -9,7 +9,7 @@ import { disksToReturnTo } from "#model/vm/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmMove, VmPlacement } from "#model/vm/vm-placement.ts";
-import { effectiveSpecOf, hasArrived, volumesOf } from "#model/vm/vm-volumes.ts";
+import { effectiveSpecOf, hasArrived, isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type PlacementWrite, recordsOf } from "#store/writes/placement-write.ts";
@@ -105,7 +105,8 @@ function checkVolumes(view: StoreView, vm: Vm, older: DiskSet): void {
     if (disk.volume.state === "released" && volume !== undefined && remainingFilesOf(view, dataOf(volume)).length > 0) {
       throw conflict(vm, `volume ${disk.name} is being detached`, `${detach} waits for that.`);
     }
-    if (older.volumeIds.includes(disk.volume.id)) continue;
+    // The next start creates an own disk that they lack.
+    if (isOwn(disk) || older.volumeIds.includes(disk.volume.id)) continue;
     const node = view.node(placement?.nodeId ?? "");
     const first =
       node?.alive === false && !node.removed

@@ -11,10 +11,19 @@ import {
   withData,
 } from "#kinds/volume.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import type { DiskVolume } from "#model/vm/vm-disk.ts";
 import { isStopped, isSuspended } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
-import { beginVolumeState, hasArrived, isLeaving, isWanted, type VolumeDisk, volumesOf } from "#model/vm/vm-volumes.ts";
+import {
+  beginVolumeState,
+  hasArrived,
+  isLeaving,
+  isOwn,
+  isWanted,
+  type VolumeDisk,
+  volumesOf,
+} from "#model/vm/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { versionedVolume, type VolumeWrite } from "#store/writes/placement-write.ts";
@@ -29,22 +38,25 @@ export function planAttachments(
   vm: Vm & { readonly placement: VmPlacement },
   timeMs: number,
 ): Attachments {
-  const { placement } = vm;
   const all = volumesOf(vm);
-  if (all.length === 0 && placement.volumes.length === 0) {
-    const mayMoveAgain = placement.isUnfenced === true && isStopped(vm);
-    return { placement: mayMoveAgain ? { ...placement, isUnfenced: undefined } : placement, volumes: [] };
-  }
+  const mayMoveAgain =
+    vm.placement.isUnfenced === true && isStopped(vm) && [...all, ...vm.placement.volumes].every(isOwn);
+  const placement = mayMoveAgain ? { ...vm.placement, isUnfenced: undefined } : vm.placement;
+  if (all.length === 0 && placement.volumes.length === 0) return { placement, volumes: [] };
   // The guest must find the same disks on its next node.
   if (currentMigration(placement) !== undefined || placement.isLeaving) return { placement, volumes: [] };
   const disks: VolumeDisk[] = [];
   const volumes: VolumeWrite[] = [];
   for (const disk of all) {
+    const slot = freeSlot([...placement.volumes, ...disks]);
+    if (isOwn(disk) && disk.volume.state !== "waiting") disks.push(disk);
+    else if (isOwn(disk) && placement.nodeId !== undefined)
+      disks.push(beginArrival(disk, { slot, sourceSetId: "" }, timeMs));
     const volume = view.objectById(volumeKind, disk.volume.id);
     if (volume === undefined) continue;
     const next = hasArrived(disk)
       ? planDeparture(view, volume, { vm, disk }, timeMs)
-      : planArrival(volume, { vm, disk }, freeSlot([...placement.volumes, ...disks]), timeMs);
+      : planArrival(volume, { vm, disk }, slot, timeMs);
     if (next !== undefined) disks.push(withSize(vm, next, Number(volume.spec.sizeBytes)));
     else if (hasArrived(disk))
       volumes.push({ before: versionedVolume(view, volume), after: withData(volume, { vmId: "" }) });
@@ -69,7 +81,11 @@ function planArrival(
   if (disk.volume.state === "arriving" && disk.volume.sourceSetId === sourceSetId) return disk;
   // The copies of a VM begin only when it runs. Until then, the volume is safer where it is.
   if (data.hasData && vm.intent.desiredState === "stopped") return undefined;
-  return beginVolumeState({ ...disk, volume: { ...disk.volume, slot, sourceSetId } }, "arriving", timeMs);
+  return beginArrival(disk, { slot, sourceSetId }, timeMs);
+}
+
+function beginArrival(disk: VolumeDisk, from: Pick<DiskVolume, "slot" | "sourceSetId">, timeMs: number): VolumeDisk {
+  return beginVolumeState({ ...disk, volume: { ...disk.volume, ...from } }, "arriving", timeMs);
 }
 
 /** Returns undefined when the VM gives the volume up. */

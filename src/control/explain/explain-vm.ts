@@ -13,7 +13,7 @@ import { expireTimeOf } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
-import { effectiveSpecOf, isLeaving, volumesOf } from "#model/vm/vm-volumes.ts";
+import { describeVmDisk, effectiveSpecOf, isLeaving, volumesOf } from "#model/vm/vm-volumes.ts";
 
 export type VmHistoryView = Pick<StoreView, "nodeHistories" | "policy" | "status">;
 
@@ -94,15 +94,15 @@ function failedMigration({ intent, placement }: Vm): readonly TimelineEntry[] {
   return [{ timeMs, kind: "not_moved", actor: `node ${fromNodeId}`, message, reasons, trace }];
 }
 
-/** A volume that waits has no time yet. The VM's state names it. */
+/** A volume that waits has no time yet, and neither has a disk with which the VM was created. */
 function volumeEntries({ intent, placement }: Vm): readonly TimelineEntry[] {
   return volumesOf({ intent, placement })
-    .filter(({ volume }) => volume.state !== "waiting")
+    .filter(({ volume }) => volume.timeMs > 0)
     .map((disk) => {
       const content = disk.volume.sourceSetId === "" ? "which was empty" : "with its data";
       const message = isLeaving(disk)
         ? `began to detach volume ${disk.name}`
-        : `gave ${intent.name} volume ${disk.name}, ${content}`;
+        : `gave ${intent.name} ${describeVmDisk(disk)}, ${content}`;
       const actor = isLeaving(disk) ? `node ${placement?.nodeId}` : "leader";
       return { timeMs: disk.volume.timeMs, kind: "volume", actor, message, reasons: [], trace: undefined };
     });

@@ -16,6 +16,7 @@ import { parseVmNetwork } from "#model/vm/vm-network.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
 import {
   applyVmChanges,
+  costOf,
   differingFields,
   findRootChange,
   hasDataOnRoot,
@@ -24,7 +25,7 @@ import {
   requireKeptDisks,
   type VmChanges,
 } from "#model/vm/vm-update.ts";
-import { requestFieldName, vmFieldEntries, vmFields, type VmSpecValues } from "#model/vm/vm-fields.ts";
+import { requestFieldName, type VmFieldName, vmFields, type VmSpecValues } from "#model/vm/vm-fields.ts";
 import type { Vm, VmIntent, VmSettings } from "#model/vm/vm.ts";
 import { refusePastLifetime } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -66,8 +67,6 @@ export interface WantedSpec {
   readonly timeMs: number;
 }
 
-const immediateFields = vmFieldEntries.flatMap(([name, { change }]) => (change === "at-once" ? name : []));
-
 /** @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT, DISK_WOULD_BE_LOST */
 export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): UpdatedSettings {
   const { intent, placement } = vm;
@@ -84,14 +83,26 @@ export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): Updat
   const changed = differingFields(wantedSettings(intent).spec, next.spec);
   if (changed.some((name) => !["labels", "protect", "lifetimeMs"].includes(name)))
     requirePossibleOnNode(view, vm, next);
-  const waits = differingFields(intent.spec, next.spec).some((name) => !immediateFields.includes(name));
-  if (!waits) return { ...next, pending: undefined };
+  const differing = differingFields(intent.spec, next.spec);
+  const immediateFields = selectImmediate(differing, vm, next);
+  if (immediateFields.length === differing.length) return { ...next, pending: undefined };
   // Pending settings stay pending, because the start checks them again.
   if (isStopped(vm) && intent.pending === undefined) return { ...next, pending: undefined };
   const { spec, imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs } = intent;
   const immediate = Object.fromEntries(immediateFields.map((name) => [name, next.spec[name]]));
   const active = { imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs };
   return { ...active, spec: { ...spec, ...immediate }, pending: next };
+}
+
+function selectImmediate(fields: readonly VmFieldName[], vm: Vm, next: VmSettings): readonly VmFieldName[] {
+  // Saved memory expects the disks that it had.
+  const keepsDisks = isSuspended(vm) || vm.status.hasSavedMemory;
+  const atOnce = fields.filter(
+    (name) => costOf(name, vm.intent, next) === "at-once" && !(name === "disks" && keepsDisks),
+  );
+  if (!atOnce.includes("disks") || vm.intent.spec.onNodeLoss === "hold") return atOnce;
+  // From the moment that it has a persistent disk, the VM must not start elsewhere without its user's consent.
+  return fields.filter((name) => atOnce.includes(name) || name === "onNodeLoss" || name === "acceptDiskLoss");
 }
 
 /** The rules that depend neither on the VM's state nor on its node. @throws as `planVmUpdate` */

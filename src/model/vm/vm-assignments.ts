@@ -13,7 +13,7 @@ import { haveSameLimits, limitsOf } from "./vm-limits.ts";
 import { callOffMigration, currentMigration, whyCopyIsUseless } from "./vm-migration.ts";
 import { nextEpoch, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
 import { parseVmSpec } from "./vm-spec.ts";
-import { effectiveSpecOf, ownDisksOf, volumeDisksOf } from "./vm-volumes.ts";
+import { effectiveSpecOf, isOwn } from "./vm-volumes.ts";
 import type { NodePart, NodeRole, Vm, VmAssignment, VmIntent, VmOperation, VmRequest } from "./vm.ts";
 
 /** Stands in for settings that the cluster does not have, or must not send. */
@@ -51,7 +51,7 @@ export function completePlacement(intent: VmIntent, planned: VmPlacement, timeMs
   const failure = whyCopyIsUseless(placement);
   if (failure !== undefined) placement = callOffMigration(placement, failure, timeMs);
   if (placement.nodeId === undefined || placement.isLeaving || !hasLastingData(spec)) return placement;
-  if (volumeDisksOf(spec).length > 0 && spec.diskCopies === 1) placement = { ...placement, isUnfenced: true };
+  if (!spec.disks.every(isOwn) && spec.diskCopies === 1) placement = { ...placement, isUnfenced: true };
   const added = activeNodesOf(placement)
     .filter((nodeId) => liveDisksOn(placement, nodeId) === undefined)
     .map((nodeId) => firstDiskSetOn(placement, nodeId, timeMs));
@@ -78,9 +78,9 @@ export function planAssignments(
 ): Assignments {
   const assignments = new Map<string, VmAssignment>();
   for (const [nodeId, earlier] of previous) {
-    const isOwn = nodeId === placement.nodeId && request !== undefined;
+    const isPlaced = nodeId === placement.nodeId && request !== undefined;
     // The guest may belong to another node already, so this one must not wait for its shutdown.
-    const last = isOwn ? request : { ...earlier, force: true };
+    const last = isPlaced ? request : { ...earlier, force: true };
     assignments.set(nodeId, { ...last, ...partOf(placement, nodeId, earlier.epoch) });
   }
   if (request === undefined || placement.isLeaving) return assignments;
@@ -113,13 +113,16 @@ function partOf(placement: VmPlacement, nodeId: string, formerEpoch: number): No
 function withLiveSettings(request: VmRequest, intent: VmIntent, placement: VmPlacement): VmRequest {
   const { spec } = request;
   const wanted = effectiveSpecOf({ intent, placement });
-  const hasSameVolumes = hasSameContent(volumeDisksOf(spec), volumeDisksOf(wanted));
+  const hasSameVolumes = hasSameContent(spec.disks, wanted.disks);
   if (hasSameVolumes && haveSameLimits(spec, wanted)) return request;
-  const { volumes, diskCopies, onNodeLoss } = wanted;
-  const disks = [...ownDisksOf(spec), ...volumeDisksOf(wanted)];
+  const { volumes, disks, diskCopies, onNodeLoss, acceptDiskLoss } = wanted;
   return {
     ...request,
-    spec: { ...spec, ...limitsOf(wanted), ...(!hasSameVolumes && { volumes, disks, diskCopies, onNodeLoss }) },
+    spec: {
+      ...spec,
+      ...limitsOf(wanted),
+      ...(!hasSameVolumes && { volumes, disks, diskCopies, onNodeLoss, acceptDiskLoss }),
+    },
     updateCause: intent.operations.find(({ kind }) => kind === "update")?.trace,
   };
 }

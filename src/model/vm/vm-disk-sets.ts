@@ -64,7 +64,7 @@ export function useDiskSet(set: DiskSet, cause: Cause): DiskSet {
 }
 
 function arrivedVolumeIdsOf({ volumes }: VmPlacement): readonly string[] {
-  return volumes.filter(hasArrived).map(({ volume }) => volume.id);
+  return volumes.filter(hasArrived).flatMap(({ volume }) => volume.id || []);
 }
 
 /** Brings the records in line with what one node has reported. @param isDeleted says that the VM uses none of its sets */

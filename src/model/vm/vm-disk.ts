@@ -8,13 +8,14 @@ export interface VmDisk {
   readonly kind: "ephemeral" | "persistent";
   /** Where a container image mounts it. */
   readonly path?: string | undefined;
-  /** Only an effective spec has disks of volumes. See `vm-volumes.ts`. */
+  /** Every disk of an effective spec has this, and no other. See `vm-volumes.ts`. */
   readonly volume?: DiskVolume | undefined;
 }
 
 export const diskVolumeStates = ["waiting", "arriving", "attached", "leaving", "released"] as const;
 
 export interface DiskVolume {
+  /** It is empty for an own disk, which has no object. */
   readonly id: string;
   /** Its SCSI target, which stays the same while other volumes come and go. */
   readonly slot: number;

@@ -185,8 +185,8 @@ export const vmFields = {
   disks: {
     kind: "disks",
     title: "Disks",
-    change: "next-start",
-    summary: "Additional disks, which end with the VM. With a path, a container image gets them formatted and mounted",
+    change: "at-once",
+    summary: "Volumes that end with the VM. With a path, a container image gets them formatted and mounted",
     option: "disk",
     parse: parseVmDisks,
   },

@@ -12,7 +12,7 @@ import {
   type VmOperation,
   type VmSettings,
 } from "./vm.ts";
-import { effectiveSpecOf } from "./vm-volumes.ts";
+import { effectiveSpecOf, isOwn } from "./vm-volumes.ts";
 
 export interface IntentOperation extends VmOperation {
   readonly kind: Exclude<VmOperation["kind"], "create" | "adopt" | "update">;
@@ -26,9 +26,9 @@ export function isBeingDeleted({ desiredState }: VmIntent): boolean {
   return desiredState === "deleted";
 }
 
-/** It is deleted, and has no volume any more. Until then, it keeps its copy, and can still fail over. */
+/** It is deleted, and has only its own disks. Until then, it keeps its copy, and can still fail over. */
 export function isEnding({ intent, placement }: Pick<Vm, "intent" | "placement">): boolean {
-  return isBeingDeleted(intent) && (placement?.volumes.length ?? 0) === 0;
+  return isBeingDeleted(intent) && (placement?.volumes ?? []).every(isOwn);
 }
 
 export interface UpdatedSettings extends VmSettings, Pick<VmIntent, "secretReferences"> {

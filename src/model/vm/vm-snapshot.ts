@@ -10,7 +10,7 @@
  * A snapshot is inside the files of its disks. If one of them leaves the VM, the snapshot keeps the others.
  */
 import { BlixardError } from "#base/errors.ts";
-import { isLeaving, type VolumeDisk } from "./vm-volumes.ts";
+import { describeVmDisk, isLeaving, statusCommandOf, type VolumeDisk } from "./vm-volumes.ts";
 import type { VmIntent } from "./vm.ts";
 
 /** All disks of a VM at one moment. */
@@ -196,13 +196,12 @@ export function requireSteadyVolumes(
 ): void {
   const changing = vm.disks.find(({ volume }) => volume.state !== "attached" && volume.state !== "released");
   if (changing === undefined) return;
-  const { name } = changing;
   const problem = isLeaving(changing) ? "is being detached from" : "is not yet among the disks of";
-  throw new BlixardError("VM_STATE_CONFLICT", `volume ${name} ${problem} VM ${vm.name}`, {
+  throw new BlixardError("VM_STATE_CONFLICT", `${describeVmDisk(changing)} ${problem} VM ${vm.name}`, {
     field: "vm",
     hint:
       vm.desiredState === "stopped" && !isLeaving(changing)
         ? `Start the VM once: \`blixard vm start ${vm.name}\`.`
-        : `Try again later. \`blixard volume get ${name}\` says what it waits for.`,
+        : `Try again later. \`${statusCommandOf(changing, vm.name)}\` says what it waits for.`,
   });
 }

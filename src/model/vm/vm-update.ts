@@ -43,7 +43,14 @@ function isSameValue(left: unknown, right: unknown): boolean {
 }
 
 /** A guest without a root disk begins from its image at every start. */
-export function costOf(name: VmFieldName, ...settings: readonly Pick<VmSettings, "imageDiskBytes">[]): ChangeCost {
+export function costOf(
+  name: VmFieldName,
+  ...settings: readonly Pick<VmSettings, "imageDiskBytes" | "spec">[]
+): ChangeCost {
+  const disks = name === "disks" ? settings.flatMap(({ spec }) => spec.disks) : [];
+  // A guest mounts a disk at another path only when it boots.
+  if (disks.some((one) => disks.some((other) => one.name === other.name && one.path !== other.path)))
+    return "next-start";
   const { change = "never" } = vmFields[name];
   const hasRoot = settings.some(({ imageDiskBytes }) => imageDiskBytes > 0);
   return change === "new-root-disk" && !hasRoot ? "next-start" : change;

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { aSpec } from "#test/support/store-fixtures.ts";
 import { aStoredVm } from "#test/support/stored-vm.ts";
 import { type DiskVolume, diskVolumeStates } from "./vm-disk.ts";
 import { areVolumesSettled, doneReportOf, isLeaving, type VolumeDisk } from "./vm-volumes.ts";
@@ -11,7 +12,10 @@ function disk(name: string, state: DiskVolume["state"]): VolumeDisk {
 
 function isSettled(placed: readonly VolumeDisk[], reported: readonly VolumeDisk[]): boolean {
   const wanted = placed.filter((each) => !isLeaving(each));
-  const intent = { volumes: wanted.map(({ name, sizeBytes }) => ({ id: name, name, sizeBytes, copies: 1 })) };
+  const intent = {
+    spec: aSpec({ disks: [] }),
+    volumes: wanted.map(({ name, sizeBytes }) => ({ id: name, name, sizeBytes, copies: 1 })),
+  };
   const status = { volumes: reported.map(doneReportOf) };
   return areVolumesSettled(aStoredVm("db", { intent, placement: { volumes: placed }, status }));
 }

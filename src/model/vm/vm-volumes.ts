@@ -16,6 +16,8 @@
  * its copies. So if a node is destroyed in between, a user can go back to an older set.
  *
  * A complete copy of the VM's disks stays complete. It gets the file before the first step, and keeps it until it is gone.
+ *
+ * An own disk (`--disk`) is a volume that ends with its VM. It arrives empty and never leaves, so it needs no object.
  */
 import { newDiskSetId } from "../disks/disk-set.ts";
 import type { DiskVolume, VmDisk, VolumeReport, WantedVolume } from "./vm-disk.ts";
@@ -52,26 +54,55 @@ export function wantedVolumesOf({ volumes = [], desiredState }: VolumeSource["in
   return desiredState === "deleted" ? [] : volumes;
 }
 
-export function isWanted(intent: VolumeSource["intent"], { volume }: VolumeDisk): boolean {
-  return wantedVolumesOf(intent).some(({ id }) => id === volume.id);
+export function isWanted(intent: VolumeSource["intent"], disk: VolumeDisk): boolean {
+  return isOwn(disk) || wantedVolumesOf(intent).some(({ id }) => id === disk.volume.id);
+}
+
+export function isOwn({ volume }: VmDisk): boolean {
+  return (volume?.id ?? "") === "";
+}
+
+/** Messages name a disk so. */
+export function describeVmDisk(disk: VmDisk): string {
+  return `${isOwn(disk) ? "disk" : "volume"} ${disk.name}`;
+}
+
+/** This command shows the state of a disk. */
+export function statusCommandOf(disk: VmDisk, vmName: string): string {
+  return isOwn(disk) ? `blixard vm get ${vmName}` : `blixard volume get ${disk.name}`;
+}
+
+const byName = (left: VmDisk, right: VmDisk): number => (left.name < right.name ? -1 : 1);
+const WAITING = { id: "", copies: 0, slot: 0, state: "waiting", sourceSetId: "", nextSetId: "", timeMs: 0 } as const;
+/** Reports about own disks differ only in the ID of the attempt. */
+const ownVolumeOf = ({ name }: VmDisk): DiskVolume => ({ ...WAITING, nextSetId: name });
+
+/** A VM's first start creates its own disks, so they need not arrive. */
+export function firstVolumesOf({ disks }: VmSpec): readonly VolumeDisk[] {
+  return disks
+    .map((disk, slot) => ({ ...disk, volume: { ...ownVolumeOf(disk), slot, state: "attached" as const } }))
+    .toSorted(byName);
 }
 
 /** Returns the volumes that the VM has or waits for. Nodes exchange disks in this order. */
 export function volumesOf({ intent, placement }: VolumeSource): readonly VolumeDisk[] {
   const disks = new Map<string, VolumeDisk>();
+  const keyOf = (disk: VolumeDisk): string => disk.volume.id || describeVmDisk(disk);
+  for (const disk of intent.spec.disks) disks.set(describeVmDisk(disk), { ...disk, volume: ownVolumeOf(disk) });
   for (const { id, copies, ...disk } of wantedVolumesOf(intent)) {
-    const volume = { id, copies, slot: 0, state: "waiting", sourceSetId: "", nextSetId: "", timeMs: 0 } as const;
-    disks.set(id, { ...disk, kind: "persistent", volume });
+    disks.set(id, { ...disk, kind: "persistent", volume: { ...WAITING, id, copies } });
   }
   for (const disk of placement?.volumes ?? []) {
-    const { id, state } = disk.volume;
-    const wanted = disks.get(id);
-    if (state === "leaving" && wanted !== undefined) disks.set(id, withVolumeState(disk, "attached"));
-    else if (hasArrived(disk)) disks.set(id, disk);
+    const { volume } = disk;
+    const key = keyOf(disk);
+    const wanted = disks.get(key);
+    const placed = isOwn(disk) && wanted !== undefined ? { ...wanted, volume } : disk;
+    if (volume.state === "leaving" && wanted !== undefined) disks.set(key, withVolumeState(disk, "attached"));
+    else if (hasArrived(disk)) disks.set(key, placed);
     // The path decides whether its file is formatted, so another path needs another attempt.
-    else if (wanted !== undefined && wanted.path === disk.path) disks.set(id, disk);
+    else if (wanted !== undefined && wanted.path === disk.path) disks.set(key, placed);
   }
-  return [...disks.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
+  return [...disks.values()].toSorted(byName);
 }
 
 /**
@@ -80,20 +111,17 @@ export function volumesOf({ intent, placement }: VolumeSource): readonly VolumeD
  */
 export function effectiveSpecOf(vm: VolumeSource): VmSpec {
   const { spec } = vm.intent;
-  if (spec.volumes.length === 0 && !vm.placement?.volumes.length && vm.placement?.isUnfenced !== true) return spec;
-  const volumes = volumesOf(vm);
-  const diskCopies = Math.max(spec.diskCopies, ...volumes.map(({ volume }) => volume.copies));
-  return { ...spec, disks: [...spec.disks, ...volumes], diskCopies, onNodeLoss: "hold" };
+  const isUnfenced = vm.placement?.isUnfenced === true;
+  if (spec.disks.length + spec.volumes.length === 0 && !vm.placement?.volumes.length && !isUnfenced) return spec;
+  const disks = volumesOf(vm);
+  const diskCopies = Math.max(spec.diskCopies, ...disks.map(({ volume }) => volume.copies));
+  const needsData = isUnfenced || spec.volumes.length > 0 || vm.placement?.volumes.every(isOwn) === false;
+  return { ...spec, disks, diskCopies, onNodeLoss: needsData ? "hold" : spec.onNodeLoss };
 }
 
 /** Only an effective spec has such disks. */
 export function volumeDisksOf({ disks }: Pick<VmSpec, "disks">): readonly VolumeDisk[] {
   return disks.filter((disk): disk is VolumeDisk => disk.volume !== undefined);
-}
-
-/** Returns the disks that end with the VM. */
-export function ownDisksOf({ disks }: Pick<VmSpec, "disks">): readonly VmDisk[] {
-  return disks.filter(({ volume }) => volume === undefined);
 }
 
 /** Returns what a guest gets that starts now. */
@@ -133,9 +161,8 @@ export function findVolumeReport(
   { volumes = [] }: Pick<VmStatus, "volumes">,
   { sizeBytes, volume }: VolumeDisk,
 ): VolumeReport | undefined {
-  const report = volumes.find(({ id }) => id === volume.id);
-  const isCurrent = report?.nextSetId === volume.nextSetId && report.state === volume.state;
-  return isCurrent && report.sizeBytes === sizeBytes ? report : undefined;
+  const report = volumes.find(({ id, nextSetId }) => id === volume.id && nextSetId === volume.nextSetId);
+  return report?.state === volume.state && report.sizeBytes === sizeBytes ? report : undefined;
 }
 
 /** The guest has exactly the volumes that its user wants. Only then can a copy begin, or the guest be saved or moved. */

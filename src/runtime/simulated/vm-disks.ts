@@ -24,7 +24,7 @@ export function planDisks({ spec, image }: DisksRequest): PlannedDisk[] {
   const others = spec.disks.map(({ name, sizeBytes, kind, volume }) => ({
     name,
     sizeBytes,
-    volumeId: volume?.id,
+    volumeId: volume?.id || undefined,
     isPersistent: kind === "persistent",
   }));
   return image.disk === undefined ? others : [root, ...others];

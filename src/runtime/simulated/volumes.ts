@@ -1,10 +1,10 @@
 /** The files of volumes, and their way to and from guests, as in `qemu/qemu-volumes.ts` and `qemu/disks/volume-files.ts`. */
 import { BlixardError } from "#base/errors.ts";
 import { withDiskTags } from "#model/vm/vm-snapshot.ts";
-import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
+import { isOwn, type VolumeDisk, type VolumeFile } from "#model/vm/vm-volumes.ts";
 import { finishSnapshots } from "../change-snapshots.ts";
 import { sendVolume } from "../copy/catch-up.ts";
-import { withoutVolumes } from "../qemu/disks/vm-description.ts";
+import { withDescribedDisk } from "../qemu/disks/vm-description.ts";
 import type { VolumeFiles, Volumes } from "../volumes.ts";
 import type { Guest } from "./guest.ts";
 import type { DiskFile, DiskState } from "./host-files.ts";
@@ -43,12 +43,18 @@ export function createVolumes(
     const guest = daemon.requireGuest(vmId);
     const plugged = guest.openDisks.get(name)?.file;
     const file = plugged ?? (await requireVolume(daemon, vmId, disk));
+    if (file === undefined) throw diskMissing(name);
     await describeDisk(daemon, vmId, name, disk);
     await changeDisks(guest, () => {
       for (const mirror of guest.mirrors) mirror.ticket = undefined;
       file.sizeBytes = Math.max(file.sizeBytes, sizeBytes);
       if (plugged !== undefined) return;
-      const seen = { name, volumeId: volume.id, isPersistent: true, content: file.content };
+      const seen = {
+        name,
+        volumeId: volume.id || undefined,
+        isPersistent: disk.kind === "persistent",
+        content: file.content,
+      };
       guest.openDisks.set(name, { ...seen, file });
       onEvent({ kind: "disks_opened", vmId, how: "plug", disks: [seen] });
     });
@@ -85,7 +91,9 @@ export function createVolumes(
     await daemon.beforeGrowth();
     const folder = files.directoryOf(vmId).files;
     const { id: volumeId, sourceSetId: diskSetId } = volume;
-    const file = diskSetId === "" ? files.createFile(sizeBytes) : requireFile(host, { volumeId, diskSetId });
+    const earlier = volumeId === "" ? folder.get(name) : undefined;
+    const file =
+      diskSetId === "" ? (earlier ?? files.createFile(sizeBytes)) : requireFile(host, { volumeId, diskSetId });
     replaceFile(host, folder, `${name}.arriving`, file);
   }
 
@@ -173,12 +181,12 @@ export async function adoptStaged(daemon: Daemon, vmId: string, { name, volume }
 }
 
 /** A volume is never replaced by an empty disk. */
-export async function requireVolume(daemon: Daemon, vmId: string, disk: VolumeDisk): Promise<DiskFile> {
+export async function requireVolume(daemon: Daemon, vmId: string, disk: VolumeDisk): Promise<DiskFile | undefined> {
   const { files, endsWithDaemon = false } = daemon.host;
   await adoptStaged(daemon, vmId, disk);
   if (endsWithDaemon) files.directoryOf(vmId).files.getOrInsert(disk.name, files.createFile(disk.sizeBytes));
   const file = files.vms.get(vmId)?.files.get(disk.name);
-  if (file === undefined) throw diskMissing(disk.name);
+  if (file === undefined && !isOwn(disk)) throw diskMissing(disk.name);
   return file;
 }
 
@@ -187,7 +195,5 @@ async function describeDisk(daemon: Daemon, vmId: string, name: string, disk: Vo
   await daemon.beforeChange();
   const directory = daemon.host.files.vms.get(vmId);
   if (directory?.description === undefined) return;
-  const { spec } = directory.description;
-  const disks = [...spec.disks.filter((each) => each.name !== name), ...(disk === undefined ? [] : [disk])];
-  directory.description = { ...directory.description, spec: withoutVolumes({ ...spec, disks }) };
+  directory.description = withDescribedDisk(directory.description, name, disk);
 }

@@ -14,14 +14,17 @@ import { createPlacementRepository } from "./placement-repository.ts";
 
 export interface VolumeRepository {
   /** Resolves with whether the node may act on the change. Repeating it has no further effect. @throws BlixardError STORE_* */
-  change(volume: ObjectName, change: VolumeChange, reporter: Reporter): Promise<boolean>;
+  change(volume: ObjectName | undefined, change: VolumeChange, reporter: Reporter): Promise<boolean>;
 }
 
 export function createVolumeRepository(store: KeyValueStore): VolumeRepository {
   const placements = createPlacementRepository(store);
 
-  async function read(name: ObjectName, { volumeId }: VolumeChange): Promise<Versioned<VolumeObject> | undefined> {
-    const volume = await readRecord(store, objectKey(name), objectCodec(volumeKind));
+  async function read(
+    name: ObjectName | undefined,
+    { volumeId }: VolumeChange,
+  ): Promise<Versioned<VolumeObject> | undefined> {
+    const volume = name && (await readRecord(store, objectKey(name), objectCodec(volumeKind)));
     return volume?.value.metadata.id === volumeId ? volume : undefined;
   }
 
@@ -30,15 +33,13 @@ export function createVolumeRepository(store: KeyValueStore): VolumeRepository {
       if (change.kind === "taken" || change.kind === "unplugged") {
         const changed = await placements.change(change.vmId, async (placement, { vm }) => {
           const before = await read(name, change);
-          const next =
-            before && followVmReport({ volume: before.value, intent: vm.value, placement }, change, reporter);
-          return (
-            next && { placement: next.placement, volumes: [{ before, after: next.volume }], timeMs: reporter.timeMs }
-          );
+          const next = followVmReport({ volume: before?.value, intent: vm.value, placement }, change, reporter);
+          const volumes = before === undefined ? [] : [{ before, after: next?.volume }];
+          return next && { placement: next.placement, volumes, timeMs: reporter.timeMs };
         });
         return changed !== undefined;
       }
-      return settle(`change volume ${name.name}`, async () => {
+      return settle(`change volume ${change.volumeId}`, async () => {
         const before = await read(name, change);
         const after = before && followFileReport(before.value, change, reporter);
         if (before === undefined || after === undefined) return { value: false };

@@ -11,6 +11,7 @@ import { vmNotFound } from "#model/not-found.ts";
 import { qualifiedName } from "#model/project.ts";
 import { completePlacement, planAssignments, planRecall } from "#model/vm/vm-assignments.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
+import { firstVolumesOf } from "#model/vm/vm-volumes.ts";
 import type { VmAssignment, VmIntent, VmRequest } from "#model/vm/vm.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
 import type { StoreView } from "../cache/store-view.ts";
@@ -55,7 +56,7 @@ export interface PlacementWrite {
   /** The VM moves because this node is lost. The node must still be lost when this is written. */
   readonly lostNodeId?: string | undefined;
   readonly volumes?: readonly VolumeWrite[];
-  /** These nodes have the VM as an orphan, and are told to give it up. */
+  /** These nodes have the VM as an orphan, and must give it up. */
   readonly recalledNodeIds?: readonly string[];
   /** These nodes have nothing of the VM any more, and lose their assignment and their status. */
   readonly finishedNodeIds?: readonly string[];
@@ -85,7 +86,9 @@ export function toPlacementWrite(write: PlacementWrite): ControlWrite {
   const { records, lostNodeId, recalledNodeIds = [], finishedNodeIds = [] } = write;
   const intent = records.vm.value;
   const { id } = intent;
-  const placement = completePlacement(intent, write.placement, write.timeMs);
+  const isFirst = (records.placement?.value.epoch ?? 0) === 0 && write.placement.nodeId !== undefined;
+  const planned = isFirst ? { ...write.placement, volumes: firstVolumesOf(intent.spec) } : write.placement;
+  const placement = completePlacement(intent, planned, write.timeMs);
   const previous = new Map(records.assignments.entries().map(([nodeId, { value }]) => [nodeId, value]));
   const assignments = new Map(planAssignments(intent, placement, previous, write.request));
   for (const nodeId of recalledNodeIds) assignments.set(nodeId, planRecall(intent, placement, nodeId));

@@ -17,11 +17,11 @@ while :; do
   for part in $(seq 0 15); do
     if [ $round -gt 0 ]; then
       md5sum -cs sum-$part || echo memory $part >>damage
-      dd if=/dev/vda iflag=direct bs=1M skip=$part count=1 | cmp -s part-$part || echo disk $part >>damage
+      dd if=/dev/sda iflag=direct bs=1M skip=$part count=1 | cmp -s part-$part || echo disk $part >>damage
     fi
     yes "$round $part $RANDOM" | dd of=part-$part conv=notrunc iflag=fullblock bs=1M count=1
     md5sum part-$part >sum-$part
-    dd if=part-$part of=/dev/vda oflag=direct bs=1M seek=$part
+    dd if=part-$part of=/dev/sda oflag=direct bs=1M seek=$part
   done
   round=$((round + 1)); echo $round >round.new; mv round.new round
 done`;

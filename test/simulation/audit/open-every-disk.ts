@@ -4,7 +4,7 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { statusOfVolume } from "#kinds/volume.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { hasArrived, volumesOf } from "#model/vm/vm-volumes.ts";
+import { hasArrived, isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
 import { isWanted, type LedgerDisk } from "../checker/ledger.ts";
 import { planRestore } from "../workload/disk-operations.ts";
 import { aboutVm, ask, carryOut, listTrash, listVolumes, type Scene } from "../workload/operation.ts";
@@ -36,7 +36,7 @@ async function goBack(scene: Scene, vm: Vm): Promise<void> {
   const item = newestOf(scene, vm.intent.id);
   const older = olderDisksOf(vm.placement).find(({ id }) => id === item?.id);
   const lacked = volumesOf(vm).filter(
-    (disk) => hasArrived(disk) && older?.volumeIds.includes(disk.volume.id) === false,
+    (disk) => hasArrived(disk) && !isOwn(disk) && older?.volumeIds.includes(disk.volume.id) === false,
   );
   if (lacked.length > 0) {
     await ask(scene, method.updateVm, aboutVm(vm, { removedVolumes: lacked.map(({ name }) => name) }).request);

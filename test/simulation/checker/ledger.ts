@@ -62,7 +62,7 @@ export function createLedger(): Ledger {
   return {
     disks,
     diskOf(vmId, { name, volumeId }) {
-      const disk = disks.getOrInsertComputed(volumeId ?? `${vmId}/${name}`, (key) => ({
+      const disk = disks.getOrInsertComputed(volumeId || `${vmId}/${name}`, (key) => ({
         key,
         name,
         vmId,

@@ -138,7 +138,7 @@ function persistentDisksOf(intent: VmIntent): readonly Pick<GuestDisk, "name" | 
   const spec = effectiveSpecOf({ intent });
   const root = imageDiskBytes > 0 && spec.rootDisk === "persistent" ? [{ name: "root", volumeId: undefined }] : [];
   const others = spec.disks.filter((disk) => disk.kind === "persistent");
-  return [...root, ...others.map(({ name, volume }) => ({ name, volumeId: volume?.id }))];
+  return [...root, ...others.map(({ name, volume }) => ({ name, volumeId: volume?.id || undefined }))];
 }
 
 /** The settings of a VM say what its user accepts. Its job says which backup its disks must have. */

@@ -160,7 +160,9 @@ export const vmOperations: readonly Operation[] = [
   })),
   update(0.5, ({ random }) => {
     const sizeBytes = MEBIBYTE * BigInt(1 + random.below(4));
-    return { spec: { disks: [{ name: "data", sizeBytes, kind: { case: "persistent", value: {} } }] } };
+    return {
+      spec: { disks: [{ name: random.pick(["data", "more"]), sizeBytes, kind: { case: "persistent", value: {} } }] },
+    };
   }),
   update(10, (scene, { intent }) => {
     const name = pickAny(scene.random, freeVolumes(scene, intent.project));

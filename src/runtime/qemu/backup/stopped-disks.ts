@@ -24,8 +24,7 @@ export async function holdStoppedDisks(files: VmFiles, image: MaterializedImage,
   }
   const found = (await readdir(guest)).flatMap((file) => diskNameOf(file) ?? []).toSorted();
   const names = [...found.filter((name) => name === OVERLAY_NAME), ...found.filter((name) => name !== OVERLAY_NAME)];
-  // Volumes may have left since the last start.
-  const own = description.spec.disks.filter(({ kind, volume }) => kind === "persistent" && volume === undefined);
+  const own = description.spec.disks.filter(({ kind }) => kind === "persistent");
   const expected = [...(image.disk === undefined ? [] : [OVERLAY_NAME]), ...own.map(({ name }) => name)];
   const missing = expected.find((name) => !names.includes(name));
   if (missing !== undefined) throw diskMissing(missing, join(guest, diskFileName(missing)));

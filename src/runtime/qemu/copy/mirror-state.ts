@@ -5,11 +5,14 @@ import { join } from "node:path";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
 import { succeeds } from "#base/waiting.ts";
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import type { CopyAtRest } from "../../runtime.ts";
-import { diskFileName } from "../disks/vm-disks.ts";
+import type { VmFiles } from "../disks/confined-qemu-img.ts";
+import { pathOfDisk, requireVolume, stagedName } from "../disks/volume-files.ts";
+import { exists } from "../disks/vm-disks.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
-import type { QemuDisk } from "../plan/qemu-plan.ts";
 
 const stateSchema = z.object({
   instanceId: z.string(),
@@ -83,7 +86,6 @@ function ifMissing(error: NodeJS.ErrnoException): string {
 /**
  * Call this before the guest's QEMU starts, when its files are ready. No write of that guest then completes without the
  * copy, whichever daemon lets it run.
- * @param disks are those of the guest, without volumes that were staged on both hosts
  */
 export function startWithCopy(
   directory: VmDirectory,
@@ -98,6 +100,19 @@ export function startWithCopy(
   return openMirrorState(directory, instanceId).write({ epoch, phase: "detached", start });
 }
 
+/** Adopts the volumes that have arrived since the last guest. The copy has got them too, so they count as unchanged. */
+export async function withStagedVolumes(files: VmFiles, copy: CopyAtRest, spec: VmSpec): Promise<CopyAtRest> {
+  const adopted = [];
+  for (const disk of volumeDisksOf(spec)) {
+    if (await exists(pathOfDisk(files, stagedName(disk.name)))) adopted.push(disk);
+    await requireVolume(files, disk);
+  }
+  return {
+    ...copy,
+    fingerprints: new Map([...copy.fingerprints, ...(fingerprintsOf(files.directory, adopted) ?? [])]),
+  };
+}
+
 /**
  * A fingerprint changes when its disk is replaced or written to, also by hand. There are none if a file cannot be inspected.
  * This is synchronous, so that nothing can come between the end of a guest and this look at its files.
@@ -108,7 +123,7 @@ export function fingerprintsOf(
 ): CopyAtRest["fingerprints"] | undefined {
   try {
     const entries = disks.map(({ name }) => {
-      const { ino, size, mtimeNs } = statSync(join(directory.guest, diskFileName(name)), { bigint: true });
+      const { ino, size, mtimeNs } = statSync(pathOfDisk({ directory }, name), { bigint: true });
       return [name, `${ino} ${size} ${mtimeNs}`] as const;
     });
     return new Map(entries);

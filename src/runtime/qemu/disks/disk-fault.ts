@@ -30,5 +30,5 @@ export function findDiskFault(blocks: QmpReply<"query-block">, names: readonly s
 }
 
 function diskName(node: unknown, names: readonly string[]): string {
-  return names.find((name, index) => isDiskNode(node, index, name)) ?? "unknown";
+  return names.find((name) => isDiskNode(node, name)) ?? "unknown";
 }

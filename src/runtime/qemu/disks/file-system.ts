@@ -9,6 +9,7 @@ import { BlixardError } from "#base/errors.ts";
 import { parseJson } from "#base/json.ts";
 import { MKE2FS_CONFIG } from "#model/image/mke2fs-config.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
+import { describeVmDisk, isOwn } from "#model/vm/vm-volumes.ts";
 import { findTool } from "#process/find-tool.ts";
 import { removeTree } from "#process/foreign-folder.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
@@ -29,7 +30,7 @@ const extents = z.array(
 
 /** No machine may have the disk. @throws BlixardError DISK_NOT_MOUNTABLE, DISK_FULL, TOOL_MISSING, TOOL_FAILED */
 export async function prepareFileSystem(files: VmFiles, disk: VmDisk, signal: AbortSignal): Promise<void> {
-  const { name, path, volume } = disk;
+  const { name, path } = disk;
   if (path === undefined) return;
   const first = await findFirstBlock(files, name);
   if (first?.start === 0 && first.offset !== undefined) {
@@ -38,15 +39,13 @@ export async function prepareFileSystem(files: VmFiles, disk: VmDisk, signal: Ab
     if (buffer.readUInt16LE() === EXT_MAGIC.value) return;
   }
   if (first === undefined && (await formatIfBlank(files, disk, name, signal))) return;
-  const what = `${volume === undefined ? "disk" : "volume"} ${name}`;
   throw new BlixardError(
     "DISK_NOT_MOUNTABLE",
-    `${what} has content that is not an ext4 file system, so it is neither formatted nor mounted at ${path}`,
+    `${describeVmDisk(disk)} has content that is not an ext4 file system, so it is neither formatted nor mounted at ${path}`,
     {
-      hint:
-        volume === undefined
-          ? "Use it without a path, or use a new disk."
-          : `Detach it with \`blixard volume detach ${name} --wait\`. Then attach it without a path, or use a new volume.`,
+      hint: isOwn(disk)
+        ? "Use it without a path, or use a new disk."
+        : `Detach it with \`blixard volume detach ${name} --wait\`. Then attach it without a path, or use a new volume.`,
     },
   );
 }

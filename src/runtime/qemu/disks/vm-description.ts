@@ -6,7 +6,7 @@ import { readdir, readFile, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { KeptVm, VmDescription, VmSpec } from "#model/vm/vm.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
-import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { isOwn } from "#model/vm/vm-volumes.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import type { CopyRequest } from "../../runtime.ts";
@@ -26,8 +26,12 @@ export function descriptionOf({
 
 /** If the store is lost, so are the records of volumes. The VM that is adopted then has them as its own disks. */
 export function withoutVolumes(spec: VmSpec): VmSpec {
-  if (spec.volumes.length === 0 && volumeDisksOf(spec).length === 0) return spec;
-  const disks = spec.disks.map((disk) => ({ ...disk, volume: undefined }));
+  // The slots of an adopted VM follow from this order.
+  const ordered = spec.disks.toSorted((left, right) =>
+    left.volume && right.volume ? left.volume.slot - right.volume.slot : 0,
+  );
+  const disks = ordered.map((disk) => ({ ...disk, volume: undefined }));
+  if (spec.volumes.length === 0 && spec.disks.every(isOwn)) return { ...spec, disks };
   return { ...spec, disks, volumes: [], diskCopies: 1, onNodeLoss: "hold" };
 }
 
@@ -35,8 +39,15 @@ export function withoutVolumes(spec: VmSpec): VmSpec {
 export async function describeDisk(directory: VmDirectory, name: string, disk: VmDisk | undefined): Promise<void> {
   const before = await readVmDescription(directory.description);
   if (before === undefined) return;
-  const disks = [...before.spec.disks.filter((each) => each.name !== name), ...(disk === undefined ? [] : [disk])];
-  await writeVmDescription(directory.description, { ...before, spec: withoutVolumes({ ...before.spec, disks }) });
+  await writeVmDescription(directory.description, withDescribedDisk(before, name, disk));
+}
+
+export function withDescribedDisk(before: VmDescription, name: string, disk: VmDisk | undefined): VmDescription {
+  const others = before.spec.disks.filter((each) => each.name !== name);
+  const index = before.spec.disks.findIndex((each) => each.name === name);
+  const disks = disk === undefined ? others : others.toSpliced(index < 0 ? (disk.volume?.slot ?? 0) : index, 0, disk);
+  const onNodeLoss = disk?.kind === "persistent" && !before.spec.acceptDiskLoss ? "hold" : before.spec.onNodeLoss;
+  return { ...before, spec: withoutVolumes({ ...before.spec, disks, onNodeLoss }) };
 }
 
 /** Describes the guest that last used the disks, here or on the node that they were copied from. */

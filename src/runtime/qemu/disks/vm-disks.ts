@@ -65,14 +65,14 @@ export async function ensureDisks(options: EnsureDisksOptions): Promise<readonly
     const growth = await planGrowth(join(dir, fileName), options.rootSizeBytes);
     ensured.push({ name: OVERLAY_NAME, fileName, format: "qcow2", base: { format }, ...growth });
   }
-  for (const { name, sizeBytes, kind, volume } of disks) {
+  for (const [index, { name, sizeBytes, kind, volume }] of disks.entries()) {
     const fileName = diskFileName(name);
     await ensureFile(options, fileName, (target) => {
       if (areMade && kind === "persistent" && !added.includes(name)) throw diskMissing(name, join(dir, fileName));
       return createDisk(options, target, [], sizeBytes);
     });
     const growth = await planGrowth(join(dir, fileName), sizeBytes);
-    ensured.push({ name, fileName, format: "qcow2", base: undefined, ...growth, ...(volume && { slot: volume.slot }) });
+    ensured.push({ name, fileName, format: "qcow2", base: undefined, ...growth, slot: volume?.slot ?? index });
   }
   return ensured;
 }

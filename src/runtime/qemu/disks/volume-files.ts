@@ -10,7 +10,7 @@ import { unlessMissing } from "#base/system-error.ts";
 import { isDiskSetId } from "#model/disks/disk-set.ts";
 import { isObjectId } from "#model/names.ts";
 import { withDiskTags } from "#model/vm/vm-snapshot.ts";
-import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
+import { isOwn, type VolumeDisk, type VolumeFile } from "#model/vm/vm-volumes.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { VolumeFiles } from "../../volumes.ts";
@@ -113,10 +113,13 @@ export async function stageVolume(files: VmFiles, disk: VolumeDisk, signal: Abor
   const staged = stagedName(disk.name);
   const attempt = `${disk.name}.${nextSetId}`;
   await makeDisksDirectory(directory.guest);
-  const linkSource = async (path: string) =>
-    link(await findVolumeFile(dirname(directory.root), { volumeId, diskSetId }), path);
-  if (diskSetId === "") await ensureEmptyDisk(files, attempt, disk.sizeBytes);
-  else await ensureFile(place, diskFileName(attempt), linkSource);
+  const earlier = pathOfDisk(files, disk.name);
+  const linkTo = (source: () => Promise<string>) =>
+    ensureFile(place, diskFileName(attempt), async (path) => link(await source(), path));
+  if (diskSetId !== "") await linkTo(() => findVolumeFile(dirname(directory.root), { volumeId, diskSetId }));
+  // An own disk that a recovered store has forgotten keeps its data.
+  else if (isOwn(disk) && (await exists(earlier))) await linkTo(async () => earlier);
+  else await ensureEmptyDisk(files, attempt, disk.sizeBytes);
   if (disk.path !== undefined) await formatIfBlank(files, disk, attempt, signal);
   await replaceFile(place, diskFileName(staged), (path) => link(pathOfDisk(files, attempt), path));
   // Renaming a link over the same file does nothing.
@@ -159,11 +162,11 @@ export async function adoptStaged(files: VmFiles, disk: VolumeDisk): Promise<voi
   await syncDirectory(guest);
 }
 
-/** A volume is never replaced by an empty disk. @throws BlixardError DISK_MISSING */
+/** A volume is never replaced by an empty disk. For own disks, `ensureDisks` decides. @throws BlixardError DISK_MISSING */
 export async function requireVolume(files: VmFiles, disk: VolumeDisk): Promise<void> {
   await withStorageErrors(() => adoptStaged(files, disk));
   const path = pathOfDisk(files, disk.name);
-  if (!(await exists(path))) throw diskMissing(disk.name, path);
+  if (!isOwn(disk) && !(await exists(path))) throw diskMissing(disk.name, path);
 }
 
 /** Implements `Volumes.release`. The file keeps its part of the VM's snapshots, in case it returns. */

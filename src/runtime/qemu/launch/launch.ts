@@ -13,7 +13,7 @@ import { replaceDurableFile } from "#process/durable-file.ts";
 import { readDeviceState } from "#process/jail/own-devices.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../../runtime.ts";
-import { startWithCopy } from "../copy/mirror-state.ts";
+import { startWithCopy, withStagedVolumes } from "../copy/mirror-state.ts";
 import { machineNameOf } from "../plan/qemu-arguments.ts";
 import { buildCloudInitSeed } from "./cloud-init-seed.ts";
 import { containerSettings } from "../seed/container-settings.ts";
@@ -31,11 +31,11 @@ import type { VmDirectory } from "../host/vm-directory.ts";
 import { planContinuation } from "../plan/machine-compatibility.ts";
 import { networkQueuesOf } from "../plan/guest-devices.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
-import { ensureDisks, ensureUefiVariables, exists, OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
+import { ensureDisks, ensureUefiVariables, OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
 import { ensureNetwork, removeTap, type VmNetworkPlan } from "../network/vm-network.ts";
 import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { prepareFileSystem } from "../disks/file-system.ts";
-import { pathOfDisk, requireVolume, stagedName } from "../disks/volume-files.ts";
+import { requireVolume } from "../disks/volume-files.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
 
 // Another program may take a chosen port before QEMU opens it.
@@ -52,10 +52,7 @@ export async function launchVm(
 ): Promise<QemuMachine> {
   // This comes first, because the cluster no longer counts on this memory, even if the launch fails.
   if (asked.forgetsMemory && asked.arriving === undefined) await forgetSuspension(directory);
-  const staged = new Set<string>();
-  for (const { name } of volumeDisksOf(asked.spec)) {
-    if (await exists(pathOfDisk({ directory }, stagedName(name)))) staged.add(name);
-  }
+  const copy = asked.copy && (await withStagedVolumes({ vmId: asked.vmId, directory, host }, asked.copy, asked.spec));
   const { request, disks } = await timePhase("disks", host, async () => {
     const hasNewRoot = await replaceRootDisk({ vmId: asked.vmId, directory, host }, asked, () =>
       giveUpSavedState(directory),
@@ -63,8 +60,7 @@ export async function launchVm(
     const based = await onOwnBase(directory, asked);
     return { request: based, disks: await makeDisks(based, { directory, hasNewRoot }, host, signal) };
   });
-  const earlier = disks.filter(({ name }) => !staged.has(name));
-  if (request.copy !== undefined) await startWithCopy(directory, request.instanceId, request.copy, earlier);
+  if (copy !== undefined) await startWithCopy(directory, request.instanceId, copy, disks);
   const launch = { request, directory, host, signal };
   const saved = await findResumeSource(request, directory, host);
   if (saved?.memoryPath === undefined || planContinuation(saved.machine, host).opensMemoryReadOnly === true) {

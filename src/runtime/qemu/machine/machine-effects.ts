@@ -16,6 +16,7 @@ import { waitForQemuGuestAgent } from "../guest/qemu-guest-agent.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import type { HypervisorLink } from "../monitor/hypervisor-link.ts";
 import { loadState, settleRunState } from "../monitor/state-stream.ts";
+import { nodeOfDisk } from "../plan/disk-arguments.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { stateAddress } from "../plan/qemu-arguments.ts";
 import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";
@@ -157,8 +158,8 @@ export async function assembleMachine({ note, link: { execute }, clock, lifetime
   await execute("x-exit-preconfig").catch((error: unknown) => {
     if (!/only before machine initialization/.test(toBlixardError(error).message)) throw error;
   });
-  for (const [index, { growToBytes: size }] of machine.plan.disks.entries()) {
-    if (size !== undefined) await execute("block_resize", { "node-name": note.diskNodes[index], size });
+  for (const { name, growToBytes: size } of machine.plan.disks) {
+    if (size !== undefined) await execute("block_resize", { "node-name": nodeOfDisk(name), size });
   }
   if (saved === undefined) return;
   if (saved === "arriving") return awaitGuest(execute);

@@ -5,11 +5,11 @@ import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
 import { withMoreDisks } from "../plan/group-limits.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import { volumeOfNode } from "../plan/disk-arguments.ts";
+import { nodeOfDisk, ROOT_NODE } from "../plan/disk-arguments.ts";
 
 interface LimitedMachine {
   readonly instanceId: string;
-  readonly note: Pick<InstanceNote, "diskNodes" | "groupLimits" | "machine">;
+  readonly note: Pick<InstanceNote, "disks" | "groupLimits" | "machine">;
   readonly execute: Execute;
   readonly guardian: GuardianClient;
 }
@@ -21,18 +21,18 @@ export async function applyLimits(machine: LimitedMachine, limits: VmLimits): Pr
   await throttleDisks(machine, limits);
   const { controllers, reason } = guardian.hello.groups;
   if (!controllers.includes("cpu")) return cpuLimit === undefined ? undefined : reason;
-  const added = note.diskNodes.length - note.machine.plan.disks.length;
+  const added = note.disks.length - note.machine.plan.disks.length;
   await guardian.limit(instanceId, { ...withMoreDisks(note.groupLimits, added), cpuLimit });
   return undefined;
 }
 
 /** This limits the guest's devices, so copies, migrations and snapshots keep their speed. */
 async function throttleDisks({ note, execute }: LimitedMachine, limits: VmLimits): Promise<void> {
-  if (note.diskNodes.length === 0) return;
+  if (note.disks.length === 0) return;
   const { diskIops: iops = 0, diskBandwidthBytes: bps = 0 } = limits;
   const devices = await query(execute, "query-block");
-  for (const node of note.diskNodes) {
-    const id = volumeOfNode(node) === undefined ? `/machine/peripheral/${node}/virtio-backend` : node;
+  for (const node of note.disks.map(nodeOfDisk)) {
+    const id = node === ROOT_NODE ? `/machine/peripheral/${node}/virtio-backend` : node;
     const current = devices.find(({ qdev }) => qdev === id)?.inserted;
     if (current?.iops === iops && current.bps === bps) continue;
     // The disks of one group share its limits.

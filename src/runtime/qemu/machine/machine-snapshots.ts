@@ -5,6 +5,7 @@ import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
 import type { GuestChannel } from "../../guest-channel.ts";
 import type { AroundSnapshot } from "../../copy/copy-snapshots.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
+import { nodeOfDisk } from "../plan/disk-arguments.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";
 import { thawFileSystems, whileFileSystemsFrozen } from "../guest/qemu-guest-agent.ts";
@@ -26,7 +27,7 @@ export interface MachineSnapshotsOptions {
   readonly guest: Pick<GuestChannel, "freezeFileSystems">;
   /** The guest cannot answer. */
   readonly isHalted: () => boolean;
-  readonly note: Pick<InstanceNote, "diskNodes">;
+  readonly note: Pick<InstanceNote, "disks">;
   readonly clock: Clock;
   /** Aborted when the guest has ended, or when the daemon stops. */
   readonly lifetime: AbortSignal;
@@ -65,7 +66,7 @@ export function createMachineSnapshots(options: MachineSnapshotsOptions): Machin
 
   async function discard(tag: string): Promise<void> {
     const nodes = await query(execute, "query-named-block-nodes", { flat: true });
-    for (const device of note.diskNodes) {
+    for (const device of note.disks.map(nodeOfDisk)) {
       const found = nodes.find((node) => node["node-name"] === device)?.image?.snapshots ?? [];
       if (!found.some(({ name }) => name === tag)) continue;
       await execute("blockdev-snapshot-delete-internal-sync", { device, name: tag });
@@ -75,7 +76,7 @@ export function createMachineSnapshots(options: MachineSnapshotsOptions): Machin
   return {
     whileFrozen,
     async take(tag, around = atOnce) {
-      const actions = note.diskNodes.map((device) => ({
+      const actions = note.disks.map(nodeOfDisk).map((device) => ({
         type: "blockdev-snapshot-internal-sync",
         data: { device, name: tag },
       }));

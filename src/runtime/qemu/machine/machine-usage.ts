@@ -93,8 +93,8 @@ export function readResidentBytes(pid: number | undefined): number {
 }
 
 function usageOfDisks(blocks: QmpReply<"query-blockstats">, names: readonly string[]): DiskUsage[] {
-  return names.flatMap((name, index) => {
-    const stats = blocks.find((block) => isDiskNode(block["node-name"], index, name))?.stats;
+  return names.flatMap((name) => {
+    const stats = blocks.find((block) => isDiskNode(block["node-name"], name))?.stats;
     if (stats === undefined) return [];
     return {
       name,

@@ -5,7 +5,7 @@ import { withDeadline } from "#base/waiting.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
 import type { GuestChannel } from "../../guest-channel.ts";
-import { diskFileName } from "../disks/vm-disks.ts";
+import { diskFileName, OVERLAY_NAME } from "../disks/vm-disks.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
@@ -29,36 +29,31 @@ const MAXIMUM_MESSAGE_LENGTH = 300;
 const NOT_FOUND_EXIT_CODE = 127;
 
 export function createMachineVolumes(launched: InstanceNote, execute: Execute, clock: Clock): MachineVolumes {
-  let nodes = launched.diskNodes;
-  const nodeOf = ({ name, volume }: VolumeDisk): string => nodeOfDisk({ name, slot: volume.slot }, 0);
+  let { disks } = launched;
   const listNodes = () => query(execute, "query-named-block-nodes", { flat: true });
   const hasDevice = async (id: string): Promise<boolean> =>
     (await query(execute, "query-block")).some(({ qdev }) => qdev === id);
 
   async function nodeBytes(disk: VolumeDisk): Promise<number | undefined> {
-    return (await listNodes()).find((node) => node["node-name"] === nodeOf(disk))?.image?.["virtual-size"];
+    return (await listNodes()).find((node) => node["node-name"] === nodeOfDisk(disk.name))?.image?.["virtual-size"];
   }
 
   async function refresh(): Promise<void> {
     const names = (await listNodes()).flatMap((node) => volumeOfNode(node["node-name"]) ?? []).toSorted();
-    const own = launched.diskNodes.filter((node) => volumeOfNode(node) === undefined);
-    nodes = [...own, ...names.map((name) => nodeOfDisk({ name, slot: 0 }, 0))];
+    disks = launched.disks.includes(OVERLAY_NAME) ? [OVERLAY_NAME, ...names] : names;
   }
 
   return {
     note: {
       ...launched,
       get disks() {
-        return nodes.map((node, index) => volumeOfNode(node) ?? launched.disks[index] ?? node);
-      },
-      get diskNodes() {
-        return nodes;
+        return disks;
       },
     },
     refresh,
     async pluggedBytes(disk) {
       const sizeBytes = await nodeBytes(disk);
-      return sizeBytes === undefined || (await hasDevice(nodeOf(disk))) ? sizeBytes : 0;
+      return sizeBytes === undefined || (await hasDevice(nodeOfDisk(disk.name))) ? sizeBytes : 0;
     },
     async plug(disk) {
       const { plan } = launched.machine;
@@ -70,7 +65,7 @@ export function createMachineVolumes(launched: InstanceNote, execute: Execute, c
       if (!(await hasDevice(device.id))) await execute("device_add", device);
     },
     async unplug(disk) {
-      const id = nodeOf(disk);
+      const id = nodeOfDisk(disk.name);
       if (await hasDevice(id)) await execute("device_del", { id });
       // The device gives its node up a moment later.
       for (let attempt = 1; (await nodeBytes(disk)) !== undefined; attempt++) {

@@ -32,6 +32,7 @@ import type { VmDirectory } from "../host/vm-directory.ts";
 import { createHypervisorLink } from "../monitor/hypervisor-link.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { ConnectedGuest } from "../monitor/stay-connected.ts";
+import { nodeOfDisk } from "../plan/disk-arguments.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { AGENT_CHANNEL } from "../plan/qemu-plan.ts";
 import { createConnectionTransfer } from "../transfer/connection-transfer.ts";
@@ -373,10 +374,10 @@ function createFaultCounter({ metrics, logger }: Telemetry, vm: { readonly "blix
   };
 }
 
-function disksOf({ disks, diskNodes, machine, basePath = "" }: InstanceNote) {
-  return disks.map((name, index) => {
+function disksOf({ disks, machine, basePath = "" }: InstanceNote) {
+  return disks.map((name) => {
     const base = machine.plan.disks.find((disk) => disk.name === name)?.base;
-    return { name, node: diskNodes[index] ?? "", base: base && { ...base, path: basePath } };
+    return { name, node: nodeOfDisk(name), base: base && { ...base, path: basePath } };
   });
 }
 

@@ -19,7 +19,7 @@ test("no reply of QEMU makes a VM's usage anything but numbers", async () => {
     const { disks } = await readMachineUsage({
       vmId: "a",
       pid: process.pid,
-      note: anInstanceNote({ disks: ["root"], diskNodes: ["disk0"] }),
+      note: anInstanceNote({ disks: ["root"] }),
       execute,
     });
     for (const { name: _name, ...counts } of disks) assert.ok(Object.values(counts).every(Number.isInteger));

@@ -9,6 +9,7 @@ export const DISK_THREAD = "disk-thread";
 
 /** No name of a disk contains a dot. The name of a node has at most 31 characters. */
 const VOLUME_SUFFIX = ".v";
+export const ROOT_NODE = "disk0";
 
 /**
  * Keeps the tables of a qcow2 disk of up to 1 TiB in memory. Otherwise, QEMU would write them thousands of times for a
@@ -38,7 +39,7 @@ export function planVolumeDevice(
   plan: QemuPlan,
   { name, fileName, slot }: Pick<QemuDisk, "name" | "fileName" | "slot">,
 ) {
-  const id = `${name}${VOLUME_SUFFIX}`;
+  const id = nodeOfDisk(name);
   const address = { bus: `${SCSI_CONTROLLER}.0`, "scsi-id": slot, lun: 0 };
   return {
     node: blockNode(plan, { name, fileName, format: "qcow2", base: undefined }, id),
@@ -52,28 +53,31 @@ export function volumeArguments(plan: QemuPlan, disk: QemuDisk): string[] {
   return ["-blockdev", JSON.stringify(node), "-device", properties.join()];
 }
 
-/** `NAME:SLOT:PATH`, as `images/demo/disks` reads it. Only a volume has a slot. */
-export function guestDiskWord({ name, volume, path }: VmDisk): string {
-  return [name, volume?.slot, path].join(":");
+/** `NAME:SLOT:PATH`, as `images/demo/disks` reads it. */
+export function guestDiskWord({ name, volume, path }: VmDisk, index = 0): string {
+  return [name, volume?.slot ?? index, path].join(":");
 }
 
-export function diskArguments(plan: QemuPlan, disk: QemuDisk, index: number): string[] {
-  const id = diskNode(index);
-  const node = blockNode(plan, disk, id);
-  const thread = plan.hasDiskThread === true ? `,iothread=${DISK_THREAD}` : "";
-  const boot = plan.kernel === undefined && index === 0 ? ",bootindex=0" : "";
+/** Appends the disk thread to the options of a device, if the machine has one. */
+export function threadOption({ hasDiskThread = false, disks }: QemuPlan): string {
+  return hasDiskThread && disks.length > 0 ? `,iothread=${DISK_THREAD}` : "";
+}
+
+export function rootDiskArguments(plan: QemuPlan, disk: QemuDisk): string[] {
+  const node = blockNode(plan, disk, ROOT_NODE);
+  const boot = plan.kernel === undefined ? ",bootindex=0" : "";
   return [
     "-blockdev",
     JSON.stringify(node),
     "-device",
     // After a failed write, the guest is halted until the write can be repeated; see disk-fault.ts.
-    `virtio-blk-pci,drive=${id},id=${id},serial=${disk.name},werror=stop${thread}${boot}`,
+    `virtio-blk-pci,drive=${ROOT_NODE},id=${ROOT_NODE},serial=${disk.name},werror=stop${threadOption(plan)}${boot}`,
   ];
 }
 
 /** Volumes come and go, so their nodes have their names. */
-export function nodeOfDisk({ name, slot }: Pick<QemuDisk, "name" | "slot">, index: number): string {
-  return slot === undefined ? diskNode(index) : `${name}${VOLUME_SUFFIX}`;
+export function nodeOfDisk(name: string): string {
+  return name === "root" ? ROOT_NODE : `${name}${VOLUME_SUFFIX}`;
 }
 
 /** Name of the volume whose node this is. */
@@ -81,20 +85,15 @@ export function volumeOfNode(node: string): string | undefined {
   return node.endsWith(VOLUME_SUFFIX) ? node.slice(0, -VOLUME_SUFFIX.length) : undefined;
 }
 
-/** The block node of a disk that is not a volume. For any disk, use `InstanceNote.diskNodes`. */
-export function diskNode(index: number): string {
-  return `disk${index}`;
-}
-
 /** Node above a disk's own, and above that of its copy, while a backup reads it. QEMU then reports this one. */
 export function backupFilterNode(node: string): string {
   return `${node}-backup`;
 }
 
-/** Whether QEMU reports the disk with this index and name, or a filter above it. */
-export function isDiskNode(node: unknown, index: number, name: string): boolean {
-  const own = [diskNode(index), `${name}${VOLUME_SUFFIX}`];
-  return own.some((each) => node === each || node === `${each}-copied` || node === backupFilterNode(each));
+/** Says whether QEMU reports this disk, or a filter above it. */
+export function isDiskNode(node: unknown, name: string): boolean {
+  const own = nodeOfDisk(name);
+  return node === own || node === `${own}-copied` || node === backupFilterNode(own);
 }
 
 /** All VMs of the image share its pages in the host's cache. */

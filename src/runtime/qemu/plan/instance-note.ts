@@ -27,8 +27,6 @@ export interface InstanceNote {
   readonly publishedPorts: readonly PublishedPort[];
   /** Names of the disks. In a machine's note, this list and the next change while the guest runs: do not keep them. */
   readonly disks: readonly string[];
-  /** The block node of each of them. */
-  readonly diskNodes: readonly string[];
   /** File of the image below the first disk. Undefined: the image has no disk. */
   readonly basePath: string | undefined;
   readonly tapName: string | undefined;

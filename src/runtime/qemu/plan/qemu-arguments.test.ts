@@ -131,14 +131,14 @@ describe("QEMU's command line", () => {
     assert.deepEqual([backing.backing, backing["read-only"]], [null, true]);
   });
 
-  it("boots from the first disk if there is no kernel", () => {
-    const disks = ["root", "data"].map((name) => ({ name, fileName: name, format: "raw", base: undefined }) as const);
+  it("boots from the root disk if there is no kernel, and gives all disks one thread", () => {
+    const disks = [{ name: "root", fileName: "root", format: "raw", base: undefined }] as const;
     const devices = valuesOf(planQemuArguments({ ...plan, kernel: undefined, disks, hasDiskThread: true }), "-device");
     assert.deepEqual(
-      devices.filter((device) => device.startsWith("virtio-blk")),
+      devices.filter((device) => device.includes("iothread")),
       [
         "virtio-blk-pci,drive=disk0,id=disk0,serial=root,werror=stop,iothread=disk-thread,bootindex=0",
-        "virtio-blk-pci,drive=disk1,id=disk1,serial=data,werror=stop,iothread=disk-thread",
+        "virtio-scsi-pci,id=scsi,num_queues=1,iothread=disk-thread",
       ],
     );
   });

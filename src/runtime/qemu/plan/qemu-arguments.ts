@@ -9,7 +9,7 @@
  */
 import { isHostCpu } from "#model/cluster/processor.ts";
 import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
-import { DISK_THREAD, diskArguments, volumeArguments } from "./disk-arguments.ts";
+import { DISK_THREAD, rootDiskArguments, threadOption, volumeArguments } from "./disk-arguments.ts";
 import { deviceArguments, tapOptions } from "./guest-devices.ts";
 import {
   AGENT_CHANNEL,
@@ -51,10 +51,10 @@ export function planQemuArguments(plan: QemuPlan): string[] {
     ...option("-device", "pvpanic-pci"),
     ...option("-object", "rng-builtin,id=rng", "-device", "virtio-rng-pci,rng=rng"),
     ...networkArguments(plan),
-    ...(plan.hasDiskThread === true && plan.disks.length > 0 ? option("-object", `iothread,id=${DISK_THREAD}`) : []),
-    ...plan.disks.flatMap((disk, index) => (disk.slot === undefined ? diskArguments(plan, disk, index) : [])),
+    ...(threadOption(plan) !== "" ? option("-object", `iothread,id=${DISK_THREAD}`) : []),
+    ...plan.disks.flatMap((disk) => (disk.slot === undefined ? rootDiskArguments(plan, disk) : [])),
     ...seedArguments(plan),
-    ...deviceArguments(plan.devices),
+    ...deviceArguments(plan.devices, threadOption(plan)),
     ...plan.disks.flatMap((disk) => (disk.slot === undefined ? [] : volumeArguments(plan, disk))),
     ...kernelArguments(plan),
     ...firmwareArguments(plan),

@@ -29,7 +29,7 @@ import { BALLOON_PATH } from "../plan/guest-devices.ts";
 import type { InstanceMachine } from "../plan/instance-note.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { readCpuSeconds } from "../machine/machine-usage.ts";
-import { diskNode } from "../plan/disk-arguments.ts";
+import { ROOT_NODE } from "../plan/disk-arguments.ts";
 import { planQemuArguments, stateAddress } from "../plan/qemu-arguments.ts";
 import { planChannels, planHostDevices, planOpenedFiles, type QemuPlan } from "../plan/qemu-plan.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
@@ -188,11 +188,11 @@ async function requireUnusedBalloon({ execute, note: { vmName } }: QemuMachine):
 
 async function startDiskCopy(execute: Execute, path: string, user: GuestUser | undefined): Promise<void> {
   const nodes = await query(execute, "query-named-block-nodes", { flat: true });
-  const sizeBytes = nodes.find((node) => node["node-name"] === diskNode(0))?.image?.["virtual-size"] ?? 0;
+  const sizeBytes = nodes.find((node) => node["node-name"] === ROOT_NODE)?.image?.["virtual-size"] ?? 0;
   await createSparseFile(path, sizeBytes, user);
   const file = { driver: "file", filename: COPY };
   await execute("blockdev-add", { driver: "raw", "node-name": COPY, discard: "unmap", "detect-zeroes": "unmap", file });
-  const job = { "job-id": COPY, device: diskNode(0), target: COPY, sync: "full", "auto-dismiss": false };
+  const job = { "job-id": COPY, device: ROOT_NODE, target: COPY, sync: "full", "auto-dismiss": false };
   await execute("blockdev-backup", job);
 }
 

@@ -29,7 +29,7 @@ async function runContainers({ cluster, watch, blixard }: SignalScene): Promise<
 }
 
 async function measureGuests({ cluster, watch, inDb }: SignalScene): Promise<void> {
-  await inDb("mke2fs /dev/vda && mkdir /data && mount /dev/vda /data");
+  await inDb("mke2fs /dev/sda && mkdir /data && mount /dev/sda /data");
   // Not every host has cgroup v2. So the node of db gets the two files that it reads there.
   const machine = cluster.machine(2);
   const [pid = assert.fail("db has a hypervisor")] = await machine.hypervisorPids();
