@@ -14,13 +14,8 @@ import { BlixardError } from "#base/errors.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
 import { backoffMs, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
-import {
-  COPY_CHANNEL,
-  type GuestState,
-  type Machine,
-  type Runtime,
-  type RuntimeCapabilities,
-} from "#runtime/runtime.ts";
+import { COPY_CHANNEL } from "#runtime/other-hosts.ts";
+import type { GuestState, Machine, Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, AssignmentEvent, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
 import { type AssignedVms, createAssignedVms } from "./assigned-vms.ts";

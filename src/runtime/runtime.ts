@@ -21,6 +21,7 @@ import type { Accelerator, DiskSetReport, KeptVm, ReadinessSource, RuntimeDriver
 import type { DiskBackups } from "./disk-backups.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import type { LogFiles } from "./log-files.ts";
+import type { ConnectChannel, CopyRoute } from "./other-hosts.ts";
 import type { Volumes } from "./volumes.ts";
 
 export interface RuntimeCapabilities {
@@ -86,26 +87,6 @@ export interface CopyRequest extends Pick<
 
 /** What a guest needs to continue on another host. */
 export type GuestState = Pick<SavedGuest, "machine" | "bootMs">;
-
-/** Opens a connection to another host, on one of the channels below. */
-export type ConnectChannel = (channel: number) => Promise<Duplex>;
-
-/** The channel of requests about a copy of disks. */
-export const COPY_CHANNEL = 1000;
-/** These carry the memory of a guest that moves, and its connections in a private network. */
-export const MEMORY_CHANNEL = 0;
-export const CONNECTIONS_CHANNEL = 1;
-
-/** How to reach a copy of a VM's disks. */
-export interface CopyRoute {
-  /** Of the work that begins the copy. Waits for the copy name it. */
-  readonly trace?: TraceContext | undefined;
-  readonly epoch: number;
-  readonly nodeId: string;
-  /** Name or address of that node. The guest's writes go there directly. */
-  readonly host: string;
-  readonly connect: ConnectChannel;
-}
 
 export interface Runtime {
   readonly driver: RuntimeDriver;

@@ -1,7 +1,7 @@
 /** The files of volumes on this host, and their way to and from guests (`model/vm/vm-volumes.ts`). All can be repeated. */
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
-import type { CopyRoute } from "./runtime.ts";
+import type { CopyRoute } from "./other-hosts.ts";
 
 export interface Volumes extends VolumeFiles {
   /**

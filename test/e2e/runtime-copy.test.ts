@@ -7,7 +7,8 @@ import { after, before, describe, it } from "node:test";
 import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
-import type { CopyAtRest, CopyRoute, LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
+import type { CopyRoute } from "#runtime/other-hosts.ts";
+import type { CopyAtRest, LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
 import {
   createQemuScene,
   exitOf,

@@ -2,9 +2,11 @@
 import { vmDiskCopyComplete, vmDiskCopyEnded } from "#gen/telemetry/events.ts";
 import { vmCopy } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { DiskCopyChange } from "#model/vm/disk-copy.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
-import type { CopyRoute } from "#runtime/runtime.ts";
+import type { CopyRoute } from "#runtime/other-hosts.ts";
+import type { Machine } from "#runtime/runtime.ts";
 import type { CopiedMachine } from "./disk-scrubber.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { ownTrace } from "./vm-operation.ts";
@@ -85,7 +87,13 @@ export function createCopyKeeper(environment: VmEnvironment) {
     );
   }
 
-  return { keep, keepNext, reportComplete, logEnd, ask };
+  async function kill(machine: Machine, error: unknown): Promise<void> {
+    const message = "the hypervisor does not end the copy of a VM's disks, so the guest would wait forever; killing it";
+    telemetry.logger.error(message, { "blixard.vm.id": machine.vmId }, error);
+    await succeeds(machine.shutdown({ timeoutMs: 0, force: true }));
+  }
+
+  return { kill, keep, keepNext, reportComplete, logEnd, ask };
 }
 
 /** The first failure ends the rest. So the limit for waiting writes also holds while the store does not answer. */

@@ -16,7 +16,8 @@ import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
-import type { CopyAtRest, CopyRoute, Machine } from "#runtime/runtime.ts";
+import type { CopyRoute } from "#runtime/other-hosts.ts";
+import type { CopyAtRest, Machine } from "#runtime/runtime.ts";
 import { createCopyKeeper, routeTo } from "./copy-keeper.ts";
 import { type CopiedMachine, createDiskScrubber } from "./disk-scrubber.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
@@ -124,10 +125,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       await target.diskCopy.end();
     } catch (error) {
       if (machine !== target || stopped.aborted) return;
-      const message =
-        "the hypervisor does not end the copy of a VM's disks, so the guest would wait forever; killing it";
-      telemetry.logger.error(message, { "blixard.vm.id": target.vmId }, error);
-      await succeeds(target.shutdown({ timeoutMs: 0, force: true }));
+      await keeper.kill(target, error);
     }
   }
 
@@ -203,19 +201,6 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     return copy?.state === "complete" && copy.epoch > endedEpoch ? copy : undefined;
   }
 
-  /** Returns undefined if there is no complete copy that can follow. */
-  async function withCompleteCopy<T>(what: string, work: (copy: CopyRoute) => Promise<T>) {
-    if (assignment === undefined) return undefined;
-    const { vmId } = assignment;
-    const copy = await settleCopy(vmId, `${what} interrupted it`, stopped);
-    try {
-      return copy && { result: await work(routeTo(environment, vmId, copy)) };
-    } catch (error) {
-      if (COPY_FAILURES.has(toBlixardError(error).code)) return undefined;
-      throw error;
-    }
-  }
-
   async function without<T>(reason: string, work: () => Promise<T>): Promise<T> {
     if (assignment === undefined || assignment.spec.diskCopies === 1) return last.then(work);
     await forgetCopies(assignment, reason, stopped);
@@ -241,7 +226,10 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       changed.wake();
     },
     async change(what, work) {
-      const attempt = withCompleteCopy(what, work);
+      if (assignment === undefined) return without(what, work);
+      const { vmId } = assignment;
+      const settled = settleCopy(vmId, `${what} interrupted it`, stopped);
+      const attempt = settled.then((copy) => copy && unlessCopyFails(work(routeTo(environment, vmId, copy))));
       diskChanges = succeeds(Promise.allSettled([diskChanges, attempt]));
       const done = await attempt;
       return done === undefined ? without(`it could not follow ${what}`, work) : done.result;
@@ -271,4 +259,13 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     },
     without,
   };
+}
+
+async function unlessCopyFails<T>(work: Promise<T>): Promise<{ readonly result: T } | undefined> {
+  try {
+    return { result: await work };
+  } catch (error) {
+    if (COPY_FAILURES.has(toBlixardError(error).code)) return undefined;
+    throw error;
+  }
 }

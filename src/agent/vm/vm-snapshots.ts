@@ -1,7 +1,7 @@
 /** Changes the snapshots of a VM on this node and on its copy, unless it is on its way to another one or may start there without them. */
 import { vmSnapshot } from "#gen/telemetry/spans.ts";
 import { mayStartWithoutDisks } from "#model/vm/disk-copy.ts";
-import { BlixardError, type ErrorCode, toBlixardError } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { isSender } from "#model/vm/vm-migration.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { requireSteadyVolumes, type SnapshotChange, type VmSnapshot } from "#model/vm/vm-snapshot.ts";

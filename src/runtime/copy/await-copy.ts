@@ -2,7 +2,7 @@
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { pause, withDeadline } from "#base/waiting.ts";
-import type { CopyRoute } from "../runtime.ts";
+import type { CopyRoute } from "../other-hosts.ts";
 import { openCopySession } from "./copy-session.ts";
 
 interface Sender {

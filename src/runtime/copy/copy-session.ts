@@ -11,7 +11,7 @@ import { BlixardError, causeChain } from "#base/errors.ts";
 import { parseJson, parseValue } from "#base/json.ts";
 import { unlessAborted, withDeadline } from "#base/waiting.ts";
 import { type ByteReader, createByteReader } from "#nbd/byte-reader.ts";
-import { COPY_CHANNEL, type CopyRoute } from "../runtime.ts";
+import { COPY_CHANNEL, type CopyRoute } from "../other-hosts.ts";
 
 const MAXIMUM_PART_BYTES = 2 ** 24;
 const disk = z.string();

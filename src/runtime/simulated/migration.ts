@@ -1,7 +1,8 @@
 /** Sends a guest to another host, and receives one, as in `qemu/transfer/`. */
 import { BlixardError } from "#base/errors.ts";
 import { serveLocally } from "../copy/copy-server.ts";
-import { type ConnectChannel, type GuestState, type MachineMigration, MEMORY_CHANNEL } from "../runtime.ts";
+import { type ConnectChannel, MEMORY_CHANNEL } from "../other-hosts.ts";
+import type { GuestState, MachineMigration } from "../runtime.ts";
 import { requireCompleteCopy } from "./disk-mirror.ts";
 import type { Guest } from "./guest.ts";
 import type { Daemon } from "./daemon.ts";

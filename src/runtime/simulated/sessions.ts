@@ -2,7 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import type { SourceDisk } from "../copy/catch-up.ts";
 import { type CopiedDisk, type CopySession, openCopySession } from "../copy/copy-session.ts";
-import type { CopyRoute } from "../runtime.ts";
+import type { CopyRoute } from "../other-hosts.ts";
 import type { Daemon } from "./daemon.ts";
 import type { DiskFile } from "./host-files.ts";
 

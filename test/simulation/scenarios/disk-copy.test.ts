@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { succeeds } from "#base/waiting.ts";
 import { vmDiskCopyDiffering, vmDiskCopyMissing } from "#gen/telemetry/metrics.ts";
-import { COPY_CHANNEL } from "#runtime/runtime.ts";
+import { COPY_CHANNEL } from "#runtime/other-hosts.ts";
 import { GARBAGE } from "#runtime/simulated/simulated-host.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { deleteOlderDisks, listOlderDisks } from "./recovery.ts";

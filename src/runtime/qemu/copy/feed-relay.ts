@@ -4,7 +4,7 @@ import { causeChain } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { backoffMs } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
-import type { CopyRoute } from "../../runtime.ts";
+import type { CopyRoute } from "../../other-hosts.ts";
 import { openCopySession } from "../../copy/copy-session.ts";
 import type { RelayLink, RelayStatus } from "./relay-link.ts";
 

@@ -2,7 +2,8 @@
 import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { NOT_NEEDED } from "#base/waiting.ts";
-import type { CopyRoute, MachineEvent } from "../../runtime.ts";
+import type { CopyRoute } from "../../other-hosts.ts";
+import type { MachineEvent } from "../../runtime.ts";
 import { type ComparedDisk, countDifferences } from "./compare-disks.ts";
 import { type CopySession, openCopySession } from "../../copy/copy-session.ts";
 import { feedRelay, type RelayFeed } from "./feed-relay.ts";

@@ -15,7 +15,7 @@ import { planDevices } from "../plan/guest-devices.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { planKernelCommandLine } from "../plan/kernel-command-line.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
-import { guestDiskWord, nodeOfDisk } from "../plan/disk-arguments.ts";
+import { guestDiskWord } from "../plan/disk-arguments.ts";
 import { machineTypeFor, planQemuArguments } from "../plan/qemu-arguments.ts";
 import {
   AGENT_CHANNEL,

@@ -12,7 +12,7 @@ import type { Clock } from "#base/clock.ts";
 import { unlessAborted, withDeadline } from "#base/waiting.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
-import { type ConnectChannel, CONNECTIONS_CHANNEL } from "../../runtime.ts";
+import { type ConnectChannel, CONNECTIONS_CHANNEL } from "../../other-hosts.ts";
 
 export interface ConnectionTransfer {
   /** Opens the channel early, so that the halted guest does not wait for that. */

@@ -10,7 +10,7 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
-import { type ConnectChannel, MEMORY_CHANNEL } from "../../runtime.ts";
+import { type ConnectChannel, MEMORY_CHANNEL } from "../../other-hosts.ts";
 import { listenToQemu, type QemuDirectory } from "../monitor/qemu-socket.ts";
 import type { HaltedWork } from "../guest/guest-pause.ts";
 import { convergenceParameters, firstPass, followConvergence } from "./convergence.ts";
