@@ -9,9 +9,8 @@
  */
 import { dirname, resolve } from "node:path";
 import { BlixardError } from "#base/errors.ts";
-import { destinationsOfSections, enabledDestinations } from "./destinations.ts";
-import { destinationsOfFile, isReplacedByOtelFile } from "./otel-file/replaced-keys.ts";
-import type { OtelFile, PlacedDestination } from "./otel-file/read-otel-file.ts";
+import { destinationsOf, type PlacedDestination } from "./destinations.ts";
+import type { OtelFile } from "./otel-file/read-otel-file.ts";
 import { otelVariablesSet, readOtelVariables } from "./otel-variables.ts";
 import { ConfigError, formatPlace, MAXIMUM_SHOWN_PROBLEMS, shorten, type Place, type Problem } from "./problem.ts";
 import { nestValues, readDocument, type ReadValue } from "./read-section.ts";
@@ -21,7 +20,7 @@ import type { ConfigHost, DefaultContext } from "./schema-types.ts";
 import { suggest } from "./suggest.ts";
 import { pemProblem, readSubstitute, readTextFile } from "./text-files.ts";
 import { parseTomlDocument } from "./toml-document.ts";
-import { pemFile, type ReadContext } from "./value-kinds.ts";
+import { pemFile, readAs, type ReadContext } from "./value-kinds.ts";
 
 export type { Config } from "./schema.ts";
 export type { ConfigHost } from "./schema-types.ts";
@@ -130,10 +129,7 @@ function subjectOf({ file, otelFile }: ConfigSources, problems: readonly Problem
 /** The nested object has the shape of `KeyValues`, because both are derived from the same table. */
 function buildConfig(resolver: DefaultResolver, otelFile: OtelFile | undefined): Config {
   const values = nestValues(configSchema, (path) => resolver.get(path)) as KeyValues;
-  const destinations =
-    otelFile === undefined
-      ? destinationsOfSections(values.observability)
-      : enabledDestinations(values.observability, destinationsOfFile(otelFile));
+  const destinations = destinationsOf(values.observability, otelFile?.destinations);
   return Object.freeze({ ...values, destinations, otelFile: otelFile?.path });
 }
 
@@ -243,6 +239,15 @@ function keyOf(path: string, source: string): ConfigKey {
   return configKey;
 }
 
+/** The file replaces exporters, processors, samplers, limits and propagators, and the resource if it has one. */
+const REPLACED: readonly RegExp[] = [
+  /^observability\.(tracing|metrics|logging)\.(otlp_|protocol$|headers$|basic_auth\.|timeout$|compression$|insecure$|ca_file$|client_)/,
+  /^observability\.(tracing|logging)\.(batch|limits)\./,
+  /^observability\.tracing\.(enabled|sampling_ratio)$/,
+  /^observability\.metrics\.(export_interval|export_timeout|temporality|histogram_aggregation|exemplars)$/,
+  /^observability\.context\.propagators$/,
+];
+
 const SIGNAL_SWITCHES = {
   traces: "observability.tracing.enabled",
   metrics: "observability.metrics.otlp_enabled",
@@ -263,7 +268,7 @@ function applyOtelFile(
     warnings.push(
       `${file.variable} is set, so these count only where ${file.path} refers to them: ${ignored.join(", ")}`,
     );
-  const replaced = [...values.keys()].filter((path) => isReplacedByOtelFile(path));
+  const replaced = [...values.keys()].filter((path) => REPLACED.some((pattern) => pattern.test(path)));
   for (const path of replaced) values.delete(path);
   if (replaced.length > 0) warnings.push(`${file.variable} is set, so these have no effect: ${replaced.join(", ")}`);
   for (const { path, text, place } of file.settings.toReversed()) {
@@ -299,16 +304,11 @@ function readText(
   host: ConfigHost,
   report: (problem: Problem) => unknown,
 ): ReadValue | undefined {
-  const context: ReadContext = {
-    baseDirectory: host.workingDirectory,
-    expand: (value) => value,
-    fail: (message, { hideText } = {}) => {
-      const hidden = hideText === true || key.kind.secret;
-      report({ place, key: path, message, ...(hidden ? {} : { text: `"${shorten(text)}"` }) });
-      return undefined;
-    },
+  const fail: ReadContext["fail"] = (message, { hideText } = {}) => {
+    const hidden = hideText === true || key.kind.secret;
+    report({ place, key: path, message, ...(hidden ? {} : { text: `"${shorten(text)}"` }) });
   };
-  const value = key.kind.fromText(text, context);
+  const value = readAs(key.kind, text, fail, host.workingDirectory);
   return value === undefined ? undefined : { value, place };
 }
 
@@ -324,13 +324,13 @@ class DefaultResolver implements DefaultContext {
 
   readonly get = (path: string): unknown => {
     const set = this.#set.get(path);
-    if (set !== undefined) return freeze(set.value);
+    if (set !== undefined) return Object.freeze(set.value);
     const definition = KEYS_BY_PATH.get(path)?.key.default;
     switch (definition?.kind) {
       case "value":
-        return freeze(definition.value);
+        return Object.freeze(definition.value);
       case "computed":
-        return freeze(definition.compute(this));
+        return Object.freeze(definition.compute(this));
       case "follows":
         return definition.when(this) ? this.get(definition.path) : definition.otherwise;
       default:
@@ -363,10 +363,6 @@ function describeEntry(
 
 function placeOf(origin: Origin): Place | undefined {
   return origin.kind === "default" || origin.kind === "follows" ? undefined : origin;
-}
-
-function freeze(value: unknown): unknown {
-  return typeof value === "object" && value !== null ? Object.freeze(value) : value;
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 import type { Secret } from "#base/secret.ts";
 import type { observabilityKeys } from "./observability-keys.ts";
+import type { Place } from "./problem.ts";
 import type { ObjectOf } from "./schema-types.ts";
 
 export interface Destination {
@@ -35,25 +36,36 @@ export interface Destinations {
   readonly logs: readonly Destination[];
 }
 
-type Observability = ObjectOf<typeof observabilityKeys>;
-
-/** Destinations from the sections of the signals. */
-export function destinationsOfSections({ enabled, tracing, metrics, logging }: Observability): Destinations {
-  const { temporality, histogramAggregation } = metrics;
-  return {
-    traces: enabled && tracing.enabled ? destinationOf(tracing) : [],
-    metrics:
-      enabled && metrics.enabled && metrics.otlpEnabled
-        ? destinationOf(metrics).map((destination) => ({ ...destination, temporality, histogramAggregation }))
-        : [],
-    logs: enabled && logging.otlpEnabled ? destinationOf(logging) : [],
-  };
+/** A destination of OTEL_CONFIG_FILE. */
+export interface PlacedDestination {
+  readonly signal: keyof Destinations;
+  readonly destination: Destination;
+  readonly place: Place;
 }
 
-/** Destinations from a file, for enabled signals. */
-export function enabledDestinations({ enabled, metrics }: Observability, given: Destinations): Destinations {
-  if (!enabled) return { traces: [], metrics: [], logs: [] };
-  return metrics.enabled ? given : { ...given, metrics: [] };
+type Observability = ObjectOf<typeof observabilityKeys>;
+
+/** @param ofFile replaces the keys of the sections */
+export function destinationsOf(
+  observability: Observability,
+  ofFile: readonly PlacedDestination[] | undefined,
+): Destinations {
+  const { enabled, tracing, metrics, logging } = observability;
+  const { temporality, histogramAggregation } = metrics;
+  const ofSections = {
+    traces: tracing.enabled ? destinationOf(tracing) : [],
+    metrics: metrics.otlpEnabled
+      ? destinationOf(metrics).map((each) => ({ ...each, temporality, histogramAggregation }))
+      : [],
+    logs: logging.otlpEnabled ? destinationOf(logging) : [],
+  };
+  const of = (wanted: keyof Destinations): readonly Destination[] => {
+    if (!enabled || (wanted === "metrics" && !metrics.enabled)) return [];
+    return (
+      ofFile?.filter(({ signal }) => signal === wanted).map(({ destination }) => destination) ?? ofSections[wanted]
+    );
+  };
+  return { traces: of("traces"), metrics: of("metrics"), logs: of("logs") };
 }
 
 function destinationOf(section: Observability["tracing" | "metrics" | "logging"]): readonly Destination[] {

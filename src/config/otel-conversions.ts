@@ -1,8 +1,8 @@
 /** Converts values of `OTEL_*` variables to values of our keys. */
 import { formatSocketAddress } from "#base/url-parts.ts";
 import { commaSeparated, parsePair } from "./collection-kinds.ts";
-import { otlpKinds } from "./otlp-keys.ts";
-import { type SocketAddress } from "./value-kinds.ts";
+import { otlpHeaders } from "./otlp-keys.ts";
+import { readAs, type SocketAddress } from "./value-kinds.ts";
 
 /** Access to other variables while one is converted. */
 export interface OtelReading {
@@ -41,14 +41,8 @@ export function boolean(text: string, reading: OtelReading): boolean {
 export const usableHeaders: Convert = (text, reading) => {
   const pairs = text.split(",").filter((pair) => pair.trim() !== "");
   const problems = new Set<string>();
-  const usable = pairs.filter(
-    (pair) =>
-      otlpKinds.headers.fromText(pair, {
-        baseDirectory: "/",
-        expand: (value) => value,
-        fail: (expectation) => void problems.add(expectation),
-      }) !== undefined,
-  );
+  const fail = (expectation: string): undefined => void problems.add(expectation);
+  const usable = pairs.filter((pair) => readAs(otlpHeaders, pair, fail) !== undefined);
   const [problem] = problems;
   if (problem === undefined) return text;
   if (usable.length === 0) reading.warn(problem);

@@ -117,8 +117,49 @@ const supported = otelVariables.filter(
   (variable): variable is SupportedVariable => variable.kind === "supported" && variable.keys.length > 0,
 );
 
-function environmentOf({ name, example, needs = {} }: SupportedVariable): Environment {
-  return { ...needs, [name]: example };
+/** A value that differs from the default, by the end of a variable's name. The first match counts. */
+const examples = {
+  SDK_DISABLED: "true",
+  ENTITIES: "host{host.id=h1}[host.name=web]",
+  RESOURCE_ATTRIBUTES: "team=a%2Cb",
+  SERVICE_NAME: "edge",
+  LOG_LEVEL: "debug",
+  PROPAGATORS: "b3,tracecontext",
+  SAMPLER: "parentbased_always_off",
+  SAMPLER_ARG: "0.25",
+  DELAY: "250",
+  TIMEOUT: "2500",
+  INTERVAL: "30000",
+  SIZE: "256",
+  LIMIT: "20",
+  OTLP_ENDPOINT: "http://collector:4318",
+  ENDPOINT: "http://collector:4318/custom",
+  PROTOCOL: "http/json",
+  HEADERS: "api-key=a%20b",
+  COMPRESSION: "none",
+  INSECURE: "true",
+  CERTIFICATE: "/etc/any.pem",
+  KEY: "/etc/client.key",
+  EXPORTER: "otlp",
+  EXEMPLAR_FILTER: "always_off",
+  TEMPORALITY_PREFERENCE: "LowMemory",
+  AGGREGATION: "base2_exponential_bucket_histogram",
+  HOST: "127.0.0.2",
+  PORT: "9464",
+  SIGNAL_OPT_IN: "logs/dup",
+};
+
+/** Returns other variables without which this one has no effect. */
+function needsOf({ name }: SupportedVariable): Environment | undefined {
+  if (name.endsWith("CLIENT_KEY")) return { [name.replace("KEY", "CERTIFICATE")]: examples.CERTIFICATE };
+  if (name.endsWith("CLIENT_CERTIFICATE")) return { [name.replace("CERTIFICATE", "KEY")]: examples.KEY };
+  return name.endsWith("SAMPLER_ARG") ? { OTEL_TRACES_SAMPLER: "traceidratio" } : undefined;
+}
+
+function environmentOf(variable: SupportedVariable): Environment {
+  const [, example] =
+    Object.entries(examples).find(([end]) => variable.name.endsWith(end)) ?? assert.fail(variable.name);
+  return { ...needsOf(variable), [variable.name]: example };
 }
 
 const keys: ReadonlyMap<string, Key<unknown>> = new Map(flattenKeys(configSchema).map(({ path, key }) => [path, key]));
@@ -171,7 +212,7 @@ test("each supported variable overrides BLIXARD_* and the file", () => {
       const ours = { [variableOf(path)]: otherText(path) };
       const both = effectOf({ ...ours, ...environmentOf(variable) });
       assert.equal(both.entry(path).shown, alone.entry(path).shown, `${variable.name} before ${variableOf(path)}`);
-      if (variable.needs !== undefined) continue;
+      if (needsOf(variable) !== undefined) continue;
       assert.equal(formatOrigin(effectOf(ours).entry(path).origin), `environment ${variableOf(path)}`);
     }
   }

@@ -36,9 +36,6 @@ export interface SupportedVariable {
   readonly keys: readonly string[];
   /** Note about its values, for the reference. */
   readonly meaning?: string;
-  /** Example that changes the keys, with other required variables. Used by the test. */
-  readonly example: string;
-  readonly needs?: Readonly<Record<string, string>>;
   read(text: string, reading: OtelReading): void;
 }
 
@@ -61,12 +58,12 @@ const SIGNALS = [
   { variable: "LOGS", section: LOGGING },
 ] as const;
 
-interface DirectOptions extends Pick<SupportedVariable, "example" | "meaning" | "needs"> {
+interface DirectOptions extends Pick<SupportedVariable, "meaning"> {
   readonly convert?: Convert;
 }
 
 /** Sets each of the keys to the converted text. */
-function direct(name: string, keys: readonly string[], options: DirectOptions): SupportedVariable {
+function direct(name: string, keys: readonly string[], options: DirectOptions = {}): SupportedVariable {
   const { convert = (text) => text, ...described } = options;
   return special(name, keys, {
     ...described,
@@ -95,49 +92,39 @@ const readElsewhere = (): void => undefined;
 const general: readonly OtelVariable[] = [
   special("OTEL_CONFIG_FILE", [], {
     meaning: "file with the declarative configuration, see below; the other variables are then ignored",
-    example: "otel.yaml",
     read: readElsewhere,
   }),
   special("OTEL_EXPERIMENTAL_CONFIG_FILE", [], {
     meaning: "deprecated name of OTEL_CONFIG_FILE",
-    example: "otel.yaml",
     read: readElsewhere,
   }),
   direct("OTEL_SDK_DISABLED", [`${OBSERVABILITY}.enabled`], {
-    example: "true",
     convert: (text, reading) => String(!boolean(text, reading)),
     meaning: "with the opposite value",
   }),
   special("OTEL_ENTITIES", [`${OBSERVABILITY}.resource_attributes`, `${TRACING}.service_name`], {
-    example: "host{host.id=h1}[host.name=web]",
     meaning: "identifying and descriptive attributes; OTEL_RESOURCE_ATTRIBUTES overrides them",
     read: readEntities,
   }),
   special("OTEL_RESOURCE_ATTRIBUTES", [`${OBSERVABILITY}.resource_attributes`, `${TRACING}.service_name`], {
-    example: "team=a%2Cb",
     meaning: "values are percent-decoded; `service.name` sets `service_name`",
     read: readResourceAttributes,
   }),
-  direct("OTEL_SERVICE_NAME", [`${TRACING}.service_name`], { example: "edge" }),
+  direct("OTEL_SERVICE_NAME", [`${TRACING}.service_name`]),
   direct("OTEL_LOG_LEVEL", [`${LOGGING}.level`], {
-    example: "debug",
     convert: logLevel,
     meaning: "applies to all logs of the node",
   }),
   special("OTEL_PROPAGATORS", [`${OBSERVABILITY}.context.propagators`], {
-    example: "b3,tracecontext",
     meaning: "`none` is an empty list; the deprecated `jaeger` is supported, `ottrace` is not",
     read: choosePropagators,
   }),
   special("OTEL_TRACES_SAMPLER", [`${TRACING}.sampling_ratio`], {
-    example: "parentbased_always_off",
     meaning:
       "`always_on`, `always_off` or `traceidratio`, with or without `parentbased_`; the sampler decides which traces are exported, but operations are always recorded",
     read: chooseSampler,
   }),
   special("OTEL_TRACES_SAMPLER_ARG", [`${TRACING}.sampling_ratio`], {
-    example: "0.25",
-    needs: { OTEL_TRACES_SAMPLER: "traceidratio" },
     meaning: "ratio for `traceidratio`, from 0 to 1",
     read: samplerArgumentAlone,
   }),
@@ -147,41 +134,35 @@ const batches: readonly OtelVariable[] = [
   ["OTEL_BSP", TRACING],
   ["OTEL_BLRP", LOGGING],
 ].flatMap(([prefix, section]) => [
-  direct(`${prefix}_SCHEDULE_DELAY`, [`${section}.batch.schedule_delay`], { example: "250", convert: milliseconds }),
+  direct(`${prefix}_SCHEDULE_DELAY`, [`${section}.batch.schedule_delay`], { convert: milliseconds }),
   direct(`${prefix}_EXPORT_TIMEOUT`, [`${section}.batch.export_timeout`], {
-    example: "20000",
     convert: timeoutUpTo("24h"),
     meaning: "0 means one day",
   }),
-  direct(`${prefix}_MAX_QUEUE_SIZE`, [`${section}.batch.queue_size`], { example: "5000" }),
-  direct(`${prefix}_MAX_EXPORT_BATCH_SIZE`, [`${section}.batch.batch_size`], { example: "256" }),
+  direct(`${prefix}_MAX_QUEUE_SIZE`, [`${section}.batch.queue_size`]),
+  direct(`${prefix}_MAX_EXPORT_BATCH_SIZE`, [`${section}.batch.batch_size`]),
 ]);
 
 const limits: readonly OtelVariable[] = [
-  direct(
-    "OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT",
-    [`${TRACING}.limits.attribute_value_length`, `${LOGGING}.limits.attribute_value_length`],
-    { example: "900" },
-  ),
-  direct("OTEL_ATTRIBUTE_COUNT_LIMIT", [`${TRACING}.limits.attribute_count`, `${LOGGING}.limits.attribute_count`], {
-    example: "90",
-  }),
-  direct("OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT", [`${TRACING}.limits.attribute_value_length`], { example: "800" }),
-  direct("OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT", [`${TRACING}.limits.attribute_count`], { example: "80" }),
-  direct("OTEL_SPAN_EVENT_COUNT_LIMIT", [`${TRACING}.limits.event_count`], { example: "20" }),
-  direct("OTEL_SPAN_LINK_COUNT_LIMIT", [`${TRACING}.limits.link_count`], { example: "8" }),
-  direct("OTEL_EVENT_ATTRIBUTE_COUNT_LIMIT", [`${TRACING}.limits.attributes_per_event`], { example: "16" }),
-  direct("OTEL_LINK_ATTRIBUTE_COUNT_LIMIT", [`${TRACING}.limits.attributes_per_link`], { example: "16" }),
-  direct("OTEL_LOGRECORD_ATTRIBUTE_VALUE_LENGTH_LIMIT", [`${LOGGING}.limits.attribute_value_length`], {
-    example: "700",
-  }),
-  direct("OTEL_LOGRECORD_ATTRIBUTE_COUNT_LIMIT", [`${LOGGING}.limits.attribute_count`], { example: "70" }),
+  direct("OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT", [
+    `${TRACING}.limits.attribute_value_length`,
+    `${LOGGING}.limits.attribute_value_length`,
+  ]),
+  direct("OTEL_ATTRIBUTE_COUNT_LIMIT", [`${TRACING}.limits.attribute_count`, `${LOGGING}.limits.attribute_count`]),
+  direct("OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT", [`${TRACING}.limits.attribute_value_length`]),
+  direct("OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT", [`${TRACING}.limits.attribute_count`]),
+  direct("OTEL_SPAN_EVENT_COUNT_LIMIT", [`${TRACING}.limits.event_count`]),
+  direct("OTEL_SPAN_LINK_COUNT_LIMIT", [`${TRACING}.limits.link_count`]),
+  direct("OTEL_EVENT_ATTRIBUTE_COUNT_LIMIT", [`${TRACING}.limits.attributes_per_event`]),
+  direct("OTEL_LINK_ATTRIBUTE_COUNT_LIMIT", [`${TRACING}.limits.attributes_per_link`]),
+  direct("OTEL_LOGRECORD_ATTRIBUTE_VALUE_LENGTH_LIMIT", [`${LOGGING}.limits.attribute_value_length`]),
+  direct("OTEL_LOGRECORD_ATTRIBUTE_COUNT_LIMIT", [`${LOGGING}.limits.attribute_count`]),
 ];
 
 /** `OTEL_EXPORTER_OTLP_<signal><NAME>`: for all signals, or for one with `TRACES_` etc. */
 function otlpVariables(signal: string, sections: readonly string[]): readonly OtelVariable[] {
   const exact = signal !== "";
-  const of = (name: string, key: string, options: DirectOptions): SupportedVariable =>
+  const of = (name: string, key: string, options: DirectOptions = {}): SupportedVariable =>
     direct(
       `OTEL_EXPORTER_OTLP_${signal}${name}`,
       sections.map((section) => `${section}.${key}`),
@@ -192,7 +173,6 @@ function otlpVariables(signal: string, sections: readonly string[]): readonly Ot
       `OTEL_EXPORTER_OTLP_${signal}ENDPOINT`,
       sections.flatMap((section) => [`${section}.otlp_endpoint`, `${section}.otlp_endpoint_exact`]),
       {
-        example: exact ? "http://collector:4318/custom" : "http://collector:4318",
         meaning: exact ? "used unchanged" : "HTTP exports append the path of the signal",
         read: (text, reading) => {
           for (const section of sections) {
@@ -202,24 +182,17 @@ function otlpVariables(signal: string, sections: readonly string[]): readonly Ot
         },
       },
     ),
-    of("PROTOCOL", "protocol", { example: "http/json", convert: lowerCase }),
+    of("PROTOCOL", "protocol", { convert: lowerCase }),
     of("HEADERS", "headers", {
-      example: "api-key=a%20b",
       convert: usableHeaders,
       meaning: "`key=value,…`, percent-decoded; a value may be empty; invalid headers are ignored",
     }),
-    of("TIMEOUT", "timeout", { example: "2500", convert: timeoutUpTo("10m"), meaning: "0 means 10 minutes" }),
-    of("COMPRESSION", "compression", { example: "none", convert: lowerCase }),
-    of("INSECURE", "insecure", { example: "true", convert: (text, reading) => String(boolean(text, reading)) }),
-    of("CERTIFICATE", "ca_file", { example: "/etc/ca.pem" }),
-    of("CLIENT_CERTIFICATE", "client_certificate_file", {
-      example: "/etc/client.pem",
-      needs: { [`OTEL_EXPORTER_OTLP_${signal}CLIENT_KEY`]: "/etc/client.key" },
-    }),
-    of("CLIENT_KEY", "client_key_file", {
-      example: "/etc/client.key",
-      needs: { [`OTEL_EXPORTER_OTLP_${signal}CLIENT_CERTIFICATE`]: "/etc/client.pem" },
-    }),
+    of("TIMEOUT", "timeout", { convert: timeoutUpTo("10m"), meaning: "0 means 10 minutes" }),
+    of("COMPRESSION", "compression", { convert: lowerCase }),
+    of("INSECURE", "insecure", { convert: (text, reading) => String(boolean(text, reading)) }),
+    of("CERTIFICATE", "ca_file"),
+    of("CLIENT_CERTIFICATE", "client_certificate_file"),
+    of("CLIENT_KEY", "client_key_file"),
   ];
 }
 
@@ -230,7 +203,6 @@ const otlp: readonly OtelVariable[] = [
   ),
   ...Object.entries({ SPAN: TRACING, METRIC: METRICS }).map(([name, section]) =>
     direct(`OTEL_EXPORTER_OTLP_${name}_INSECURE`, [`${section}.insecure`], {
-      example: "true",
       convert: (text, reading) => String(boolean(text, reading)),
       meaning: "obsolete name",
     }),
@@ -240,7 +212,6 @@ const otlp: readonly OtelVariable[] = [
 
 const exporters: readonly OtelVariable[] = [
   special("OTEL_TRACES_EXPORTER", [`${TRACING}.enabled`, `${TRACING}.otlp_endpoint`], {
-    example: "otlp",
     meaning:
       "`otlp` or `none`; without an endpoint, `otlp` uses the specification's default endpoint on this machine; other exporters are ignored with a warning",
     read: chooseExporters({ section: TRACING, switchKey: `${TRACING}.enabled` }),
@@ -249,7 +220,6 @@ const exporters: readonly OtelVariable[] = [
     "OTEL_METRICS_EXPORTER",
     [`${METRICS}.otlp_enabled`, `${METRICS}.otlp_endpoint`, `${METRICS}.http_server.enabled`],
     {
-      example: "otlp",
       meaning: "`otlp`, `prometheus` (the metrics page) or `none` (no OTLP exports; the metrics page does not change)",
       read: chooseExporters({
         section: METRICS,
@@ -259,35 +229,27 @@ const exporters: readonly OtelVariable[] = [
     },
   ),
   special("OTEL_LOGS_EXPORTER", [`${LOGGING}.otlp_enabled`, `${LOGGING}.otlp_endpoint`], {
-    example: "otlp",
     meaning: "`otlp`, `console` or `none`; the node always logs to stderr",
     read: chooseExporters({ section: LOGGING, switchKey: `${LOGGING}.otlp_enabled`, local: { name: "console" } }),
   }),
 ];
 
 const metrics: readonly OtelVariable[] = [
-  direct("OTEL_METRIC_EXPORT_INTERVAL", [`${METRICS}.export_interval`], { example: "30000", convert: milliseconds }),
+  direct("OTEL_METRIC_EXPORT_INTERVAL", [`${METRICS}.export_interval`], { convert: milliseconds }),
   direct("OTEL_METRIC_EXPORT_TIMEOUT", [`${METRICS}.export_timeout`], {
-    example: "20000",
     convert: timeoutUpTo("1h"),
     meaning: "0 means one hour",
   }),
-  direct("OTEL_METRICS_EXEMPLAR_FILTER", [`${METRICS}.exemplars`], { example: "always_off", convert: lowerCase }),
-  direct("OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE", [`${METRICS}.temporality`], {
-    example: "LowMemory",
-    convert: lowerCase,
-  }),
+  direct("OTEL_METRICS_EXEMPLAR_FILTER", [`${METRICS}.exemplars`], { convert: lowerCase }),
+  direct("OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE", [`${METRICS}.temporality`], { convert: lowerCase }),
   direct("OTEL_EXPORTER_OTLP_METRICS_DEFAULT_HISTOGRAM_AGGREGATION", [`${METRICS}.histogram_aggregation`], {
-    example: "base2_exponential_bucket_histogram",
     convert: lowerCase,
   }),
   special("OTEL_EXPORTER_PROMETHEUS_HOST", [`${METRICS}.http_server.bind`], {
-    example: "127.0.0.2",
     meaning: "sets only the host",
     read: (_text, reading) => readPrometheusAddress(reading),
   }),
   special("OTEL_EXPORTER_PROMETHEUS_PORT", [`${METRICS}.http_server.bind`], {
-    example: "9464",
     meaning: "sets only the port",
     read: (_text, reading) => readPrometheusAddress(reading),
   }),
@@ -295,7 +257,6 @@ const metrics: readonly OtelVariable[] = [
 
 const conventions: readonly OtelVariable[] = [
   direct("OTEL_SEMCONV_EXCEPTION_SIGNAL_OPT_IN", [`${TRACING}.exceptions`], {
-    example: "logs/dup",
     convert: exceptionSignal,
     meaning: "`logs`; `logs/dup` is `both`",
   }),

@@ -63,7 +63,7 @@ export function targetOfUrl(url: URL | string): Target {
 }
 
 export function isLoopback(host: string): boolean {
-  return host === "localhost" || host === "::1" || (isIP(host) === 4 && host.startsWith("127."));
+  return /^(localhost|::1|0:0:0:0:0:0:0:1)$/i.test(host) || (isIP(host) === 4 && host.startsWith("127."));
 }
 
 /**

@@ -4,8 +4,9 @@
  */
 import { isIP } from "node:net";
 import { formatSocketAddress } from "#base/url-parts.ts";
+import { isLoopback } from "./proxy.ts";
 import type { Config } from "./schema.ts";
-import { type SocketAddress } from "./value-kinds.ts";
+import type { SocketAddress } from "./value-kinds.ts";
 
 export interface RuleViolation {
   /** The key to report. Its position is where it was set. */
@@ -60,7 +61,7 @@ export function checkAdvice(config: Config): readonly string[] {
 function adviseOnMetricsPage({ observability: { enabled, metrics } }: Config): readonly string[] {
   const { basicAuth, bearerToken, bind, certificateFile, clientCaFile, enabled: served } = metrics.httpServer;
   const authenticated = basicAuth.username !== undefined || bearerToken !== undefined || clientCaFile !== undefined;
-  if (!enabled || !served || isLoopback(bind) || (certificateFile !== undefined && authenticated)) return [];
+  if (!enabled || !served || isLoopback(bind.host) || (certificateFile !== undefined && authenticated)) return [];
   return [
     `observability.metrics.http_server.bind: other machines can reach ${formatSocketAddress(bind)}, ${
       certificateFile === undefined
@@ -148,17 +149,12 @@ function* checkPair(section: string, pair: Readonly<Record<string, unknown>>): I
   if (given && missing) yield { path: `${section}.${given}`, message: `needs ${section}.${missing} too` };
 }
 
-export function isLoopback({ host }: SocketAddress): boolean {
-  if (host.toLowerCase() === "localhost") return true;
-  return isIP(host) === 4 ? host.startsWith("127.") : host === "::1" || host === "0:0:0:0:0:0:0:1";
-}
-
 function overlap(left: SocketAddress, right: SocketAddress): boolean {
   const every = ["0.0.0.0", "::"];
   return (
     left.host === right.host ||
     every.includes(left.host) ||
     every.includes(right.host) ||
-    (isLoopback(left) && isLoopback(right) && isIP(left.host) === isIP(right.host))
+    (isLoopback(left.host) && isLoopback(right.host) && isIP(left.host) === isIP(right.host))
   );
 }

@@ -69,7 +69,6 @@ export function section<const Keys extends SectionKeys>(description: string, key
   return { description, keys };
 }
 
-/** An optional key. */
 export function optional<T, Unit extends string>(
   kind: ValueKind<T, Unit>,
   description: string,
@@ -77,7 +76,6 @@ export function optional<T, Unit extends string>(
   return { kind, description, default: { kind: "none" }, required: false };
 }
 
-/** A required key. */
 export function required<T, Unit extends string>(kind: ValueKind<T, Unit>, description: string): Key<T, Unit> {
   return { kind, description, default: { kind: "none" }, required: true };
 }
@@ -99,20 +97,4 @@ export function withComputedDefault<T, Unit extends string>(
   description: string,
 ): Key<T, Unit> {
   return { kind, description, default: { kind: "computed", text, compute }, required: false };
-}
-
-export interface Following<T> {
-  /** Full path of the other key, which must have the same kind. */
-  readonly path: string;
-  readonly otherwise: T;
-  readonly when: (context: DefaultContext) => boolean;
-}
-
-/** A key whose default is the value of another key while `when` is true. */
-export function following<T, Unit extends string, Otherwise extends NoInfer<T> | undefined>(
-  kind: ValueKind<T, Unit>,
-  { path, otherwise, when }: Following<Otherwise>,
-  description: string,
-): Key<T | Otherwise, Unit> {
-  return { kind, description, default: { kind: "follows", path, otherwise, when }, required: false };
 }

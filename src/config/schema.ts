@@ -275,5 +275,3 @@ export function tunnelPortsOf({ network, node }: Config): { readonly vxlan: numb
 export function variableOf(keyPath: string): string {
   return `BLIXARD_${keyPath.replaceAll(".", "__").toUpperCase()}`;
 }
-
-/** Converts a host name to a node ID. */

@@ -1,6 +1,6 @@
 /** `config show`: the effective configuration as TOML, with the source of each value. */
 import type { ConfigEntry, Origin } from "./config.ts";
-import type { PlacedDestination } from "./otel-file/read-otel-file.ts";
+import type { PlacedDestination } from "./destinations.ts";
 import { formatPlace } from "./problem.ts";
 
 /**

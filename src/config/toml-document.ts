@@ -44,7 +44,6 @@ export interface TomlEntry {
 }
 
 export interface TomlDocument {
-  readonly file: string;
   readonly root: TomlTable;
   readonly problems: readonly Problem[];
   /** Repeated tables. */
@@ -70,13 +69,7 @@ export function parseTomlDocument(file: string, source: string): TomlDocument {
   );
   if (YAML_OR_JSON.test(text)) reader.giveUp('the file is YAML or JSON, but must be TOML, such as `key = "value"`');
   else reader.read(text);
-  return {
-    file,
-    root: reader.root,
-    problems: reader.problems,
-    warnings: reader.warnings,
-    structureKnown: reader.structureKnown,
-  };
+  return reader;
 }
 
 /** @param text valid TOML, such as `"on"`, `4` or `{ zone = "a" }` */
@@ -84,7 +77,7 @@ export function parseTomlValue(text: string): unknown {
   return getStaticTOMLValue(parseTOML(`value = ${text}`))["value"];
 }
 
-class DocumentReader {
+class DocumentReader implements TomlDocument {
   readonly root: TomlTable = { kind: "table", at: { line: 1, column: 1 }, text: "", entries: new Map() };
   readonly problems: Problem[] = [];
   readonly warnings: Problem[] = [];
@@ -98,23 +91,20 @@ class DocumentReader {
   }
 
   read(text: string): void {
-    const program = this.#parse(text);
-    if (program !== undefined) new TreeBuilder(this.#file, text, this.problems).build(program, this.root);
-  }
-
-  #parse(text: string): AST.TOMLProgram | undefined {
     if (this.#parsesLeft-- <= 0) return this.giveUp("there are too many errors to continue reading");
+    let program: AST.TOMLProgram;
     try {
-      return parseTOML(text, { tomlVersion: "1.0" });
+      program = parseTOML(text, { tomlVersion: "1.0" });
     } catch (error) {
       // The parser is recursive and uses spread arguments, so extreme nesting or a huge string causes a RangeError.
       if (!(error instanceof ParseError)) return this.giveUp("a value is nested too deeply or far too long");
       return this.#recover(text.split("\n"), error);
     }
+    new TreeBuilder(this.#file, text, this.problems).build(program, this.root);
   }
 
   /** Skips the invalid line, or continues in a repeated table. */
-  #recover(lines: string[], error: ParseError): undefined {
+  #recover(lines: string[], error: ParseError): void {
     const offending = lines[error.lineNumber - 1] ?? "";
     const before = lines.slice(0, error.lineNumber - 1);
     if (isRepetition(error) && /^\s*\[(?!\[)/.test(offending)) {
@@ -124,20 +114,18 @@ class DocumentReader {
       });
       this.read(before.join("\n"));
       this.read([...before.map(() => ""), ...lines.slice(error.lineNumber - 1)].join("\n"));
-      return undefined;
+      return;
     }
     this.problems.push(this.#problemAt(error, offending));
     // If parsing does not advance, or a table header is invalid, further errors would be misleading.
     if (/^\s*(\[|$)|"""|'''/.test(offending) || /Unterminated (array|inline)/.test(error.message))
       this.structureKnown = false;
     if (offending.trim() !== "") this.read([...before, "", ...lines.slice(error.lineNumber)].join("\n"));
-    return undefined;
   }
 
-  giveUp(message: string): undefined {
+  giveUp(message: string): void {
     this.problems.push({ place: { kind: "file", file: this.#file, line: 1, column: 1 }, message });
     this.structureKnown = false;
-    return undefined;
   }
 
   #problemAt(error: ParseError, line: string): Problem {

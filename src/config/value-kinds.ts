@@ -22,6 +22,11 @@ export interface ReadContext {
   fail(expectation: string, options?: { readonly node?: TomlNode | undefined; readonly hideText?: boolean }): undefined;
 }
 
+/** Reads a text from the environment, a flag or YAML, in which nothing is substituted. */
+export function readAs<T>(kind: ValueKind<T, string>, value: string, fail: ReadContext["fail"], baseDirectory = "/") {
+  return kind.fromText(value, { baseDirectory, expand: (same) => same, fail });
+}
+
 export interface ValueKind<T, Unit extends string = ""> {
   /** Type in the reference: `duration`, `"auto" | "kvm" | "tcg"`. */
   readonly type: string;
@@ -35,16 +40,8 @@ export interface ValueKind<T, Unit extends string = ""> {
   show(value: T): string;
 }
 
-/** Result for an invalid text. */
-class Refusal {
-  readonly expectation: string;
-  readonly hideText: boolean;
-
-  constructor(expectation: string, hideText = false) {
-    this.expectation = expectation;
-    this.hideText = hideText;
-  }
-}
+/** Reports an invalid text. The default message is the expectation of its kind. */
+type Refuse = (expectation?: string, hideText?: boolean) => undefined;
 
 interface TextKindOptions<T, Unit extends string> {
   readonly type: string;
@@ -53,17 +50,18 @@ interface TextKindOptions<T, Unit extends string> {
   readonly values?: readonly string[];
   /** Message for another TOML type: `expected …`. */
   readonly expectation: string;
-  parse(text: string, context: ReadContext): T | Refusal;
-  show(value: T): string;
+  parse(text: string, refuse: Refuse, context: ReadContext): T | undefined;
+  /** Returns the text without quotes. Default: `String`. */
+  show?(value: T): string;
 }
 
 /** A kind that is a string in TOML. */
 function textKind<T, Unit extends string>(options: TextKindOptions<T, Unit>): ValueKind<T, Unit> {
   const secret = options.secret ?? false;
   const read = (text: string, context: ReadContext, node?: TomlNode): T | undefined => {
-    const value = options.parse(text, context);
-    if (!(value instanceof Refusal)) return value;
-    return context.fail(value.expectation, { node, hideText: secret || value.hideText });
+    const refuse: Refuse = (expectation = options.expectation, hideText = false) =>
+      context.fail(expectation, { node, hideText: secret || hideText });
+    return options.parse(text, refuse, context);
   };
   return {
     type: options.type,
@@ -76,7 +74,7 @@ function textKind<T, Unit extends string>(options: TextKindOptions<T, Unit>): Va
       return text === undefined ? undefined : read(text, context, node);
     },
     fromText: (text, context) => read(text, context),
-    show: (value) => (secret ? REDACTED : options.show(value)),
+    show: (value) => (secret ? REDACTED : quote(options.show?.(value) ?? String(value))),
   };
 }
 
@@ -87,9 +85,7 @@ export function customText<T>(options: {
   parse(text: string): T | undefined;
   show(value: T): string;
 }): ValueKind<T> {
-  const { type, expectation } = options;
-  const parse = (value: string): T | Refusal => options.parse(value) ?? new Refusal(expectation);
-  return textKind<T, "">({ type, unit: "", expectation, parse, show: (value) => quote(options.show(value)) });
+  return textKind<T, "">({ ...options, unit: "", parse: (value, refuse) => options.parse(value) ?? refuse() });
 }
 
 export interface TextOptions {
@@ -107,14 +103,13 @@ export function text(options: TextOptions = {}): ValueKind<string> {
     type: "string",
     unit: "",
     expectation,
-    parse(value) {
-      if (value.length > maximumLength) return new Refusal(`expected at most ${maximumLength} characters`);
-      if (value === "" && options.allowEmpty !== true) return new Refusal("expected a string that is not empty");
-      if (/\p{Cc}/u.test(value)) return new Refusal("expected a string without control characters");
-      if (options.pattern !== undefined && !options.pattern.test(value)) return new Refusal(expectation);
+    parse(value, refuse) {
+      if (value.length > maximumLength) return refuse(`expected at most ${maximumLength} characters`);
+      if (value === "" && options.allowEmpty !== true) return refuse("expected a string that is not empty");
+      if (/\p{Cc}/u.test(value)) return refuse("expected a string without control characters");
+      if (options.pattern !== undefined && !options.pattern.test(value)) return refuse();
       return value;
     },
-    show: quote,
   });
 }
 
@@ -126,11 +121,10 @@ export const secretText: ValueKind<Secret> = textKind<Secret, "">({
   unit: "",
   secret: true,
   expectation: "expected a string",
-  parse(value) {
-    if (value === "" || value.length > 8192) return new Refusal("expected 1 to 8192 characters");
-    return /\p{Cc}/u.test(value) ? new Refusal("expected a string without control characters") : new Secret(value);
+  parse(value, refuse) {
+    if (value === "" || value.length > 8192) return refuse("expected 1 to 8192 characters");
+    return /\p{Cc}/u.test(value) ? refuse("expected a string without control characters") : new Secret(value);
   },
-  show: () => REDACTED,
 });
 
 /** A valid HTTP and gRPC header value. It may be empty. */
@@ -139,11 +133,10 @@ export const headerText: ValueKind<Secret> = textKind<Secret, "">({
   unit: "",
   secret: true,
   expectation: "expected a string",
-  parse: (value) =>
+  parse: (value, refuse) =>
     /^[\u0020-\u007e]{0,8192}$/.test(value)
       ? new Secret(value)
-      : new Refusal("expected at most 8192 characters of printable ASCII (no newline at the end)"),
-  show: () => REDACTED,
+      : refuse("expected at most 8192 characters of printable ASCII (no newline at the end)"),
 });
 
 export function choice<const V extends string>(...values: readonly V[]): ValueKind<V> {
@@ -153,8 +146,7 @@ export function choice<const V extends string>(...values: readonly V[]): ValueKi
     unit: "",
     values,
     expectation,
-    parse: (value) => values.find((candidate) => candidate === value) ?? new Refusal(expectation),
-    show: quote,
+    parse: (value, refuse) => values.find((candidate) => candidate === value) ?? refuse(),
   });
 }
 
@@ -163,11 +155,10 @@ export const path: ValueKind<string> = textKind({
   type: "path",
   unit: "",
   expectation: "expected a path",
-  parse(value, context) {
-    if (value === "" || value.length > 4096 || value.includes("\0")) return new Refusal("expected a path");
+  parse(value, refuse, context) {
+    if (value === "" || value.length > 4096 || value.includes("\0")) return refuse();
     return resolve(context.baseDirectory, value);
   },
-  show: quote,
 });
 
 /** Path of a PEM file with certificates or a key. */
@@ -186,11 +177,11 @@ export const address: ValueKind<SocketAddress> = textKind({
   type: "host:port",
   unit: "",
   expectation: 'expected host:port, such as "127.0.0.1:7001"',
-  parse(value) {
+  parse(value, refuse) {
     const parsed = parseSocketAddress(value);
-    return parsed ?? new Refusal('expected host:port, such as "127.0.0.1:7001" or "[::1]:7001", port 0 to 65535');
+    return parsed ?? refuse('expected host:port, such as "127.0.0.1:7001" or "[::1]:7001", port 0 to 65535');
   },
-  show: (value) => quote(formatSocketAddress(value)),
+  show: formatSocketAddress,
 });
 
 /** Parses `host:port` or `[v6]:port`. Undefined if not valid. */
@@ -240,13 +231,11 @@ export const endpoint: ValueKind<string> = textKind({
   type: "URL or host:port",
   unit: "",
   expectation: 'expected a URL, such as "http://localhost:4317"',
-  parse(value) {
+  parse(value, refuse) {
     if (parseSocketAddress(value) !== undefined) return value;
-    if (!/^[^/]+:\d+(\/|$)/.test(value)) return parseHttpUrl(value);
-    const completed = parseHttpUrl(`http://${value}`);
-    return completed instanceof Refusal ? completed : value;
+    if (!/^[^/]+:\d+(\/|$)/.test(value)) return parseHttpUrl(value, refuse);
+    return parseHttpUrl(`http://${value}`, refuse) === undefined ? undefined : value;
   },
-  show: quote,
 });
 
 /** Base URL of an HTTP service. */
@@ -255,18 +244,17 @@ export const httpUrl: ValueKind<string> = textKind({
   unit: "",
   expectation: 'expected a URL, such as "http://localhost:9090"',
   parse: parseHttpUrl,
-  show: quote,
 });
 
-function parseHttpUrl(value: string): string | Refusal {
+function parseHttpUrl(value: string, refuse: Refuse): string | undefined {
   const url = URL.canParse(value) && value.length <= 2048 ? new URL(value) : undefined;
   if (url === undefined || (url.protocol !== "http:" && url.protocol !== "https:") || url.hostname === "") {
-    return new Refusal('expected a URL with http:// or https://, such as "http://localhost:4317"', value.includes("@"));
+    return refuse('expected a URL with http:// or https://, such as "http://localhost:4317"', value.includes("@"));
   }
   if (url.username !== "" || url.password !== "")
-    return new Refusal("the URL must not contain credentials: use basic_auth or headers", true);
+    return refuse("the URL must not contain credentials: use basic_auth or headers", true);
   if (url.search !== "" || url.hash !== "")
-    return new Refusal("expected a URL without query and fragment: use headers", true);
+    return refuse("expected a URL without query and fragment: use headers", true);
   return value;
 }
 
@@ -277,12 +265,12 @@ export function duration(limits: { readonly minimumMs: number; readonly maximumM
     type: `duration, ${range}`,
     unit: "Ms",
     expectation,
-    parse(value) {
+    parse(value, refuse) {
       const durationMs = parseDuration(value);
       const fits = durationMs !== undefined && durationMs >= limits.minimumMs && durationMs <= limits.maximumMs;
-      return fits ? durationMs : new Refusal(expectation);
+      return fits ? durationMs : refuse();
     },
-    show: (value) => quote(formatDuration(value)),
+    show: formatDuration,
   });
 }
 
@@ -301,13 +289,13 @@ export function size(limits: {
     type: `size, ${range}`,
     unit: "Bytes",
     expectation,
-    parse(value) {
+    parse(value, refuse) {
       const bytes = parseSize(value);
       return bytes !== undefined && bytes >= limits.minimumBytes && bytes <= maximumBytes && bytes % multipleOf === 0
         ? bytes
-        : new Refusal(expectation);
+        : refuse();
     },
-    show: (value) => quote(formatSize(value)),
+    show: formatSize,
   });
 }
 

@@ -32,8 +32,7 @@ import { createTraceReader, type TraceReader } from "./trace-reader.ts";
 import { observeRecorder } from "./recorder/observe-recorder.ts";
 import { createRecorder, type RecordingPipeline, type SpanRecorder } from "./recorder/recorder.ts";
 import { readHostFacts } from "./resource/host-facts.ts";
-import { createResource } from "./resource/resource.ts";
-import { createScope } from "./resource/scope.ts";
+import { createResource, createScope } from "./resource/resource.ts";
 import { observeRuntimeMetrics } from "./runtime-metrics/runtime-metrics.ts";
 import { createSystemClock } from "./system-clock.ts";
 import type { TelemetryOptions } from "./telemetry-options.ts";
@@ -136,7 +135,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
   });
   const groups = new DisposableStack();
   if (options.tracing.enabled) groups.use(observeRecorder(metrics, recorder));
-  if (options.metrics.enabled && options.metrics.runtimeMetrics) groups.use(observeRuntimeMetrics({ metrics }));
+  if (options.metrics.enabled && options.metrics.runtimeMetrics) groups.use(observeRuntimeMetrics(metrics));
   client.start();
   let stopping: Promise<void> | undefined;
 
@@ -225,11 +224,9 @@ function createSpans(
     resource,
     scope,
     samplingRatio: tracing.samplingRatio,
-    isPromoted: (traceId) => recorder.isPromoted(traceId),
-    applyRules: (traceId, attributes) => recorder.applyRules(traceId, attributes),
+    ...recorder,
     policy,
     limits: tracing.limits,
-    record: (span, sampled, caller) => recorder.record(span, sampled, caller),
     exceptions,
     metrics,
     now: () => clock.now(),

@@ -6,6 +6,7 @@
  * object that it describes is created, and removed (`remove`) when that object ends. Recording on a bound cell only
  * updates a field. Problems in telemetry never throw into the caller.
  */
+import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import type { HeaderReader } from "#trace/headers.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { TraceContext } from "#base/trace-context.ts";
@@ -163,13 +164,16 @@ export interface ObservedHistogram {
   readonly cumulativeCounts: readonly number[];
 }
 
-export interface ObservableGroupOptions {
-  /** Name for logs and for the group's age metric, in lower case, for example `vm_resources`. */
-  readonly name: string;
-  readonly metrics: readonly MetricDescriptor[];
+export interface Schedule {
   readonly intervalMs: number;
   /** Maximum time of a collection. After that, the last values stay and their age grows. */
   readonly timeoutMs: number;
+}
+
+export interface ObservableGroupOptions extends Schedule {
+  /** Name for logs and for the group's age metric, in lower case, for example `vm_resources`. */
+  readonly name: string;
+  readonly metrics: readonly MetricDescriptor[];
   /** So many failures in a row are counted, but not logged. Default 0. */
   readonly toleratedFailures?: number;
   readonly collect: (observer: Observer, signal: AbortSignal) => Promise<void>;
@@ -219,13 +223,6 @@ export interface SpanOptions<D extends SpanDescriptor> {
   readonly startTimeMs?: number;
 }
 
-/** The guest to which a recorded span belongs. Spans with the same object are exported together. */
-export interface SpanGuest {
-  readonly vmId: string;
-  readonly vmName: string;
-  readonly project: string;
-}
-
 export interface ActiveSpan {
   readonly context: TraceContext;
   setAttributes(attributes: Attributes): void;
@@ -263,8 +260,8 @@ export interface Tracing {
       readonly startTimeMs: number;
       readonly endTimeMs: number;
       readonly error?: unknown;
-      /** The guest that the span belongs to. Default: this process. */
-      readonly guest?: SpanGuest;
+      /** The span's guest. Spans with the same object are exported together. Default: this process. */
+      readonly guest?: VmIdentity;
     },
   ): TraceContext;
   /** Context of the active span, if any. */

@@ -109,25 +109,13 @@ function trimBlanks(text: string): string {
 
 /** Invalid UTF-8 becomes U+FFFD, as the specification requires. A `%` without two digits stays unchanged. */
 function decodeValue(value: string): string {
-  if (!value.includes("%")) return value;
-  const bytes: number[] = [];
-  for (let index = 0; index < value.length; index++) {
-    const digits = /^%([0-9A-Fa-f]{2})/.exec(value.slice(index, index + 3))?.[1];
-    bytes.push(digits === undefined ? value.charCodeAt(index) : Number.parseInt(digits, 16));
-    if (digits !== undefined) index += 2;
-  }
-  return new TextDecoder().decode(Uint8Array.from(bytes));
+  return value.replaceAll(/(?:%[0-9a-f]{2})+/gi, (escapes) =>
+    Buffer.from(escapes.replaceAll("%", ""), "hex").toString(),
+  );
 }
 
 function encodeValue(value: string): string {
-  if (VALUE.test(value) && !value.includes("%")) return value;
-  let encoded = "";
-  for (const byte of new TextEncoder().encode(value)) {
-    const character = String.fromCharCode(byte);
-    encoded +=
-      byte < 0x80 && character !== "%" && VALUE.test(character)
-        ? character
-        : `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
-  }
-  return encoded;
+  const encode = (character: string) =>
+    character !== "%" && VALUE.test(character) ? character : encodeURIComponent(character);
+  return value.toWellFormed().replaceAll(/\W/gu, encode);
 }

@@ -3,7 +3,7 @@
  * format with a context is used for reading; all formats are written. W3C's format is added if missing, for calls
  * between Blixard's own processes. Pure; malformed headers are ignored.
  */
-import { type BaggageMember, parseBaggage } from "./baggage.ts";
+import { parseBaggage } from "./baggage.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { formatTraceparent, parseTraceparent } from "./w3c-trace-context.ts";
 import { b3Multiple, b3Single } from "./b3.ts";
@@ -69,7 +69,7 @@ export function createPropagation(names: readonly PropagatorName[] = defaultProp
     for (const format of written) format.inject(context, headers);
     if (context.baggage === undefined) return headers;
     if (withBaggage) headers["baggage"] = context.baggage;
-    if (withJaeger) injectJaegerBaggage(membersOf(context.baggage), headers);
+    if (withJaeger) injectJaegerBaggage(parseBaggage(context.baggage).members, headers);
     return headers;
   }
 
@@ -82,8 +82,4 @@ export function createPropagation(names: readonly PropagatorName[] = defaultProp
     inject: (context) => write(context, chosen),
     injectWithin: (context) => write(context, withW3c),
   };
-}
-
-function membersOf(baggage: string): readonly BaggageMember[] {
-  return parseBaggage(baggage).members;
 }

@@ -14,7 +14,7 @@ import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { grpcServerRejected } from "#gen/telemetry/metrics.ts";
 import { createRecorder } from "#telemetry/recorder/recorder.ts";
-import { createScope } from "#telemetry/resource/scope.ts";
+import { createScope } from "#telemetry/resource/resource.ts";
 import { createContextPolicy } from "#telemetry/tracing/context-policy.ts";
 import { createTracing } from "#telemetry/tracing/tracing.ts";
 import { type ApiFixtureOptions, noGuests, noMachines, traceReaderOf } from "#test/support/api-server.ts";

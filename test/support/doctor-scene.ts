@@ -10,7 +10,6 @@ import type { DoctorCheck, DoctorSummary } from "#telemetry/doctor/check.ts";
 import { createDoctor, type Doctor, type DoctorOptions } from "#telemetry/doctor/doctor.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import type { OtlpOptions } from "#telemetry/telemetry-options.ts";
-import { randomBytes } from "node:crypto";
 import { startOtlpReceiver, type OtlpReceiver, type OtlpReceiverOptions } from "./otlp-receiver.ts";
 
 export interface Diagnosis {
@@ -40,7 +39,6 @@ export function doctorOf({ destinations = {}, ...scene }: DoctorScene): Doctor {
     },
     scope: { name: "blixard", version: "0.0.0" },
     clock: createSystemClock(),
-    randomHex: (bytes) => randomBytes(bytes).toString("hex"),
     ...scene,
     destinations: { traces: [], metrics: [], logs: [], ...destinations },
   });

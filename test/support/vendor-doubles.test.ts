@@ -18,8 +18,7 @@ const NOW = 1_795_000_000_000;
 const canary = createCanary({
   resource: { attributes: { "service.name": "blixard" } },
   scope: { name: "blixard", version: "0" },
-  now: () => NOW,
-  randomHex: (bytes) => "ab".repeat(bytes),
+  clock: { now: () => NOW },
 });
 
 suite("Grafana Cloud's gateway", () => {

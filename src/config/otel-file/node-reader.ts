@@ -102,10 +102,7 @@ export class NodeReader {
   /** The only key of a map that represents a choice (`exporter: { otlp_http: … }`). Its value is a map or absent. */
   variant(): { readonly name: string; readonly reader: NodeReader } | undefined {
     const [name, ...others] = this.names;
-    if (name === undefined || others.length > 0) {
-      this.fail(this.at, "expected exactly one key");
-      return undefined;
-    }
+    if (name === undefined || others.length > 0) return this.fail(this.at, "expected exactly one key");
     const empty: YamlMap = { at: this.at, kind: "map", entries: new Map() };
     const node = this.node(name) ?? empty;
     const reader = this.#asMap(node, this.pathOf(name), "a map or nothing");
@@ -131,8 +128,8 @@ export class NodeReader {
     }
   }
 
-  fail(at: Position, message: string): undefined {
-    const key = this.path === "" ? {} : { key: this.path };
+  fail(at: Position, message: string, path = this.path): undefined {
+    const key = path === "" ? {} : { key: path };
     this.report.problems.push({ place: this.report.place(at), ...key, message });
     return undefined;
   }
@@ -147,14 +144,11 @@ export class NodeReader {
 
   #asMap(node: YamlNode, path: string, expectation: string): NodeReader | undefined {
     if (node.kind === "map") return new NodeReader(node, path, this.report);
-    this.report.problems.push({ place: this.report.place(node.at), key: path, message: `expected ${expectation}` });
-    return undefined;
+    return this.fail(node.at, `expected ${expectation}`, path);
   }
 
   #expected(name: string, node: YamlNode, expectation: string): undefined {
-    const message = `expected ${expectation}, found ${kindNames[node.kind]}`;
-    this.report.problems.push({ place: this.report.place(node.at), key: this.pathOf(name), message });
-    return undefined;
+    return this.fail(node.at, `expected ${expectation}, found ${kindNames[node.kind]}`, this.pathOf(name));
   }
 }
 

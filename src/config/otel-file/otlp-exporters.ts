@@ -1,8 +1,8 @@
 /** Converts exporters of a declarative configuration to destinations. */
 import { dirname, resolve } from "node:path";
 import type { Destination } from "../destinations.ts";
-import { otlpKinds } from "../otlp-keys.ts";
-import { endpoint as endpointKind, type ValueKind } from "../value-kinds.ts";
+import { otlpHeaders } from "../otlp-keys.ts";
+import { endpoint as endpointKind, readAs, type ValueKind } from "../value-kinds.ts";
 import type { Located, NodeReader } from "./node-reader.ts";
 
 export type Signal = "traces" | "metrics" | "logs";
@@ -88,9 +88,7 @@ function readOtlp(reader: NodeReader, grpc: boolean, { signal, file }: ExporterC
 function readHeaders(reader: NodeReader): Destination["headers"] {
   const list = reader.string("headers_list");
   const listed =
-    list === undefined || list.value.trim() === ""
-      ? undefined
-      : readValue(reader, otlpKinds.headers, list, "headers_list");
+    list === undefined || list.value.trim() === "" ? undefined : readValue(reader, otlpHeaders, list, "headers_list");
   const pairs = reader.maps("headers").flatMap((pair) => {
     const name = pair.string("name");
     const value = pair.string("value");
@@ -101,7 +99,7 @@ function readHeaders(reader: NodeReader): Destination["headers"] {
   const single =
     pairs.length === 0
       ? undefined
-      : readValue(reader, otlpKinds.headers, { value: pairs.join(","), at: reader.at }, "headers");
+      : readValue(reader, otlpHeaders, { value: pairs.join(","), at: reader.at }, "headers");
   return listed === undefined && single === undefined ? undefined : { ...listed, ...single };
 }
 
@@ -155,9 +153,5 @@ function readMetricPreferences(reader: NodeReader): Pick<Destination, "temporali
 
 /** Reads the value with one of our kinds. Problems do not quote the text. */
 function readValue<T>(reader: NodeReader, kind: ValueKind<T>, text: Located<string>, name: string): T | undefined {
-  return kind.fromText(text.value, {
-    baseDirectory: "/",
-    expand: (value) => value,
-    fail: (message) => reader.fail(text.at, `${name}: ${message}`),
-  });
+  return readAs(kind, text.value, (message) => reader.fail(text.at, `${name}: ${message}`));
 }

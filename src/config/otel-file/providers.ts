@@ -2,7 +2,7 @@
 import { formatSocketAddress } from "#base/url-parts.ts";
 import type { Destination } from "../destinations.ts";
 import type { Position } from "../toml-document.ts";
-import { type AttributeValue } from "../value-kinds.ts";
+import type { AttributeValue } from "../value-kinds.ts";
 import type { Located, NodeReader } from "./node-reader.ts";
 import { readExporter, type Signal } from "./otlp-exporters.ts";
 
@@ -20,11 +20,15 @@ const TRACING = "observability.tracing";
 const METRICS = "observability.metrics";
 const LOGGING = "observability.logging";
 
+const ATTRIBUTE_LIMITS: Readonly<Record<string, string>> = {
+  attribute_value_length_limit: "attribute_value_length",
+  attribute_count_limit: "attribute_count",
+};
+
 export function readTracerProvider(provider: NodeReader, context: FileContext): void {
   readProcessors(provider, "traces", TRACING, context);
-  readLimits(provider, TRACING, context, {
-    attribute_value_length_limit: "attribute_value_length",
-    attribute_count_limit: "attribute_count",
+  readLimits(provider.map("limits"), [TRACING], context, {
+    ...ATTRIBUTE_LIMITS,
     event_count_limit: "event_count",
     link_count_limit: "link_count",
     event_attribute_count_limit: "attributes_per_event",
@@ -47,10 +51,7 @@ function readIdGenerator(generator: NodeReader, context: FileContext): void {
 
 export function readLoggerProvider(provider: NodeReader, context: FileContext): void {
   readProcessors(provider, "logs", LOGGING, context);
-  readLimits(provider, LOGGING, context, {
-    attribute_value_length_limit: "attribute_value_length",
-    attribute_count_limit: "attribute_count",
-  });
+  readLimits(provider.map("limits"), [LOGGING], context);
   provider.unsupported("logger_configurator/development", "observability.logging.level says what is logged");
   provider.end();
 }
@@ -109,23 +110,25 @@ function readDestination(reader: NodeReader, signal: Signal, context: FileContex
   return destination !== undefined;
 }
 
+export function readCommonLimits(root: NodeReader, context: FileContext): void {
+  readLimits(root.map("attribute_limits"), [TRACING, LOGGING], context);
+}
+
 function readLimits(
-  provider: NodeReader,
-  section: string,
+  limits: NodeReader | undefined,
+  sections: string[],
   context: FileContext,
-  names: Readonly<Record<string, string>>,
-): void {
-  const limits = provider.map("limits");
+  names = ATTRIBUTE_LIMITS,
+) {
   if (limits === undefined) return;
   for (const [name, key] of Object.entries(names)) {
     const limit = limits.integer(name);
-    if (limit !== undefined) context.set(`${section}.limits.${key}`, String(limit.value), limit.at);
+    if (limit === undefined) continue;
+    for (const section of sections) context.set(`${section}.limits.${key}`, String(limit.value), limit.at);
   }
-  limits.unsupported("attribute_value_depth_limit", FLAT_ATTRIBUTES);
+  limits.unsupported("attribute_value_depth_limit", "the node's attributes are not nested");
   limits.end();
 }
-
-export const FLAT_ATTRIBUTES = "the node's attributes are not nested";
 
 const FOLLOWED: Readonly<Record<string, string>> = {
   remote_parent_sampled: "always_on",

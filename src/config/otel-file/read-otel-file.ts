@@ -7,15 +7,14 @@
  * open-telemetry/opentelemetry-configuration, schema 1.1.
  */
 import { dirname, resolve } from "node:path";
-import type { Destination } from "../destinations.ts";
+import type { PlacedDestination } from "../destinations.ts";
 import type { Place, Problem } from "../problem.ts";
 import type { ReadValue } from "../read-section.ts";
 import type { Position } from "../toml-document.ts";
 import { type Located, NodeReader, type Report } from "./node-reader.ts";
-import type { Signal } from "./otlp-exporters.ts";
 import {
   type FileContext,
-  FLAT_ATTRIBUTES,
+  readCommonLimits,
   readLoggerProvider,
   readMeterProvider,
   readTracerProvider,
@@ -38,12 +37,6 @@ export interface OtelSetting {
   readonly path: string;
   /** The value as text for the key's kind. */
   readonly text: string;
-  readonly place: Place;
-}
-
-export interface PlacedDestination {
-  readonly signal: Signal;
-  readonly destination: Destination;
   readonly place: Place;
 }
 
@@ -100,8 +93,7 @@ function readRoot(root: NodeReader, context: FileContext): void {
   if (tracer !== undefined) readTracerProvider(tracer, context);
   if (meter !== undefined) readMeterProvider(meter, context);
   if (logger !== undefined) readLoggerProvider(logger, context);
-  const limits = root.map("attribute_limits");
-  if (limits !== undefined) readAttributeLimits(limits, context);
+  readCommonLimits(root, context);
   readInstrumentation(root);
   root.unsupported("distribution", "Blixard has no settings there");
   root.end();
@@ -136,20 +128,6 @@ function levelOf({ value }: Located<string>): string {
   const level = value.replace(/\d$/, "");
   if (level === "trace") return "debug";
   return level === "fatal" ? "error" : level;
-}
-
-function readAttributeLimits(limits: NodeReader, context: FileContext): void {
-  for (const [name, key] of [
-    ["attribute_value_length_limit", "attribute_value_length"],
-    ["attribute_count_limit", "attribute_count"],
-  ] as const) {
-    const limit = limits.integer(name);
-    if (limit === undefined) continue;
-    for (const section of ["tracing", "logging"])
-      context.set(`observability.${section}.limits.${key}`, String(limit.value), limit.at);
-  }
-  limits.unsupported("attribute_value_depth_limit", FLAT_ATTRIBUTES);
-  limits.end();
 }
 
 /** Instrumentation is not configurable. Requests for the stable conventions are always fulfilled. */

@@ -41,21 +41,14 @@ export interface MetricsListener {
   close(): Promise<void>;
 }
 
-interface TlsFiles {
-  readonly certificate: string;
-  readonly key: string;
-  readonly clientAuthorities: string | undefined;
-}
-
 const PAGE_PATH = "/metrics";
 const WATCH_INTERVAL_MS = 10_000;
 
 /** @throws BlixardError PORT_TAKEN, CONFIG_INVALID, CONFIG_UNREADABLE */
 export async function startMetricsListener(options: MetricsListenerOptions): Promise<MetricsListener> {
   const { config } = options;
-  const files = tlsFilesOf(config);
-  const before = files === undefined ? "" : await fingerprintOf(files);
-  const tls = files === undefined ? undefined : await readTls(files);
+  const before = await fingerprintOf(config);
+  const tls = config.certificateFile === undefined ? undefined : await readTls(config);
   const machine = await readMachineAddresses();
   const server = await options.telemetry.startMetricsServer({
     bind: config.bind,
@@ -73,7 +66,7 @@ export async function startMetricsListener(options: MetricsListenerOptions): Pro
     created: config.created,
   });
   if (tls !== undefined) report(options, tls);
-  const watching = files === undefined ? undefined : watch(files, before, server, options);
+  const watching = tls === undefined ? undefined : watch(before, server, options);
   watching?.start(WATCH_INTERVAL_MS);
   const { scheme, address } = server;
   const listening = { host: config.bind.host, port: address.port };
@@ -89,21 +82,16 @@ export async function startMetricsListener(options: MetricsListenerOptions): Pro
   };
 }
 
-function tlsFilesOf({ certificateFile, keyFile, clientCaFile }: HttpServerConfig): TlsFiles | undefined {
-  if (certificateFile === undefined || keyFile === undefined) return undefined;
-  return { certificate: certificateFile, key: keyFile, clientAuthorities: clientCaFile };
-}
-
 function basicAuthOf({ basicAuth }: HttpServerConfig): { username: string; password: Secret } | undefined {
   const { username, password } = basicAuth;
   return username === undefined || password === undefined ? undefined : { username, password };
 }
 
-async function readTls(files: TlsFiles): Promise<MetricsServerTls> {
+async function readTls(config: HttpServerConfig): Promise<MetricsServerTls> {
   const [certificate = "", key = "", clientAuthorities] = await Promise.all([
-    readPem(files.certificate),
-    readPem(files.key),
-    readPem(files.clientAuthorities),
+    readPem(config.certificateFile),
+    readPem(config.keyFile),
+    readPem(config.clientCaFile),
   ]);
   return { certificate, key: new Secret(key), clientAuthorities };
 }
@@ -114,18 +102,18 @@ function report({ telemetry: { metrics } }: MetricsListenerOptions, tls: Metrics
 }
 
 /** Loads new files. */
-function watch(files: TlsFiles, before: string, server: MetricsServer, options: MetricsListenerOptions): Repetition {
-  const { clock, telemetry } = options;
+function watch(before: string, server: MetricsServer, options: MetricsListenerOptions): Repetition {
+  const { config, clock, telemetry } = options;
   let known = before;
   const warning = "the metrics listener keeps its old certificate";
   return telemetry.tasks.repeat(
     { name: "metrics_certificate", warning, clock, backoff: WATCH_INTERVAL_MS },
     async () => {
-      const present = await fingerprintOf(files);
+      const present = await fingerprintOf(config);
       if (present === known) return WATCH_INTERVAL_MS;
-      const tls = await readTls(files);
+      const tls = await readTls(config);
       // If files change while they are read, they are read again.
-      if ((await fingerprintOf(files)) !== present) return WATCH_INTERVAL_MS;
+      if ((await fingerprintOf(config)) !== present) return WATCH_INTERVAL_MS;
       server.renewTls(tls);
       report(options, tls);
       known = present;
@@ -136,8 +124,8 @@ function watch(files: TlsFiles, before: string, server: MetricsServer, options: 
 }
 
 /** Changes when any of the files changes, including through symbolic links. */
-async function fingerprintOf(files: TlsFiles): Promise<string> {
-  const paths = [files.certificate, files.key, files.clientAuthorities].filter((path) => path !== undefined);
+async function fingerprintOf(config: HttpServerConfig): Promise<string> {
+  const paths = [config.certificateFile, config.keyFile, config.clientCaFile].filter((path) => path !== undefined);
   const facts = await Promise.all(paths.map((path) => stat(path).catch(() => undefined)));
   return JSON.stringify(facts.map((fact) => [fact?.ino, fact?.size, fact?.mtimeMs]));
 }

@@ -1,5 +1,4 @@
 /** The API's view of this node's telemetry: the doctor, and the number of series. */
-import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
 import type { Config } from "#config/config.ts";
 import type { DiagnoseTelemetryResponse } from "#gen/api/blixard/v1/telemetry_pb.ts";
@@ -8,8 +7,7 @@ import { createDoctor, type Doctor } from "#telemetry/doctor/doctor.ts";
 import { forecastCardinality } from "#telemetry/metrics/cardinality-forecast.ts";
 import { enabledDestinations } from "#telemetry/otlp/routes.ts";
 import { readHostFacts } from "#telemetry/resource/host-facts.ts";
-import { createResource } from "#telemetry/resource/resource.ts";
-import { createScope } from "#telemetry/resource/scope.ts";
+import { createResource, createScope } from "#telemetry/resource/resource.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import type { TelemetryOptions } from "#telemetry/telemetry-options.ts";
 import { generateNodeId } from "../files/node-id.ts";
@@ -66,7 +64,6 @@ function waysOut(options: TelemetryOptions) {
     backends: options.doctor ?? {},
     environment: options.resource.environment ?? {},
     scope: createScope(options.resource.serviceVersion),
-    randomHex: (bytes: number) => randomBytes(bytes).toString("hex"),
   };
 }
 

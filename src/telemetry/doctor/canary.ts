@@ -2,13 +2,16 @@
  * The doctor's test data: one span, one metric and one log record. They are created and encoded like real ones, so that
  * the same errors occur.
  */
+import { randomBytes } from "node:crypto";
 import { telemetryCanary as canaryEvent } from "#gen/telemetry/events.ts";
 import { telemetryCanary as canaryMetric } from "#gen/telemetry/metrics.ts";
 import { telemetryCanary as canarySpan } from "#gen/telemetry/spans.ts";
-import type { RecordedSpan, SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
+import type { Clock } from "#base/clock.ts";
+import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { timedTraceId } from "#trace/w3c-trace-context.ts";
 import type { LogRecord } from "../logging/log-record.ts";
 import type { OtlpSignal } from "../otlp/destination.ts";
+import type { ItemOrigin } from "../otlp/encode/encode-common.ts";
 import { createLogEncoding } from "../otlp/encode/encode-logs.ts";
 import { encodeMeasurements } from "../otlp/encode/encode-metrics.ts";
 import { spanEncoding } from "../otlp/encode/encode-spans.ts";
@@ -26,16 +29,9 @@ export interface Canary {
   encodeEnd(): Uint8Array;
 }
 
-export interface CanaryOptions {
-  readonly resource: SpanResource;
-  readonly scope: SpanScope;
-  /** Unix time in ms. */
-  readonly now: () => number;
-  readonly randomHex: (bytes: number) => string;
-}
-
-export function createCanary(options: CanaryOptions): Canary {
-  const { resource, scope, now, randomHex } = options;
+export function createCanary({ resource, scope, clock }: ItemOrigin & { readonly clock: Pick<Clock, "now"> }): Canary {
+  const now = (): number => clock.now();
+  const randomHex = (bytes: number): string => randomBytes(bytes).toString("hex");
   const id = randomHex(8);
   const context = { traceId: timedTraceId(now(), randomHex(12)), spanId: randomHex(8), sampled: true };
   const timeMs = now();

@@ -3,26 +3,24 @@ import type { OtlpSignal } from "../otlp/destination.ts";
 import type { CheckOutcome, Verdict } from "./findings.ts";
 
 /** The steps are in the order of execution. */
-export const doctorSteps = [
-  "configuration",
-  "resolve",
-  "connect",
-  "tls",
-  "send",
-  "authenticate",
-  "acknowledge",
-  "read_back",
-  "page",
-  "duplicates",
-  "clock",
-  "delivery",
-  "queue",
-  "spool",
-  "drops",
-  "cardinality",
-  "deadline",
-] as const;
-export type DoctorStep = (typeof doctorSteps)[number];
+export type DoctorStep =
+  | "configuration"
+  | "resolve"
+  | "connect"
+  | "tls"
+  | "send"
+  | "authenticate"
+  | "acknowledge"
+  | "read_back"
+  | "page"
+  | "duplicates"
+  | "clock"
+  | "delivery"
+  | "queue"
+  | "spool"
+  | "drops"
+  | "cardinality"
+  | "deadline";
 
 /** What every doctor reports. */
 export interface Check extends Omit<Verdict, "finding"> {

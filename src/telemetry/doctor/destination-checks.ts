@@ -7,10 +7,11 @@ import { unlessThrown } from "#base/errors.ts";
 import { otlpSignals, type Destination, type OtlpSignal, originOf } from "../otlp/destination.ts";
 import { parseExportResponse } from "../otlp/export-response.ts";
 import { revealHeaders } from "../otlp/http-transport.ts";
-import type { SendOutcome, Transport } from "../otlp/send-outcome.ts";
+import type { SendOutcome } from "../otlp/send-outcome.ts";
+import { createTransport } from "../otlp/signal-sender.ts";
 import type { Canary } from "./canary.ts";
 import { skipped, type DoctorCheck, type DoctorStep } from "./check.ts";
-import type { Verdict } from "./findings.ts";
+import type { Verdict, Subject } from "./findings.ts";
 import {
   PROMETHEUS_BASE,
   diagnoseAcknowledgement,
@@ -21,7 +22,6 @@ import {
 } from "./diagnose-export.ts";
 import { diagnoseConnect, diagnoseResolve, diagnoseTls } from "./diagnose-network.ts";
 import { diagnoseClock } from "./diagnose-node.ts";
-import type { Subject } from "./findings.ts";
 import { shapeOfCredentials } from "./header-shape.ts";
 import { requestSmall } from "./http-request.ts";
 import { inOrder } from "./in-order.ts";
@@ -52,7 +52,7 @@ export interface DoctorTiming {
 
 export interface DestinationTools {
   readonly probes: NetworkProbes;
-  readonly createTransport: (destination: Destination, signal: OtlpSignal) => Transport;
+  readonly userAgent: string;
   readonly clock: Clock;
   readonly canary: Canary;
   readonly timing: DoctorTiming;
@@ -62,7 +62,6 @@ export interface DestinationTools {
   readonly abandon: () => void;
   /** The destination accepted the signal's test data. */
   readonly onAcknowledged: (route: Route) => void;
-  readonly onClock: (observation: ClockObservation) => void;
 }
 
 /** Grouped by port and protocol, in their original order. */
@@ -92,7 +91,6 @@ export async function* checkDestination(
   // The clock is also checked after a TLS failure, because it can be the reason.
   const clock = await timed(tools.clock, async () => (connected ? measureClock(destination, tools) : undefined));
   if (clock.value !== undefined) {
-    tools.onClock(clock.value);
     yield { target, step: "clock", ...diagnoseClock(clock.value), durationMs: clock.durationMs };
   }
   const sends = group.map((route) => checkRoute(route, subjectOf([route], subject.section), passed, tools));
@@ -162,10 +160,10 @@ async function* checkRoute(
 export async function sendCanary(
   route: Route,
   bytes: Uint8Array,
-  tools: Pick<DestinationTools, "createTransport" | "timing" | "signal">,
+  tools: Pick<DestinationTools, "userAgent" | "timing" | "signal">,
 ): Promise<SendOutcome> {
   const timeoutMs = Math.min(route.destination.timeoutMs, tools.timing.sendMs);
-  const transport = tools.createTransport({ ...route.destination, timeoutMs }, route.signal);
+  const transport = createTransport({ ...route.destination, timeoutMs }, route.signal, tools.userAgent);
   try {
     return await transport.send(bytes, tools.signal);
   } finally {

@@ -10,14 +10,13 @@
  * contain no headers or tokens. Only one diagnosis runs at a time, and each has a deadline.
  */
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, messageOf } from "#base/errors.ts";
 import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import type { CardinalityReport } from "../metrics/cardinality.ts";
 import type { DestinationStatus } from "../otlp/destination-status.ts";
 import { otlpSignals, resolveDestination, type OtlpSignal } from "../otlp/destination.ts";
 import { chooseProxy, type ProxyVariables, targetOfUrl } from "#config/proxy.ts";
 import { connectionOutcome, type SendOutcome } from "../otlp/send-outcome.ts";
-import { createTransport } from "../otlp/signal-sender.ts";
 import { prometheusIdentity } from "../resource/prometheus-identity.ts";
 import type { DoctorOptions as BackendOptions, OtlpOptions } from "../telemetry-options.ts";
 import { createCanary, type Canary } from "./canary.ts";
@@ -57,7 +56,6 @@ export interface DoctorOptions {
   readonly resource: SpanResource;
   readonly scope: SpanScope;
   readonly clock: Clock;
-  readonly randomHex: (bytes: number) => string;
   /** Environment of the process, for the proxies to the backends. Default empty. */
   readonly environment?: ProxyVariables;
   /** Absent if no node runs: then only destinations are checked. */
@@ -117,29 +115,26 @@ class Diagnosis {
   readonly #tools: DestinationTools;
   readonly #checks: DoctorCheck[] = [];
   readonly #acknowledged: Route[] = [];
-  #clockSeen = false;
   /** The test metric, as stored in Prometheus. */
   #pushed: SeriesLabels | undefined;
 
   constructor(options: DoctorOptions, timeoutMs: number, signal: AbortSignal) {
-    const { resource, scope, clock, randomHex } = options;
+    const { scope, clock } = options;
     this.#options = options;
     this.#callerSignal = signal;
     this.#deadlineMs = clock.monotonicMs() + timeoutMs;
     this.#timeout = AbortSignal.timeout(timeoutMs);
     this.#signal = AbortSignal.any([signal, this.#timeout, this.#abandoned.signal]);
-    this.#canary = createCanary({ resource, scope, now: () => clock.now(), randomHex });
+    this.#canary = createCanary(this.#options);
     this.#tools = {
       probes: options.probes ?? createNetworkProbes(),
-      createTransport: (destination, otlpSignal) =>
-        createTransport(destination, otlpSignal, `${scope.name}/${scope.version ?? ""}`),
+      userAgent: `${scope.name}/${scope.version ?? ""}`,
       clock,
       canary: this.#canary,
       timing: { ...defaultTiming, ...options.timing },
       signal: this.#signal,
       abandon: () => this.#abandoned.abort(),
       onAcknowledged: (route) => this.#acknowledged.push(route),
-      onClock: () => (this.#clockSeen = true),
     };
   }
 
@@ -178,8 +173,7 @@ class Diagnosis {
           const delta = signal === "metrics" && otlp.temporality !== undefined && otlp.temporality !== "cumulative";
           routes.push({ signal, destination: resolveDestination(otlp, signal), delta });
         } catch (error) {
-          const message = error instanceof Error ? error.message : String(error);
-          yield { ...nodeCheck("configuration", found("destination_invalid", message)), signal };
+          yield { ...nodeCheck("configuration", found("destination_invalid", messageOf(error))), signal };
         }
       }
     }
@@ -219,9 +213,7 @@ class Diagnosis {
       readBack({
         kind,
         url,
-        canaryId: this.#canary.id,
-        traceId: this.#canary.traceId,
-        timeMs: this.#canary.timeMs,
+        canary: this.#canary,
         fetch: this.#fetch,
         clock,
         timeoutMs: Math.min(this.#tools.timing.readBackMs, this.#deadlineMs - RESERVE_MS - clock.monotonicMs()),
@@ -246,7 +238,6 @@ class Diagnosis {
     const response = await this.#fetch(url, this.#signal).catch(() => undefined);
     const observation = clockObservation(beforeMs, clock.now(), response?.dateMs);
     if (observation === undefined) return undefined;
-    this.#clockSeen = true;
     return { target, step: "clock", ...diagnoseClock(observation), durationMs: clock.now() - beforeMs };
   }
 
@@ -278,13 +269,13 @@ class Diagnosis {
         yield { target: status.destination, signal: status.signal, step, ...verdict, durationMs: 0 };
       }
     }
-    if (!this.#clockSeen) yield nodeCheck("clock", skipped("no destination reported its time"));
+    if (!this.#checks.some(({ step }) => step === "clock"))
+      yield nodeCheck("clock", skipped("no destination reported its time"));
     yield nodeCheck("cardinality", diagnoseCardinality(node.cardinality()));
   }
 
   async #tryOut(node: NodeFacts, status: DestinationStatus): Promise<SendOutcome | undefined> {
-    const { resource, scope, clock, randomHex } = this.#options;
-    const canary = createCanary({ resource, scope, now: () => clock.now(), randomHex });
+    const canary = createCanary(this.#options);
     const timeout = AbortSignal.timeout(this.#tools.timing.inquiryMs);
     // Ending a series that a backend never saw has no effect.
     const request = status.signal === "metrics" ? canary.encodeEnd() : canary.encode(status.signal);
@@ -296,7 +287,7 @@ class Diagnosis {
   async #endCanary(): Promise<void> {
     const metrics = this.#acknowledged.filter((route) => route.signal === "metrics");
     const timing = { ...this.#tools.timing, sendMs: RESERVE_MS };
-    const tools = { createTransport: this.#tools.createTransport, timing, signal: AbortSignal.timeout(RESERVE_MS) };
+    const tools = { ...this.#tools, timing, signal: AbortSignal.timeout(RESERVE_MS) };
     await Promise.all(metrics.map((route) => sendCanary(route, this.#canary.encodeEnd(), tools)));
   }
 

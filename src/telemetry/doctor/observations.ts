@@ -64,7 +64,7 @@ export type HeaderShape =
 export interface SendObservation {
   readonly outcome: SendOutcome;
   readonly authorization: HeaderShape;
-  /** Certificate problem of the connection, if it uses TLS. */
+  /** The protocol that was negotiated (ALPN), if the connection uses TLS. */
   readonly application?: string | undefined;
   /** Only probed if the reason of a failure was unclear. */
   readonly portProtocol?: PortProtocol;

@@ -8,6 +8,7 @@ import type { Clock } from "#base/clock.ts";
 import { telemetryCanary as canaryMetric } from "#gen/telemetry/metrics.ts";
 import { telemetryCanary as canarySpan } from "#gen/telemetry/spans.ts";
 import { pause } from "#base/waiting.ts";
+import type { Canary } from "./canary.ts";
 import { ok } from "./check.ts";
 import { found, type Verdict } from "./findings.ts";
 import { codeOf, type SmallResponse } from "./http-request.ts";
@@ -18,10 +19,7 @@ export interface ReadBackOptions {
   readonly kind: BackendKind;
   /** Base URL, with or without a final slash. */
   readonly url: string;
-  readonly canaryId: string;
-  readonly traceId: string;
-  /** Creation time of the test data by this node's clock, Unix time in ms. */
-  readonly timeMs: number;
+  readonly canary: Canary;
   readonly fetch: (url: string, signal: AbortSignal) => Promise<SmallResponse>;
   readonly clock: Clock;
   /** Time limit of the queries. */
@@ -70,8 +68,11 @@ export async function readBack(options: ReadBackOptions): Promise<ReadBack> {
     await pause(clock, POLL_INTERVAL_MS, options.signal);
   }
   const seconds = Math.round((clock.monotonicMs() - startedMs) / 1_000);
-  const [finding, message] = planMissing(kind, response, `${problem}, after ${seconds} s`);
-  return { verdict: found(finding, `${backend} ${message}`, undefined, backendNames[kind]), response };
+  const isBackend = response !== undefined && isOfBackend(kind, response);
+  const mistake = response === undefined ? "does not answer" : "is something else, or needs another path";
+  const message = `${backend} ${isBackend ? "does not have it" : mistake}: ${problem}, after ${seconds} s`;
+  const finding = isBackend ? "not_read_back" : "backend_unreachable";
+  return { verdict: found(finding, message, undefined, backendNames[kind]), response };
 }
 
 /** Dashboards, rules and alerts identify a node by `job` and `instance`. */
@@ -83,29 +84,22 @@ function diagnoseIdentity(series: SeriesLabels | undefined, seen: string): Verdi
     : ok(`${seen}, as job "${job}", instance "${instance}"`);
 }
 
-function planMissing(
-  kind: BackendKind,
-  response: SmallResponse | undefined,
-  problem: string,
-): readonly ["backend_unreachable" | "not_read_back", message: string] {
-  if (response === undefined) return ["backend_unreachable", `does not answer: ${problem}`];
-  return isOfBackend(kind, response)
-    ? ["not_read_back", `does not have it: ${problem}`]
-    : ["backend_unreachable", `is something else, or needs another path: ${problem}`];
-}
-
 type Look =
   | { readonly kind: "found"; readonly series: SeriesLabels | undefined; readonly response: SmallResponse }
   | { readonly kind: "missing"; readonly problem: string; readonly response: SmallResponse | undefined };
 
 async function lookOnce(options: ReadBackOptions): Promise<Look> {
+  const { kind, canary } = options;
   let last: Look = { kind: "missing", problem: "it has no such API", response: undefined };
   for (const path of pathsOf(options)) {
     try {
       const response = await options.fetch(`${options.url.replace(/\/+$/, "")}${path}`, options.signal);
-      const hit = hitOf(options, response);
-      if (hit !== undefined) return { kind: "found", series: hit.series, response };
-      const problem = response.statusCode === 200 ? "its answer is empty" : `HTTP ${response.statusCode}`;
+      const { statusCode, body } = response;
+      const [series] = kind === "prometheus" ? resultsOf(body) : [];
+      // The format of traces (JSON or protobuf) varies, but no other value equals the ID.
+      const hasSpan = kind !== "prometheus" && body.includes(canary.id) && body.includes(canarySpan.name);
+      if (statusCode === 200 && (hasSpan || series !== undefined)) return { kind: "found", series, response };
+      const problem = statusCode === 200 ? "its answer is empty" : `HTTP ${statusCode}`;
       last = { kind: "missing", problem, response };
     } catch (error) {
       last = { kind: "missing", problem: codeOf(error), response: undefined };
@@ -114,7 +108,7 @@ async function lookOnce(options: ReadBackOptions): Promise<Look> {
   return last;
 }
 
-function pathsOf({ kind, canaryId, traceId, timeMs }: ReadBackOptions): readonly string[] {
+function pathsOf({ kind, canary: { id: canaryId, traceId, timeMs } }: ReadBackOptions): readonly string[] {
   switch (kind) {
     case "prometheus": {
       // If the clocks differ, data written at the node's time may be invisible at the backend's.
@@ -144,20 +138,6 @@ export function isOfBackend(kind: BackendKind, { statusCode, body }: SmallRespon
   if (statusCode !== 200 && statusCode !== 404) return true;
   const text = body.toString("utf8", 0, 1_000);
   return kind === "prometheus" ? /"status" *: *"/.test(text) : !NO_SUCH_PATH.test(text);
-}
-
-/** Undefined if there is no such value. */
-function hitOf(
-  { kind, canaryId }: ReadBackOptions,
-  { statusCode, body }: SmallResponse,
-): { readonly series: SeriesLabels | undefined } | undefined {
-  if (statusCode !== 200) return undefined;
-  if (kind !== "prometheus") {
-    // The format (JSON or protobuf) varies, but no other value equals the trace ID.
-    return body.includes(canaryId) && body.includes(canarySpan.name) ? { series: undefined } : undefined;
-  }
-  const [series] = resultsOf(body);
-  return series === undefined ? undefined : { series };
 }
 
 const instantQueryAnswer = z.object({

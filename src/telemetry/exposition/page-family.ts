@@ -47,15 +47,16 @@ export function toPageFamily(family: MetricFamily, { escaping, scopeLabels }: Pa
     type,
     help: descriptor.brief,
     unit: unitOf(descriptor, type),
-    *series() {
-      // Iterate over a copy: series can be added or removed while the page waits for its reader.
-      for (const series of type === "stateset" ? groupedByEntity(family) : family.series.slice()) {
-        if (!series.removed && hasValue(series)) yield series;
-      }
-    },
+    series: () => seriesOf(family),
     labelsOf: ({ attributes }) =>
       [...attributes, ...scope].map(([key, value]) => [labelNames.getOrInsertComputed(key, translate), String(value)]),
   };
+}
+
+function* seriesOf(family: MetricFamily): Generator<Series, void, void> {
+  // Iterate over a copy: series can be added or removed while the page waits for its reader.
+  const copy = family.descriptor.instrument === "stateset" ? groupedByEntity(family) : family.series.slice();
+  for (const series of copy) if (!series.removed && hasValue(series)) yield series;
 }
 
 /** Source: OpenTelemetry "Prometheus and OpenMetrics Compatibility", "Instrumentation Scope". */

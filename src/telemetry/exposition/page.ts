@@ -33,7 +33,7 @@ export function renderPage(families: readonly MetricFamily[], options: PageOptio
   return render(all, options.chunkBytes ?? DEFAULT_CHUNK_BYTES, options);
 }
 
-/** The registry makes sure that the labels of other metrics differ, but operators can add any attribute to the resource. */
+/** The registry makes sure that the labels of other metrics differ, but the resource can have any attributes. */
 function targetInfoOf({ resource, escaping }: PageOptions): PageFamily {
   const keysByLabel = Map.groupBy(Object.keys(resource), prometheusLabelName);
   const attributes = [...keysByLabel].map(([label, keys]): SeriesAttribute => {

@@ -12,8 +12,8 @@ import { createServer, type IncomingMessage, type Server, type ServerOptions, ty
 import { createServer as createTlsServer, type Server as TlsServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import type { SecureContextOptions } from "node:tls";
-import { httpServerRequestDuration, telemetryScrapeRejected } from "#gen/telemetry/metrics.ts";
-import { BlixardError } from "#base/errors.ts";
+import { httpServerRequestDuration } from "#gen/telemetry/metrics.ts";
+import { BlixardError, messageOf } from "#base/errors.ts";
 import type { Secret } from "#base/secret.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { formatSocketAddress } from "#base/url-parts.ts";
@@ -22,7 +22,7 @@ import { type AuthorizationOptions, createAuthorization, type Refusal } from "./
 import { type ConnectionLimits, type Connections, limitConnections } from "./connection-limits.ts";
 import { createDiscovery, DISCOVERY_PATH, type KnownNodes } from "./prometheus-discovery.ts";
 import type { Readiness } from "./readiness.ts";
-import { createScraper, type ScrapeLimits, type ScrapeOptions } from "./scrape.ts";
+import { countRejected, createScraper, type ScrapeLimits, type ScrapeOptions } from "./scrape.ts";
 
 export interface MetricsServerOptions extends ScrapeOptions, Omit<AuthorizationOptions, "clientCertificate"> {
   /** Port 0 selects a free port. */
@@ -208,10 +208,6 @@ function refuse(metrics: Metrics, response: ServerResponse, refusal: Refusal): v
   sendText(response, refusal.status, `${refusal.message}\n`);
 }
 
-function countRejected(metrics: Metrics, reason: "auth" | "busy"): void {
-  metrics.bind(telemetryScrapeRejected, { "blixard.telemetry.rejection_reason": reason }).add(1);
-}
-
 /** Accepts a path or a whole URL, which all servers must support. Source: RFC 9112 section 3.2.2. */
 function routeOf(url: string | undefined): Route | undefined {
   const path = url?.replace(/^https?:\/\/[^/?]*/i, "").split("?", 1)[0];
@@ -222,8 +218,7 @@ function readinessNow(readiness: () => Readiness): Readiness {
   try {
     return readiness();
   } catch (error) {
-    const message = error instanceof Error ? error.message : String(error);
-    return { ready: false, checks: [{ name: "readiness", ready: false, message }] };
+    return { ready: false, checks: [{ name: "readiness", ready: false, message: messageOf(error) }] };
   }
 }
 
@@ -288,13 +283,7 @@ function listenError(error: Error, bind: MetricsServerOptions["bind"]): BlixardE
   });
 }
 
-function closeServer(server: Server, connections: Connections, graceMs: number): Promise<void> {
-  const { promise, resolve } = Promise.withResolvers<void>();
-  const timer = setTimeout(() => connections.destroyAll(), graceMs);
-  server.close(() => {
-    clearTimeout(timer);
-    resolve();
-  });
-  server.closeIdleConnections();
-  return promise;
+async function closeServer(server: Server, connections: Connections, graceMs: number): Promise<void> {
+  using _grace = setTimeout(() => connections.destroyAll(), graceMs);
+  await new Promise((resolve) => server.close(resolve));
 }

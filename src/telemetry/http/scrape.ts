@@ -46,7 +46,7 @@ export interface Scraper {
   answer(request: IncomingMessage, response: ServerResponse): Promise<void>;
 }
 
-type RejectionReason = "busy" | "timeout" | "aborted" | "stalled";
+type RejectionReason = "auth" | "busy" | "timeout" | "aborted" | "stalled";
 
 /** Approximate maximum time without a pause for other work. */
 const SLICE_MS = 2;
@@ -61,10 +61,6 @@ export function createScraper(options: ScrapeOptions & ScrapeLimits): Scraper {
     stallMs: options.stallMs,
     monotonicMs: () => clock.monotonicMs(),
   });
-
-  function countRejected(reason: RejectionReason): void {
-    metrics.bind(telemetryScrapeRejected, { "blixard.telemetry.rejection_reason": reason }).add(1);
-  }
 
   /** `count` receives the size of each chunk before compression. */
   function render(
@@ -81,7 +77,7 @@ export function createScraper(options: ScrapeOptions & ScrapeLimits): Scraper {
   async function send(request: IncomingMessage, response: ServerResponse, slot: ScrapeSlot, cut: AbortController) {
     const startedMs = clock.monotonicMs();
     const format = negotiateFormat(request.headers.accept);
-    const coding = negotiateCoding(headerText(request.headers["accept-encoding"]));
+    const coding = negotiateCoding(request.headers["accept-encoding"]);
     response.setHeader("Content-Type", format.contentType);
     response.setHeader("Vary", "Accept, Accept-Encoding");
     if (coding === "gzip") response.setHeader("Content-Encoding", coding);
@@ -102,7 +98,7 @@ export function createScraper(options: ScrapeOptions & ScrapeLimits): Scraper {
       );
     } catch (error) {
       // The scraper disconnected or was too slow; only the metrics record it.
-      countRejected(cut.signal.aborted ? (cut.signal.reason as RejectionReason) : "aborted");
+      countRejected(metrics, cut.signal.aborted ? (cut.signal.reason as RejectionReason) : "aborted");
       response.destroy(error instanceof Error ? error : undefined);
       return;
     } finally {
@@ -118,7 +114,7 @@ export function createScraper(options: ScrapeOptions & ScrapeLimits): Scraper {
       const cut = new AbortController();
       using slot = slots.acquire(clientOf(request), () => cut.abort("stalled" satisfies RejectionReason));
       if (slot === undefined) {
-        countRejected("busy");
+        countRejected(metrics, "busy");
         response.writeHead(503, { "Content-Type": "text/plain; charset=utf-8", "Retry-After": RETRY_AFTER_SECONDS });
         response.end(request.method === "HEAD" ? undefined : "too many scrapes at the same time\n");
         return;
@@ -126,6 +122,10 @@ export function createScraper(options: ScrapeOptions & ScrapeLimits): Scraper {
       await send(request, response, slot, cut);
     },
   };
+}
+
+export function countRejected(metrics: Metrics, reason: RejectionReason): void {
+  metrics.bind(telemetryScrapeRejected, { "blixard.telemetry.rejection_reason": reason }).add(1);
 }
 
 /** Writes all chunks and waits until the last byte was sent. @throws if `signal` is aborted or the connection breaks */
@@ -151,7 +151,7 @@ async function transfer(
 
 /** Prometheus sends its timeout in a header. */
 function deadlineMs(request: IncomingMessage, limitMs: number): number {
-  const seconds = Number(headerText(request.headers["x-prometheus-scrape-timeout-seconds"]));
+  const seconds = Number(request.headers["x-prometheus-scrape-timeout-seconds"]);
   return seconds > 0 ? Math.min(limitMs, seconds * 1000) : limitMs;
 }
 
@@ -180,8 +180,4 @@ function compressed(chunks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
   // An error also ends gzip's iteration.
   pipeline(Readable.from(chunks, { objectMode: false, highWaterMark: STREAM_BUFFER_BYTES }), gzip, () => {});
   return gzip;
-}
-
-function headerText(header: string | string[] | undefined): string | undefined {
-  return Array.isArray(header) ? header.join(",") : header;
 }

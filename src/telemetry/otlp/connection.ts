@@ -61,7 +61,7 @@ export function openHttp(place: Place, verify: boolean, signal: AbortSignal): Pr
   return place.secure ? openTls(place, { applications: ["http/1.1"], verify }, signal) : openSocket(place, signal);
 }
 
-/** A proxy that forwards a request needs the whole URL and its credentials. In a tunnel, the destination would get them. */
+/** A forwarding proxy needs the whole URL and its credentials. In a tunnel, the destination would get them. */
 export function addressRequest(place: Place, path: string) {
   if (!isForwarded(place)) return { path, headers: {} };
   return { path: `${originOf(place)}${path}`, headers: proxyHeaders(place.proxy) };

@@ -5,7 +5,7 @@
  * SDK.
  */
 import type { SpanAttributeValue, SpanResource } from "#model/telemetry/recorded-span.ts";
-import type { SpanGuest } from "../port.ts";
+import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import { INSTANCE_ID_NAMESPACE } from "./resource.ts";
 import { uuidV5 } from "./uuid-v5.ts";
 
@@ -20,7 +20,7 @@ const SHARED_WITH_NODE = [
   "telemetry.sdk.version",
 ] as const;
 
-export function createGuestResource(node: SpanResource, guest: SpanGuest): SpanResource {
+export function createGuestResource(node: SpanResource, guest: VmIdentity): SpanResource {
   const shared: Record<string, SpanAttributeValue> = {};
   for (const key of SHARED_WITH_NODE) {
     const value = node.attributes[key];

@@ -7,27 +7,10 @@ import type { MachineIdentity } from "./cloud.ts";
 import type { ContainerSigns } from "./container.ts";
 
 export interface HostFacts {
-  readonly hostName: string;
-  /** `/etc/machine-id`. Absent in most containers. */
-  readonly hostId: string | undefined;
+  /** These facts are attributes of the resource as they are. */
+  readonly attributes: Readonly<Record<string, string | number | undefined>>;
   /** Architecture in Node.js's terms (`x64`). */
   readonly architecture: string;
-  readonly osRelease: string;
-  readonly osVersion: string;
-  /** ID of os-release: `debian`. */
-  readonly osName: string | undefined;
-  /** PRETTY_NAME of os-release. */
-  readonly osDescription: string | undefined;
-  readonly processId: number;
-  readonly parentProcessId: number;
-  /** Unix time in ms. */
-  readonly processStartMs: number;
-  readonly executablePath: string;
-  readonly executableName: string;
-  /** The script, without arguments, which may contain secrets. */
-  readonly command: string | undefined;
-  readonly owner: string | undefined;
-  readonly runtimeVersion: string;
   readonly machine: MachineIdentity;
   readonly container: ContainerSigns;
   /** Namespace from the mounted Kubernetes service account. */
@@ -40,21 +23,28 @@ const NAMESPACE_FILE = "/var/run/secrets/kubernetes.io/serviceaccount/namespace"
 export function readHostFacts(): HostFacts {
   const osRelease = readText("/etc/os-release") ?? "";
   return {
-    hostName: hostname(),
-    hostId: firstLine(readText("/etc/machine-id")),
+    attributes: {
+      "host.name": hostname(),
+      "host.id": firstLine(readText("/etc/machine-id")),
+      "os.type": "linux",
+      "os.name": /^ID="?([^"\n]*)"?$/m.exec(osRelease)?.[1],
+      "os.version": release(),
+      "os.build_id": version(),
+      "os.description": /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(osRelease)?.[1],
+      "process.pid": process.pid,
+      "process.parent_pid": process.ppid,
+      "process.creation.time": new Date(performance.timeOrigin).toISOString(),
+      "process.executable.path": process.execPath,
+      "process.executable.name": basename(process.execPath),
+      // The arguments are left out, because they may contain secrets.
+      "process.command": process.argv[1],
+      // The UID may have no entry in passwd.
+      "process.owner": unlessThrown(() => userInfo().username),
+      "process.runtime.name": "nodejs",
+      "process.runtime.version": process.versions.node,
+      "process.runtime.description": "Node.js",
+    },
     architecture: arch(),
-    osRelease: release(),
-    osVersion: version(),
-    osName: /^ID="?([^"\n]*)"?$/m.exec(osRelease)?.[1],
-    osDescription: /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(osRelease)?.[1],
-    processId: process.pid,
-    parentProcessId: process.ppid,
-    processStartMs: performance.timeOrigin,
-    executablePath: process.execPath,
-    executableName: basename(process.execPath),
-    command: process.argv[1],
-    owner: ownerName(),
-    runtimeVersion: process.versions.node,
     machine: {
       vendor: readMachine("sys_vendor"),
       product: readMachine("product_name"),
@@ -83,9 +73,4 @@ function readText(path: string): string | undefined {
 function firstLine(text: string | undefined): string | undefined {
   const line = text?.split("\n", 1)[0]?.trim();
   return line === "" ? undefined : line;
-}
-
-function ownerName(): string | undefined {
-  // The UID may have no entry in passwd.
-  return unlessThrown(() => userInfo().username);
 }

@@ -4,7 +4,7 @@
  * Names and values follow semantic conventions 1.45. `telemetry.sdk.*` names Blixard, because it has its own exporters
  * and metrics engine. Facts are detected from files and the environment, without network requests.
  */
-import type { SpanAttributeValue, SpanResource } from "#model/telemetry/recorded-span.ts";
+import type { SpanAttributeValue, SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import type { ResourceOptions } from "../telemetry-options.ts";
 import { detectCloud, detectKubernetes } from "./cloud.ts";
 import { detectContainer } from "./container.ts";
@@ -35,24 +35,8 @@ export function createResource(options: ResourceOptions, host: HostFacts): SpanR
     "service.version": options.serviceVersion,
     "service.instance.id": uuidV5(INSTANCE_ID_NAMESPACE, `${options.clusterId}/${options.nodeId}`),
     "deployment.environment.name": options.deploymentEnvironment,
-    "host.name": host.hostName,
-    "host.id": host.hostId,
+    ...host.attributes,
     "host.arch": HOST_ARCHITECTURES[host.architecture] ?? host.architecture,
-    "os.type": "linux",
-    "os.name": host.osName,
-    "os.version": host.osRelease,
-    "os.build_id": host.osVersion,
-    "os.description": host.osDescription,
-    "process.pid": host.processId,
-    "process.parent_pid": host.parentProcessId,
-    "process.creation.time": new Date(host.processStartMs).toISOString(),
-    "process.executable.path": host.executablePath,
-    "process.executable.name": host.executableName,
-    "process.command": host.command,
-    "process.owner": host.owner,
-    "process.runtime.name": "nodejs",
-    "process.runtime.version": host.runtimeVersion,
-    "process.runtime.description": "Node.js",
     "telemetry.sdk.name": "blixard",
     "telemetry.sdk.language": "nodejs",
     "telemetry.sdk.version": options.serviceVersion,
@@ -76,4 +60,9 @@ function withoutAbsent(
     if (value !== undefined && value !== "") present[key] = value;
   }
   return present;
+}
+
+/** All of Blixard's own signals have this instrumentation scope. */
+export function createScope(serviceVersion: string): Required<SpanScope> {
+  return { name: "blixard", version: serviceVersion, schemaUrl: SCHEMA_URL };
 }

@@ -24,8 +24,9 @@ import {
   systemProcessCreated,
   systemUptime,
 } from "#gen/telemetry/metrics.ts";
-import type { Metrics, Observer } from "../port.ts";
+import type { Metrics, Observer, Schedule } from "../port.ts";
 import {
+  cpuModes,
   type CpuTimes,
   type Mount,
   parseCounters,
@@ -35,9 +36,7 @@ import {
   parseNetDev,
   parseStat,
 } from "./proc-parsers.ts";
-import type { Schedule } from "./schedule.ts";
 
-const cpuModes = ["user", "nice", "system", "idle", "iowait", "interrupt", "steal"] as const;
 const localFilesystems = new Set(["ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "vfat", "exfat", "bcachefs"]);
 /** Maximum number of devices. A host with very many must not flood the metrics page. */
 const MAXIMUM_DEVICES = 64;
@@ -189,8 +188,15 @@ async function observeNetwork(observer: Observer): Promise<void> {
 async function observeFilesystems(observer: Observer): Promise<void> {
   const mounts = localMounts(parseMounts(await readFile("/proc/self/mounts", "utf8")));
   for (const mount of mounts.slice(0, MAXIMUM_DEVICES)) {
-    const space = await spaceOf(mount.mountpoint);
-    if (space === undefined) continue;
+    // This user may not read it, or it was removed.
+    const facts = await statfs(mount.mountpoint).catch(() => undefined);
+    if (facts === undefined) continue;
+    const { bsize, blocks, bfree, bavail } = facts;
+    const space = {
+      used: (blocks - bfree) * bsize,
+      free: bavail * bsize,
+      reserved: Math.max(0, bfree - bavail) * bsize,
+    };
     const attributes = {
       "system.device.name": mount.device,
       "system.filesystem.type": mount.type,
@@ -213,14 +219,4 @@ function localMounts(mounts: readonly Mount[]): Mount[] {
     if (wanted && !byDevice.has(mount.device)) byDevice.set(mount.device, mount);
   }
   return [...byDevice.values()];
-}
-
-async function spaceOf(mountpoint: string): Promise<{ used: number; free: number; reserved: number } | undefined> {
-  try {
-    const { bsize, blocks, bfree, bavail } = await statfs(mountpoint);
-    return { used: (blocks - bfree) * bsize, free: bavail * bsize, reserved: Math.max(0, bfree - bavail) * bsize };
-  } catch {
-    // This user may not read it, or it was removed.
-    return undefined;
-  }
 }

@@ -23,8 +23,7 @@ import {
   v8jsMemoryHeapSpaceSize,
   v8jsMemoryHeapUsed,
 } from "#gen/telemetry/metrics.ts";
-import type { Metrics, Observer } from "../port.ts";
-import type { Schedule } from "./schedule.ts";
+import type { Metrics, Observer, Schedule } from "../port.ts";
 
 const NANOSECONDS_PER_SECOND = 1e9;
 

@@ -3,45 +3,25 @@
  * Documentation/admin-guide/iostats.rst.
  */
 
-export interface CpuTimes {
-  /** Seconds by mode, with the names of the semantic conventions. */
-  readonly user: number;
-  readonly nice: number;
-  readonly system: number;
-  readonly idle: number;
-  readonly iowait: number;
-  readonly interrupt: number;
-  readonly steal: number;
-}
+/** The modes have the names of the semantic conventions. */
+export const cpuModes = ["user", "nice", "system", "idle", "iowait", "interrupt", "steal"] as const;
+/** Seconds by mode. */
+export type CpuTimes = Readonly<Record<(typeof cpuModes)[number], number>>;
 
 /** USER_HZ, which is 100 on all current architectures of Linux. */
 const TICKS_PER_SECOND = 100;
 
 /** `cpu` line and `processes` of /proc/stat. */
 export function parseStat(text: string): { cpu: CpuTimes | undefined; processesCreated: number | undefined } {
-  let cpu: CpuTimes | undefined;
-  let processesCreated: number | undefined;
-  for (const line of text.split("\n")) {
-    const [name, ...rest] = line.trim().split(/\s+/);
-    if (name === "cpu") cpu = toCpuTimes(rest.map(Number));
-    else if (name === "processes") processesCreated = finite(Number(rest[0]));
-  }
-  return { cpu, processesCreated };
+  const ticks = /^cpu +(.*)$/m.exec(text)?.[1]?.split(" ") ?? [];
+  const cpu = toCpuTimes(ticks.map((each) => Number(each) / TICKS_PER_SECOND));
+  return { cpu, processesCreated: parseCounters(text).get("processes") };
 }
 
-function toCpuTimes(ticks: readonly number[]): CpuTimes | undefined {
-  const [user, nice, system, idle, iowait = 0, irq = 0, softirq = 0, steal = 0] = ticks;
+function toCpuTimes(seconds: readonly number[]): CpuTimes | undefined {
+  const [user, nice, system, idle, iowait = 0, irq = 0, softirq = 0, steal = 0] = seconds;
   if (user === undefined || nice === undefined || system === undefined || idle === undefined) return undefined;
-  const seconds = (value: number): number => value / TICKS_PER_SECOND;
-  return {
-    user: seconds(user),
-    nice: seconds(nice),
-    system: seconds(system),
-    idle: seconds(idle),
-    iowait: seconds(iowait),
-    interrupt: seconds(irq + softirq),
-    steal: seconds(steal),
-  };
+  return { user, nice, system, idle, iowait, interrupt: irq + softirq, steal };
 }
 
 /** Bytes by name, from files like /proc/meminfo (`MemTotal:  16384 kB`). */
@@ -146,8 +126,4 @@ export function parseMounts(text: string): Mount[] {
 
 function unescapeOctal(text: string): string {
   return text.replaceAll(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 8)));
-}
-
-function finite(value: number): number | undefined {
-  return Number.isFinite(value) ? value : undefined;
 }

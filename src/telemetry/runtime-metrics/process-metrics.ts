@@ -13,9 +13,8 @@ import {
   processUnixFileDescriptorCount,
   processUptime,
 } from "#gen/telemetry/metrics.ts";
-import type { Metrics, Observer } from "../port.ts";
+import type { Metrics, Observer, Schedule } from "../port.ts";
 import { parseCounters, parseMeminfo } from "./proc-parsers.ts";
-import type { Schedule } from "./schedule.ts";
 
 const MICROSECONDS_PER_SECOND = 1e6;
 

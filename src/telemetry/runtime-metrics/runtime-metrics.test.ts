@@ -26,7 +26,7 @@ describe("runtime metrics", () => {
   test("every metric of the registry for Node.js, the process and the host has real values", async () => {
     const errors: unknown[] = [];
     const engine = createMetricsEngine({ clock, onCollectionError: (_, error) => errors.push(error) });
-    using _observed = observeRuntimeMetrics({ metrics: engine, intervalMs: 20 });
+    using _observed = observeRuntimeMetrics(engine, 20);
     const expected = Object.values<MetricDescriptor>(allMetrics)
       .map(({ name }) => name)
       .filter((name) => /^(nodejs|v8js|process|system)\./.test(name))
@@ -50,7 +50,7 @@ describe("runtime metrics", () => {
 
   test("an idle event loop has almost no delay", async () => {
     const engine = createMetricsEngine({ clock });
-    using _observed = observeRuntimeMetrics({ metrics: engine, intervalMs: 20 });
+    using _observed = observeRuntimeMetrics(engine, 20);
     const typicalSeconds = (): number => total(engine, "nodejs.eventloop.delay.p50");
     await waitFor("a quiet moment", () => typicalSeconds() > 0 && typicalSeconds() < 0.005);
     engine.stop();
@@ -58,7 +58,7 @@ describe("runtime metrics", () => {
 
   test("a garbage collection is recorded", async () => {
     const engine = createMetricsEngine({ clock });
-    using _observed = observeRuntimeMetrics({ metrics: engine });
+    using _observed = observeRuntimeMetrics(engine);
     let garbage: unknown[] = [];
     await waitFor("a collection", () => {
       garbage = Array.from({ length: 100_000 }, (_, index) => ({ index }));
@@ -70,7 +70,7 @@ describe("runtime metrics", () => {
 
   test("disposing removes all series", async () => {
     const engine = createMetricsEngine({ clock });
-    const observed = observeRuntimeMetrics({ metrics: engine, intervalMs: 20 });
+    const observed = observeRuntimeMetrics(engine, 20);
     await waitFor("the first values", () => namesOf(engine).has("process.uptime"));
     observed[Symbol.dispose]();
     const left = [...namesOf(engine)].filter((name) => /^(nodejs|v8js|process|system)\./.test(name));

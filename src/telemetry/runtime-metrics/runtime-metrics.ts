@@ -10,24 +10,9 @@ import { observeHost } from "./host-metrics.ts";
 import { observeNodeRuntime } from "./node-runtime-metrics.ts";
 import { observeProcess } from "./process-metrics.ts";
 
-export interface RuntimeMetricsOptions {
-  readonly metrics: Metrics;
-  /** Default 10,000. */
-  readonly intervalMs?: number;
-  /** Default 5,000. */
-  readonly timeoutMs?: number;
-}
-
-const DEFAULT_INTERVAL_MS = 10_000;
-const DEFAULT_TIMEOUT_MS = 5_000;
-
 /** Dispose of the result to end the groups and their series. */
-export function observeRuntimeMetrics(options: RuntimeMetricsOptions): Disposable {
-  const { metrics } = options;
-  const schedule = {
-    intervalMs: options.intervalMs ?? DEFAULT_INTERVAL_MS,
-    timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
-  };
+export function observeRuntimeMetrics(metrics: Metrics, intervalMs = 10_000): Disposable {
+  const schedule = { intervalMs, timeoutMs: 5_000 };
   const stack = new DisposableStack();
   stack.use(observeNodeRuntime(metrics, schedule));
   stack.use(observeProcess(metrics, schedule));

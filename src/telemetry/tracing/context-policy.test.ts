@@ -5,11 +5,11 @@ import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createRecorder, type RecordingPipeline } from "../recorder/recorder.ts";
+import { createScope } from "../resource/resource.ts";
 import type { ContextOptions } from "../telemetry-options.ts";
 import { createContextPolicy } from "./context-policy.ts";
 import { createInertTracing } from "./inert-tracing.ts";
 import { createTracing, type TracingRuntime } from "./tracing.ts";
-import { createScope } from "../resource/scope.ts";
 
 const descriptor = { name: "test", kind: "internal", brief: "", attributes: {} } as const;
 const vmSpan = {

@@ -9,11 +9,11 @@ import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { UNDECIDED_TRACE_STATE } from "#trace/w3c-trace-context.ts";
 import { createInertMetrics } from "../metrics/inert-metrics.ts";
 import type { AttributesOf, SpanDescriptor } from "../port.ts";
+import { createScope } from "../resource/resource.ts";
 import { createInertTracing } from "./inert-tracing.ts";
 import { createRandomIds } from "./random-ids.ts";
 import { createContextPolicy } from "./context-policy.ts";
 import { createTracing, type TracingRuntime, type TracingRuntimeOptions } from "./tracing.ts";
-import { createScope } from "../resource/scope.ts";
 
 const descriptor = {
   name: "blixard.test",

@@ -15,20 +15,12 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { otelSdkSpanLive, otelSdkSpanStarted } from "#gen/telemetry/metrics.ts";
-import type { RecordedSpan, SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
+import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { TraceContext } from "#base/trace-context.ts";
+import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import { decidedTraceState } from "#trace/w3c-trace-context.ts";
-import type {
-  Attributes,
-  CounterCell,
-  Metrics,
-  SpanDescriptor,
-  SpanGuest,
-  SpanOptions,
-  Tracing,
-  UpDownCounterCell,
-} from "../port.ts";
+import type { CounterCell, Metrics, SpanDescriptor, SpanOptions, Tracing } from "../port.ts";
 import { createGuestResource } from "../resource/guest-resource.ts";
 import type { SpanLimits } from "../telemetry-options.ts";
 import { type ContextPolicy, extractContext, injectContext } from "./context-policy.ts";
@@ -57,10 +49,10 @@ export interface TracingRuntimeOptions {
   readonly samplingRatio: number;
   readonly isPromoted: (traceId: string) => boolean;
   /** Receives the attributes of spans as early as possible, so that trace rules can promote their trace. */
-  readonly applyRules: (traceId: string, attributes: Attributes) => void;
+  readonly applyRules: SpanEnvironment["applyRules"];
+  readonly record: SpanEnvironment["onEnd"];
   readonly policy: ContextPolicy;
   readonly limits?: SpanLimits | undefined;
-  readonly record: (span: RecordedSpan, sampled: boolean, caller: string | undefined) => void;
   /** Receives the errors that end spans. */
   readonly exceptions?: Pick<Exceptions, "record"> | undefined;
   /** Records `otel.sdk.span.*`. */
@@ -134,7 +126,7 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
   const { isPromoted, policy } = options;
   const begin = createSpanStarter(options);
   const contexts = new AsyncLocalStorage<SpanParent | undefined>();
-  const guestResources = new WeakMap<SpanGuest, SpanResource>();
+  const guestResources = new WeakMap<VmIdentity, SpanResource>();
 
   /** `parent`: null starts a new trace, undefined uses the active span. */
   function parentOf(parent: TraceContext | null | undefined): SpanParent | undefined {
@@ -184,13 +176,8 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
 
 type ParentOrigin = "none" | "local" | "remote";
 
-/** `otel.sdk.span.*` for one sampling result. */
-interface SpanCells {
-  readonly started: Readonly<Record<ParentOrigin, CounterCell>>;
-  readonly live: UpDownCounterCell;
-}
-
-function bindSpanCells(metrics: Metrics, sampled: boolean): SpanCells {
+/** Binds `otel.sdk.span.*` for one sampling result. */
+function bindSpanCells(metrics: Metrics, sampled: boolean) {
   const result = { "otel.span.sampling_result": sampled ? "RECORD_AND_SAMPLE" : "RECORD_ONLY" } as const;
   const started = (origin: ParentOrigin): CounterCell =>
     metrics.bind(otelSdkSpanStarted, { ...result, "otel.span.parent.origin": origin });
