@@ -8,15 +8,11 @@
  * leader.
  */
 import { createHash, type Hash } from "node:crypto";
-import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import {
-  type SnapshotHeader,
-  SnapshotHeaderSchema,
-  type SnapshotPart,
-  SnapshotPartSchema,
-} from "#gen/store/blixard/store/v1/snapshot_pb.ts";
+import { create, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
+import { type SnapshotHeader, type SnapshotPart, SnapshotPartSchema } from "#gen/store/blixard/store/v1/snapshot_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
+import { inBatches } from "./kv/key-value-limits.ts";
 import { collectionOf, kindPrefix, type RecordKind, recordKinds } from "./kv/keys.ts";
 import type { KeyValue, KeyValueStore, StoreOperation } from "./kv/key-value-store.ts";
 import { checkStoreFormat, STORE_FORMAT } from "./kv/store-format.ts";
@@ -35,9 +31,6 @@ export interface SnapshotSummary extends SnapshotInfo {
 }
 
 const MAGIC = Buffer.from("BLXSNAP1");
-/** Each part is restored in one transaction, so it must stay below 128 operations and 1.5 MiB. */
-const MAXIMUM_PART_ENTRIES = 100;
-const MAXIMUM_PART_BYTES = 1024 * 1024;
 /** A single record may exceed the size of a part. */
 const MAXIMUM_ENCODED_PART_BYTES = 4 * 1024 * 1024;
 const LIST_TIMEOUT_MS = 5 * 60_000;
@@ -54,7 +47,7 @@ export async function* writeSnapshot(
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array<ArrayBuffer>, void, void> {
   const hash = createHash("sha256");
-  const encode = (part: SnapshotPart["part"]): Uint8Array<ArrayBuffer> => {
+  const encode = (part: NonNullable<MessageInitShape<typeof SnapshotPartSchema>["part"]>): Uint8Array<ArrayBuffer> => {
     const message = toBinary(SnapshotPartSchema, create(SnapshotPartSchema, { part }));
     const piece = Buffer.alloc(4 + message.length);
     piece.writeUInt32BE(message.length);
@@ -65,38 +58,19 @@ export async function* writeSnapshot(
   hash.update(MAGIC);
   yield MAGIC;
   const header = { clusterId: id, clusterName: name, version, createTime: timeToMessage(createTimeMs) };
-  yield encode({ case: "header", value: create(SnapshotHeaderSchema, { ...header, storeFormat: STORE_FORMAT }) });
+  yield encode({ case: "header", value: { ...header, storeFormat: STORE_FORMAT } });
   let entryCount = 0;
   for await (const page of store.pages(savedPrefixes, { signal, timeoutMs: LIST_TIMEOUT_MS, collection: "all" })) {
     const lasting = page.entries.filter(({ leaseId }) => leaseId === undefined);
     entryCount += lasting.length;
-    for (const entries of groupEntries(lasting)) {
-      yield encode({ case: "entries", value: { $typeName: "blixard.store.v1.SnapshotEntries", entries } });
-    }
+    for (const entries of inBatches(lasting, sizeOf)) yield encode({ case: "entries", value: { entries } });
   }
-  const sha256 = hash.copy().digest();
-  yield encode({
-    case: "end",
-    value: { $typeName: "blixard.store.v1.SnapshotEnd", entryCount: BigInt(entryCount), sha256 },
-  });
+  yield encode({ case: "end", value: { entryCount: BigInt(entryCount), sha256: hash.copy().digest() } });
 }
 
-type EntryMessage = Extract<SnapshotPart["part"], { case: "entries" }>["value"]["entries"][number];
-
-function* groupEntries(entries: readonly KeyValue[]): Generator<EntryMessage[], void, void> {
-  let group: EntryMessage[] = [];
-  let bytes = 0;
-  for (const { key, value } of entries) {
-    const size = key.length + value.length;
-    if (group.length > 0 && (group.length === MAXIMUM_PART_ENTRIES || bytes + size > MAXIMUM_PART_BYTES)) {
-      yield group;
-      group = [];
-      bytes = 0;
-    }
-    group.push({ $typeName: "blixard.store.v1.SnapshotEntry", key, value });
-    bytes += size;
-  }
-  if (group.length > 0) yield group;
+/** Each part is restored in one transaction. */
+function sizeOf({ key, value }: KeyValue) {
+  return { operations: 1, bytes: key.length + value.length };
 }
 
 /** Validates the whole file without changing anything. @throws BlixardError SNAPSHOT_INVALID, VERSION_UNSUPPORTED */

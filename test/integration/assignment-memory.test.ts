@@ -20,7 +20,7 @@ class Listed {
 }
 
 test("a server keeps nothing of the list that it has sent to a node while the node waits for changes", async () => {
-  const feed = createChangeFeed({ maximumPendingIds: 10 });
+  const feed = createChangeFeed(10);
   feed.publishEverything(1n);
   const options = {
     nodeId: "node-1",

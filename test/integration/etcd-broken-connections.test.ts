@@ -250,11 +250,11 @@ test("creating a VM succeeds and creates exactly one, although responses are los
 test("a lease survives connections that break between renewals", async () => {
   const lease = await shaky.grantLease(2000);
   for (let round = 0; round < 5; round++) {
-    const renewing = lease.keepAlive();
+    const renewing = shaky.renewLease(lease.id);
     proxy.cut();
     assert.ok((await renewing).ttlMs >= 2000);
   }
-  await lease.revoke();
+  await shaky.revokeLease(lease.id);
 });
 
 /** Values are their numbers; resolves with the revision of the first. */

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { test } from "node:test";
 import type { Authority } from "#model/access/authority.ts";
 import { createAuthorityReloader } from "#store/etcd/member/authority-reloader.ts";
-import { createMemberTurns, RESTART_ROLE } from "#store/etcd/member/member-turn.ts";
 import { findConnectedMembers } from "#store/etcd/member/connected-members.ts";
+import { createMemberTurns, RESTART_ROLE } from "#store/etcd/member/member-turn.ts";
 import { endpointAddress } from "#store/etcd/client/endpoint.ts";
 import { createEtcdConsensus } from "#store/etcd/member/etcd-consensus.ts";
 import { readMembership } from "#store/etcd/member/membership.ts";
@@ -41,7 +41,7 @@ test("a lone member lets others join without losing data or clients", async (t) 
   const store = member.store({ timeoutMs: 20_000 });
   const { pid } = member.supervisor;
 
-  assert.equal(await member.supervisor.openToPeers(), member.peerUrl);
+  await member.supervisor.openToPeers();
   assert.notEqual(member.supervisor.pid, pid);
   assert.equal(member.supervisor.state.kind, "ready");
   assert.notEqual(await store.get("/before"), undefined);

@@ -377,7 +377,7 @@ function testLeases(bench: Bench): void {
 
     await waitFor("the key to go with its lease", () => watcher.events.length > 0);
     assert.deepEqual(watcher.events.map(describeEvent(prefix)), ["-live"]);
-    await assert.rejects(lease.keepAlive(), hasCode("LEASE_LOST"));
+    await assert.rejects(bench.store.renewLease(lease.id), hasCode("LEASE_LOST"));
     await assert.rejects(put(`${prefix}late`, "x", lease.id), hasCode("LEASE_LOST"));
     assert.equal(await bench.store.get(`${prefix}late`), undefined);
     await watcher.stop();
@@ -405,9 +405,9 @@ function testLeases(bench: Bench): void {
       entries.map((entry) => entry.key.slice(prefix.length)),
       ["kept"],
     );
-    await lease.revoke();
+    await bench.store.revokeLease(lease.id);
     await bench.store.revokeLease("7fffffffffffff01");
-    await assert.rejects(lease.keepAlive(), hasCode("LEASE_LOST"));
+    await assert.rejects(bench.store.renewLease(lease.id), hasCode("LEASE_LOST"));
   });
 }
 

@@ -18,7 +18,7 @@ describe("a control loop", () => {
     const clock = createManualClock();
     const telemetry = createMemoryTelemetry();
     // Without content, so only the period wakes the loop.
-    const feed = createChangeFeed({ maximumPendingIds: 10 });
+    const feed = createChangeFeed(10);
     const cache = { ...nothing, snapshot, subscribe: feed.subscribe };
     return {
       clock,

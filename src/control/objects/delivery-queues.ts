@@ -1,5 +1,6 @@
 /** Holds the encoded objects by group, and queues their changes for the nodes that watch the group. */
 import type { Clock } from "#base/clock.ts";
+import { addIn, deleteIn } from "#base/maps.ts";
 import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
 import { type DeliveredObject, isSameValue, keyOf, type ObjectUpdate } from "#kinds/delivered-object.ts";
 
@@ -46,7 +47,7 @@ export function createDeliveryQueues(clock: Clock) {
     const item = { kind, id, ...next };
     items.set(key, item);
     if (item.isEverywhere) itemsEverywhere.add(item);
-    itemsOfGroup.getOrInsertComputed(item.group, () => new Set()).add(item);
+    addIn(itemsOfGroup, item.group, item);
     for (const watcher of watchersOfGroup.get(item.group) ?? []) queue(watcher, item, true);
   }
 
@@ -56,7 +57,7 @@ export function createDeliveryQueues(clock: Clock) {
       for (const item of itemsOfGroup.get(group) ?? []) queue(watcher, item, false);
     }
     for (const group of groups.difference(watcher.groups)) {
-      watchersOfGroup.getOrInsertComputed(group, () => new Set()).add(watcher);
+      addIn(watchersOfGroup, group, watcher);
       for (const item of itemsOfGroup.get(group) ?? []) queue(watcher, item, true);
     }
     watcher.groups = groups;
@@ -117,9 +118,4 @@ function setAddressed(all: Map<string, AddressedObject>, watchers: Iterable<Watc
 
 function queue({ pending }: Watcher, { kind, id, value }: DeliveredObject, isNeeded: boolean): void {
   pending.set(keyOf({ kind, id }), { kind, id, value: isNeeded ? value : undefined });
-}
-
-function deleteIn<T>(table: Map<string, Set<T>>, key: string, member: T): void {
-  table.get(key)?.delete(member);
-  if (table.get(key)?.size === 0) table.delete(key);
 }

@@ -1,4 +1,5 @@
 /** Creates the scheduler's input from the store's view. Pure. */
+import { addCount } from "#base/maps.ts";
 import { completeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
 import { networkKind } from "#kinds/network.ts";
 import { serviceKind } from "#kinds/service.ts";
@@ -6,8 +7,8 @@ import { hasStopped } from "#model/cluster/node.ts";
 import { fixedPortsOf, requiredAddressesOf } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
-import type { Neighbour } from "#store/cache/neighbour-index.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { neighbourOf } from "#store/cache/vm-index.ts";
 import { MAXIMUM_NAMED_VMS, type PendingVm, type SchedulableNode } from "./nodes-and-vms.ts";
 import type { PlacementSnapshot } from "./plan-placements.ts";
 import { type PortPublisher, publisherOfService } from "./port-claims.ts";
@@ -23,15 +24,10 @@ export function placementSnapshot(
   return {
     nodes: nodesOf(view),
     placed: view.neighbours,
-    leaving: leaving.flatMap((intent) => neighbourOf(view, intent)),
+    leaving: leaving.flatMap(({ id }) => neighbourOf(view.vm(id)) ?? []),
     publishers: publishersOf(view),
     maximumVmsPerNode,
   };
-}
-
-function neighbourOf(view: StoreView, { id, project, spec }: VmIntent): readonly Neighbour[] {
-  const nodeId = view.placements.get(id)?.value.nodeId;
-  return nodeId === undefined ? [] : [{ nodeId, project, labels: spec.labels, antiAffinity: spec.antiAffinity }];
 }
 
 function nodesOf(view: StoreView): readonly SchedulableNode[] {
@@ -63,7 +59,7 @@ function detachedVolumeBytes(view: StoreView): ReadonlyMap<string, number> {
   for (const volume of view.objects(volumeKind)) {
     if (userOf(view, volume) !== undefined) continue;
     for (const { nodeId, state } of dataOf(volume).diskSets) {
-      if (state !== "obsolete") bytes.set(nodeId, (bytes.get(nodeId) ?? 0) + Number(volume.spec.sizeBytes));
+      if (state !== "obsolete") addCount(bytes, nodeId, Number(volume.spec.sizeBytes));
     }
   }
   return bytes;

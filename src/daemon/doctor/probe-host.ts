@@ -290,7 +290,7 @@ async function probeDisk({ config: { node }, clock }: ProbeHostOptions, qemu: Ja
     const { bavail, bsize } = await statfs(existing);
     return {
       freeBytes: bavail * bsize,
-      fdatasyncMs: await measureFdatasync({ directory: scratch.path, clock }),
+      fdatasyncMs: await measureFdatasync(scratch.path, clock),
       access: await probeDiskAccess(scratch.path, qemu),
     };
   }

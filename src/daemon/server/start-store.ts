@@ -118,10 +118,7 @@ export async function startStore(
   });
   clients.started({
     name: "store client",
-    stop: async () => {
-      await store.close();
-      connection.close();
-    },
+    stop: () => store.close(),
     stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS,
   });
   const proposed = { id: environment.identity.clusterId, name: config.cluster.name, createTimeMs: clock.now() };
@@ -170,8 +167,7 @@ export async function startStore(
   return { ...stores, cache, maintenance, members, consensus, choice, memberFailure, reloadAuthorities };
 }
 
-interface OwnMember extends Pick<RaftMetricsSource, "members" | "socketPath" | "peerTls" | "nodeIdOf"> {
-  readonly maintenance: EtcdMaintenance;
+interface OwnMember extends Omit<RaftMetricsSource, "nodeId"> {
   readonly servers: ServerRepository;
   readonly consensus: Pick<EtcdConsensus, "handOverLeadership">;
   readonly takeTurn: TakeTurn;
@@ -222,7 +218,6 @@ export async function learnClusterId(
     ).id;
   } finally {
     await store.close();
-    connection.close();
   }
 }
 

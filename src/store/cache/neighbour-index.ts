@@ -2,6 +2,7 @@
  * Counts VMs on nodes by their labels, so that affinity and anti-affinity need no scan of all VMs. Updated VM by VM.
  * Each project has its own counts: its rules neither reveal the VMs of others nor keep them from a node.
  */
+import { addCount, setIn } from "#base/maps.ts";
 import { type LabelTerm, parseLabelTerm } from "#model/vm/label-term.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 
@@ -56,8 +57,8 @@ function createCounts(): NeighbourCounts & { change(neighbour: Neighbour, sign: 
   function change({ nodeId, labels, antiAffinity }: Neighbour, sign: 1 | -1): void {
     const onNode = byNode.getOrInsertComputed(nodeId, () => new Map<string, number>());
     const note = (label: string): void => {
-      shift(everywhere, label, sign);
-      shift(onNode, label, sign);
+      addCount(everywhere, label, sign);
+      addCount(onNode, label, sign);
     };
     note(anyVm);
     for (const [key, value] of Object.entries(labels)) {
@@ -71,11 +72,8 @@ function createCounts(): NeighbourCounts & { change(neighbour: Neighbour, sign: 
   function avoid(nodeId: string, text: string, sign: 1 | -1): void {
     const term = parseLabelTerm(text);
     if (term === undefined) return;
-    const onNode = avoidedByNode.getOrInsertComputed(nodeId, () => new Map<string, AvoidedTerm>());
-    const count = (onNode.get(text)?.count ?? 0) + sign;
-    if (count === 0) onNode.delete(text);
-    else onNode.set(text, { term, count });
-    if (onNode.size === 0) avoidedByNode.delete(nodeId);
+    const count = (avoidedByNode.get(nodeId)?.get(text)?.count ?? 0) + sign;
+    setIn(avoidedByNode, nodeId, text, count === 0 ? undefined : { term, count });
   }
 
   return {
@@ -88,10 +86,4 @@ function createCounts(): NeighbourCounts & { change(neighbour: Neighbour, sign: 
     change,
     isEmpty: () => byNode.size === 0 && avoidedByNode.size === 0,
   };
-}
-
-function shift(counts: Map<string, number>, label: string, sign: 1 | -1): void {
-  const next = (counts.get(label) ?? 0) + sign;
-  if (next === 0) counts.delete(label);
-  else counts.set(label, next);
 }

@@ -1,4 +1,5 @@
 /** Nodes by ID: registration, policy, history and heartbeat, combined to what others know of a node. */
+import { setOrDelete } from "#base/maps.ts";
 import type { Node, NodeRegistration } from "#model/cluster/node.ts";
 import type { NodeHistory } from "#model/cluster/node-history.ts";
 import { followHeartbeat } from "#model/cluster/silence.ts";
@@ -12,27 +13,11 @@ import {
   nodePolicyCodec,
 } from "../records/node-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
+import { recordsIn, type SomeTables, type Touched, valueOf } from "./record-table.ts";
 import type { NodeHeartbeat, StoreView } from "./store-view.ts";
 
-export type NodeView = Pick<
-  StoreView,
-  "registrations" | "nodeHistories" | "heartbeats" | "node" | "nodes" | "nodesToLeave" | "serverAddresses" | "policy"
->;
-
-/** Kinds of records about nodes. */
-export type NodeRecord = "nodes" | "node-policies" | "node-history" | "live";
-
-export interface NodeIndex {
-  readonly view: NodeView;
-  /**
-   * Without an entry, it deletes the record. Returns whether the node has changed for others.
-   * @throws BlixardError STORE_CORRUPT; then nothing has changed
-   */
-  set(record: NodeRecord, nodeId: string, entry: KeyValue | undefined): boolean;
-}
-
 /** @param monotonicMs time at which heartbeats are received */
-export function createNodeIndex(monotonicMs: () => number): NodeIndex {
+export function createNodeIndex(monotonicMs: () => number, onChange: (nodeId: string) => void) {
   const registrations = new Map<string, Versioned<NodeRegistration>>();
   const policies = new Map<string, NodePolicy>();
   const nodeHistories = new Map<string, Versioned<NodeHistory>>();
@@ -45,15 +30,16 @@ export function createNodeIndex(monotonicMs: () => number): NodeIndex {
   let list: readonly Node[] | undefined;
 
   /** Combines a node again after one of its records has changed. */
-  function refresh(nodeId: string): true {
+  function refresh(nodeId: string): Touched {
     const registration = registrations.get(nodeId)?.value;
-    const node = registration === undefined ? undefined : join(registration);
+    const node = registration && join(registration);
     const mustLeave = node !== undefined && (!node.alive || node.draining || node.removed);
-    replace(nodes, nodeId, node);
+    setOrDelete(nodes, nodeId, node);
     list = undefined;
-    replace(nodesToLeave, nodeId, mustLeave ? node : undefined);
-    replace(serverAddresses, nodeId, node?.server === true && !node.removed ? node.apiAddress : undefined);
-    return true;
+    setOrDelete(nodesToLeave, nodeId, mustLeave ? node : undefined);
+    setOrDelete(serverAddresses, nodeId, node?.server === true && !node.removed ? node.apiAddress : undefined);
+    onChange(nodeId);
+    return { kind: "node", id: nodeId };
   }
 
   function join(registration: NodeRegistration): Node {
@@ -69,7 +55,7 @@ export function createNodeIndex(monotonicMs: () => number): NodeIndex {
     };
   }
 
-  function setHeartbeat(nodeId: string, entry: KeyValue): boolean {
+  function setHeartbeat(nodeId: string, entry: KeyValue): Touched | undefined {
     const { silenceLimitMs } = leaseHolderCodec.decode(entry).value;
     const previous = heartbeats.get(nodeId);
     const written =
@@ -77,7 +63,7 @@ export function createNodeIndex(monotonicMs: () => number): NodeIndex {
     heartbeats.set(nodeId, { revision: entry.modRevision, written });
     seenAlive.add(nodeId);
     // A node that stays alive has not changed.
-    return previous === undefined && refresh(nodeId);
+    return previous === undefined ? refresh(nodeId) : undefined;
   }
 
   return {
@@ -90,30 +76,20 @@ export function createNodeIndex(monotonicMs: () => number): NodeIndex {
       nodesToLeave: () => [...nodesToLeave.values()],
       serverAddresses: () => [...serverAddresses.values()],
       policy: (nodeId) => policies.get(nodeId),
-    },
-    set(record, nodeId, entry) {
-      switch (record) {
-        case "nodes":
-          replace(registrations, nodeId, entry && nodeCodec.decode(entry));
-          if (entry === undefined) seenAlive.delete(nodeId);
-          return refresh(nodeId);
-        case "node-policies":
-          replace(policies, nodeId, entry && nodePolicyCodec.decode(entry).value);
-          return refresh(nodeId);
-        case "node-history":
-          // History records never require an action.
-          replace(nodeHistories, nodeId, entry && nodeHistoryCodec.decode(entry));
-          return false;
-        case "live":
-          if (entry !== undefined) return setHeartbeat(nodeId, entry);
-          heartbeats.delete(nodeId);
-          return refresh(nodeId);
-      }
-    },
+    } satisfies Partial<StoreView>,
+    tables: {
+      nodes(nodeId, _, entry) {
+        setOrDelete(registrations, nodeId, entry && nodeCodec.decode(entry));
+        if (entry === undefined) seenAlive.delete(nodeId);
+        return refresh(nodeId);
+      },
+      "node-policies": recordsIn(policies, valueOf(nodePolicyCodec), refresh),
+      "node-history": recordsIn(nodeHistories, nodeHistoryCodec.decode),
+      live(nodeId, _, entry) {
+        if (entry !== undefined) return setHeartbeat(nodeId, entry);
+        heartbeats.delete(nodeId);
+        return refresh(nodeId);
+      },
+    } satisfies SomeTables,
   };
-}
-
-function replace<T>(table: Map<string, T>, key: string, value: T | undefined): void {
-  if (value === undefined) table.delete(key);
-  else table.set(key, value);
 }

@@ -1,4 +1,5 @@
 /** What each node was told to do with each VM, and what it last reported about it. */
+import { setIn, setOrDelete } from "#base/maps.ts";
 import { isOutdated } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { ReportedVmStatus } from "#wire/vm-status-codec.ts";
@@ -10,36 +11,17 @@ import { vmStatusCodec } from "../records/vm-status-codec.ts";
 import type { DecodeRecord } from "./shared-values.ts";
 import type { Orphan, StoreView } from "./store-view.ts";
 
-export type NodeVmsView = Pick<StoreView, "assignment" | "assignmentsOf" | "status" | "hasRemoved" | "nodeIdsHolding">;
-
-export interface NodeVms {
-  readonly view: NodeVmsView;
-  /** Reports of VMs that their nodes keep without an assignment. */
-  readonly orphans: ReadonlyMap<string, Orphan>;
-  /** Without an entry, these delete the record. @throws BlixardError STORE_CORRUPT; then nothing has changed */
-  setAssignment(nodeId: string, vmId: string, entry: KeyValue | undefined): void;
-  setStatus(nodeId: string, vmId: string, entry: KeyValue | undefined): void;
-}
-
 /** The outer key is the node's ID, and the inner one the VM's. */
 type Table<T> = Map<string, Map<string, Versioned<T>>>;
 
 const noRecords: ReadonlyMap<string, never> = new Map<string, never>();
 
-export function createNodeVms(decode: DecodeRecord): NodeVms {
+export function createNodeVms(decode: DecodeRecord) {
   const assignments: Table<VmAssignment> = new Map();
   const statuses: Table<ReportedVmStatus> = new Map();
   const orphans = new Map<string, Orphan>();
   /** These nodes have an assignment or a status of each VM. */
   const holders = new Map<string, readonly string[]>();
-
-  function set<T>(table: Table<T>, nodeId: string, vmId: string, value: Versioned<T> | undefined): void {
-    const records = table.getOrInsertComputed(nodeId, () => new Map<string, Versioned<T>>());
-    if (value === undefined) records.delete(vmId);
-    else records.set(vmId, value);
-    if (records.size === 0) table.delete(nodeId);
-    updateHolders(nodeId, vmId);
-  }
 
   function updateHolders(nodeId: string, vmId: string): void {
     const known = holders.get(vmId) ?? [];
@@ -47,8 +29,7 @@ export function createNodeVms(decode: DecodeRecord): NodeVms {
     if (holds === known.includes(nodeId)) return;
     // The array of a spread would have room for 17 nodes.
     const next = holds ? known.concat(nodeId) : known.filter((other) => other !== nodeId);
-    if (next.length === 0) holders.delete(vmId);
-    else holders.set(vmId, next);
+    setOrDelete(holders, vmId, next.length === 0 ? undefined : next);
   }
 
   function hasRemoved(nodeId: string, vmId: string): boolean {
@@ -64,12 +45,16 @@ export function createNodeVms(decode: DecodeRecord): NodeVms {
       status: (nodeId, vmId) => statuses.get(nodeId)?.get(vmId),
       hasRemoved,
       nodeIdsHolding: (vmId) => holders.get(vmId) ?? [],
+      orphans: () => orphans.values().filter(({ nodeId, vmId }) => assignments.get(nodeId)?.has(vmId) !== true),
+    } satisfies Partial<StoreView>,
+    setAssignment(nodeId: string, vmId: string, entry: KeyValue | undefined): void {
+      setIn(assignments, nodeId, vmId, entry && decode(assignmentCodec, entry));
+      updateHolders(nodeId, vmId);
     },
-    orphans,
-    setAssignment: (nodeId, vmId, entry) => set(assignments, nodeId, vmId, entry && decode(assignmentCodec, entry)),
-    setStatus(nodeId, vmId, entry) {
+    setStatus(nodeId: string, vmId: string, entry: KeyValue | undefined): void {
       const status = entry && decode(vmStatusCodec, entry);
-      set(statuses, nodeId, vmId, status);
+      setIn(statuses, nodeId, vmId, status);
+      updateHolders(nodeId, vmId);
       const key = entry?.key ?? statusKey(nodeId, vmId);
       if (status?.value.orphan === undefined) orphans.delete(key);
       else orphans.set(key, { ...status.value, nodeId });

@@ -1,32 +1,21 @@
 /** The cache's tables for all kinds: objects by path and by ID, who uses them, and who holds which unique value. */
 import { create } from "@bufbuild/protobuf";
+import { addIn, deleteIn, setIn } from "#base/maps.ts";
 import { MetadataSchema, type ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
 import { type Kind, type KindMessage, type ObjectOf, pathOf } from "#kinds/kind.ts";
 import { parseSpec } from "#kinds/spec.ts";
-import type { KeyValue } from "../kv/key-value-store.ts";
 import { holderCodec, objectCodec } from "../records/object-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
+import { type SomeTables, valueOf } from "./record-table.ts";
 import { compareStrings, createSortedSet } from "./sorted-set.ts";
 import type { StoreView } from "./store-view.ts";
-
-/** The parameters are the parts of a key, and its entry. Without an entry, the key was deleted. */
-export interface ObjectIndex {
-  readonly view: Pick<
-    StoreView,
-    "object" | "objectById" | "objects" | "objectRevision" | "usersOf" | "pathsUsedBy" | "claims"
-  >;
-  /** Returns the IDs of the objects that changed. @throws BlixardError STORE_CORRUPT */
-  setObject(kindName: string, rest: string, entry?: KeyValue): readonly string[];
-  setUse(kindName: string, rest: string, entry?: KeyValue): void;
-  setClaim(scope: string, value: string, entry?: KeyValue): void;
-}
 
 const BUILT_IN_ID = "00000000-0000-8000-8000-000000000000";
 const noHolders: ReadonlyMap<string, ObjectReference> = new Map();
 const noPaths: ReadonlySet<string> = new Set();
 
-export function createObjectIndex(): ObjectIndex {
+export function createObjectIndex() {
   const byPath = new Map<string, Versioned<ObjectOf>>();
   /** The key is `kind/id`. */
   const byId = new Map<string, ObjectOf>();
@@ -34,6 +23,8 @@ export function createObjectIndex(): ObjectIndex {
   const users = new Map<string, Map<string, ObjectReference>>();
   const usedPaths = new Map<string, Set<string>>();
   const claims = new Map<string, Map<string, ObjectReference>>();
+  const holderOf = valueOf(holderCodec);
+  let changeCount = 0;
 
   function replace(kind: Kind, path: string, next: Versioned<ObjectOf> | undefined): readonly string[] {
     const before = byPath.get(path)?.value.metadata.id;
@@ -79,35 +70,27 @@ export function createObjectIndex(): ObjectIndex {
       usersOf: (used) => users.get(pathOf(used)) ?? noHolders,
       pathsUsedBy: (id) => usedPaths.get(id) ?? noPaths,
       claims: (scope) => claims.get(scope) ?? noHolders,
-    },
-    setObject(kindName, rest, entry) {
-      // A newer release may have more kinds.
-      const kind = kindNamed(kindName);
-      return kind === undefined ? [] : replace(kind, `${kindName}/${rest}`, entry && objectCodec(kind).decode(entry));
-    },
-    setUse(kindName, rest, entry) {
-      const [project = "", name = "", userId = ""] = rest.split("/");
-      const path = pathOf({ kind: kindName, project, name });
-      setHolder(users, path, userId, entry);
-      if (entry === undefined) deleteIn(usedPaths, userId, path);
-      else usedPaths.getOrInsertComputed(userId, () => new Set()).add(path);
-    },
-    setClaim: (scope, value, entry) => setHolder(claims, decodeURIComponent(scope), decodeURIComponent(value), entry),
+    } satisfies Partial<StoreView>,
+    changeCount: () => changeCount,
+    // Uses and claims wake nobody, because they change together with their holder.
+    tables: {
+      objects(of, rest, entry) {
+        const kind = kindNamed(of);
+        // A newer release may have more kinds.
+        if (kind === undefined) return undefined;
+        changeCount++;
+        return { kind: "object", of, ids: replace(kind, `${of}/${rest}`, entry && objectCodec(kind).decode(entry)) };
+      },
+      uses(kind, rest, entry) {
+        const [project = "", name = "", userId = ""] = rest.split("/");
+        const path = pathOf({ kind, project, name });
+        setIn(users, path, userId, entry && holderOf(entry));
+        if (entry === undefined) deleteIn(usedPaths, userId, path);
+        else addIn(usedPaths, userId, path);
+      },
+      claims(scope, value, entry) {
+        setIn(claims, decodeURIComponent(scope), decodeURIComponent(value), entry && holderOf(entry));
+      },
+    } satisfies SomeTables,
   };
-}
-
-function setHolder(
-  table: Map<string, Map<string, ObjectReference>>,
-  outer: string,
-  inner: string,
-  entry?: KeyValue,
-): void {
-  const holder = entry && holderCodec.decode(entry).value;
-  if (holder === undefined) deleteIn(table, outer, inner);
-  else table.getOrInsertComputed(outer, () => new Map()).set(inner, holder);
-}
-
-function deleteIn(table: Map<string, Set<string> | Map<string, unknown>>, outer: string, inner: string): void {
-  table.get(outer)?.delete(inner);
-  if (table.get(outer)?.size === 0) table.delete(outer);
 }

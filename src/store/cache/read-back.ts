@@ -1,6 +1,6 @@
 /** Ensures that callers read their own writes. */
 import type { Clock } from "#base/clock.ts";
-import { withDeadline } from "#base/waiting.ts";
+import { succeeds, withDeadline } from "#base/waiting.ts";
 import type { WatchCache } from "./watch-cache.ts";
 import { clusterKey } from "../kv/keys.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
@@ -17,9 +17,7 @@ export async function readBack(
   revision: bigint,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  await withDeadline(clock, TIMEOUT_MS, signal, (until) => cache.waitForRevision(revision, until)).catch(
-    () => undefined,
-  );
+  await succeeds(withDeadline(clock, TIMEOUT_MS, signal, (until) => cache.waitForRevision(revision, until)));
 }
 
 /** Waits until the cache has everything that any server has written so far. @throws BlixardError STORE_* */

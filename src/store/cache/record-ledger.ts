@@ -8,16 +8,6 @@ import type { StoreView } from "./store-view.ts";
 
 type Totals = Pick<Holdings, "objectCount" | "recordBytes">;
 
-export interface RecordLedger {
-  totalsOf(project: string): Totals;
-  readonly growthOfRecord: StoreView["growthOfRecord"];
-  /**
-   * Call it around every change of a record. If `change` throws, nothing is counted.
-   * @param bytes of its key and its new value. 0: it is deleted
-   */
-  count<T>(key: ParsedKey, bytes: number, change: () => T): T;
-}
-
 /** A record as the cache has it. */
 interface Found {
   readonly record: object | undefined;
@@ -54,7 +44,7 @@ function isObject({ kind, parts: [, project] }: ParsedKey): boolean {
   return kind === "images" || (kind === "objects" && project !== TRASH);
 }
 
-export function createRecordLedger(view: () => StoreView): RecordLedger {
+export function createRecordLedger(view: () => StoreView) {
   const totals = new Map<string, Totals>();
   /** The record itself is the key, because a copy of every key would take more memory. */
   const sizes = new WeakMap<object, number>();
@@ -69,15 +59,19 @@ export function createRecordLedger(view: () => StoreView): RecordLedger {
   }
 
   return {
-    totalsOf: (project) => totals.get(project) ?? none,
-    growthOfRecord(text, value) {
+    totalsOf: (project: string): Totals => totals.get(project) ?? none,
+    growthOfRecord(text: string, value: Uint8Array): Totals {
       const key = parseKey(text);
       if (key === undefined || !isCounted(key)) return none;
       const { record } = find(key);
       const recordBytes = text.length + value.length - ((record && sizes.get(record)) ?? 0);
       return { recordBytes, objectCount: record === undefined && isObject(key) ? 1 : 0 };
     },
-    count(key, bytes, change) {
+    /**
+     * Call it around every change of a record. If `change` throws, nothing is counted.
+     * @param bytes of its key and its new value. 0: it is deleted
+     */
+    count<T>(key: ParsedKey, bytes: number, change: () => T): T {
       if (!isCounted(key)) return change();
       const before = find(key);
       const result = change();

@@ -1,67 +1,33 @@
 /** Waits until a revision is reached. */
 import { BlixardError } from "#base/errors.ts";
+import { succeeds, unlessAborted } from "#base/waiting.ts";
 
-export interface RevisionGate {
-  /** Revisions only increase. */
-  open(revision: bigint): void;
-  /** @throws BlixardError CANCELLED, SHUTTING_DOWN */
-  wait(revision: bigint, signal?: AbortSignal): Promise<void>;
-  close(): void;
-}
-
-interface Waiter {
-  readonly revision: bigint;
-  readonly pass: () => void;
-  readonly refuse: (error: BlixardError) => void;
-}
-
-export function createRevisionGate(): RevisionGate {
-  const waiters = new Set<Waiter>();
+export function createRevisionGate() {
+  /** The values are the revisions for which they wait. */
+  const waiters = new Map<() => void, bigint>();
   let reached = 0n;
   let closed = false;
 
   return {
-    open(revision) {
+    open(revision: bigint): void {
       if (revision <= reached) return;
       reached = revision;
-      for (const waiter of waiters) if (waiter.revision <= reached) waiter.pass();
+      for (const [wake, wanted] of waiters) if (wanted <= reached) wake();
     },
-    wait(revision, signal) {
-      if (revision <= reached) return Promise.resolve();
-      if (closed) return Promise.reject(shuttingDown());
-      return new Promise((resolve, reject) => {
-        const leave = (): void => {
-          waiters.delete(waiter);
-          signal?.removeEventListener("abort", cancel);
-        };
-        const waiter: Waiter = {
-          revision,
-          pass: () => {
-            leave();
-            resolve();
-          },
-          refuse: (error) => {
-            leave();
-            reject(error);
-          },
-        };
-        const cancel = (): void =>
-          waiter.refuse(new BlixardError("CANCELLED", `waiting for revision ${revision} was cancelled`));
-        if (signal?.aborted === true) {
-          cancel();
-          return;
-        }
-        waiters.add(waiter);
-        signal?.addEventListener("abort", cancel, { once: true });
-      });
+    /** @throws BlixardError CANCELLED, SHUTTING_DOWN */
+    async wait(revision: bigint, signal?: AbortSignal): Promise<void> {
+      while (revision > reached) {
+        if (closed) throw new BlixardError("SHUTTING_DOWN", "the node is shutting down");
+        if (signal?.aborted) throw new BlixardError("CANCELLED", `waiting for revision ${revision} was cancelled`);
+        const { promise, resolve } = Promise.withResolvers<void>();
+        waiters.set(resolve, revision);
+        await succeeds(unlessAborted(promise, signal));
+        waiters.delete(resolve);
+      }
     },
-    close() {
+    close(): void {
       closed = true;
-      for (const waiter of waiters) waiter.refuse(shuttingDown());
+      for (const wake of waiters.keys()) wake();
     },
   };
-}
-
-function shuttingDown(): BlixardError {
-  return new BlixardError("SHUTTING_DOWN", "the node is shutting down");
 }

@@ -2,7 +2,7 @@
  * Content of the watch cache: one table per kind of record, with derived data (names, placements, allocation by
  * node) that is updated with each record. `watch-cache.ts` fills it.
  */
-import { BACKUP_JOBS } from "#kinds/backup-view.ts";
+import { addIn, deleteIn } from "#base/maps.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
 import { type AuthorityState, noAuthorities, withoutPrivateKeys } from "#model/access/authority.ts";
 import type { ServerPart } from "#model/cluster/consensus.ts";
@@ -18,77 +18,34 @@ import { authoritiesCodec } from "../records/authorities-codec.ts";
 import { type Cluster, clusterCodec } from "../records/cluster-codec.ts";
 import { memberReportCodec, serverPartCodec } from "../records/consensus-codec.ts";
 import { imageCodec } from "../records/image-codec.ts";
-import { type BackupIndex, createBackupIndex } from "./backup-index.ts";
-import { createNodeIndex, type NodeRecord } from "./node-index.ts";
+import { createBackupIndex } from "./backup-index.ts";
+import { createNodeIndex } from "./node-index.ts";
 import { createObjectIndex } from "./object-index.ts";
 import { createNodeVms } from "./node-vms.ts";
 import { leaseHolderCodec } from "../records/node-codec.ts";
 import { placementCodec } from "../records/placement-codec.ts";
-import type { RecordCodec, Versioned } from "../records/record-codec.ts";
+import type { Versioned } from "../records/record-codec.ts";
 import { traceRuleCodec } from "../records/trace-rule-codec.ts";
 import { vmIntentCodec } from "../records/vm-codec.ts";
+import { recordsIn, type RecordTable, type SomeTables, type Touched, valueOf } from "./record-table.ts";
 import { createSharingDecoder } from "./shared-values.ts";
 import type { Leader, SeenMemberReport, StoreView } from "./store-view.ts";
 import { createVmIndex } from "./vm-index.ts";
 import { dataHoldings, otherHoldersOf } from "./check-quota.ts";
 import { createRecordLedger } from "./record-ledger.ts";
 
-/** Objects that a changed record affects. */
-export type Touched =
-  /** `assignedTo`: the assignment to this node has changed. */
-  | { readonly kind: "vm"; readonly id: string; readonly assignedTo?: string }
-  | { readonly kind: "node"; readonly id: string }
-  | { readonly kind: "image"; readonly id: string }
-  /** `of`: the name of its kind. */
-  | { readonly kind: "object"; readonly of: string; readonly ids: readonly string[] }
-  | { readonly kind: "trace-rules" }
-  | { readonly kind: "access" }
-  | { readonly kind: "leadership" }
-  | { readonly kind: "cluster" }
-  | { readonly kind: "nothing" };
-
 export interface StoreTables {
   readonly view: StoreView;
   /** @throws BlixardError STORE_CORRUPT; then the tables are unchanged */
-  put(entry: KeyValue): Touched;
-  delete(key: string): Touched;
+  put(entry: KeyValue): Touched | undefined;
+  delete(key: string): Touched | undefined;
   setRevision(revision: bigint): void;
 }
 
-const nothing: Touched = { kind: "nothing" };
 const noUsers: ReadonlySet<string> = new Set();
 
-/**
- * Stores a record of one kind, or deletes it if there is no entry. `first` is the first part of its key, and `second`
- * is the rest.
- * @throws BlixardError STORE_CORRUPT; then nothing has changed
- */
-type RecordTable = (first: string, second: string, entry: KeyValue | undefined) => Touched;
-type SomeTables = Partial<Record<RecordKind, RecordTable>>;
-
 /** Names of VMs are part of their intents. The others are rarely needed, and then read from the store. */
-const ignored: RecordTable = () => nothing;
-
-/** Records that only have to be found by their ID. */
-function recordsIn<T>(
-  table: Map<string, T>,
-  decode: (entry: KeyValue) => T,
-  touched: (id: string) => Touched,
-): RecordTable {
-  return (id, _, entry) => {
-    if (entry === undefined) table.delete(id);
-    else table.set(id, decode(entry));
-    return touched(id);
-  };
-}
-
-/** Records for which nobody waits, such as uses and claims, which change together with their holder. */
-function links(set: (first: string, second: string, entry?: KeyValue) => void): RecordTable {
-  return (first, second, entry) => {
-    set(first, second, entry);
-    return nothing;
-  };
-}
+const ignored: RecordTable = () => undefined;
 
 /** @param monotonicMs time at which heartbeats and reports are received */
 export function createStoreTables(monotonicMs: () => number): StoreTables {
@@ -109,24 +66,17 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     accessRevision = undefined;
     return { kind: "access" };
   };
-  let objectChanges = 0;
 
   const tables: Readonly<Record<RecordKind, RecordTable>> = {
     ...vms.tables,
     ...images.tables,
     ...cluster.tables,
-    "trace-rules": recordsIn(traceRules, valueOf(traceRuleCodec), () => ({ kind: "trace-rules" })),
+    "trace-rules": recordsIn(traceRules, valueOf(traceRuleCodec), () => ({ kind: "traceRules" })),
     users: recordsIn(users, valueOf(userCodec), accessTouched),
     "node-keys": recordsIn(nodeKeys, valueOf(nodeKeysCodec), accessTouched),
     authorities: recordsIn(authorities, decodeAuthorities, accessTouched),
-    objects(of, path, entry) {
-      const ids = objectIndex.setObject(of, path, entry);
-      objectChanges++;
-      return { kind: "object", of, ids };
-    },
-    uses: links(objectIndex.setUse),
-    claims: links(objectIndex.setClaim),
-    ...backupTables(backupIndex),
+    ...objectIndex.tables,
+    ...backupIndex.tables,
     "vm-names": ignored,
     tokens: ignored,
     operations: ignored,
@@ -141,7 +91,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     backups: backupIndex.view,
     get roomRevision() {
       // Objects take room, too: a service holds its published port.
-      return vms.roomRevision() + objectChanges;
+      return vms.roomRevision() + objectIndex.changeCount();
     },
     get revision() {
       return revision;
@@ -170,9 +120,9 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     },
   };
 
-  function change(text: string, entry: KeyValue | undefined): Touched {
+  function change(text: string, entry: KeyValue | undefined): Touched | undefined {
     const key = parseKey(text);
-    if (key === undefined) return nothing;
+    if (key === undefined) return undefined;
     const [first = "", ...rest] = key.parts;
     const bytes = entry === undefined ? 0 : text.length + entry.value.length;
     return ledger.count(key, bytes, () => tables[key.kind](first, rest.join("/"), entry));
@@ -193,7 +143,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
 function createVmTables(monotonicMs: () => number, wholeView: () => StoreView) {
   const decode = createSharingDecoder();
   const vmIndex = createVmIndex();
-  const nodeIndex = createNodeIndex(monotonicMs);
+  const nodeIndex = createNodeIndex(monotonicMs, refreshVmsOn);
   const nodeVms = createNodeVms(decode);
   const placements = new Map<string, Versioned<VmPlacement>>();
   const scattered = new Set<string>();
@@ -219,19 +169,14 @@ function createVmTables(monotonicMs: () => number, wholeView: () => StoreView) {
     else withTrash.delete(vmId);
   }
 
-  function nodeRecords(kind: NodeRecord): RecordTable {
-    return (nodeId, _, entry) => {
-      if (!nodeIndex.set(kind, nodeId, entry)) return nothing;
-      nodeChanges++;
-      for (const vmId of [...vmIndex.view.vmIdsOnNode(nodeId)]) refreshVm(vmId);
-      return { kind: "node", id: nodeId };
-    };
+  function refreshVmsOn(nodeId: string): void {
+    nodeChanges++;
+    for (const vmId of [...vmIndex.view.vmIdsOnNode(nodeId)]) refreshVm(vmId);
   }
 
   const tables = {
     vms(vmId, _, entry) {
-      if (entry === undefined) vmIndex.deleteIntent(vmId);
-      else vmIndex.setIntent(vmId, decode(vmIntentCodec, entry));
+      vmIndex.setIntent(vmId, entry && decode(vmIntentCodec, entry));
       return refreshVm(vmId);
     },
     placements: recordsIn(placements, (entry) => decode(placementCodec, entry), refreshVm),
@@ -244,10 +189,7 @@ function createVmTables(monotonicMs: () => number, wholeView: () => StoreView) {
       nodeVms.setStatus(nodeId, vmId, entry);
       return refreshVm(vmId);
     },
-    nodes: nodeRecords("nodes"),
-    "node-policies": nodeRecords("node-policies"),
-    "node-history": nodeRecords("node-history"),
-    live: nodeRecords("live"),
+    ...nodeIndex.tables,
   } satisfies SomeTables;
   const view = {
     ...vmIndex.view,
@@ -256,21 +198,8 @@ function createVmTables(monotonicMs: () => number, wholeView: () => StoreView) {
     scatteredVmIds: scattered,
     vmIdsWithTrash: withTrash,
     placements,
-    orphans: () =>
-      nodeVms.orphans.values().filter(({ nodeId, vmId }) => nodeVms.view.assignment(nodeId, vmId) === undefined),
   };
   return { tables, view, roomRevision: () => vmIndex.view.roomRevision + nodeChanges };
-}
-
-function backupTables({ setBackup, setJob, setListing }: BackupIndex) {
-  return {
-    backups: links(setBackup),
-    "backup-jobs"(jobId, _, entry) {
-      setJob(jobId, entry);
-      return { kind: "object", of: BACKUP_JOBS, ids: [jobId] };
-    },
-    "backup-listings": links((targetId, _, entry) => setListing(targetId, entry)),
-  } satisfies SomeTables;
 }
 
 function createImageTables() {
@@ -279,9 +208,8 @@ function createImageTables() {
   const tables = {
     images: recordsIn(images, imageCodec.decode, (id) => ({ kind: "image", id })),
     "image-users"(image, vmId, entry) {
-      if (entry === undefined) imageUsers.get(image)?.delete(vmId);
-      else imageUsers.getOrInsertComputed(image, () => new Set()).add(vmId);
-      if (imageUsers.get(image)?.size === 0) imageUsers.delete(image);
+      if (entry === undefined) deleteIn(imageUsers, image, vmId);
+      else addIn(imageUsers, image, vmId);
       return { kind: "image", id: image };
     },
   } satisfies SomeTables;
@@ -297,17 +225,12 @@ function createClusterTables(monotonicMs: () => number) {
   const tables = {
     servers: recordsIn(serverParts, serverPartCodec.decode, (id) => ({ kind: "node", id })),
     // These are written every few seconds, and never require an action.
-    members: recordsIn(
-      memberReports,
-      (entry) => ({ ...memberReportCodec.decode(entry).value, seenMs: monotonicMs() }),
-      () => nothing,
-    ),
-    leadership: recordsIn(
-      leaders,
-      (entry) => ({ ...leaseHolderCodec.decode(entry).value, createRevision: entry.createRevision }),
-      () => ({ kind: "leadership" }),
-    ),
-    cluster: recordsIn(clusters, valueOf(clusterCodec), () => ({ kind: "cluster" })),
+    members: recordsIn(memberReports, (entry) => ({ ...memberReportCodec.decode(entry).value, seenMs: monotonicMs() })),
+    leadership: recordsIn(leaders, (entry) => ({
+      ...leaseHolderCodec.decode(entry).value,
+      createRevision: entry.createRevision,
+    })),
+    cluster: recordsIn(clusters, valueOf(clusterCodec), () => ({ kind: "everything" })),
   };
   const view = { serverParts, memberReports, leader: (role: string) => leaders.get(role) };
   return { tables, view, record: () => clusters.get("") };
@@ -316,10 +239,6 @@ function createClusterTables(monotonicMs: () => number) {
 /** Private keys stay in the store. */
 function decodeAuthorities(entry: KeyValue): AuthorityState {
   return withoutPrivateKeys(authoritiesCodec.decode(entry).value);
-}
-
-function valueOf<T extends object>(codec: RecordCodec<T>): (entry: KeyValue) => T {
-  return (entry) => codec.decode(entry).value;
 }
 
 function hasTrash(vmId: string, view: StoreView): boolean {

@@ -148,5 +148,4 @@ export interface StoreChange {
   readonly traceRules: boolean;
   /** Users, their roles, the keys of nodes, or the certificate authorities. */
   readonly access: boolean;
-  readonly leadership: boolean;
 }

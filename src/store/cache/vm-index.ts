@@ -1,5 +1,6 @@
 /** VMs by ID, name, node and state, and the resources that they use on each node. Updated VM by VM. */
 import { isDeepStrictEqual } from "node:util";
+import { addCount, addIn, deleteIn, setOrDelete } from "#base/maps.ts";
 import type { Node, NodeAllocation, NodeResources, VmShare } from "#model/cluster/node.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
@@ -14,43 +15,13 @@ import { createNeighbourIndex, type Neighbour } from "./neighbour-index.ts";
 import { compareStrings, createSortedSet } from "./sorted-set.ts";
 import type { StoreView } from "./store-view.ts";
 import { DEFAULT_PROJECT, qualifiedName } from "#model/project.ts";
-import { keptBytesOfVm, usageOfVm } from "#model/quota.ts";
-
-export type VmView = Pick<
-  StoreView,
-  | "intents"
-  | "trashedVms"
-  | "expiringVmIds"
-  | "unplacedVms"
-  | "neighbours"
-  | "roomRevision"
-  | "startingVmIds"
-  | "publishingVmIds"
-  | "vmIdsOnNode"
-  | "vm"
-  | "findVm"
-  | "vms"
-  | "vmsByName"
-  | "vmUsage"
-  | "vmKeptBytes"
-  | "allocation"
->;
-
-export interface VmIndex {
-  readonly view: VmView;
-  /** Call `refresh` afterwards. */
-  setIntent(vmId: string, intent: Versioned<VmIntent>): void;
-  deleteIntent(vmId: string): void;
-  /** Combines the VM again. Does nothing if it has no intent yet. */
-  refresh(vmId: string, placement: VmPlacement | undefined, status: VmStatus | undefined, node: Node | undefined): void;
-}
+import { keptBytesOfVm, noUsage, usageOfVm } from "#model/quota.ts";
 
 const startingStates: ReadonlySet<VmState> = new Set(["scheduled", "preparing", "starting"]);
 const noVms: ReadonlySet<string> = new Set();
-const nothing: VmShare = { vcpus: 0, memoryBytes: 0, diskBytes: 0, vmCount: 0 };
-const nothingAllocated: NodeAllocation = { ...nothing, stopped: nothing };
+const nothingAllocated: NodeAllocation = { ...noUsage, stopped: noUsage };
 
-export function createVmIndex(): VmIndex {
+export function createVmIndex() {
   const intents = new Map<string, Versioned<VmIntent>>();
   const trashedVms = new Map<string, Versioned<VmIntent>>();
   const expiring = new Set<string>();
@@ -89,13 +60,6 @@ export function createVmIndex(): VmIndex {
     if (left !== undefined || Object.keys(arrived?.labels ?? {}).length > 0) roomRevision++;
   }
 
-  function deleteIntent(vmId: string): void {
-    intents.delete(vmId);
-    trashedVms.delete(vmId);
-    expiring.delete(vmId);
-    replace(vmId, undefined);
-  }
-
   return {
     view: {
       ...names.view,
@@ -110,20 +74,19 @@ export function createVmIndex(): VmIndex {
       },
       vm: (vmId) => joined.get(vmId),
       vms: () => joined.values(),
-    },
-    setIntent(vmId, intent) {
-      if (intent.value.isDeletionComplete === true) {
-        deleteIntent(vmId);
-        trashedVms.set(vmId, intent);
-        return;
-      }
-      trashedVms.delete(vmId);
-      intents.set(vmId, intent);
-      if (intent.value.spec.lifetimeMs > 0) expiring.add(vmId);
+    } satisfies Partial<StoreView>,
+    /** Call `refresh` afterwards. */
+    setIntent(vmId: string, stored: Versioned<VmIntent> | undefined): void {
+      const isTrashed = stored?.value.isDeletionComplete === true;
+      const intent = isTrashed ? undefined : stored;
+      setOrDelete(trashedVms, vmId, isTrashed ? stored : undefined);
+      setOrDelete(intents, vmId, intent);
+      if (intent !== undefined && intent.value.spec.lifetimeMs > 0) expiring.add(vmId);
       else expiring.delete(vmId);
+      if (intent === undefined) replace(vmId, undefined);
     },
-    deleteIntent,
-    refresh(vmId, placement, status, node) {
+    /** Combines the VM again. Does nothing if it has no intent yet. */
+    refresh(vmId: string, placement?: VmPlacement, status?: VmStatus, node?: Node): void {
       const intent = intents.get(vmId);
       if (intent !== undefined) replace(vmId, joinVm(intent.value, placement, status, node));
     },
@@ -146,7 +109,7 @@ function createNameIndex(joined: ReadonlyMap<string, Vm>) {
           if (vm !== undefined) yield vm;
         }
       },
-    } satisfies Partial<VmView>,
+    } satisfies Partial<StoreView>,
     replace(before: VmIntent | undefined, after: VmIntent | undefined): void {
       if (before !== undefined) {
         if (idsByName.get(qualifiedName(before)) === before.id) idsByName.delete(qualifiedName(before));
@@ -177,7 +140,7 @@ function createPlaceIndex() {
       const { id } = vm.intent;
       const nodeId = vm.placement?.nodeId;
       if (nodeId === undefined) return unplaced.add(vm.intent);
-      idsByNode.getOrInsertComputed(nodeId, () => new Set()).add(id);
+      addIn(idsByNode, nodeId, id);
       if (startingStates.has(vm.status.state)) starting.add(id);
       if (fixedPortsOf(vm.intent.spec.network).length > 0) publishing.add(id);
     },
@@ -187,8 +150,7 @@ function createPlaceIndex() {
       if (nodeId === undefined) return unplaced.delete(vm.intent);
       starting.delete(id);
       publishing.delete(id);
-      idsByNode.get(nodeId)?.delete(id);
-      if (idsByNode.get(nodeId)?.size === 0) idsByNode.delete(nodeId);
+      deleteIn(idsByNode, nodeId, id);
     },
   };
 }
@@ -200,10 +162,7 @@ function createTotals() {
   const keptBytes = new Map<string, number>();
 
   function count(vm: Vm, sign: 1 | -1): void {
-    const { project } = vm.intent;
-    const bytes = (keptBytes.get(project) ?? 0) + sign * keptBytesOfVm(vm);
-    if (bytes === 0) keptBytes.delete(project);
-    else keptBytes.set(project, bytes);
+    addCount(keptBytes, vm.intent.project, sign * keptBytesOfVm(vm));
     if (vm.placement?.nodeId === undefined) return;
     for (const nodeId of activeNodesOf(vm.placement)) allocate(nodeId, vm, sign);
     // Older disks take only disk space.
@@ -214,7 +173,7 @@ function createTotals() {
   }
 
   function countUsage({ intent, placement }: Vm, sign: 1 | -1): void {
-    const after = addShare(usage.get(intent.project) ?? nothing, usageOfVm(intent, placement), sign);
+    const after = addShare(usage.get(intent.project) ?? noUsage, usageOfVm(intent, placement), sign);
     if (after.vmCount === 0) usage.delete(intent.project);
     else usage.set(intent.project, after);
   }
@@ -258,7 +217,7 @@ function hasOtherNeeds(before: Vm | undefined, after: Vm | undefined): boolean {
   return !isDeepStrictEqual(needsOf(before), needsOf(after));
 }
 
-function neighbourOf(vm: Vm | undefined): Neighbour | undefined {
+export function neighbourOf(vm: Vm | undefined): Neighbour | undefined {
   const nodeId = vm?.placement?.nodeId;
   if (vm === undefined || nodeId === undefined) return undefined;
   const { labels, antiAffinity } = vm.intent.spec;

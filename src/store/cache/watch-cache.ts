@@ -10,15 +10,17 @@
  * merged changes and look at the view. A slow subscriber misses intermediate states but never a change.
  */
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { createTurns, type Turns } from "#base/turns.ts";
+import { succeeds, unlessAborted } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { createChangeFeed } from "./change-feed.ts";
 import { kindPrefix, type RecordKind, recordKinds, STORE_PREFIX } from "../kv/keys.ts";
-import { type KeyValueStore, revisionOf, type WatchBatch, type WatchEvent } from "../kv/key-value-store.ts";
+import { type KeyValue, type KeyValueStore, revisionOf, type WatchBatch } from "../kv/key-value-store.ts";
+import type { Touched } from "./record-table.ts";
 import { createRevisionGate } from "./revision-gate.ts";
-import { createStoreTables, type StoreTables, type Touched } from "./store-tables.ts";
+import { createStoreTables, type StoreTables } from "./store-tables.ts";
 import type { StoreChange, StoreView } from "./store-view.ts";
 
 export interface WatchCacheOptions {
@@ -55,7 +57,6 @@ export interface WatchCache extends AsyncDisposable {
   subscribe(signal: AbortSignal, nodeId?: string): AsyncIterable<StoreChange>;
 }
 
-const DEFAULT_MAXIMUM_PENDING_IDS = 10_000;
 const RETRY = { initialMs: 100, maximumMs: 5000 };
 /**
  * Kinds that are not cached: names of VMs are part of the intents, a retry reads its own operation, and secrets stay in
@@ -75,9 +76,7 @@ const LIST_TIMEOUT_MS = 60_000;
 
 export function createWatchCache(options: WatchCacheOptions): WatchCache {
   const { store, clock, random, logger, tasks } = options;
-  const feed = createChangeFeed({
-    maximumPendingIds: options.maximumPendingIds ?? DEFAULT_MAXIMUM_PENDING_IDS,
-  });
+  const feed = createChangeFeed(options.maximumPendingIds);
   const gate = createRevisionGate();
   const stopping = new AbortController();
   let tables = createStoreTables(() => clock.monotonicMs());
@@ -90,7 +89,7 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
     const fresh = createStoreTables(() => clock.monotonicMs());
     for await (const page of store.pages(listedPrefixes, { signal, timeoutMs: LIST_TIMEOUT_MS, collection: "all" })) {
       for (const entry of page.entries) {
-        skipCorrupt(() => fresh.put(entry));
+        put(fresh, entry);
         await turns.end();
       }
       fresh.setRevision(page.revision);
@@ -98,17 +97,13 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
     return fresh;
   }
 
-  function apply(event: WatchEvent): Touched {
-    return event.kind === "delete" ? tables.delete(event.key) : skipCorrupt(() => tables.put(event.entry));
-  }
-
   /** One unreadable record must not hide all others. */
-  function skipCorrupt(read: () => Touched): Touched {
+  function put(target: StoreTables, entry: KeyValue): Touched | undefined {
     try {
-      return read();
+      return target.put(entry);
     } catch (error) {
       logger.error("a record in the store cannot be read and is ignored", {}, error);
-      return { kind: "nothing" };
+      return undefined;
     }
   }
 
@@ -120,7 +115,7 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
   /** Many changes take several turns, which never separate those of one transaction. */
   async function applyBatch({ revision, events }: WatchBatch, turns: Turns): Promise<void> {
     heardTimeMs = clock.now();
-    let touched: Touched[] = [];
+    let touched: (Touched | undefined)[] = [];
     let applied = 0n;
     for (const event of events) {
       const at = revisionOf(event);
@@ -130,27 +125,28 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
         touched = [];
         await pause;
       }
-      touched.push(apply(event));
+      touched.push(event.kind === "delete" ? tables.delete(event.key) : put(tables, event.entry));
       applied = at;
     }
     publish(revision, touched);
   }
 
-  function publish(revision: bigint, touched: readonly Touched[]): void {
+  function publish(revision: bigint, touched: readonly (Touched | undefined)[]): void {
     tables.setRevision(revision);
     gate.open(tables.view.revision);
     feed.publish(tables.view.revision, touched);
   }
 
   /** Lists all records, then follows changes until the watch fails. */
-  async function follow(signal: AbortSignal, listed: () => void): Promise<void> {
+  async function follow(signal: AbortSignal, onProgress: () => void): Promise<void> {
     const turns = createTurns(clock, signal);
     tables = await list(signal, turns);
     setFollowing(true);
     const { revision } = tables.view;
     gate.open(revision);
     feed.publishEverything(revision);
-    listed();
+    onProgress();
+    firstListing.resolve();
     for await (const batch of store.watch(STORE_PREFIX, revision + 1n, signal, setFollowing)) {
       await applyBatch(batch, turns);
     }
@@ -161,13 +157,10 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
   const task = { name: "watch_cache", warning, clock, backoff: RETRY, random, signal: stopping.signal } as const;
   const following = tasks.repeat(task, async (signal, onProgress) => {
     try {
-      await follow(signal, () => {
-        onProgress();
-        firstListing.resolve();
-      });
+      await follow(signal, onProgress);
     } catch (error) {
       isFollowing = false;
-      if (!isCompacted(error)) throw error;
+      if (toBlixardError(error).code !== "STORE_COMPACTED") throw error;
       logger.info("the store's history was compacted; listing all records again");
     }
     return 0;
@@ -182,19 +175,10 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
 
   return {
     async start(signal) {
-      const { promise, reject } = firstListing;
-      const abort = (): void => {
-        stopping.abort();
-        reject(new BlixardError("CANCELLED", "the start of the watch cache was cancelled"));
-      };
-      signal?.addEventListener("abort", abort, { once: true });
-      if (signal?.aborted === true) abort();
       following.start();
-      try {
-        await promise;
-      } finally {
-        signal?.removeEventListener("abort", abort);
-      }
+      if (await succeeds(unlessAborted(firstListing.promise, signal))) return;
+      stopping.abort();
+      throw new BlixardError("CANCELLED", "the start of the watch cache was cancelled");
     },
     stop,
     get revision() {
@@ -204,12 +188,8 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
       return isFollowing ? undefined : heardTimeMs;
     },
     snapshot: () => tables.view,
-    waitForRevision: (revision, signal) => gate.wait(revision, signal),
-    subscribe: (signal, nodeId) => feed.subscribe(signal, nodeId),
+    waitForRevision: gate.wait,
+    subscribe: feed.subscribe,
     [Symbol.asyncDispose]: stop,
   };
-}
-
-function isCompacted(error: unknown): boolean {
-  return error instanceof BlixardError && error.code === "STORE_COMPACTED";
 }

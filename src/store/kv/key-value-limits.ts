@@ -1,12 +1,29 @@
 /** Limits for transactions and keys, checked before sending. They are the same for every store. */
 import { BlixardError } from "#base/errors.ts";
-import type { Compare, StoreOperation, Transaction } from "./key-value-store.ts";
+import { type Compare, keyOrPrefixOf, type StoreOperation, type Transaction } from "./key-value-store.ts";
 
 export const MAXIMUM_OPERATIONS = 128;
 export const MAXIMUM_TRANSACTION_BYTES = 1.5 * 1024 * 1024;
 export const MAXIMUM_KEY_LENGTH = 1024;
 /** The limits for a transaction that combines several writes. It may need a few more comparisons. */
 export const batchLimits = { operations: 120, bytes: 1024 * 1024 };
+
+/** Splits the items, in order, into batches that fit into one transaction each. Pure. */
+export function* inBatches<T>(items: Iterable<T>, sizeOf: (item: T) => typeof batchLimits): Generator<T[]> {
+  let batch: T[] = [];
+  let left = batchLimits;
+  for (const item of items) {
+    const { operations, bytes } = sizeOf(item);
+    if (batch.length > 0 && (operations > left.operations || bytes > left.bytes)) {
+      yield batch;
+      batch = [];
+      left = batchLimits;
+    }
+    batch.push(item);
+    left = { operations: left.operations - operations, bytes: left.bytes - bytes };
+  }
+  if (batch.length > 0) yield batch;
+}
 
 /** @throws BlixardError INVALID_ARGUMENT, REQUEST_TOO_LARGE */
 export function checkTransaction(transaction: Transaction): void {
@@ -18,7 +35,7 @@ export function checkTransaction(transaction: Transaction): void {
       `a transaction has ${longest} operations, more than ${MAXIMUM_OPERATIONS}`,
     );
   }
-  for (const item of compare) checkKey(keyOfCompare(item));
+  for (const item of compare) checkKey(keyOrPrefixOf(item));
   for (const branch of [success, failure]) checkBranch(branch);
   const bytes = transactionBytes(transaction);
   if (bytes > MAXIMUM_TRANSACTION_BYTES) {
@@ -37,15 +54,12 @@ export function checkKey(key: string): void {
 }
 
 /** Estimated size, at least half of the real one, which is sufficient for batching. */
-export function transactionBytes(transaction: Transaction): number {
-  let bytes = 0;
-  for (const item of transaction.compare) bytes += keyOfCompare(item).length + 32;
-  for (const operation of [...transaction.success, ...(transaction.failure ?? [])]) bytes += operationBytes(operation);
-  return bytes;
+export function transactionBytes({ compare, success, failure = [] }: Transaction): number {
+  return [...compare, ...success, ...failure].reduce((sum, part) => sum + operationBytes(part), 0);
 }
 
-export function operationBytes(operation: StoreOperation): number {
-  const key = keyOfOperation(operation).length + 32;
+export function operationBytes(operation: Compare | StoreOperation): number {
+  const key = keyOrPrefixOf(operation).length + 32;
   return operation.kind === "put" ? key + operation.value.byteLength : key;
 }
 
@@ -54,7 +68,7 @@ function checkBranch(operations: readonly StoreOperation[]): void {
   const written = new Set<string>();
   const prefixes: string[] = [];
   for (const operation of operations) {
-    checkKey(keyOfOperation(operation));
+    checkKey(keyOrPrefixOf(operation));
     if (operation.kind === "deletePrefix") prefixes.push(operation.prefix);
     if (operation.kind !== "put" && operation.kind !== "delete") continue;
     if (written.has(operation.key)) throw writtenTwice(operation.key);
@@ -67,12 +81,4 @@ function checkBranch(operations: readonly StoreOperation[]): void {
 
 function writtenTwice(key: string): BlixardError {
   return new BlixardError("INVALID_ARGUMENT", `a transaction writes the key ${JSON.stringify(key)} twice`);
-}
-
-function keyOfCompare(compare: Compare): string {
-  return compare.kind === "prefixEmpty" ? compare.prefix : compare.key;
-}
-
-function keyOfOperation(operation: StoreOperation): string {
-  return operation.kind === "deletePrefix" ? operation.prefix : operation.key;
 }

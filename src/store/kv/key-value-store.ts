@@ -56,22 +56,10 @@ export interface WatchBatch {
   readonly events: readonly WatchEvent[];
 }
 
-export interface LeaseRenewal {
-  /** Time when the confirmed renewal was *sent*. */
-  readonly sentTimeMs: number;
-  readonly ttlMs: number;
-}
-
-export interface Lease extends AsyncDisposable {
+export interface Lease {
   readonly id: string;
-  /** Granted TTL, which may be longer than requested. */
+  /** The store has granted this time, which may be longer than requested. */
   readonly ttlMs: number;
-  /**
-   * Renews the lease once. Resolves with the granted TTL.
-   * @throws BlixardError LEASE_LOST if it has expired; STORE_UNAVAILABLE
-   */
-  keepAlive(): Promise<LeaseRenewal>;
-  revoke(): Promise<void>;
 }
 
 export interface CallOptions {
@@ -113,12 +101,9 @@ export interface KeyValueStore {
     onFollowing?: (isFollowing: boolean) => void,
   ): AsyncIterable<WatchBatch>;
   grantLease(ttlMs: number, options?: CallOptions): Promise<Lease>;
-  /**
-   * Like `Lease.keepAlive`, for a lease that another process may have created. @throws BlixardError LEASE_LOST;
-   * STORE_UNAVAILABLE
-   */
-  renewLease(leaseId: string): Promise<LeaseRenewal>;
-  /** Revokes a lease whose holder is gone, with its keys. Succeeds if the lease no longer exists. */
+  /** Any process can renew a lease. @throws BlixardError LEASE_LOST if it has expired; STORE_UNAVAILABLE */
+  renewLease(leaseId: string): Promise<Lease>;
+  /** Revokes a lease, and deletes its keys. Succeeds if the lease no longer exists. */
   revokeLease(leaseId: string, options?: CallOptions): Promise<void>;
   close(): Promise<void>;
 }
@@ -146,6 +131,9 @@ export function revisionOf(event: WatchEvent): bigint {
 /** The key by which messages and metrics name a transaction. */
 export function firstKeyOf({ success, compare }: Transaction): string {
   const first = success[0] ?? compare[0];
-  if (first === undefined) return "";
-  return "key" in first ? first.key : first.prefix;
+  return first === undefined ? "" : keyOrPrefixOf(first);
+}
+
+export function keyOrPrefixOf(part: Compare | StoreOperation): string {
+  return "key" in part ? part.key : part.prefix;
 }

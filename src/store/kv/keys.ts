@@ -6,38 +6,42 @@ import { type Claim, type ObjectName, pathOf } from "#kinds/kind.ts";
 
 export const STORE_PREFIX = "/blixard/v1/";
 
-/** Kinds of records. They follow the prefix in keys and are used for `db.collection.name`. */
-export const recordKinds = [
-  "cluster",
-  "vms",
-  "vm-names",
-  "placements",
-  "assign",
-  "status",
-  "nodes",
-  "node-policies",
-  "node-history",
-  "live",
-  "images",
-  "image-users",
-  "image-deletions",
-  "trace-rules",
-  "authorities",
-  "tokens",
-  "users",
-  "node-keys",
-  "operations",
-  "servers",
-  "members",
-  "leadership",
-  "objects",
-  "uses",
-  "claims",
-  "backups",
-  "backup-jobs",
-  "backup-listings",
-] as const;
-export type RecordKind = (typeof recordKinds)[number];
+/**
+ * The kinds of records, with the number of parts that follow the kind in their keys. Telemetry uses the kind as
+ * `db.collection.name`.
+ */
+const partCounts = {
+  cluster: 0,
+  vms: 1,
+  "vm-names": 1,
+  placements: 1,
+  assign: 2,
+  status: 2,
+  nodes: 1,
+  "node-policies": 1,
+  "node-history": 1,
+  live: 1,
+  images: 1,
+  "image-users": 2,
+  "image-deletions": 2,
+  "trace-rules": 1,
+  authorities: 0,
+  tokens: 1,
+  users: 1,
+  "node-keys": 1,
+  operations: 1,
+  servers: 1,
+  members: 1,
+  leadership: 1,
+  objects: 3,
+  uses: 4,
+  claims: 2,
+  backups: 2,
+  "backup-jobs": 1,
+  "backup-listings": 1,
+};
+export const recordKinds = Object.keys(partCounts) as readonly RecordKind[];
+export type RecordKind = keyof typeof partCounts;
 
 /** `shop/web` becomes `shop~web`, because "/" separates the parts of a key. No name contains "~". */
 const toPart = (qualified: string): string => qualified.replace("/", "~");
@@ -96,37 +100,6 @@ export interface ParsedKey {
   readonly parts: readonly string[];
 }
 
-const partCounts: Readonly<Record<RecordKind, number>> = {
-  cluster: 0,
-  vms: 1,
-  "vm-names": 1,
-  placements: 1,
-  assign: 2,
-  status: 2,
-  nodes: 1,
-  "node-policies": 1,
-  "node-history": 1,
-  live: 1,
-  images: 1,
-  "image-users": 2,
-  "image-deletions": 2,
-  "trace-rules": 1,
-  authorities: 0,
-  tokens: 1,
-  users: 1,
-  "node-keys": 1,
-  operations: 1,
-  servers: 1,
-  members: 1,
-  leadership: 1,
-  objects: 3,
-  uses: 4,
-  claims: 2,
-  backups: 2,
-  "backup-jobs": 1,
-  "backup-listings": 1,
-};
-
 /** Undefined for keys that this version does not know. They are ignored. */
 export function parseKey(key: string): ParsedKey | undefined {
   if (!key.startsWith(STORE_PREFIX)) return undefined;
@@ -147,5 +120,5 @@ export function collectionOf(keyOrPrefix: string): RecordKind | "all" | "other" 
 }
 
 function isRecordKind(text: string): text is RecordKind {
-  return (recordKinds as readonly string[]).includes(text);
+  return Object.hasOwn(partCounts, text);
 }

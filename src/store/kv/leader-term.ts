@@ -13,13 +13,8 @@ export interface LeaderTerm {
 }
 
 /** True while the term lasts. Part of every control write. */
-export function termCompare(term: LeaderTerm): Compare {
+export function termCompare(term: LeaderTerm): Extract<Compare, { kind: "createRevision" }> {
   return { kind: "createRevision", key: term.key, equals: term.createRevision };
-}
-
-/** Reads the term for the failure branch, to distinguish a lost leadership from other conflicts. */
-export function termGet(term: LeaderTerm): StoreOperation {
-  return { kind: "get", key: term.key };
 }
 
 /** @throws BlixardError NOT_LEADER if the entry from the failure branch does not belong to this term */
@@ -39,7 +34,7 @@ export async function transactInTerm(
   compare: readonly Compare[] = [],
 ): Promise<bigint | undefined> {
   const result = await store.transact(
-    { compare: [termCompare(term), ...compare], success, failure: [termGet(term)] },
+    { compare: [termCompare(term), ...compare], success, failure: [{ kind: "get", key: term.key }] },
     { signal: term.signal },
   );
   if (result.succeeded) return result.revision;

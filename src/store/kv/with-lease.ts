@@ -1,5 +1,6 @@
 /** Support for writes that attach a key to their own lease. */
 import { BlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { CallOptions, KeyValueStore, Lease } from "./key-value-store.ts";
 
 /** Returns this write's lease. It is created on the first call. */
@@ -19,7 +20,7 @@ export async function withLease<T>(
     return await write(async (ttlMs) => (lease ??= await store.grantLease(ttlMs, options)));
   } catch (error) {
     const isRefusal = error instanceof BlixardError && error.fault === "user" && error.code !== "CANCELLED";
-    if (isRefusal) await lease?.revoke().catch(() => undefined);
+    if (isRefusal && lease !== undefined) await succeeds(store.revokeLease(lease.id));
     throw error;
   }
 }

@@ -64,14 +64,14 @@ export function createApplyLocks(store: KeyValueStore, clock: Clock): ApplyLocks
       const released = new AbortController();
       const lost = new AbortController();
       const renew = async (): Promise<void> => {
-        while (await pause(clock, TTL_MS / 3, released.signal)) await lease.keepAlive();
+        while (await pause(clock, TTL_MS / 3, released.signal)) await store.renewLease(lease.id);
       };
       renew().catch((cause: unknown) =>
         lost.abort(new BlixardError("LEASE_LOST", "the apply has lost its lock", { cause })),
       );
       async function release(): Promise<void> {
         released.abort();
-        await succeeds(lease.revoke());
+        await succeeds(store.revokeLease(lease.id));
       }
       try {
         return {

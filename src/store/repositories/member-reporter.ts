@@ -13,25 +13,16 @@ export interface MemberReporterOptions {
   readonly servers: Pick<ServerRepository, "report">;
   readonly clock: Clock;
   readonly tasks: Tasks;
-  /** Default 15 s. */
-  readonly intervalMs?: number;
 }
 
 export const MEMBER_REPORT_INTERVAL_MS = 15_000;
 
 export function createMemberReporter(options: MemberReporterOptions): Repetition {
-  const { nodeId, maintenance, servers, clock, tasks, intervalMs = MEMBER_REPORT_INTERVAL_MS } = options;
-
-  async function report(signal: AbortSignal): Promise<void> {
-    const { memberId, version, raftTerm, raftIndex, raftAppliedIndex, databaseSizeBytes, alarms } =
-      await maintenance.status(signal);
-    const status = { memberId, version, raftTerm, raftIndex, raftAppliedIndex, databaseSizeBytes, alarms };
-    await servers.report({ nodeId, ...status, timeMs: clock.now() }, { signal });
-  }
-
+  const { nodeId, maintenance, servers, clock, tasks } = options;
   // No warning: without a quorum, reports cannot be written. The age of the last report shows this, and so do metrics of
   // the store.
-  return tasks.repeat({ name: "member_report", clock, backoff: intervalMs }, (signal) =>
-    report(signal).then(() => intervalMs),
-  );
+  return tasks.repeat({ name: "member_report", clock, backoff: MEMBER_REPORT_INTERVAL_MS }, async (signal) => {
+    await servers.report({ ...(await maintenance.status(signal)), nodeId, timeMs: clock.now() }, { signal });
+    return MEMBER_REPORT_INTERVAL_MS;
+  });
 }

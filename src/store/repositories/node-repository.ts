@@ -212,7 +212,7 @@ function register(store: KeyValueStore, request: RegisterNode, options?: CallOpt
     if (previousLeaseId !== undefined && previousLeaseId !== lease.id) {
       await store.revokeLease(previousLeaseId, options);
     }
-    const { ttlMs } = await lease.keepAlive();
+    const { ttlMs } = await store.renewLease(lease.id);
     return { leaseId: lease.id, ttlMs, revision };
   });
 }

@@ -3,10 +3,10 @@
  * write in it, the records on which the decision was based. Writes whose records have changed are skipped and reported;
  * the others are applied.
  */
-import { batchLimits, operationBytes } from "../kv/key-value-limits.ts";
+import { inBatches, operationBytes } from "../kv/key-value-limits.ts";
 import type { KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
-import { checkTerm, type LeaderTerm, termCompare, termGet } from "../kv/leader-term.ts";
-import type { RevisionCompare } from "./transaction-parts.ts";
+import { checkTerm, type LeaderTerm, termCompare } from "../kv/leader-term.ts";
+import { getKey, type RevisionCompare } from "./transaction-parts.ts";
 
 export interface ControlWrite {
   /** The ID of the VM or other object that it changes, for the outcome. */
@@ -38,66 +38,30 @@ export async function applyControlWrites(
   for (const planned of planBatches(writes)) {
     let batch = planned;
     while (batch.length > 0) {
-      const result = await store.transact(
-        {
-          compare: [termCompare(term), ...batch.flatMap((write) => write.compare)],
-          success: batch.flatMap((write) => write.operations),
-          failure: [
-            termGet(term),
-            ...batch.flatMap((write) => write.compare.map(({ key }) => ({ kind: "get" as const, key }))),
-          ],
-        },
-        { signal: term.signal },
-      );
+      const compare = [termCompare(term), ...batch.flatMap((write) => write.compare)];
+      const success = batch.flatMap((write) => write.operations);
+      const failure = compare.map(({ key }) => getKey(key));
+      const result = await store.transact({ compare, success, failure }, { signal: term.signal });
       if (result.succeeded) {
         applied.push(...batch.map((write) => write.id));
         revision = result.revision;
         break;
       }
       checkTerm(term, result.gets[0]);
-      const current = result.gets.slice(1).map((entry) => entry?.modRevision ?? 0n);
-      const { fresh, changed } = splitByBasis(batch, current);
-      stale.push(...changed.map((write) => write.id));
+      const current = new Map(result.gets.map((entry) => [entry?.key, entry?.modRevision]));
+      const isFresh = (write: ControlWrite): boolean =>
+        write.compare.every(({ key, equals }) => (current.get(key) ?? 0n) === equals);
+      stale.push(...batch.filter((write) => !isFresh(write)).map((write) => write.id));
       // A record cannot change back unnoticed, because revisions only increase.
-      batch = fresh;
+      batch = batch.filter(isFresh);
     }
   }
   return { applied, stale, revision };
 }
 
-function splitByBasis(
-  batch: readonly ControlWrite[],
-  current: readonly bigint[],
-): { fresh: ControlWrite[]; changed: ControlWrite[] } {
-  const fresh: ControlWrite[] = [];
-  const changed: ControlWrite[] = [];
-  let index = 0;
-  for (const write of batch) {
-    const holds = write.compare.every((compare, offset) => current[index + offset] === compare.equals);
-    (holds ? fresh : changed).push(write);
-    index += write.compare.length;
-  }
-  return { fresh, changed };
-}
-
-/** Splits the writes, in order, into batches that fit into one transaction. Pure. */
-export function* planBatches(writes: Iterable<ControlWrite>): Generator<ControlWrite[]> {
-  let batch: ControlWrite[] = [];
-  let operations = 0;
-  let bytes = 0;
-  for (const write of writes) {
-    const writeOperations = Math.max(write.compare.length, write.operations.length);
-    const writeBytes = write.operations.reduce((sum, operation) => sum + operationBytes(operation), 0);
-    const full = operations + writeOperations > batchLimits.operations || bytes + writeBytes > batchLimits.bytes;
-    if (full && batch.length > 0) {
-      yield batch;
-      batch = [];
-      operations = 0;
-      bytes = 0;
-    }
-    batch.push(write);
-    operations += writeOperations;
-    bytes += writeBytes;
-  }
-  if (batch.length > 0) yield batch;
+export function planBatches(writes: Iterable<ControlWrite>): Generator<ControlWrite[]> {
+  return inBatches(writes, ({ compare, operations }) => ({
+    operations: Math.max(compare.length, operations.length),
+    bytes: operations.reduce((sum, operation) => sum + operationBytes(operation), 0),
+  }));
 }

@@ -126,11 +126,7 @@ describe("leadership", () => {
       transact: (...call) => whenReachable(() => store.transact(...call)),
       renewLease: (...call) => whenReachable(() => store.renewLease(...call)),
       revokeLease: (...call) => whenReachable(() => store.revokeLease(...call)),
-      async grantLease(...call) {
-        const lease = await whenReachable(() => store.grantLease(...call));
-        const { keepAlive, revoke } = lease;
-        return { ...lease, keepAlive: () => whenReachable(keepAlive), revoke: () => whenReachable(revoke) };
-      },
+      grantLease: (...call) => whenReachable(() => store.grantLease(...call)),
     };
     const { leadership, terms } = candidate("node-1", { store: cut });
     await waitFor("office", () => leadership.term !== undefined);
@@ -198,10 +194,8 @@ describe("leadership", () => {
     const silence = new Promise<never>(() => undefined);
     const silent: KeyValueStore = {
       ...store,
-      async grantLease(ttlMs, options) {
-        const lease = await store.grantLease(ttlMs, options);
-        return { ...lease, ttlMs: lease.ttlMs, keepAlive: () => silence, revoke: () => silence };
-      },
+      renewLease: () => silence,
+      revokeLease: () => silence,
     };
     const { leadership } = candidate("node-1", { store: silent });
     await waitFor("office", () => leadership.term !== undefined);

@@ -12,7 +12,7 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Repetition, Tasks } from "#base/tasks.ts";
-import { atMost, backoffMs, pause, unlessAborted } from "#base/waiting.ts";
+import { atMost, backoffMs, pause, succeeds, unlessAborted } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { leadershipKey } from "../kv/keys.ts";
@@ -85,8 +85,7 @@ export function createLeadership(options: LeadershipOptions): Leadership {
       if (createRevision !== undefined) await serve(lease, grantedAtMs, createRevision, act);
     } finally {
       // If the store does not answer, the lease expires.
-      const revoked = lease.revoke().catch(() => undefined);
-      await atMost(clock, REVOKE_TIMEOUT_MS, revoked);
+      await atMost(clock, REVOKE_TIMEOUT_MS, succeeds(store.revokeLease(lease.id)));
     }
   }
 
@@ -123,11 +122,7 @@ export function createLeadership(options: LeadershipOptions): Leadership {
     } finally {
       ended.abort();
       term = undefined;
-      try {
-        await acting;
-      } finally {
-        logger.info(`is no longer ${office}`);
-      }
+      await acting.finally(() => logger.info(`is no longer ${office}`));
     }
   }
 
@@ -192,14 +187,14 @@ async function renewUntilLost(
 
 /** Undefined if the lease is lost or about to expire. */
 async function renewBefore(
-  { clock, logger, random }: LeadershipOptions,
+  { store, clock, logger, random }: LeadershipOptions,
   lease: Lease,
   deadlineMs: number,
   signal: AbortSignal,
-): Promise<{ readonly ttlMs: number } | undefined> {
+): Promise<Lease | undefined> {
   for (let failures = 0; !signal.aborted && clock.monotonicMs() < deadlineMs; failures++) {
     try {
-      return await unlessAborted(atMost(clock, deadlineMs - clock.monotonicMs(), lease.keepAlive()), signal);
+      return await unlessAborted(atMost(clock, deadlineMs - clock.monotonicMs(), store.renewLease(lease.id)), signal);
     } catch (error) {
       if (signal.aborted) return undefined;
       logger.warn("the leadership lease was not renewed", {}, error);

@@ -37,3 +37,7 @@ export function putRecord<T extends object>(
 export function deleteKey(key: string): StoreOperation {
   return { kind: "delete", key };
 }
+
+export function getKey(key: string): StoreOperation {
+  return { kind: "get", key };
+}

@@ -3,7 +3,7 @@
  * still happen after its caller has given up. The store itself does not fail: etcd is not simulated.
  */
 import { BlixardError } from "#base/errors.ts";
-import type { KeyValueStore, Lease, WatchBatch } from "#store/kv/key-value-store.ts";
+import type { KeyValueStore, WatchBatch } from "#store/kv/key-value-store.ts";
 import type { SeededRandom } from "#test/support/seeded-random.ts";
 import type { Network } from "./network.ts";
 import type { SimulatedProcess } from "./process.ts";
@@ -27,17 +27,6 @@ export function createRemoteStore(options: RemoteStoreOptions): KeyValueStore {
   const { store, network, process } = options;
   const read = <T>(work: () => Promise<T>): Promise<T> => call(options, work, "STORE_UNAVAILABLE");
 
-  function leaseOf(lease: Lease): Lease {
-    const revoke = (): Promise<void> => read(() => lease.revoke());
-    const { id, ttlMs } = lease;
-    return { id, ttlMs, keepAlive: () => renewLease(id), revoke, [Symbol.asyncDispose]: revoke };
-  }
-
-  const renewLease: KeyValueStore["renewLease"] = async (leaseId) => {
-    const sentTimeMs = process.clock.now();
-    return { ...(await read(() => store.renewLease(leaseId))), sentTimeMs };
-  };
-
   async function* watch(prefix: string, fromRevision: bigint, signal: AbortSignal): AsyncGenerator<WatchBatch> {
     for await (const batch of store.watch(prefix, fromRevision, signal)) {
       await process.clock.delay(network.latencyMs() / 4);
@@ -59,8 +48,8 @@ export function createRemoteStore(options: RemoteStoreOptions): KeyValueStore {
         ? store.transact(transaction, callOptions)
         : call(options, () => store.transact(transaction), "STORE_OUTCOME_UNKNOWN"),
     watch,
-    grantLease: async (ttlMs, callOptions) => leaseOf(await read(() => store.grantLease(ttlMs, callOptions))),
-    renewLease,
+    grantLease: (ttlMs, callOptions) => read(() => store.grantLease(ttlMs, callOptions)),
+    renewLease: (leaseId) => read(() => store.renewLease(leaseId)),
     revokeLease: (leaseId, callOptions) => read(() => store.revokeLease(leaseId, callOptions)),
     close: async () => {},
   };

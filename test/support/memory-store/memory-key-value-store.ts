@@ -12,7 +12,7 @@ import type {
   Compare,
   KeyValue,
   KeyValueStore,
-  LeaseRenewal,
+  Lease,
   RangeResult,
   StoreOperation,
   Transaction,
@@ -139,7 +139,7 @@ export function createMemoryKeyValueStore(options: MemoryKeyValueStoreOptions): 
     );
   }
 
-  async function renewLease(leaseId: string): Promise<LeaseRenewal> {
+  async function renewLease(leaseId: string): Promise<Lease> {
     checkOpen();
     return leases.renew(leaseId);
   }
@@ -193,9 +193,7 @@ export function createMemoryKeyValueStore(options: MemoryKeyValueStoreOptions): 
     watch: (prefix, fromRevision, signal) => history.watch(prefix, fromRevision, signal),
     async grantLease(ttlMs, callOptions) {
       checkOpen(callOptions);
-      const lease = leases.grant(ttlMs);
-      const revoke = (): Promise<void> => revokeLease(lease.id);
-      return { ...lease, keepAlive: () => renewLease(lease.id), revoke, [Symbol.asyncDispose]: revoke };
+      return leases.grant(ttlMs);
     },
     renewLease,
     revokeLease,

@@ -1,13 +1,13 @@
 /** Leases of the in-memory store: the keys below each, and when it expires. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { Lease, LeaseRenewal } from "#store/kv/key-value-store.ts";
+import type { Lease } from "#store/kv/key-value-store.ts";
 
 export interface MemoryLeases {
-  grant(ttlMs: number): Pick<Lease, "id" | "ttlMs">;
+  grant(ttlMs: number): Lease;
   has(id: string): boolean;
   /** @throws BlixardError LEASE_LOST */
-  renew(id: string): LeaseRenewal;
+  renew(id: string): Lease;
   /** Does nothing if it has ended already. */
   revoke(id: string): void;
   /** Moves a key from the lease `from` to the lease `to`. */
@@ -47,11 +47,11 @@ export function createMemoryLeases(clock: Clock, onEnd: (keys: readonly string[]
     );
   }
 
-  function renew(id: string): LeaseRenewal {
+  function renew(id: string): Lease {
     const lease = leases.get(id);
     if (lease === undefined) throw new BlixardError("LEASE_LOST", `lease ${id} has expired`);
     restart(id, lease);
-    return { sentTimeMs: clock.now(), ttlMs: lease.ttlMs };
+    return { id, ttlMs: lease.ttlMs };
   }
 
   return {

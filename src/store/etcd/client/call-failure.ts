@@ -86,15 +86,7 @@ export function classifyFailure(error: unknown): CallFailure {
     return { code: "REQUEST_TOO_LARGE", withoutEffect: false, transient: false, cause: error };
   }
   const rule = provenRules.find(({ grpc, text }) => grpc === error.code && text.test(error.details));
-  if (rule !== undefined) {
-    return {
-      code: rule.code,
-      withoutEffect: true,
-      transient: rule.transient ?? false,
-      hint: rule.hint,
-      cause: error,
-    };
-  }
+  if (rule !== undefined) return { transient: false, ...rule, withoutEffect: true, cause: error };
   return { code: "STORE_UNAVAILABLE", withoutEffect: false, transient: true, cause: error };
 }
 
@@ -105,6 +97,13 @@ export function isAnswerTooLarge(error: unknown): boolean {
 
 export function readError(what: string, failure: CallFailure): BlixardError {
   return new BlixardError(failure.code, messageOf(what, failure), detailsOf({ ...failure, withoutEffect: true }));
+}
+
+/** Returns a handler for the error of a call that can be repeated. */
+export function failedTo(what: string): (error: unknown) => never {
+  return (error) => {
+    throw readError(what, classifyFailure(error));
+  };
 }
 
 /** Returns the error of a write. Without proof that it had no effect, its outcome is unknown. */

@@ -5,6 +5,7 @@
  * This file does not retry; `retry.ts` does. With several endpoints, the first one that connects is used until it
  * fails.
  */
+import { isIP } from "node:net";
 import { checkServerIdentity } from "node:tls";
 import {
   type DescMessage,
@@ -31,7 +32,7 @@ import { BlixardError } from "#base/errors.ts";
 import { formatSocketAddress } from "#base/url-parts.ts";
 import { succeeds, unlessAborted } from "#base/waiting.ts";
 import { NotSentError } from "./call-failure.ts";
-import { describeEndpoint, type EtcdEndpoint, isAddress } from "./endpoint.ts";
+import { describeEndpoint, type EtcdEndpoint } from "./endpoint.ts";
 
 export interface EtcdConnectionOptions {
   /** There is at least one endpoint. All must be members of the same cluster. */
@@ -101,12 +102,12 @@ export function createEtcdConnection(options: EtcdConnectionOptions): EtcdConnec
   let closed = false;
 
   /** Returns a connected client. */
-  async function readyClient({ timeoutMs, signal }: UnaryOptions, deadline: number): Promise<Client> {
+  async function readyClient({ timeoutMs, signal }: UnaryOptions): Promise<Client> {
     throwIfCancelled(signal);
     if (closed) throw new BlixardError("STORE_UNAVAILABLE", "the store is closed");
     if (isReady(current.client)) return current.client;
     const ready = members.map(async (member) => {
-      await waitForReady(member.client, deadline, () => closed);
+      await waitForReady(member.client, Date.now() + timeoutMs, () => closed);
       return member;
     });
     try {
@@ -122,7 +123,7 @@ export function createEtcdConnection(options: EtcdConnectionOptions): EtcdConnec
   return {
     async unary(method, request, callOptions) {
       const endMs = performance.now() + callOptions.timeoutMs;
-      const client = await readyClient(callOptions, Date.now() + callOptions.timeoutMs);
+      const client = await readyClient(callOptions);
       const { signal } = callOptions;
       // The signal may have been aborted during the wait, before the listener below was added.
       throwIfCancelled(signal);
@@ -130,7 +131,7 @@ export function createEtcdConnection(options: EtcdConnectionOptions): EtcdConnec
         const call = client.makeUnaryRequest(
           pathOf(method),
           serializerOf(method.input),
-          deserializerOf(method.output),
+          (bytes) => fromBinary(method.output, bytes),
           create(method.input, request),
           metadataOf(options, callOptions),
           // gRPC expects a wall clock time and converts it to a timeout when the call begins.
@@ -149,11 +150,11 @@ export function createEtcdConnection(options: EtcdConnectionOptions): EtcdConnec
       });
     },
     async stream(method, callOptions) {
-      const client = await readyClient(callOptions, Date.now() + callOptions.timeoutMs);
+      const client = await readyClient(callOptions);
       const stream = client.makeBidiStreamRequest(
         pathOf(method),
         serializerOf(method.input),
-        deserializerOf(method.output),
+        (bytes) => fromBinary(method.output, bytes),
         metadataOf(options, callOptions),
       );
       // The stream's reader sees its error. An error after the last read must not be thrown as unhandled.
@@ -216,7 +217,7 @@ function withoutTimings(error: ServiceError): ServiceError {
 
 function createClient(endpoint: EtcdEndpoint, options: EtcdConnectionOptions): Client {
   const target = endpoint.kind === "unix" ? `unix:${endpoint.path}` : formatSocketAddress(endpoint);
-  const overrideName = endpoint.kind === "tcp" && endpoint.secure && isAddress(endpoint.host);
+  const overrideName = endpoint.kind === "tcp" && endpoint.secure && isIP(endpoint.host) !== 0;
   const channelOptions: ChannelOptions = {
     "grpc.enable_retries": 0,
     "grpc.max_receive_message_length": MAXIMUM_ANSWER_BYTES,
@@ -228,12 +229,10 @@ function createClient(endpoint: EtcdEndpoint, options: EtcdConnectionOptions): C
     // Each client has its own connections. A shared one would stay open after close().
     "grpc.use_local_subchannel_pool": 1,
     ...(options.userAgent === undefined ? {} : { "grpc.primary_user_agent": options.userAgent }),
-    ...(overrideName
-      ? {
-          "grpc.ssl_target_name_override": SERVER_NAME_OF_ADDRESSES,
-          "grpc.default_authority": SERVER_NAME_OF_ADDRESSES,
-        }
-      : {}),
+    ...(overrideName && {
+      "grpc.ssl_target_name_override": SERVER_NAME_OF_ADDRESSES,
+      "grpc.default_authority": SERVER_NAME_OF_ADDRESSES,
+    }),
   };
   return new Client(target, channelCredentials(endpoint, options.tls ?? {}), channelOptions);
 }
@@ -245,11 +244,7 @@ function channelCredentials(endpoint: EtcdEndpoint, tls: ClientTls): ChannelCred
     pem(tls.certificateAuthorities),
     pem(tls.clientKey?.reveal()),
     pem(tls.clientCertificate),
-    isAddress(endpoint.host)
-      ? {
-          checkServerIdentity: (_name, certificate) => checkServerIdentity(endpoint.host, certificate),
-        }
-      : {},
+    { checkServerIdentity: (_name, certificate) => checkServerIdentity(endpoint.host, certificate) },
   );
 }
 
@@ -270,8 +265,4 @@ function serializerOf<D extends DescMessage>(schema: D): (message: MessageShape<
     const bytes = toBinary(schema, message);
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   };
-}
-
-function deserializerOf<D extends DescMessage>(schema: D): (bytes: Buffer) => MessageShape<D> {
-  return (bytes) => fromBinary(schema, bytes);
 }

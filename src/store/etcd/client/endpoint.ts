@@ -1,7 +1,7 @@
 /** Address of an etcd member. */
-import { isIP } from "node:net";
 import { BlixardError } from "#base/errors.ts";
 import { MAXIMUM_SOCKET_PATH_BYTES } from "#base/socket-path.ts";
+import { formatSocketAddress } from "#base/url-parts.ts";
 
 export type EtcdEndpoint =
   /** `path` of the socket: absolute, at most 107 bytes. */
@@ -12,9 +12,8 @@ const DEFAULT_PORT = 2379;
 
 /** `http://host[:port]` or `https://host[:port]`. @throws BlixardError CONFIG_INVALID */
 export function parseEtcdEndpoint(text: string): EtcdEndpoint {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  const plain =
-    url !== undefined && url.pathname === "/" && url.search === "" && url.hash === "" && url.username === "";
+  const url = URL.parse(text);
+  const plain = url?.pathname === "/" && url.search === "" && url.hash === "" && url.username === "";
   if (!plain || (url.protocol !== "http:" && url.protocol !== "https:")) {
     throw new BlixardError("CONFIG_INVALID", `${JSON.stringify(text)} is not the endpoint of an etcd member`, {
       hint: 'Use "http://host:2379" or "https://host:2379".',
@@ -44,10 +43,6 @@ export function unixEndpoint(path: string): EtcdEndpoint {
   return { kind: "unix", path };
 }
 
-export function isAddress(host: string): boolean {
-  return isIP(host) !== 0;
-}
-
 /** Returns the address for logs and `server.address`. */
 export function endpointAddress(endpoint: EtcdEndpoint): string {
   return endpoint.kind === "unix" ? endpoint.path : endpoint.host;
@@ -55,6 +50,5 @@ export function endpointAddress(endpoint: EtcdEndpoint): string {
 
 export function describeEndpoint(endpoint: EtcdEndpoint): string {
   if (endpoint.kind === "unix") return `unix:${endpoint.path}`;
-  const host = endpoint.host.includes(":") ? `[${endpoint.host}]` : endpoint.host;
-  return `${endpoint.secure ? "https" : "http"}://${host}:${endpoint.port}`;
+  return `${endpoint.secure ? "https" : "http"}://${formatSocketAddress(endpoint)}`;
 }

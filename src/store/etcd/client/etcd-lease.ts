@@ -7,26 +7,22 @@ import {
   LeaseKeepAliveRequestSchema,
   type LeaseKeepAliveResponse,
 } from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";
-import { BlixardError } from "#base/errors.ts";
-import type { CallOptions, Lease, LeaseRenewal } from "../../kv/key-value-store.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import type { KeyValueStore } from "../../kv/key-value-store.ts";
 import { NotSentError } from "./call-failure.ts";
 import type { EtcdEndpoint } from "./endpoint.ts";
-import { leaseIdFromHex, leaseIdToHex } from "./messages.ts";
-import { type RetryEnvironment, withRetry } from "./retry.ts";
+import { idToHex, leaseIdFromHex } from "./messages.ts";
+import { callWithRetry, type RetryEnvironment, withRetry } from "./retry.ts";
 
-export interface EtcdLeases {
-  grant(ttlMs: number, options?: CallOptions): Promise<Lease>;
-  renew(leaseId: string): Promise<LeaseRenewal>;
-  revoke(leaseId: string, options?: CallOptions): Promise<void>;
-}
+type EtcdLeases = Pick<KeyValueStore, "grantLease" | "renewLease" | "revokeLease">;
 
 type RenewalStream = ClientDuplexStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 
 /** One for each node of a large cluster. A busy server has many renewals at once, and must not get more work for that. */
 const MAXIMUM_IDLE_STREAMS = 1024;
 
-export function createEtcdLeases(environment: RetryEnvironment, defaultTimeoutMs: number): EtcdLeases {
-  const { connection, clock } = environment;
+export function createEtcdLeases(environment: RetryEnvironment): EtcdLeases {
+  const { connection } = environment;
   /** Ready for another renewal, with the member that they lead to. Opening a stream takes longer than the renewal. */
   const idleStreams = new Map<RenewalStream, EtcdEndpoint>();
 
@@ -45,20 +41,6 @@ export function createEtcdLeases(environment: RetryEnvironment, defaultTimeoutMs
     // Cancelling would create an error with its stack.
     if (idleStreams.size >= MAXIMUM_IDLE_STREAMS) stream.end();
     else idleStreams.set(stream, endpoint);
-  }
-
-  async function revoke(leaseId: string, options: CallOptions = {}): Promise<void> {
-    const { signal, timeoutMs = defaultTimeoutMs } = options;
-    const request = { ID: leaseIdFromHex(leaseId) };
-    // Revoking a lease is idempotent, so it can be retried after any error.
-    const call = { kind: "read" as const, what: `revoke lease ${leaseId}`, timeoutMs, signal };
-    try {
-      await withRetry(environment, call, (attemptMs) =>
-        connection.unary(LeaseService.method.leaseRevoke, request, { timeoutMs: attemptMs, signal }),
-      );
-    } catch (error) {
-      if (!(error instanceof BlixardError) || error.code !== "LEASE_LOST") throw error;
-    }
   }
 
   async function renewOnce(id: bigint, timeoutMs: number): Promise<LeaseKeepAliveResponse> {
@@ -90,36 +72,29 @@ export function createEtcdLeases(environment: RetryEnvironment, defaultTimeoutMs
     }
   }
 
-  async function keepAlive(leaseId: string): Promise<LeaseRenewal> {
-    const call = { kind: "read" as const, what: `renew lease ${leaseId}`, timeoutMs: defaultTimeoutMs };
-    return await withRetry(environment, call, async (attemptMs) => {
-      const sentTimeMs = clock.now();
-      const response = await renewOnce(leaseIdFromHex(leaseId), attemptMs);
-      if (response.TTL <= 0n) throw new BlixardError("LEASE_LOST", `lease ${leaseId} has expired`);
-      return { sentTimeMs, ttlMs: Number(response.TTL) * 1000 };
-    });
-  }
-
   return {
-    async grant(ttlMs, options = {}) {
-      const { signal, timeoutMs = defaultTimeoutMs } = options;
+    async grantLease(ttlMs, options) {
       const request = { TTL: BigInt(Math.max(1, Math.ceil(ttlMs / 1000))) };
       // Retrying is safe here: a lease whose grant was lost has no keys and expires.
-      const call = { kind: "read" as const, what: "grant a lease", timeoutMs, signal };
-      const response = await withRetry(environment, call, (attemptMs) =>
-        connection.unary(LeaseService.method.leaseGrant, request, { timeoutMs: attemptMs, signal }),
-      );
+      const call = { ...options, kind: "read", what: "grant a lease" } as const;
+      const response = await callWithRetry(environment, call, LeaseService.method.leaseGrant, request);
       if (response.error !== "") throw new BlixardError("STORE_UNAVAILABLE", `no lease was granted: ${response.error}`);
-      const id = leaseIdToHex(response.ID);
-      return {
-        id,
-        ttlMs: Number(response.TTL) * 1000,
-        keepAlive: () => keepAlive(id),
-        revoke: () => revoke(id),
-        [Symbol.asyncDispose]: () => revoke(id),
-      };
+      return { id: idToHex(response.ID), ttlMs: Number(response.TTL) * 1000 };
     },
-    renew: keepAlive,
-    revoke,
+    async renewLease(id) {
+      const call = { kind: "read", what: `renew lease ${id}` } as const;
+      const response = await withRetry(environment, call, (attemptMs) => renewOnce(leaseIdFromHex(id), attemptMs));
+      if (response.TTL <= 0n) throw new BlixardError("LEASE_LOST", `lease ${id} has expired`);
+      return { id, ttlMs: Number(response.TTL) * 1000 };
+    },
+    async revokeLease(id, options) {
+      // Revoking a lease is idempotent, so it can be retried after any error.
+      const call = { ...options, kind: "read", what: `revoke lease ${id}` } as const;
+      try {
+        await callWithRetry(environment, call, LeaseService.method.leaseRevoke, { ID: leaseIdFromHex(id) });
+      } catch (error) {
+        if (toBlixardError(error).code !== "LEASE_LOST") throw error;
+      }
+    },
   };
 }

@@ -1,9 +1,9 @@
 /** Status of an etcd member, and maintenance of its database. */
 import { AlarmRequest_AlarmAction, AlarmType, KV, Maintenance } from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";
 import type { MemberStatus } from "../../kv/key-value-store.ts";
-import { classifyFailure, readError } from "./call-failure.ts";
-import type { EtcdConnection, UnaryOptions } from "./connection.ts";
-import { keyBytes, memberIdFromHex, memberIdToHex } from "./messages.ts";
+import { classifyFailure, failedTo, readError } from "./call-failure.ts";
+import type { EtcdConnection } from "./connection.ts";
+import { keyBytes, idFromHex, idToHex } from "./messages.ts";
 
 export interface EtcdMaintenance {
   /** Status of the connected member. Works without a leader. @throws BlixardError STORE_UNAVAILABLE */
@@ -26,17 +26,14 @@ const DEFRAGMENT_TIMEOUT_MS = 60_000;
 const ALARM = /alarm:\s*([A-Z]+)/g;
 
 export function createEtcdMaintenance(connection: EtcdConnection): EtcdMaintenance {
-  /** @param what names the call in its error */
-  function call<T>(what: string, request: Promise<T>): Promise<T> {
-    return request.catch((error: unknown) => Promise.reject(readError(what, classifyFailure(error))));
-  }
-
   async function status(signal?: AbortSignal): Promise<MemberStatus> {
     const options = { timeoutMs: TIMEOUT_MS, signal, requireLeader: false };
-    const answer = await call("read the member's status", connection.unary(Maintenance.method.status, {}, options));
+    const answer = await connection
+      .unary(Maintenance.method.status, {}, options)
+      .catch(failedTo("read the member's status"));
     return {
-      memberId: memberIdToHex(answer.header?.memberId ?? 0n),
-      leaderId: answer.leader === 0n ? undefined : memberIdToHex(answer.leader),
+      memberId: idToHex(answer.header?.memberId ?? 0n),
+      leaderId: answer.leader === 0n ? undefined : idToHex(answer.leader),
       version: answer.version,
       raftTerm: answer.raftTerm,
       raftIndex: answer.raftIndex,
@@ -49,40 +46,25 @@ export function createEtcdMaintenance(connection: EtcdConnection): EtcdMaintenan
     };
   }
 
-  /** An alarm must be cleared for the member that raised it. */
-  async function liftAlarms(memberIds: readonly string[], options: UnaryOptions): Promise<void> {
-    for (const memberId of memberIds) {
-      const lift = {
-        action: AlarmRequest_AlarmAction.DEACTIVATE,
-        memberID: memberIdFromHex(memberId),
-        alarm: AlarmType.NOSPACE,
-      };
-      const request = connection.unary(Maintenance.method.alarm, lift, options);
-      await call("lift the alarm of the full store", request);
-    }
-  }
-
   return {
     status,
     async checkServing(signal) {
       const request = { key: keyBytes("health"), limit: 1n };
-      await call("read", connection.unary(KV.method.range, request, { timeoutMs: TIMEOUT_MS, signal }));
+      await connection.unary(KV.method.range, request, { timeoutMs: TIMEOUT_MS, signal }).catch(failedTo("read"));
     },
     async fullMembers(signal) {
       const request = { action: AlarmRequest_AlarmAction.GET };
-      const { alarms } = await call(
-        "list the alarms",
-        connection.unary(Maintenance.method.alarm, request, { timeoutMs: TIMEOUT_MS, signal }),
-      );
-      return alarms.filter(({ alarm }) => alarm === AlarmType.NOSPACE).map(({ memberID }) => memberIdToHex(memberID));
+      const { alarms } = await connection
+        .unary(Maintenance.method.alarm, request, { timeoutMs: TIMEOUT_MS, signal })
+        .catch(failedTo("list the alarms"));
+      return alarms.filter(({ alarm }) => alarm === AlarmType.NOSPACE).map(({ memberID }) => idToHex(memberID));
     },
     async recoverSpace(memberIds, signal) {
       const quick = { timeoutMs: TIMEOUT_MS, signal };
       const slow = { timeoutMs: DEFRAGMENT_TIMEOUT_MS, signal };
-      const read = await call(
-        "read the revision",
-        connection.unary(KV.method.range, { key: keyBytes("health") }, quick),
-      );
+      const read = await connection
+        .unary(KV.method.range, { key: keyBytes("health") }, quick)
+        .catch(failedTo("read the revision"));
       const revision = read.header?.revision ?? 0n;
       const compaction = { revision, physical: true };
       await connection.unary(KV.method.compact, compaction, slow).catch((error: unknown) => {
@@ -90,8 +72,14 @@ export function createEtcdMaintenance(connection: EtcdConnection): EtcdMaintenan
         const failure = classifyFailure(error);
         if (failure.code !== "STORE_COMPACTED") throw readError("compact the store", failure);
       });
-      await call("defragment the store", connection.unary(Maintenance.method.defragment, {}, slow));
-      await liftAlarms(memberIds, quick);
+      await connection.unary(Maintenance.method.defragment, {}, slow).catch(failedTo("defragment the store"));
+      // An alarm must be cleared for the member that raised it.
+      for (const memberID of memberIds.map(idFromHex)) {
+        const lift = { action: AlarmRequest_AlarmAction.DEACTIVATE, memberID, alarm: AlarmType.NOSPACE };
+        await connection
+          .unary(Maintenance.method.alarm, lift, quick)
+          .catch(failedTo("lift the alarm of the full store"));
+      }
     },
   };
 }

@@ -4,9 +4,10 @@
  */
 import type { DescMessage, DescMethodUnary, MessageInitShape } from "@bufbuild/protobuf";
 import { Cluster, Maintenance, type Member } from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";
-import { classifyFailure, readError, writeError } from "./call-failure.ts";
+import type { CallOptions } from "../../kv/key-value-store.ts";
+import { classifyFailure, failedTo, writeError } from "./call-failure.ts";
 import type { EtcdConnection } from "./connection.ts";
-import { memberIdFromHex, memberIdToHex } from "./messages.ts";
+import { idFromHex, idToHex } from "./messages.ts";
 
 export interface EtcdMember {
   /** Hex. */
@@ -18,31 +19,27 @@ export interface EtcdMember {
   readonly peerUrls: readonly string[];
 }
 
-export interface MemberCallOptions {
-  readonly signal?: AbortSignal | undefined;
-}
-
 export interface EtcdMembers {
   /**
    * `agreed`: members that a majority agrees on, instead of this member's view. @throws BlixardError STORE_UNAVAILABLE
    */
-  list(options?: MemberCallOptions & { readonly agreed?: boolean }): Promise<readonly EtcdMember[]>;
+  list(options?: CallOptions & { readonly agreed?: boolean }): Promise<readonly EtcdMember[]>;
   /**
    * Adds a member without a vote, so a member that never starts does not endanger the quorum.
    * @throws BlixardError STORE_UNAVAILABLE if a voter is not connected, STORE_CONFLICT if there is another learner
    */
   addLearner(
     peerUrl: string,
-    options?: MemberCallOptions,
+    options?: CallOptions,
   ): Promise<{ readonly memberId: string; readonly members: readonly EtcdMember[] }>;
   /** @throws BlixardError STORE_CONFLICT until it has caught up */
-  promote(memberId: string, options?: MemberCallOptions): Promise<void>;
+  promote(memberId: string, options?: CallOptions): Promise<void>;
   /** @throws BlixardError STORE_CONFLICT, STORE_UNAVAILABLE if the remaining members would have no quorum */
-  remove(memberId: string, options?: MemberCallOptions): Promise<void>;
+  remove(memberId: string, options?: CallOptions): Promise<void>;
   /** @throws BlixardError STORE_UNAVAILABLE */
-  setPeerUrl(memberId: string, peerUrl: string, options?: MemberCallOptions): Promise<void>;
+  setPeerUrl(memberId: string, peerUrl: string, options?: CallOptions): Promise<void>;
   /** Only works on the leading member. @throws BlixardError STORE_CONFLICT on others */
-  moveLeader(toMemberId: string, options?: MemberCallOptions): Promise<void>;
+  moveLeader(toMemberId: string, options?: CallOptions): Promise<void>;
 }
 
 const TIMEOUT_MS = 5000;
@@ -53,7 +50,7 @@ export function createEtcdMembers(connection: EtcdConnection): EtcdMembers {
     what: string,
     method: DescMethodUnary<I, O>,
     request: MessageInitShape<I>,
-    { signal }: MemberCallOptions = {},
+    { signal }: CallOptions = {},
   ) {
     return connection.unary(method, request, { timeoutMs: TIMEOUT_MS, signal }).catch((error: unknown) => {
       throw writeError(what, classifyFailure(error));
@@ -64,31 +61,27 @@ export function createEtcdMembers(connection: EtcdConnection): EtcdMembers {
     async list({ agreed = false, signal } = {}) {
       const options = { timeoutMs: TIMEOUT_MS, signal, requireLeader: agreed };
       const call = connection.unary(Cluster.method.memberList, { linearizable: agreed }, options);
-      try {
-        return (await call).members.map(memberFromMessage);
-      } catch (error) {
-        throw readError("list the members", classifyFailure(error));
-      }
+      return (await call.catch(failedTo("list the members"))).members.map(memberFromMessage);
     },
     async addLearner(peerUrl, options) {
       const request = { peerURLs: [peerUrl], isLearner: true };
       const answer = await write(`adding the member at ${peerUrl}`, Cluster.method.memberAdd, request, options);
-      return { memberId: memberIdToHex(answer.member?.ID ?? 0n), members: answer.members.map(memberFromMessage) };
+      return { memberId: idToHex(answer.member?.ID ?? 0n), members: answer.members.map(memberFromMessage) };
     },
     async promote(memberId, options) {
-      const request = { ID: memberIdFromHex(memberId) };
+      const request = { ID: idFromHex(memberId) };
       await write(`giving member ${memberId} a vote`, Cluster.method.memberPromote, request, options);
     },
     async remove(memberId, options) {
-      const request = { ID: memberIdFromHex(memberId) };
+      const request = { ID: idFromHex(memberId) };
       await write(`removing member ${memberId}`, Cluster.method.memberRemove, request, options);
     },
     async setPeerUrl(memberId, peerUrl, options) {
-      const request = { ID: memberIdFromHex(memberId), peerURLs: [peerUrl] };
+      const request = { ID: idFromHex(memberId), peerURLs: [peerUrl] };
       await write(`changing where member ${memberId} is reached`, Cluster.method.memberUpdate, request, options);
     },
     async moveLeader(toMemberId, options) {
-      const request = { targetID: memberIdFromHex(toMemberId) };
+      const request = { targetID: idFromHex(toMemberId) };
       await write(`handing leadership to member ${toMemberId}`, Maintenance.method.moveLeader, request, options);
     },
   };
@@ -96,7 +89,7 @@ export function createEtcdMembers(connection: EtcdConnection): EtcdMembers {
 
 function memberFromMessage(member: Member): EtcdMember {
   return {
-    id: memberIdToHex(member.ID),
+    id: idToHex(member.ID),
     name: member.name,
     learner: member.isLearner,
     peerUrls: member.peerURLs,

@@ -53,19 +53,13 @@ export async function* watchEtcd(options: EtcdWatchOptions): AsyncIterable<Watch
       }
     } catch (error) {
       if (signal.aborted) return;
-      checkResumable(options.prefix, error);
+      if (error instanceof BlixardError) throw error;
+      const failure = classifyFailure(error);
+      if (!failure.transient) throw readError(`watch ${options.prefix}`, failure);
       connection.reportTrouble(endpoint);
     }
-    if (signal.aborted) return;
-    await pause(clock, backoffMs(failures++, BACKOFF, random), signal);
-    if (!signal.aborted) options.onResume();
+    if (await pause(clock, backoffMs(failures++, BACKOFF, random), signal)) options.onResume();
   }
-}
-
-function checkResumable(prefix: string, error: unknown): void {
-  if (error instanceof BlixardError) throw error;
-  const failure = classifyFailure(error);
-  if (!failure.transient) throw readError(`watch ${prefix}`, failure);
 }
 
 /** Runs one stream until it ends. */
@@ -90,7 +84,8 @@ async function* watchOnce(options: EtcdWatchOptions, from: bigint): AsyncGenerat
       if (response.fragment) continue;
       const events = fragments;
       fragments = [];
-      const revision = response.events.length === 0 ? response.header?.revision : lastRevision(events);
+      const last = events.at(-1);
+      const revision = response.events.length === 0 ? response.header?.revision : last && revisionOf(last);
       if (revision !== undefined && revision >= from) yield { revision, events };
     }
   } finally {
@@ -137,11 +132,6 @@ function eventsOf(response: WatchResponse, from: bigint): WatchEvent[] {
     const event = watchEventFromMessage(message);
     return event === undefined || revisionOf(event) < from ? [] : [event];
   });
-}
-
-function lastRevision(events: readonly WatchEvent[]): bigint | undefined {
-  const last = events.at(-1);
-  return last === undefined ? undefined : revisionOf(last);
 }
 
 function compacted(prefix: string): BlixardError {

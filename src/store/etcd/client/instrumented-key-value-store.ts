@@ -16,18 +16,12 @@ import {
 } from "#gen/telemetry/metrics.ts";
 import { dbClient } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { ActiveSpan, AttributesOf, HistogramCell, Metrics, Telemetry } from "#telemetry/port.ts";
 import { statusNameOf } from "./call-failure.ts";
 import { endpointAddress, type EtcdEndpoint } from "./endpoint.ts";
 import { collectionOf } from "../../kv/keys.ts";
-import {
-  type CallOptions,
-  type KeyValueStore,
-  type Lease,
-  type LeaseRenewal,
-  firstKeyOf,
-} from "../../kv/key-value-store.ts";
+import { type CallOptions, firstKeyOf, type KeyValueStore } from "../../kv/key-value-store.ts";
 
 export interface InstrumentationOptions {
   readonly telemetry: Telemetry;
@@ -50,13 +44,18 @@ function createCallObserver(options: InstrumentationOptions) {
   const { telemetry, clock } = options;
   const { metrics, tracing } = telemetry;
   const reachable = metrics.bind(storeReachable, {});
-  const durations = createDurationCells(metrics);
+  /** With this, a call need not sort its attributes to find its cell. */
+  const durations = new Map<string, HistogramCell>();
 
-  function serverAttributes(): { "server.address"?: string; "server.port"?: number } {
+  function attributesOf({ operation, collection }: Call) {
     const endpoint = options.endpoint?.();
-    if (endpoint === undefined) return {};
-    const port = endpoint.kind === "tcp" ? { "server.port": endpoint.port } : {};
-    return { "server.address": endpointAddress(endpoint), ...port };
+    return {
+      "db.system.name": "etcd",
+      "db.operation.name": operation,
+      "db.collection.name": collection,
+      "server.address": endpoint && endpointAddress(endpoint),
+      "server.port": endpoint?.kind === "tcp" ? endpoint.port : undefined,
+    };
   }
 
   async function observe<T>(
@@ -66,13 +65,10 @@ function createCallObserver(options: InstrumentationOptions) {
   ): Promise<T> {
     if (tracing.active() === undefined) return await measure(call, run);
     const attributes = {
-      "db.system.name": "etcd",
-      "db.operation.name": call.operation,
-      "db.collection.name": call.collection,
+      ...attributesOf(call),
       "blixard.store.operation_count": call.operationCount,
       // In the conventions, a single operation does not count as a batch.
       "db.operation.batch.size": (call.operationCount ?? 0) > 1 ? call.operationCount : undefined,
-      ...serverAttributes(),
     };
     const name = call.collection === undefined ? call.operation : `${call.operation} ${call.collection}`;
     return await tracing.span(dbClient, { name, attributes }, async (span) => {
@@ -81,10 +77,7 @@ function createCallObserver(options: InstrumentationOptions) {
         describe?.(span, result);
         return result;
       } catch (error) {
-        span.setAttributes({
-          "db.response.status_code": statusNameOf(error),
-          ...(error instanceof BlixardError ? { "blixard.error.code": error.code } : {}),
-        });
+        span.setAttributes({ "db.response.status_code": statusNameOf(error) });
         throw error;
       }
     });
@@ -103,7 +96,9 @@ function createCallObserver(options: InstrumentationOptions) {
     } finally {
       if (errorType !== "CANCELLED") reachable.set(isUnreachable(errorType) ? 0 : 1);
       const seconds = (clock.monotonicMs() - startMs) / 1000;
-      durations(call, serverAttributes(), errorType, statusName).record(seconds);
+      const attributes = { ...attributesOf(call), "error.type": errorType, "db.response.status_code": statusName };
+      const bind = (): HistogramCell => metrics.bind(dbClientOperationDuration, attributes);
+      durations.getOrInsertComputed(Object.values(attributes).join(), bind).record(seconds);
     }
   }
 
@@ -113,29 +108,6 @@ function createCallObserver(options: InstrumentationOptions) {
 export function createInstrumentedKeyValueStore(store: KeyValueStore, options: InstrumentationOptions): KeyValueStore {
   const { metrics } = options.telemetry;
   const observe = createCallObserver(options);
-
-  async function observeRenewal(renew: () => Promise<LeaseRenewal>): Promise<LeaseRenewal> {
-    try {
-      const renewal = await observe({ operation: "lease_keep_alive" }, renew);
-      metrics.bind(storeLeaseRenewals, {}).add(1);
-      return renewal;
-    } catch (error) {
-      const errorType = error instanceof BlixardError ? error.code : "INTERNAL";
-      metrics.bind(storeLeaseRenewals, { "error.type": errorType }).add(1);
-      throw error;
-    }
-  }
-
-  function observeLease(lease: Lease): Lease {
-    const revoke = (): Promise<void> => observe({ operation: "lease_revoke" }, () => lease.revoke());
-    return {
-      id: lease.id,
-      ttlMs: lease.ttlMs,
-      keepAlive: () => observeRenewal(() => lease.keepAlive()),
-      revoke,
-      [Symbol.asyncDispose]: revoke,
-    };
-  }
 
   return {
     get: (key, callOptions) =>
@@ -194,10 +166,18 @@ export function createInstrumentedKeyValueStore(store: KeyValueStore, options: I
         active.add(-1);
       }
     },
-    async grantLease(ttlMs, callOptions) {
-      return observeLease(await observe({ operation: "lease_grant" }, () => store.grantLease(ttlMs, callOptions)));
+    grantLease: (ttlMs, callOptions) =>
+      observe({ operation: "lease_grant" }, () => store.grantLease(ttlMs, callOptions)),
+    async renewLease(leaseId) {
+      try {
+        const lease = await observe({ operation: "lease_keep_alive" }, () => store.renewLease(leaseId));
+        metrics.bind(storeLeaseRenewals, {}).add(1);
+        return lease;
+      } catch (error) {
+        metrics.bind(storeLeaseRenewals, { "error.type": toBlixardError(error).code }).add(1);
+        throw error;
+      }
     },
-    renewLease: (leaseId) => observeRenewal(() => store.renewLease(leaseId)),
     revokeLease: (leaseId, callOptions) =>
       observe({ operation: "lease_revoke" }, () => store.revokeLease(leaseId, callOptions)),
     close: () => store.close(),
@@ -207,31 +187,6 @@ export function createInstrumentedKeyValueStore(store: KeyValueStore, options: I
 /** Returns a counter for the etcd client's `onWatchResume`, because watches look uninterrupted from here. */
 export function createWatchResumeCounter(metrics: Metrics): (prefix: string) => void {
   return (prefix) => metrics.bind(storeWatchResumes, { "db.collection.name": collectionOf(prefix) }).add(1);
-}
-
-type DurationCells = (
-  call: Call,
-  server: { readonly "server.address"?: string; readonly "server.port"?: number },
-  errorType: string | undefined,
-  statusName: string | undefined,
-) => HistogramCell;
-
-/** Cells by their distinguishing values, so that a call need not sort attributes to find its cell. */
-function createDurationCells(metrics: Metrics): DurationCells {
-  const cells = new Map<string, HistogramCell>();
-  return (call, server, errorType, statusName) =>
-    cells.getOrInsertComputed(
-      `${call.operation} ${call.collection} ${errorType} ${statusName} ${server["server.address"]} ${server["server.port"]}`,
-      () =>
-        metrics.bind(dbClientOperationDuration, {
-          "db.system.name": "etcd",
-          "db.operation.name": call.operation,
-          "db.collection.name": call.collection,
-          ...server,
-          "error.type": errorType,
-          "db.response.status_code": statusName,
-        }),
-    );
 }
 
 function collectionFor(keyOrPrefix: string, options: CallOptions | undefined): string {

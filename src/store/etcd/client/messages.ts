@@ -4,25 +4,22 @@ import {
   Compare_CompareResult,
   Compare_CompareTarget,
   type CompareSchema,
-  type RequestOp,
-  RequestOpSchema,
+  type RequestOpSchema,
   type TxnRequest,
   TxnRequestSchema,
   type TxnResponse,
 } from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";
 import { type Event, Event_EventType, type KeyValue as KeyValueMessage } from "#gen/etcd/etcd/mvccpb/kv_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import type {
-  Compare,
-  KeyValue,
-  StoreOperation,
-  Transaction,
-  TransactionResult,
-  WatchEvent,
+import {
+  type Compare,
+  keyOrPrefixOf,
+  type KeyValue,
+  type StoreOperation,
+  type Transaction,
+  type TransactionResult,
+  type WatchEvent,
 } from "../../kv/key-value-store.ts";
-
-const LEASE_ID = /^[0-9a-f]{1,16}$/;
-const MEMBER_ID = /^[0-9a-f]{1,16}$/;
 
 export function keyBytes(key: string): Uint8Array {
   return Buffer.from(key, "utf8");
@@ -41,25 +38,19 @@ export function keyAfter(key: string): Uint8Array {
   return Buffer.concat([Buffer.from(key, "utf8"), Buffer.of(0)]);
 }
 
-/** etcd's IDs are signed in messages but unsigned everywhere else. */
-export function leaseIdToHex(id: bigint): string {
+export function idToHex(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16);
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */
-export function leaseIdFromHex(hex: string): bigint {
-  if (!LEASE_ID.test(hex)) throw new BlixardError("INVALID_ARGUMENT", `${JSON.stringify(hex)} is not a lease id`);
-  return BigInt.asIntN(64, BigInt(`0x${hex}`));
-}
-
-export function memberIdToHex(id: bigint): string {
-  return id.toString(16);
-}
-
-/** @throws BlixardError INVALID_ARGUMENT */
-export function memberIdFromHex(hex: string): bigint {
-  if (!MEMBER_ID.test(hex)) throw new BlixardError("INVALID_ARGUMENT", `${JSON.stringify(hex)} is not a member id`);
+export function idFromHex(hex: string): bigint {
+  if (!/^[0-9a-f]{1,16}$/.test(hex)) throw new BlixardError("INVALID_ARGUMENT", `${JSON.stringify(hex)} is not an ID`);
   return BigInt(`0x${hex}`);
+}
+
+/** The IDs of leases are signed in messages, but unsigned everywhere else. */
+export function leaseIdFromHex(hex: string): bigint {
+  return BigInt.asIntN(64, idFromHex(hex));
 }
 
 export function keyValueFromMessage(message: KeyValueMessage): KeyValue {
@@ -68,7 +59,7 @@ export function keyValueFromMessage(message: KeyValueMessage): KeyValue {
     value: message.value,
     createRevision: message.createRevision,
     modRevision: message.modRevision,
-    leaseId: message.lease === 0n ? undefined : leaseIdToHex(message.lease),
+    leaseId: message.lease === 0n ? undefined : idToHex(message.lease),
   };
 }
 
@@ -100,64 +91,34 @@ export function transactionResultOf(response: TxnResponse, transaction: Transact
 function compareInit(compare: Compare): MessageInitShape<typeof CompareSchema> {
   const { EQUAL, GREATER } = Compare_CompareResult;
   const { CREATE, MOD } = Compare_CompareTarget;
+  const key = keyBytes(keyOrPrefixOf(compare));
+  const notCreated = { case: "createRevision", value: 0n } as const;
   switch (compare.kind) {
     case "modRevision":
-      return {
-        result: EQUAL,
-        target: MOD,
-        key: keyBytes(compare.key),
-        targetUnion: { case: "modRevision", value: compare.equals },
-      };
+      return { result: EQUAL, target: MOD, key, targetUnion: { case: "modRevision", value: compare.equals } };
     case "createRevision":
-      return {
-        result: EQUAL,
-        target: CREATE,
-        key: keyBytes(compare.key),
-        targetUnion: { case: "createRevision", value: compare.equals },
-      };
+      return { result: EQUAL, target: CREATE, key, targetUnion: { case: "createRevision", value: compare.equals } };
     case "exists":
-      return {
-        result: GREATER,
-        target: CREATE,
-        key: keyBytes(compare.key),
-        targetUnion: { case: "createRevision", value: 0n },
-      };
+      return { result: GREATER, target: CREATE, key, targetUnion: notCreated };
     case "prefixEmpty":
       // This comparison holds only if the range is empty, because every key has a revision.
-      return {
-        result: EQUAL,
-        target: CREATE,
-        key: keyBytes(compare.prefix),
-        rangeEnd: prefixEnd(compare.prefix),
-        targetUnion: { case: "createRevision", value: 0n },
-      };
+      return { result: EQUAL, target: CREATE, key, rangeEnd: prefixEnd(compare.prefix), targetUnion: notCreated };
   }
 }
 
-function requestOpOf(operation: StoreOperation): RequestOp {
-  return create(RequestOpSchema, { request: requestInit(operation) });
-}
-
-function requestInit(operation: StoreOperation): NonNullable<MessageInitShape<typeof RequestOpSchema>["request"]> {
+function requestOpOf(operation: StoreOperation): MessageInitShape<typeof RequestOpSchema> {
+  const key = keyBytes(keyOrPrefixOf(operation));
   switch (operation.kind) {
-    case "put":
-      return {
-        case: "requestPut",
-        value: {
-          key: keyBytes(operation.key),
-          value: operation.value,
-          lease: operation.leaseId === undefined ? 0n : leaseIdFromHex(operation.leaseId),
-        },
-      };
+    case "put": {
+      const lease = operation.leaseId === undefined ? 0n : leaseIdFromHex(operation.leaseId);
+      return { request: { case: "requestPut", value: { key, value: operation.value, lease } } };
+    }
     case "delete":
-      return { case: "requestDeleteRange", value: { key: keyBytes(operation.key) } };
+      return { request: { case: "requestDeleteRange", value: { key } } };
     case "deletePrefix":
-      return {
-        case: "requestDeleteRange",
-        value: { key: keyBytes(operation.prefix), rangeEnd: prefixEnd(operation.prefix) },
-      };
+      return { request: { case: "requestDeleteRange", value: { key, rangeEnd: prefixEnd(operation.prefix) } } };
     case "get":
-      return { case: "requestRange", value: { key: keyBytes(operation.key) } };
+      return { request: { case: "requestRange", value: { key } } };
   }
 }
 

@@ -3,11 +3,6 @@ import { open, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 
-export interface DiskProbeOptions {
-  readonly directory: string;
-  readonly clock: Clock;
-}
-
 const WRITES = 40;
 const WRITE_BYTES = 2048;
 /** If the disk is very slow, not all writes are needed. */
@@ -15,7 +10,7 @@ const MAXIMUM_PROBE_MS = 2000;
 const SLOW_FDATASYNC_MS = 10;
 
 /** Durations of fdatasync in ms, ascending. @throws file system errors (ENOSPC, EACCES) */
-export async function measureFdatasync({ directory, clock }: DiskProbeOptions): Promise<readonly number[]> {
+export async function measureFdatasync(directory: string, clock: Clock): Promise<readonly number[]> {
   const path = join(directory, "fdatasync-probe");
   const file = await open(path, "w", 0o600);
   try {

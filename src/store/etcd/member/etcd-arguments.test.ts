@@ -13,7 +13,6 @@ function argumentsFor(version: string, overrides: Partial<EtcdArgumentsOptions> 
     memberName: "blixard-1",
     dataDir: "/data/etcd/data",
     quotaBytes: 1024,
-    compactionRetentionMs: 600_000,
     ...overrides,
   });
 }
@@ -71,15 +70,10 @@ test("an IPv6 address has brackets in URLs", () => {
 });
 
 test("no version gets an unsupported argument", () => {
-  const tracing = { address: "127.0.0.1:4317", serviceName: "etcd" };
-  const names = (version: string): string[] =>
-    argumentsFor(version, { tracing }).map((argument) => argument.split("=")[0] ?? "");
+  const names = (version: string): string[] => argumentsFor(version).map((argument) => argument.split("=")[0] ?? "");
   assert.ok(names("3.4.23").includes("--logger"));
-  assert.ok(!names("3.4.23").some((name) => name.includes("tracing")));
   assert.ok(!names("3.5.16").includes("--logger"));
-  assert.ok(names("3.5.16").includes("--experimental-enable-distributed-tracing"));
   for (const version of ["3.6.14", "3.7.1"]) {
-    assert.ok(names(version).includes("--enable-distributed-tracing"));
     assert.ok(!names(version).some((name) => name.startsWith("--experimental")), version);
   }
 });

@@ -5,10 +5,11 @@
  * larger cluster, peers use mutual TLS. Sockets are created in the working directory under the "host names" below,
  * because etcd refuses absolute paths.
  */
+import { formatSocketAddress } from "#base/url-parts.ts";
 import type { PeerMember } from "#model/cluster/consensus.ts";
 import { electionTimers } from "#model/cluster/lease-timing.ts";
 import type { EtcdVersion } from "./etcd-version.ts";
-import { type PeerListener, peerListenUrl, peerUrlOf } from "./peer-listener.ts";
+import { type PeerListener, peerUrlOf } from "./peer-listener.ts";
 
 export const CLIENT_SOCKET_NAME = "localhost:2379";
 const PEER_SOCKET_NAME = "localhost:2380";
@@ -18,8 +19,6 @@ export interface EtcdArgumentsOptions {
   readonly memberName: string;
   readonly dataDir: string;
   readonly quotaBytes: number;
-  /** History to keep for watchers that fall behind. */
-  readonly compactionRetentionMs: number;
   /** Undefined: the member is alone, and nobody can join it. */
   readonly peers?: PeerListener | undefined;
   /**
@@ -29,12 +28,10 @@ export interface EtcdArgumentsOptions {
   readonly joins?: readonly PeerMember[] | undefined;
   /** Makes it the only member of its cluster. Data that only the others had is lost. */
   readonly forceNewCluster?: boolean | undefined;
-  /** OTLP/gRPC receiver on loopback, `host:port`, for the member's own spans (3.5 and newer). */
-  readonly tracing?: { readonly address: string; readonly serviceName: string };
 }
 
 export function planEtcdArguments(options: EtcdArgumentsOptions): string[] {
-  const { version, memberName, dataDir, quotaBytes, compactionRetentionMs } = options;
+  const { version, memberName, dataDir, quotaBytes } = options;
   const clientUrl = `unix://${CLIENT_SOCKET_NAME}`;
   const socketUrl = `unix://${PEER_SOCKET_NAME}`;
   const { peers } = options;
@@ -46,7 +43,7 @@ export function planEtcdArguments(options: EtcdArgumentsOptions): string[] {
     `--data-dir=${dataDir}`,
     `--listen-client-urls=${clientUrl}`,
     `--advertise-client-urls=${clientUrl}`,
-    `--listen-peer-urls=${peers === undefined ? socketUrl : peerListenUrl(peers)}`,
+    `--listen-peer-urls=${peers === undefined ? socketUrl : `https://${formatSocketAddress(peers)}`}`,
     `--initial-advertise-peer-urls=${peerUrl}`,
     `--initial-cluster=${members.map((member) => `${member.name}=${member.peerUrl}`).join(",")}`,
     `--initial-cluster-state=${options.joins === undefined ? "new" : "existing"}`,
@@ -57,7 +54,8 @@ export function planEtcdArguments(options: EtcdArgumentsOptions): string[] {
     `--election-timeout=${electionMs}`,
     `--quota-backend-bytes=${quotaBytes}`,
     "--auto-compaction-mode=periodic",
-    `--auto-compaction-retention=${Math.ceil(compactionRetentionMs / 1000)}s`,
+    // Watchers that fall behind can catch up for this long.
+    "--auto-compaction-retention=600s",
     // Number of log entries in memory. Older versions keep 100,000.
     "--snapshot-count=10000",
     // Above the client's own limit of 1.5 MiB, so that users see the client's error.
@@ -67,7 +65,6 @@ export function planEtcdArguments(options: EtcdArgumentsOptions): string[] {
     "--log-outputs=stderr",
     "--log-level=info",
     ...versionArguments(version),
-    ...tracingArguments(version, options.tracing),
   ];
 }
 
@@ -88,17 +85,6 @@ function peerTlsArguments(version: EtcdVersion, { tls }: PeerListener): string[]
 function versionArguments(version: EtcdVersion): string[] {
   // Defaults since 3.5. Without them, 3.4 would log in its old format and disturb a cluster that it rejoins.
   return isAtLeast(version, 5) ? [] : ["--logger=zap", "--pre-vote=true"];
-}
-
-function tracingArguments(version: EtcdVersion, tracing: EtcdArgumentsOptions["tracing"]): string[] {
-  if (tracing === undefined || !isAtLeast(version, 5)) return [];
-  // 3.6 removed the prefix, and 3.7 no longer accepts it. The rate stays 0: only calls in a sampled trace are recorded.
-  const prefix = isAtLeast(version, 6) ? "--" : "--experimental-";
-  return [
-    `${prefix}enable-distributed-tracing=true`,
-    `${prefix}distributed-tracing-address=${tracing.address}`,
-    `${prefix}distributed-tracing-service-name=${tracing.serviceName}`,
-  ];
 }
 
 function isAtLeast(version: EtcdVersion, minor: number): boolean {

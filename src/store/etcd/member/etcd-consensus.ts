@@ -1,21 +1,12 @@
 /** Lists and changes members of the consensus through this node's own member. */
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Consensus, ConsensusMember } from "../../kv/consensus.ts";
-import { ACTIVE_PEERS, findConnectedMembers } from "./connected-members.ts";
-import type { EtcdMaintenance } from "../client/etcd-maintenance.ts";
-import type { EtcdMember, EtcdMembers } from "../client/etcd-members.ts";
-import { parseMetricsPage, readMetricsPage } from "./member-metrics-page.ts";
-import type { PeerTlsFiles } from "./peer-listener.ts";
+import type { EtcdMember } from "../client/etcd-members.ts";
+import { inspectMember, type MemberAccess } from "./connected-members.ts";
 import type { EtcdSupervisor } from "./supervisor.ts";
 
-export interface EtcdConsensusOptions {
-  readonly maintenance: Pick<EtcdMaintenance, "status" | "checkServing">;
-  readonly members: EtcdMembers;
+export interface EtcdConsensusOptions extends MemberAccess {
   readonly supervisor: Pick<EtcdSupervisor, "openToPeers">;
-  /** Client socket of the member. */
-  readonly socketPath: string;
-  /** The certificates for calls to other members. Undefined: the member stays alone. */
-  readonly peerTls: PeerTlsFiles | undefined;
 }
 
 export interface EtcdConsensus extends Consensus {
@@ -26,19 +17,12 @@ export interface EtcdConsensus extends Consensus {
 }
 
 export function createEtcdConsensus(options: EtcdConsensusOptions): EtcdConsensus {
-  const { maintenance, members, supervisor, socketPath, peerTls } = options;
+  const { maintenance, members, supervisor } = options;
 
   async function list(signal: AbortSignal, { agreed } = { agreed: true }): Promise<readonly ConsensusMember[]> {
     // Older members return what they have applied. After this read, that includes all earlier changes.
     if (agreed) await maintenance.checkServing(signal);
-    const [known, status, page] = await Promise.all([
-      members.list({ signal, agreed }),
-      maintenance.status(signal),
-      readMetricsPage(socketPath, signal),
-    ]);
-    const samples = parseMetricsPage(page, (name) => name === ACTIVE_PEERS);
-    const others = known.filter(({ id }) => id !== status.memberId);
-    const connected = await findConnectedMembers(others, samples, peerTls, signal);
+    const { known, status, connected } = await inspectMember(options, { signal, agreed });
     return known.map((member) => {
       const own = member.id === status.memberId;
       const { id, learner } = member;
@@ -60,7 +44,7 @@ export function createEtcdConsensus(options: EtcdConsensusOptions): EtcdConsensu
     members: list,
     handOverLeadership,
     async add(peerUrl, signal) {
-      await supervisor.openToPeers(signal);
+      await supervisor.openToPeers();
       const added = await members.addLearner(peerUrl, { signal });
       return { memberId: added.memberId, members: added.members.map(toPeerMember) };
     },

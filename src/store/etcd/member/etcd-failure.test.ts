@@ -7,7 +7,7 @@ const exitOne = { code: 1, signal: undefined };
 
 function codeOf(line: string, exit: Parameters<typeof diagnoseMemberEnd>[0] = exitOne): string {
   const end = diagnoseMemberEnd(exit, ['{"level":"info","msg":"starting an etcd server"}', line], "/data");
-  return end.kind === "removed" ? "removed" : end.error.code;
+  return end.code;
 }
 
 test("the last output of etcd becomes an error with a hint", () => {
@@ -51,7 +51,7 @@ test("a member that is killed after another one crashed is started again", () =>
 
 test("a member that was removed from its cluster exits with 0 and reports it", () => {
   const line = '{"level":"warn","msg":"the member has been permanently removed from the cluster"}';
-  assert.equal(codeOf(line, { code: 0, signal: undefined }), "removed");
+  assert.equal(codeOf(line, { code: 0, signal: undefined }), "MEMBER_REMOVED");
   assert.equal(codeOf("", { code: 0, signal: undefined }), "STORE_UNAVAILABLE");
 });
 
@@ -59,7 +59,7 @@ test("a member that crashes after its own removal is removed, but not one that c
   const crash = { code: 2, signal: undefined };
   const removalOf = (id: string): string =>
     `{"level":"info","msg":"removed member","cluster-id":"c1","local-member-id":"7ac6","removed-remote-peer-id":"${id}"}`;
-  assert.equal(codeOf(removalOf("7ac6"), crash), "removed");
+  assert.equal(codeOf(removalOf("7ac6"), crash), "MEMBER_REMOVED");
   assert.equal(codeOf(removalOf("7ac61"), crash), "STORE_UNAVAILABLE");
 });
 
@@ -70,8 +70,7 @@ test("the error contains the relevant lines, without stack traces", () => {
     ["panic: failed to open database", "goroutine 1 [running]:", ...trace],
     "/data",
   );
-  assert.equal(end.kind, "failed");
-  const text = causeChain(end.error).join("\n");
+  const text = causeChain(end).join("\n");
   assert.match(text, /panic: failed to open database/);
   assert.doesNotMatch(text, /frame\.go/);
 });
@@ -79,7 +78,7 @@ test("the error contains the relevant lines, without stack traces", () => {
 test("after problems that are temporary or can be repaired, the member is started again", () => {
   const worth = (line: string, hasFailedToStart = true): boolean => {
     const end = diagnoseMemberEnd(exitOne, [line], "/data");
-    return end.kind === "failed" && !isFinalProblem(end.error, hasFailedToStart);
+    return !isFinalProblem(end, hasFailedToStart);
   };
   assert.equal(worth("Killed"), true);
   assert.equal(worth("invalid downgrade"), true);

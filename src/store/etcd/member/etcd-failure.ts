@@ -4,10 +4,6 @@ import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import type { ExitStatus } from "#process/spawn.ts";
 
-export type MemberEnd =
-  /** It was removed from its cluster and will never run again. */
-  { readonly kind: "removed" } | { readonly kind: "failed"; readonly error: BlixardError };
-
 interface Symptom {
   readonly text: RegExp;
   readonly code: ErrorCode;
@@ -104,9 +100,9 @@ export function diagnoseMemberEnd(
   lines: readonly string[],
   dataDir: string,
   isStarting = false,
-): MemberEnd {
+): BlixardError {
   const text = lines.join("\n");
-  if ((exit.code === 0 && REMOVED.test(text)) || APPLIED_OWN_REMOVAL.test(text)) return { kind: "removed" };
+  if ((exit.code === 0 && REMOVED.test(text)) || APPLIED_OWN_REMOVAL.test(text)) return removedError();
   // Usually the last message is the most important one. But a full disk is followed by a panic, so the order matters.
   const ownText = lines.filter((line) => !ABOUT_OTHERS.test(line)).join("\n");
   const symptom =
@@ -114,14 +110,11 @@ export function diagnoseMemberEnd(
     (isStarting && tellingLines(lines).some((line) => isComplaintAboutData(line, dataDir)) ? CORRUPT : undefined);
   const how = exit.signal === undefined ? `exit code ${exit.code ?? "unknown"}` : exit.signal;
   const cause = new Error(`etcd ended with ${how}; it wrote last:\n${tellingLines(lines).map(shorten).join("\n")}`);
-  const error =
-    symptom === undefined
-      ? new BlixardError("STORE_UNAVAILABLE", "the consensus member ended", {
-          cause,
-          hint: "See its log: etcd.log in the data directory.",
-        })
-      : new BlixardError(symptom.code, `${symptom.message} (${dataDir})`, { cause, hint: symptom.hint });
-  return { kind: "failed", error };
+  if (symptom === undefined) {
+    const hint = "See its log: etcd.log in the data directory.";
+    return new BlixardError("STORE_UNAVAILABLE", "the consensus member ended", { cause, hint });
+  }
+  return new BlixardError(symptom.code, `${symptom.message} (${dataDir})`, { cause, hint: symptom.hint });
 }
 
 /**
@@ -144,15 +137,12 @@ function tellingLines(lines: readonly string[]): readonly string[] {
 
 /** Converts a line of etcd's JSON log to "level message error". Other lines are unchanged. */
 function shorten(line: string): string {
-  return (readableLine(line) ?? line).slice(0, MAXIMUM_LINE_LENGTH);
+  const record = matchJson(logRecord, line);
+  const readable = record && [record.level, record.msg, record.error].filter((part) => part !== "").join(": ");
+  return (readable ?? line).slice(0, MAXIMUM_LINE_LENGTH);
 }
 
 const logRecord = z.object({ level: z.string(), msg: z.string(), error: z.prefault(z.string(), "") });
-
-function readableLine(line: string): string | undefined {
-  const record = matchJson(logRecord, line);
-  return record && [record.level, record.msg, record.error].filter((part) => part !== "").join(": ");
-}
 
 /** A member that was removed never runs again. Users see this only if the node knows no other server. */
 export function removedError(): BlixardError {

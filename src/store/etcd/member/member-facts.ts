@@ -30,22 +30,14 @@ import {
 import { toleratedLosses } from "#model/cluster/consensus.ts";
 import type { Observer, Telemetry } from "#telemetry/port.ts";
 import type { MemberStatus } from "../../kv/key-value-store.ts";
-import { ACTIVE_PEERS, findConnectedMembers } from "./connected-members.ts";
-import type { EtcdMaintenance } from "../client/etcd-maintenance.ts";
-import type { EtcdMember, EtcdMembers } from "../client/etcd-members.ts";
-import { parseMetricsPage, readMetricsPage, type Sample } from "./member-metrics-page.ts";
-import type { PeerTlsFiles } from "./peer-listener.ts";
+import type { EtcdMember } from "../client/etcd-members.ts";
+import { inspectMember, type MemberAccess } from "./connected-members.ts";
+import type { Sample } from "./member-metrics-page.ts";
 
-export interface RaftMetricsSource {
+export interface RaftMetricsSource extends MemberAccess {
   readonly nodeId: string;
-  readonly maintenance: Pick<EtcdMaintenance, "status">;
-  readonly members: Pick<EtcdMembers, "list">;
   /** Nodes of the other members. While undefined, their series are missing. */
   readonly nodeIdOf: (memberId: string) => string | undefined;
-  /** Client socket of the member. */
-  readonly socketPath: string;
-  /** The certificates for calls to other members. Undefined: the member stays alone. */
-  readonly peerTls: PeerTlsFiles | undefined;
 }
 
 const STATUS_INTERVAL_MS = 1000;
@@ -61,25 +53,24 @@ const histograms = [
   { metric: raftSnapshotDuration, source: "etcd_debugging_snap_save_total_duration_seconds" },
 ] as const;
 
-const numbers = {
-  leaderChanges: "etcd_server_leader_changes_seen_total",
-  proposalsCommitted: "etcd_server_proposals_committed_total",
-  proposalsFailed: "etcd_server_proposals_failed_total",
-  proposalsPending: "etcd_server_proposals_pending",
-  heartbeatFailures: "etcd_server_heartbeat_send_failures_total",
-  quotaBytes: "etcd_server_quota_backend_bytes",
-} as const;
+const numbers = [
+  { metric: raftLeaderChanges, source: "etcd_server_leader_changes_seen_total" },
+  { metric: raftProposals, source: "etcd_server_proposals_committed_total" },
+  { metric: raftProposalActive, source: "etcd_server_proposals_pending" },
+  { metric: raftHeartbeatFailures, source: "etcd_server_heartbeat_send_failures_total" },
+  { metric: raftStorageLimit, source: "etcd_server_quota_backend_bytes" },
+] as const;
+const FAILED_PROPOSALS = "etcd_server_proposals_failed_total";
 
 /** Key is the ID in `Remote` or `To`. */
 const peers = {
-  active: ACTIVE_PEERS,
   disconnects: "etcd_network_disconnected_peers_total",
   roundTrips: "etcd_network_peer_round_trip_time_seconds",
 } as const;
 
 const wantedNames: ReadonlySet<string> = new Set([
-  ...Object.values(numbers),
-  peers.active,
+  ...numbers.map(({ source }) => source),
+  FAILED_PROPOSALS,
   peers.disconnects,
   ...[peers.roundTrips, ...histograms.map(({ source }) => source)].flatMap((source) => [
     `${source}_bucket`,
@@ -110,11 +101,7 @@ export function registerRaftMetrics(telemetry: Telemetry, source: RaftMetricsSou
     telemetry.metrics.observeGroup({
       name: "raft_member",
       metrics: [
-        raftLeaderChanges,
-        raftProposals,
-        raftProposalActive,
-        raftHeartbeatFailures,
-        raftStorageLimit,
+        ...numbers.map(({ metric }) => metric),
         raftPeerUp,
         raftPeerRoundTripDuration,
         raftPeerDisconnects,
@@ -126,18 +113,15 @@ export function registerRaftMetrics(telemetry: Telemetry, source: RaftMetricsSou
       timeoutMs: PAGE_INTERVAL_MS / 2,
       toleratedFailures: TOLERATED_ABSENCE_MS / PAGE_INTERVAL_MS,
       collect: async (observer, signal) => {
-        const [page, members, status] = await Promise.all([
-          readMetricsPage(source.socketPath, signal),
-          source.members.list({ signal }),
-          source.maintenance.status(signal),
-        ]);
-        const samples = parseMetricsPage(page, (name) => wantedNames.has(name));
+        const { known, status, samples, connected } = await inspectMember(
+          source,
+          { signal, agreed: false },
+          wantedNames,
+        );
         observePage(observer, samples);
-        const others = members.filter(({ id }) => id !== status.memberId);
-        const connected = await findConnectedMembers(others, samples, source.peerTls, signal);
-        for (const { id } of others)
+        for (const { id } of known.filter((member) => member.id !== status.memberId))
           observePeer(observer, samples, { id, isUp: connected.has(id) }, source.nodeIdOf(id));
-        observeMembers(observer, members, status, connected);
+        observeMembers(observer, known, status, connected);
       },
     }),
   );
@@ -157,18 +141,11 @@ function observeStatus(observer: Observer, status: MemberStatus): void {
 }
 
 function observePage(observer: Observer, samples: readonly Sample[]): void {
-  const observeIfThere = (name: string, observe: (value: number) => void): void => {
-    const value = samples.find((sample) => sample.name === name)?.value;
-    if (value !== undefined) observe(value);
-  };
-  observeIfThere(numbers.leaderChanges, (value) => observer.observe(raftLeaderChanges, value, {}));
-  observeIfThere(numbers.proposalsCommitted, (value) => observer.observe(raftProposals, value, {}));
-  observeIfThere(numbers.proposalsFailed, (value) =>
-    observer.observe(raftProposals, value, { "error.type": "proposal_failed" }),
-  );
-  observeIfThere(numbers.proposalsPending, (value) => observer.observe(raftProposalActive, value, {}));
-  observeIfThere(numbers.heartbeatFailures, (value) => observer.observe(raftHeartbeatFailures, value, {}));
-  observeIfThere(numbers.quotaBytes, (value) => observer.observe(raftStorageLimit, value, {}));
+  for (const { name, value } of samples) {
+    const metric = numbers.find(({ source }) => source === name)?.metric;
+    if (metric !== undefined) observer.observe(metric, value, {});
+    if (name === FAILED_PROPOSALS) observer.observe(raftProposals, value, { "error.type": "proposal_failed" });
+  }
   for (const { metric, source } of histograms) {
     const histogram = sumHistograms(samples, source);
     if (histogram !== undefined) observer.observeHistogram(metric, histogram, {});
@@ -176,27 +153,14 @@ function observePage(observer: Observer, samples: readonly Sample[]): void {
 }
 
 /** Sums a histogram over all label sets (3.5 splits apply durations by operation). Undefined if there is none. Pure. */
-export function sumHistograms(
-  samples: readonly Sample[],
-  name: string,
-): { sum: number; count: number; bounds: number[]; cumulativeCounts: number[] } | undefined {
-  const counts = new Map<number, number>();
-  let sum = 0;
-  let count = 0;
-  let found = false;
-  for (const sample of samples) {
-    if (sample.name === `${name}_sum`) sum += sample.value;
-    if (sample.name === `${name}_count`) {
-      count += sample.value;
-      found = true;
-    }
-    if (sample.name !== `${name}_bucket`) continue;
-    const bound = Number(sample.labels.get("le"));
-    if (Number.isFinite(bound)) counts.set(bound, (counts.get(bound) ?? 0) + sample.value);
-  }
-  if (!found) return undefined;
-  const bounds = [...counts.keys()].toSorted((left, right) => left - right);
-  return { sum, count, bounds, cumulativeCounts: bounds.map((bound) => counts.get(bound) ?? 0) };
+export function sumHistograms(samples: readonly Sample[], name: string) {
+  const partOf = (suffix: string) => samples.filter((sample) => sample.name === `${name}_${suffix}`);
+  const total = (some: readonly Sample[] = []): number => some.reduce((sum, { value }) => sum + value, 0);
+  if (partOf("count").length === 0) return undefined;
+  const buckets = Map.groupBy(partOf("bucket"), ({ labels }) => Number(labels.get("le")));
+  const bounds = [...buckets.keys()].filter(Number.isFinite).toSorted((left, right) => left - right);
+  const cumulativeCounts = bounds.map((bound) => total(buckets.get(bound)));
+  return { sum: total(partOf("sum")), count: total(partOf("count")), bounds, cumulativeCounts };
 }
 
 function observePeer(

@@ -10,9 +10,10 @@
  */
 import { lstat, mkdir, readdir, readFile, rename } from "node:fs/promises";
 import { join } from "node:path";
-import type { PeerMember } from "#model/cluster/consensus.ts";
-import { BlixardError, unlessThrown } from "#base/errors.ts";
-import { systemCodeOf } from "#base/system-error.ts";
+import * as z from "zod/mini";
+import { BlixardError } from "#base/errors.ts";
+import { matchJson, parseJson } from "#base/json.ts";
+import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { identitySchema, type ProcessIdentity } from "#process/identity.ts";
@@ -20,32 +21,24 @@ import { toStorageError } from "#process/storage-error.ts";
 import { REPAIR_HINT } from "./etcd-failure.ts";
 import { type EtcdVersion, formatEtcdVersion, isOlderMinor, parseEtcdVersion } from "./etcd-version.ts";
 
-export interface MemberPaths {
-  readonly root: string;
-  readonly data: string;
-  readonly log: string;
-  readonly member: string;
-  readonly process: string;
-  readonly removed: string;
-}
+export type MemberPaths = ReturnType<typeof memberPathsIn>;
 
-export interface MemberFile {
-  readonly name: string;
-  /** Newest etcd version that has opened the data. Undefined before the first start. */
-  readonly etcdVersion: EtcdVersion | undefined;
+const memberFile = z.object({
+  name: z.string().check(z.regex(/^[a-z0-9-]{1,64}$/)),
+  /** Newest etcd version that has opened the data. Absent before the first start. */
+  etcdVersion: z.optional(z.pipe(z.string(), z.transform(parseEtcdVersion))),
   /** It was ready at least once, so its log must exist. */
-  readonly bootstrapped: boolean;
+  bootstrapped: z.boolean(),
   /** Others can join or have joined, so it listens for peers over TCP. */
-  readonly openToPeers: boolean;
-  /** The ID that the cluster has given it, in hex. Undefined before it was ready. */
-  readonly memberId: string | undefined;
-  /** All members of the cluster that it was invited to, including itself. Undefined if it started its own cluster. */
-  readonly joins: readonly PeerMember[] | undefined;
-}
+  openToPeers: z.boolean(),
+  /** The ID that the cluster has given it, in hex. Absent before it was ready. */
+  memberId: z.optional(z.string()),
+  /** All members of the cluster that it was invited to, including itself. Absent if it started its own cluster. */
+  joins: z.optional(z.readonly(z.array(z.object({ name: z.string(), peerUrl: z.string() })))),
+});
+export type MemberFile = Readonly<z.output<typeof memberFile>>;
 
-const MEMBER_NAME = /^[a-z0-9-]{1,64}$/;
-
-export function memberPathsIn(dataDir: string): MemberPaths {
+export function memberPathsIn(dataDir: string) {
   const root = join(dataDir, "etcd");
   return {
     root,
@@ -60,7 +53,6 @@ export function memberPathsIn(dataDir: string): MemberPaths {
 /** @throws BlixardError DATA_DIRECTORY_UNUSABLE, DISK_FULL */
 export async function ensureMemberDirectory(paths: MemberPaths): Promise<void> {
   try {
-    await mkdir(paths.root, { recursive: true, mode: 0o700 });
     await mkdir(paths.data, { recursive: true, mode: 0o700 });
   } catch (cause) {
     throw toDirectoryError(paths.root, cause);
@@ -82,22 +74,6 @@ export async function moveMemberDirectory({ root }: MemberPaths, target: string)
   }
 }
 
-/** Reads the member's file, or creates it with a new name. @throws BlixardError DATA_DIRECTORY_CORRUPT, … */
-export async function ensureMemberFile(paths: MemberPaths, newName: () => string): Promise<MemberFile> {
-  const existing = await readMemberFile(paths);
-  if (existing !== undefined) return existing;
-  const member: MemberFile = {
-    name: newName(),
-    etcdVersion: undefined,
-    bootstrapped: false,
-    openToPeers: false,
-    memberId: undefined,
-    joins: undefined,
-  };
-  await writeMemberFile(paths, member);
-  return member;
-}
-
 export async function writeMemberFile(paths: MemberPaths, member: MemberFile): Promise<void> {
   const { etcdVersion, ...rest } = member;
   const record = { ...rest, etcdVersion: etcdVersion && formatEtcdVersion(etcdVersion) };
@@ -107,30 +83,9 @@ export async function writeMemberFile(paths: MemberPaths, member: MemberFile): P
 /** Undefined if this node has no member. @throws BlixardError DATA_DIRECTORY_CORRUPT, DATA_DIRECTORY_UNUSABLE */
 export async function readMemberFile(paths: Pick<MemberPaths, "member">): Promise<MemberFile | undefined> {
   const text = await readOptional(paths.member);
-  return text === undefined ? undefined : parseMemberFile(paths.member, text);
-}
-
-function parseMemberFile(path: string, text: string): MemberFile {
-  const { name, etcdVersion, bootstrapped, openToPeers, memberId, joins } = parseObject(text);
-  if (typeof name !== "string" || !MEMBER_NAME.test(name)) {
-    throw new BlixardError("DATA_DIRECTORY_CORRUPT", `${path} does not contain the name of a member`, {
-      hint: REPAIR_HINT,
-    });
-  }
-  return {
-    name,
-    etcdVersion: typeof etcdVersion === "string" ? parseEtcdVersion(etcdVersion) : undefined,
-    bootstrapped: bootstrapped === true,
-    openToPeers: openToPeers === true,
-    memberId: typeof memberId === "string" ? memberId : undefined,
-    joins: Array.isArray(joins) ? joins.flatMap(parsePeerMember) : undefined,
-  };
-}
-
-function parsePeerMember(value: unknown): PeerMember[] {
-  if (!isObject(value)) return [];
-  const { name, peerUrl } = value;
-  return typeof name === "string" && typeof peerUrl === "string" ? [{ name, peerUrl }] : [];
+  const refuse = (problem: string): BlixardError =>
+    new BlixardError("DATA_DIRECTORY_CORRUPT", `${paths.member} is damaged: ${problem}`, { hint: REPAIR_HINT });
+  return text === undefined ? undefined : parseJson(memberFile, text, refuse);
 }
 
 /**
@@ -162,8 +117,8 @@ export function checkNotDowngraded(member: MemberFile, version: EtcdVersion, dat
 export async function readProcessFile(paths: MemberPaths): Promise<ProcessIdentity | undefined> {
   const text = await readOptional(paths.process);
   if (text === undefined) return undefined;
-  const value = parseObject(text);
-  return value["directory"] === readDirectoryIdentity(paths.root) ? identitySchema.safeParse(value).data : undefined;
+  const value = matchJson(z.looseObject({ directory: z.string() }), text);
+  return value?.directory === readDirectoryIdentity(paths.root) ? identitySchema.safeParse(value).data : undefined;
 }
 
 export async function writeProcessFile(paths: MemberPaths, identity: ProcessIdentity): Promise<void> {
@@ -181,20 +136,10 @@ export async function markRemoved(paths: MemberPaths): Promise<void> {
 
 async function readOptional(path: string): Promise<string | undefined> {
   try {
-    return await readFile(path, "utf8");
+    return await unlessMissing(readFile(path, "utf8"));
   } catch (error) {
-    if (systemCodeOf(error) === "ENOENT") return undefined;
     throw toDirectoryError(path, error);
   }
-}
-
-function parseObject(text: string): Readonly<Record<string, unknown>> {
-  const value = unlessThrown((): unknown => JSON.parse(text));
-  return isObject(value) ? value : {};
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null;
 }
 
 /** Like `toStorageError`, but a file instead of a directory (or the reverse) means a damaged store. */

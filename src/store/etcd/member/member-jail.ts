@@ -9,8 +9,9 @@ import { readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from "n
 import { join, resolve } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
-import { type JailedProgram, jailProgram } from "#process/jail/jail.ts";
+import { jailProgram } from "#process/jail/jail.ts";
 import { fixedUser, type JailUser } from "#process/jail/user-ids.ts";
+import type { Logger } from "#telemetry/port.ts";
 import { CLIENT_SOCKET_NAME } from "./etcd-arguments.ts";
 import type { PeerListener } from "./peer-listener.ts";
 
@@ -18,25 +19,14 @@ export interface MemberJailOptions {
   readonly etcdPath: string;
   readonly tools: FindToolOptions;
   readonly runDir: string;
-  /** Its spans go to a port of the host. */
-  readonly tracing?: unknown;
-}
-
-/** Methods throw errors of the file system. */
-export interface MemberJail {
-  /** No member may run. Returns the listener with the files that the member can read. */
-  prepare(peers: PeerListener | undefined): { program: JailedProgram; peers: PeerListener | undefined };
-  /** Gives the member's socket the name that clients use. Throws until the member has created it. */
-  publishSocket(): void;
-  /** Passes on a renewed certificate. */
-  copyCertificates(): void;
-  /** Removes the socket and the copies. */
-  clear(): void;
+  readonly logger: Logger;
 }
 
 const FIRST_UNPRIVILEGED_PORT = 1024;
+const CERTIFICATE_CHECK_MS = 1_000;
 
-export function createMemberJail(options: MemberJailOptions, dataFolder: string): MemberJail {
+/** Copies renewed certificates into the jail until `close`. */
+export function createMemberJail(options: MemberJailOptions, dataFolder: string) {
   const user = process.getuid?.() === 0 ? fixedUser("etcd") : undefined;
   const folder = resolve(options.runDir, "etcd");
   const tlsFolder = resolve(options.runDir, "etcd-tls");
@@ -44,7 +34,9 @@ export function createMemberJail(options: MemberJailOptions, dataFolder: string)
   const authoritiesFile = join(tlsFolder, "authorities.pem");
   const socketPath = join(options.runDir, CLIENT_SOCKET_NAME);
   const copied = new Map<string, string>();
+  const certificateWatch = setInterval(passOnCertificate, CERTIFICATE_CHECK_MS).unref();
   let listener: PeerListener | undefined;
+  let hasCopyFailed = false;
 
   function copy(path: string, ...originals: readonly string[]): void {
     const text = [...new Set(originals)].map((original) => readFileSync(original, "utf8")).join("\n");
@@ -60,6 +52,16 @@ export function createMemberJail(options: MemberJailOptions, dataFolder: string)
     if (listener !== undefined) copy(identityFile, listener.tls.keyFile, listener.tls.certificateFile);
   }
 
+  function passOnCertificate(): void {
+    try {
+      copyCertificates();
+      hasCopyFailed = false;
+    } catch (error) {
+      if (!hasCopyFailed) options.logger.warn("the consensus member keeps its earlier certificate", {}, error);
+      hasCopyFailed = true;
+    }
+  }
+
   function clear(): void {
     listener = undefined;
     copied.clear();
@@ -67,7 +69,8 @@ export function createMemberJail(options: MemberJailOptions, dataFolder: string)
   }
 
   return {
-    prepare(peers) {
+    /** No member may run. Returns the listener with the files that the member can read. @throws file system errors */
+    prepare(peers: PeerListener | undefined) {
       clear();
       mkdirSync(options.runDir, { recursive: true, mode: 0o711 });
       for (const path of [folder, tlsFolder]) mkdirSync(path, { mode: 0o700 });
@@ -84,24 +87,32 @@ export function createMemberJail(options: MemberJailOptions, dataFolder: string)
         folder,
         writes: [dataFolder],
         reads: [tlsFolder],
-        network: peers === undefined && options.tracing === undefined ? "none" : "host",
+        network: peers === undefined ? "none" : "host",
         capabilities: peers !== undefined && peers.port < FIRST_UNPRIVILEGED_PORT ? ["net_bind_service"] : [],
       } as const;
       const tls = { certificateAuthoritiesFile: authoritiesFile, certificateFile: identityFile, keyFile: identityFile };
       return { program: jailProgram(options.etcdPath, rules, options.tools), peers: peers && { ...peers, tls } };
     },
-    // A hard link, because the member could replace the name in its own folder by a link to any socket of the host.
-    publishSocket() {
+    /** Gives the member's socket the name that clients use. Throws until the member has created it. */
+    publishSocket(): void {
       const candidate = `${socketPath}.new`;
       if (lstatSync(socketPath, { throwIfNoEntry: false }) !== undefined) return;
       rmSync(candidate, { force: true });
+      // A hard link, because the member could replace the name in its own folder by a link to any socket of the host.
       linkSync(join(folder, CLIENT_SOCKET_NAME), candidate);
       if (!lstatSync(candidate).isSocket())
         throw new BlixardError("STORE_UNAVAILABLE", "the consensus member has not created a socket");
       renameSync(candidate, socketPath);
     },
-    copyCertificates,
-    clear,
+    passOnCertificate,
+    close(): void {
+      clearInterval(certificateWatch);
+      try {
+        clear();
+      } catch (error) {
+        options.logger.warn("could not remove the sockets and certificates of the consensus member", {}, error);
+      }
+    },
   };
 }
 

@@ -3,14 +3,6 @@ import { closeSync, existsSync, fstatSync, openSync, renameSync, writeSync } fro
 import type { Readable } from "node:stream";
 import { unlessThrown } from "#base/errors.ts";
 
-export interface MemberLog {
-  /** Reads the stream to its end. */
-  follow(stream: Readable): void;
-  /** Last lines of the current run, oldest first. */
-  lastLines(): readonly string[];
-  close(): void;
-}
-
 export interface MemberLogOptions {
   readonly path: string;
   /** Maximum size of the file and of its predecessor (`path.1`). Default 4 MiB. */
@@ -23,9 +15,9 @@ const KEPT_LINES = 400;
 const MAXIMUM_LINE_LENGTH = 4096;
 
 /** If the log cannot be written, the store still runs, and lines are kept only in memory. */
-export function openMemberLog({ path, maximumBytes = DEFAULT_MAXIMUM_BYTES }: MemberLogOptions): MemberLog {
+export function openMemberLog({ path, maximumBytes = DEFAULT_MAXIMUM_BYTES }: MemberLogOptions) {
   let descriptor = openLog(path);
-  let size = sizeOf(descriptor);
+  let size = descriptor === undefined ? 0 : fstatSync(descriptor).size;
   let lines: string[] = [];
   let partial = "";
 
@@ -55,13 +47,13 @@ export function openMemberLog({ path, maximumBytes = DEFAULT_MAXIMUM_BYTES }: Me
   }
 
   function keep(chunk: Buffer): void {
-    const [...complete] = (partial + chunk.toString("utf8")).split("\n");
+    const complete = (partial + chunk.toString("utf8")).split("\n");
     partial = (complete.pop() ?? "").slice(-MAXIMUM_LINE_LENGTH);
     lines = [...lines, ...complete.map((line) => line.slice(0, MAXIMUM_LINE_LENGTH))].slice(-KEPT_LINES);
   }
 
   return {
-    follow(stream) {
+    follow(stream: Readable): void {
       lines = [];
       partial = "";
       stream.on("data", (chunk: Buffer) => {
@@ -70,15 +62,12 @@ export function openMemberLog({ path, maximumBytes = DEFAULT_MAXIMUM_BYTES }: Me
       });
       stream.on("error", () => undefined);
     },
-    lastLines: () => (partial === "" ? lines : [...lines, partial]),
+    /** Returns the last lines of the current run, oldest first. */
+    lastLines: (): readonly string[] => (partial === "" ? lines : [...lines, partial]),
     close,
   };
 }
 
 function openLog(path: string): number | undefined {
   return unlessThrown(() => openSync(path, "a", 0o600));
-}
-
-function sizeOf(descriptor: number | undefined): number {
-  return descriptor === undefined ? 0 : fstatSync(descriptor).size;
 }

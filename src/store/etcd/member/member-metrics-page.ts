@@ -22,16 +22,11 @@ export function parseMetricsPage(text: string, wants: (name: string) => boolean)
     const match = SAMPLE.exec(line);
     const [, name = "", labels = "", valueText = ""] = match ?? [];
     if (match === null || !wants(name)) continue;
-    const value = parseValue(valueText);
+    const value = Number(valueText.replace("Inf", "Infinity"));
     if (Number.isNaN(value)) continue;
     samples.push({ name, labels: parseLabels(labels), value });
   }
   return samples;
-}
-
-function parseValue(text: string): number {
-  if (text === "+Inf") return Number.POSITIVE_INFINITY;
-  return text === "-Inf" ? Number.NEGATIVE_INFINITY : Number(text);
 }
 
 function parseLabels(text: string): ReadonlyMap<string, string> {

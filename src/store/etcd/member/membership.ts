@@ -66,7 +66,6 @@ export async function acceptInvitation(dataDir: string, invitation: MemberInvita
   const name = newMemberName();
   await writeMemberFile(paths, {
     name,
-    etcdVersion: undefined,
     bootstrapped: false,
     openToPeers: true,
     memberId: invitation.memberId,

@@ -3,6 +3,7 @@
 import { constants } from "node:fs";
 import { access, readFile } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
+import { formatSocketAddress } from "#base/url-parts.ts";
 
 export interface PeerListener {
   /** An address of this machine, or a wildcard. */
@@ -27,15 +28,7 @@ export interface PeerTlsFiles {
 
 /** URL of the member in the cluster. */
 export function peerUrlOf({ advertisedHost, port }: Pick<PeerListener, "advertisedHost" | "port">): string {
-  return urlOf(advertisedHost, port);
-}
-
-export function peerListenUrl({ host, port }: PeerListener): string {
-  return urlOf(host, port);
-}
-
-function urlOf(host: string, port: number): string {
-  return `https://${host.includes(":") ? `[${host}]` : host}:${port}`;
+  return `https://${formatSocketAddress({ host: advertisedHost, port })}`;
 }
 
 /** PEM. Undefined if the file does not exist. */

@@ -9,23 +9,24 @@ import type { FindToolOptions } from "#process/find-tool.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { type ChildHandle, type ExitStatus, spawnProcess } from "#process/spawn.ts";
 import type { Logger } from "#telemetry/port.ts";
-import { createEtcdConnection } from "../client/connection.ts";
+import { createEtcdConnection, type EtcdConnection } from "../client/connection.ts";
+import { createEtcdMembers } from "../client/etcd-members.ts";
 import { isSlowDisk, measureFdatasync, percentile90 } from "./disk-probe.ts";
 import type { EtcdEndpoint } from "../client/endpoint.ts";
-import { type EtcdArgumentsOptions, planEtcdArguments, planEtcdEnvironment } from "./etcd-arguments.ts";
+import { planEtcdArguments, planEtcdEnvironment } from "./etcd-arguments.ts";
 import { diagnoseMemberEnd, removedError } from "./etcd-failure.ts";
-import { createEtcdMaintenance, type EtcdMaintenance } from "../client/etcd-maintenance.ts";
+import { createEtcdMaintenance } from "../client/etcd-maintenance.ts";
 import { type EtcdVersion, readEtcdVersion } from "./etcd-version.ts";
 import {
   checkLogPresent,
   checkNotDowngraded,
   ensureMemberDirectory,
-  ensureMemberFile,
   isMarkedRemoved,
   markRemoved,
   type MemberFile,
-  memberPathsIn,
   type MemberPaths,
+  memberPathsIn,
+  readMemberFile,
   readProcessFile,
   toDirectoryError,
   writeMemberFile,
@@ -34,7 +35,6 @@ import {
 import { createMemberJail } from "./member-jail.ts";
 import { openMemberLog } from "./member-log.ts";
 import { newMemberName } from "./membership.ts";
-import { publishPeerUrl } from "./own-member.ts";
 import { checkPeerFiles, type PeerListener, peerUrlOf, readAuthorities } from "./peer-listener.ts";
 
 export interface MemberOptions {
@@ -49,13 +49,10 @@ export interface MemberOptions {
   readonly logger: Logger;
   /** Size at which the member refuses writes. Default 4 GiB. */
   readonly quotaBytes?: number;
-  /** History to keep for watchers that fall behind. Default 10 minutes. */
-  readonly compactionRetentionMs?: number;
   /** Listener for other members. Without it, the member stays alone. */
   readonly peers?: PeerListener;
   /** See `EtcdArgumentsOptions`. Default false. */
   readonly forceNewCluster?: boolean;
-  readonly tracing?: EtcdArgumentsOptions["tracing"];
   /** Durations of fdatasync in ms, ascending. Default: measured. */
   readonly measureDisk?: (directory: string) => Promise<readonly number[]>;
 }
@@ -72,8 +69,6 @@ export interface PreparedMember {
    * @throws BlixardError CONFIG_INVALID without `peers`
    */
   openToPeers(): Promise<boolean>;
-  /** Tells the cluster where others reach this member. Resolves with the URL. @throws BlixardError STORE_* */
-  publishPeerUrl(signal: AbortSignal): Promise<string>;
   /** Whether its peers' certificate authorities were replaced since the launch, which is when it reads them. */
   hasOldAuthorities(): Promise<boolean>;
   close(): void;
@@ -85,13 +80,11 @@ export interface RunningMember {
 }
 
 export const DEFAULT_QUOTA_BYTES = 4 * 1024 ** 3;
-const DEFAULT_RETENTION_MS = 10 * 60_000;
 const START_TIMEOUT_MS = 60_000;
 /** A new member gets this long to reach the cluster, and to get its data and a vote. */
 const JOIN_TIMEOUT_MS = 10 * 60_000;
 const STOP_GRACE_MS = 5000;
 const POLL_MS = 25;
-const CERTIFICATE_CHECK_MS = 1_000;
 
 /**
  * Checks that this etcd can use the data, and ends the etcd of a crashed daemon.
@@ -114,7 +107,7 @@ export async function prepareMember(
   /** Certificate authorities that the running member trusts. */
   let trustedPem: string | undefined;
 
-  const jail = keepJail(options, paths);
+  const jail = createMemberJail(options, paths.data);
   let isClosed = false;
 
   async function change(values: Partial<MemberFile>): Promise<void> {
@@ -125,8 +118,9 @@ export async function prepareMember(
 
   async function spawnMember(): Promise<RunningMember> {
     await checkLogPresent(paths, file);
-    trustedPem = file.openToPeers ? await readAuthorities(requirePeers(options)) : undefined;
-    const child = await spawnEtcd(options, version, file, jail.prepare(file));
+    const peers = file.openToPeers ? requirePeers(options) : undefined;
+    trustedPem = peers && (await readAuthorities(peers));
+    const child = await spawnEtcd(options, version, file, prepareJail(jail, peers));
     if (child.stderr !== undefined) log.follow(child.stderr);
     return { child, startedAtMs: clock.monotonicMs() };
   }
@@ -152,27 +146,29 @@ export async function prepareMember(
   }
 
   /** Resolves with its ID if the member serves and the cluster knows its address. Every step can be repeated. */
-  async function checkReady(maintenance: EtcdMaintenance, launchSignal: AbortSignal): Promise<string> {
+  async function checkReady(connection: EtcdConnection, launchSignal: AbortSignal): Promise<string> {
     jail.publishSocket();
+    const maintenance = createEtcdMaintenance(connection);
     await maintenance.checkServing(launchSignal);
-    if (file.openToPeers) await publish(launchSignal);
-    return (await maintenance.status(launchSignal)).memberId;
+    const { memberId } = await maintenance.status(launchSignal);
+    if (file.openToPeers) await publishPeerUrl(connection, options, memberId, launchSignal);
+    return memberId;
   }
 
   async function explainExit(exit: ExitStatus, isStarting = false): Promise<BlixardError> {
-    return explainEnd(paths, logger, diagnoseMemberEnd(exit, log.lastLines(), paths.data, isStarting));
-  }
-
-  async function publish(publishSignal: AbortSignal): Promise<string> {
-    const peerUrl = peerUrlOf(requirePeers(options));
-    await publishPeerUrl(endpoint, peerUrl, logger, publishSignal);
-    return peerUrl;
+    const error = diagnoseMemberEnd(exit, log.lastLines(), paths.data, isStarting);
+    if (error.code !== "MEMBER_REMOVED") return error;
+    // Every later start would fail in the same way.
+    await markRemoved(paths).catch((cause: unknown) =>
+      logger.warn("could not record on disk that the member was removed", {}, cause),
+    );
+    return error;
   }
 
   return {
     version,
     launch,
-    explainExit: (exit) => explainExit(exit),
+    explainExit,
     async openToPeers() {
       const peers = requirePeers(options);
       if (file.openToPeers) return false;
@@ -180,7 +176,6 @@ export async function prepareMember(
       await change({ openToPeers: true });
       return true;
     },
-    publishPeerUrl: publish,
     async hasOldAuthorities() {
       jail.passOnCertificate();
       const currentPem = trustedPem === undefined ? undefined : await readAuthorities(requirePeers(options));
@@ -197,65 +192,47 @@ export async function prepareMember(
   };
 }
 
-/** Creates the member's jail, and copies renewed certificates into it until `close`. */
-function keepJail(options: MemberOptions, paths: MemberPaths) {
-  const { logger } = options;
-  const jail = createMemberJail(options, paths.data);
-  const certificateWatch = setInterval(passOnCertificate, CERTIFICATE_CHECK_MS).unref();
-  let hasCopyFailed = false;
-
-  function passOnCertificate(): void {
-    try {
-      jail.copyCertificates();
-      hasCopyFailed = false;
-    } catch (error) {
-      if (!hasCopyFailed) logger.warn("the consensus member keeps its earlier certificate", {}, error);
-      hasCopyFailed = true;
-    }
+function prepareJail(jail: ReturnType<typeof createMemberJail>, peers: PeerListener | undefined) {
+  try {
+    return jail.prepare(peers);
+  } catch (cause) {
+    if (cause instanceof BlixardError) throw cause;
+    throw new BlixardError("STORE_UNAVAILABLE", "cannot prepare the files of the consensus member", {
+      cause,
+      hint: "Check that the node can write to its data directory and its run directory, and has its certificates.",
+    });
   }
-
-  function prepare(file: MemberFile): PreparedJail {
-    try {
-      return jail.prepare(file.openToPeers ? requirePeers(options) : undefined);
-    } catch (cause) {
-      if (cause instanceof BlixardError) throw cause;
-      throw new BlixardError("STORE_UNAVAILABLE", "cannot prepare the files of the consensus member", {
-        cause,
-        hint: "Check that the node can write to its data directory and its run directory, and has its certificates.",
-      });
-    }
-  }
-
-  function close(): void {
-    clearInterval(certificateWatch);
-    try {
-      jail.clear();
-    } catch (error) {
-      logger.warn("could not remove the sockets and certificates of the consensus member", {}, error);
-    }
-  }
-
-  return { prepare, publishSocket: jail.publishSocket, passOnCertificate, close };
 }
 
-type PreparedJail = ReturnType<ReturnType<typeof createMemberJail>["prepare"]>;
+/** Tells the cluster where others reach this member. Only a change needs a quorum. */
+async function publishPeerUrl(
+  connection: EtcdConnection,
+  options: MemberOptions,
+  memberId: string,
+  signal: AbortSignal,
+) {
+  const peerUrl = peerUrlOf(requirePeers(options));
+  const members = createEtcdMembers(connection);
+  const own = (await members.list({ signal })).find(({ id }) => id === memberId);
+  if (own?.peerUrls.length === 1 && own.peerUrls[0] === peerUrl) return;
+  await members.setPeerUrl(memberId, peerUrl, { signal });
+  options.logger.info(`other members can reach this one at ${peerUrl}`);
+}
 
 function spawnEtcd(
   options: MemberOptions,
   version: EtcdVersion,
   file: MemberFile,
-  { program, peers }: PreparedJail,
+  { program, peers }: ReturnType<typeof prepareJail>,
 ): Promise<ChildHandle> {
   const args = planEtcdArguments({
     version,
     memberName: file.name,
     dataDir: memberPathsIn(options.dataDir).data,
     quotaBytes: options.quotaBytes ?? DEFAULT_QUOTA_BYTES,
-    compactionRetentionMs: options.compactionRetentionMs ?? DEFAULT_RETENTION_MS,
     peers,
     joins: file.bootstrapped ? undefined : file.joins,
     forceNewCluster: options.forceNewCluster,
-    ...(options.tracing === undefined ? {} : { tracing: options.tracing }),
   });
   return spawnProcess({
     ...program,
@@ -284,7 +261,7 @@ interface Startup {
   readonly endpoint: EtcdEndpoint;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
-  readonly checkReady: (maintenance: EtcdMaintenance, signal: AbortSignal) => Promise<string>;
+  readonly checkReady: (connection: EtcdConnection, signal: AbortSignal) => Promise<string>;
   readonly explainExit: (exit: ExitStatus) => Promise<BlixardError>;
 }
 
@@ -296,7 +273,6 @@ async function waitUntilServing(
 ): Promise<string> {
   const paths = memberPathsIn(dataDir);
   const connection = createEtcdConnection({ endpoints: [endpoint] });
-  const maintenance = createEtcdMaintenance(connection);
   let exited = false;
   let warnings = 0;
   const exit = child.exited.finally(() => (exited = true));
@@ -307,7 +283,7 @@ async function waitUntilServing(
         throw new BlixardError("CANCELLED", "the start of the consensus member was cancelled");
       }
       try {
-        const memberId = await Promise.race([checkReady(maintenance, signal), exit]);
+        const memberId = await Promise.race([checkReady(connection, signal), exit]);
         if (!exited && typeof memberId === "string") return memberId;
       } catch (error) {
         const waitedMs = clock.monotonicMs() - startedAtMs;
@@ -334,23 +310,10 @@ export async function endMember({ child }: RunningMember): Promise<void> {
   await endProcess(child.identity, { graceMs: STOP_GRACE_MS, exited: child.exited });
 }
 
-async function explainEnd(
-  paths: MemberPaths,
-  logger: Logger,
-  end: ReturnType<typeof diagnoseMemberEnd>,
-): Promise<BlixardError> {
-  if (end.kind === "failed") return end.error;
-  // Every later start would fail in the same way.
-  await markRemoved(paths).catch((error: unknown) =>
-    logger.warn("could not record on disk that the member was removed", {}, error),
-  );
-  return removedError();
-}
-
 async function readUsableFile(paths: MemberPaths, version: EtcdVersion, dataDir: string): Promise<MemberFile> {
   await ensureMemberDirectory(paths);
   if (await isMarkedRemoved(paths)) throw removedError();
-  const file = await ensureMemberFile(paths, newMemberName);
+  const file = (await readMemberFile(paths)) ?? { name: newMemberName(), bootstrapped: false, openToPeers: false };
   checkNotDowngraded(file, version, dataDir);
   return file;
 }
@@ -378,7 +341,7 @@ async function endPredecessor(paths: MemberPaths): Promise<void> {
 
 async function warnOfSlowDisk(paths: MemberPaths, options: MemberOptions): Promise<void> {
   const { clock, logger } = options;
-  const measure = options.measureDisk ?? ((directory: string) => measureFdatasync({ directory, clock }));
+  const measure = options.measureDisk ?? ((directory: string) => measureFdatasync(directory, clock));
   try {
     const durations = await measure(paths.root);
     if (isSlowDisk(durations)) {

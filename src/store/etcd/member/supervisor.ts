@@ -19,10 +19,10 @@ export interface EtcdSupervisor extends AsyncDisposable {
    */
   start(signal?: AbortSignal): Promise<void>;
   /**
-   * Allows others to join. Restarts the member if it does not listen for peers yet. Resolves with its peer URL.
+   * Allows others to join. Restarts the member if it does not listen for peers yet.
    * @throws BlixardError CONFIG_INVALID without `peers`; STORE_UNAVAILABLE, then retry
    */
-  openToPeers(signal?: AbortSignal): Promise<string>;
+  openToPeers(): Promise<void>;
   /** Whether its peers' certificate authorities were replaced since it started, which is when it reads them. */
   hasOldAuthorities(): Promise<boolean>;
   /** Restarts the member. Resolves when it is ready. @throws BlixardError STORE_UNAVAILABLE; restarting continues */
@@ -60,13 +60,12 @@ export function createEtcdSupervisor(options: EtcdSupervisorOptions): EtcdSuperv
     }
   }
 
-  async function openToPeers(signal: AbortSignal = stopping.signal): Promise<string> {
+  async function openToPeers(): Promise<void> {
     if (member === undefined || kept?.isRunning !== true) throw notRunning();
     if (await member.openToPeers()) {
       options.logger.info("the consensus member restarts to listen for other members");
       await kept.restart();
     }
-    return member.publishPeerUrl(signal);
   }
 
   async function restart(): Promise<void> {

@@ -1,0 +1,26 @@
+/** Changes maps so that they keep no empty entries. An index then never outgrows what it describes. */
+
+export function setOrDelete<T>(map: Map<string, T>, key: string, value: T | undefined): void {
+  if (value === undefined) map.delete(key);
+  else map.set(key, value);
+}
+
+/** Without a value, it deletes the key from the group. */
+export function setIn<T>(groups: Map<string, Map<string, T>>, group: string, key: string, value: T | undefined): void {
+  if (value === undefined) deleteIn(groups, group, key);
+  else groups.getOrInsertComputed(group, () => new Map()).set(key, value);
+}
+
+export function addIn<T>(groups: Map<string, Set<T>>, group: string, member: T): void {
+  groups.getOrInsertComputed(group, () => new Set()).add(member);
+}
+
+export function deleteIn<T>(groups: Map<string, Set<T> | Map<T, unknown>>, group: string, member: T): void {
+  const members = groups.get(group);
+  members?.delete(member);
+  if (members?.size === 0) groups.delete(group);
+}
+
+export function addCount(counts: Map<string, number>, key: string, amount: number): void {
+  setOrDelete(counts, key, (counts.get(key) ?? 0) + amount || undefined);
+}
