@@ -14,8 +14,8 @@ import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
 import type { Clock } from "#base/clock.ts";
 import { untilNextIntervalMs } from "#base/waiting.ts";
 import { createAccessRepository } from "#store/repositories/access-repository.ts";
-import { createClusterRepository } from "#store/repositories/cluster-repository.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import { readCluster } from "#store/repositories/cluster-repository.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { aStatus } from "#test/support/store-fixtures.ts";
 import { requestCertificate } from "#trust/certificate-renewer.ts";
@@ -52,7 +52,7 @@ const ABSENCE_MS = 300_000;
 /** @param address of the server's API */
 export async function startRemoteNodes(store: KeyValueStore, address: string, count: number): Promise<RemoteNodes> {
   const clock = createSystemClock();
-  const clusterId = (await createClusterRepository(store).get())?.id ?? "";
+  const clusterId = (await readCluster(store))?.id ?? "";
   const repository = createAccessRepository(store);
   const issuer = createCertificateIssuer({ repository, clusterId, clock });
   const view = () => ({ serverParts: new Map(), nodes: () => [], node: () => undefined, policy: () => undefined });

@@ -1,13 +1,18 @@
 /** Writes a large cluster to a store: live nodes and running VMs. */
 import type { VmIntent } from "#model/vm/vm.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
+import {
+  assignmentCodec,
+  imageUserCodec,
+  placementCodec,
+  vmIntentCodec,
+  vmNameCodec,
+  vmStatusCodec,
+} from "#store/records/codecs.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { assignmentKey, imageUserKey, placementKey, statusKey, vmKey, vmNameKey } from "#store/kv/keys.ts";
 import type { KeyValueStore, StoreOperation } from "#store/kv/key-value-store.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
-import { assignmentCodec, placementCodec } from "#store/records/placement-codec.ts";
-import { imageUserCodec, vmIntentCodec, vmNameCodec } from "#store/records/vm-codec.ts";
-import { vmStatusCodec } from "#store/records/vm-status-codec.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { aPlacement, primaryAssignment } from "#test/support/placement-fixtures.ts";

@@ -1,6 +1,6 @@
 /** Changes maps so that they keep no empty entries. An index then never outgrows what it describes. */
 
-export function setOrDelete<T>(map: Map<string, T>, key: string, value: T | undefined): void {
+export function setOrDelete<Key, T>(map: Map<Key, T>, key: Key, value: T | undefined): void {
   if (value === undefined) map.delete(key);
   else map.set(key, value);
 }
@@ -21,6 +21,6 @@ export function deleteIn<T>(groups: Map<string, Set<T> | Map<T, unknown>>, group
   if (members?.size === 0) groups.delete(group);
 }
 
-export function addCount(counts: Map<string, number>, key: string, amount: number): void {
+export function addCount<Key>(counts: Map<Key, number>, key: Key, amount: number): void {
   setOrDelete(counts, key, (counts.get(key) ?? 0) + amount || undefined);
 }

@@ -12,7 +12,7 @@ import { projectOrDefault } from "#model/project.ts";
 import type { VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { Operation } from "#store/writes/operations.ts";
+import type { Answered, Operation } from "#store/writes/operations.ts";
 import type { ActiveSpan, AttributesOf, SpanDescriptor, Telemetry } from "#telemetry/port.ts";
 import { beginOperation, type OperationSource, type Request } from "./request.ts";
 
@@ -30,23 +30,23 @@ export interface AdmittedOperation extends Operation {
   readonly trace: TraceContext | undefined;
 }
 
-export interface Admission<D extends SpanDescriptor, Written> {
+export interface Admission<D extends SpanDescriptor, Answer> {
   /** For example "migrate VM". Together with `content`, it tells a retry from another request with the same ID. */
   readonly action: string;
   readonly content: object;
   readonly span: D;
   attributes(operation: AdmittedOperation): AttributesOf<D>;
   /** Stores the change once for each operation ID. May throw to refuse it. */
-  write(operation: AdmittedOperation, span: ActiveSpan): Promise<Written>;
+  write(operation: AdmittedOperation, span: ActiveSpan): Promise<Answered<Answer>>;
 }
 
 /** @throws BlixardError INVALID_ARGUMENT; errors of `write` */
-export async function admit<D extends SpanDescriptor, Written extends { readonly revision: bigint }>(
+export async function admit<D extends SpanDescriptor, Answer>(
   options: AdmissionOptions,
   request: Request,
   signal: AbortSignal | undefined,
-  admission: Admission<D, Written>,
-): Promise<Written> {
+  admission: Admission<D, Answer>,
+): Promise<Answer> {
   const { cache, clock, telemetry } = options;
   const operation = {
     ...beginOperation(options, request.operationId, admission.action, admission.content),
@@ -65,7 +65,7 @@ export async function admit<D extends SpanDescriptor, Written extends { readonly
     const written = await admission.write(operation, span);
     span.setAttributes({ "blixard.store.revision": Number(written.revision) });
     await readBack(cache, clock, written.revision, signal);
-    return written;
+    return written.answer;
   });
 }
 

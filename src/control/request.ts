@@ -2,18 +2,24 @@
 import type { Clock } from "#base/clock.ts";
 import { parseOperationId } from "#model/names.ts";
 import type { Principal } from "#model/access/principal.ts";
-import { projectOrDefault } from "#model/project.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";
 import { digestRequest, type Operation } from "#store/writes/operations.ts";
 
-export interface RequestOptions extends CallOptions {
+/** What every request that is audited has. */
+export interface Request {
   /** Default: a new one. */
   readonly operationId?: string | undefined;
+  /** In place of `operationId`, for a step of one of the cluster's own jobs. No caller can choose the same ID. */
+  readonly stepId?: string | undefined;
+  /** Who requested it, as in the audit log. */
+  readonly caller?: string | undefined;
   /** For requests about objects of a project. Default: the default project. */
   readonly project?: string | undefined;
   /** Who requests it. Default: the owner of the node. */
   readonly principal?: Principal | undefined;
 }
+
+export type RequestOptions = CallOptions & Pick<Request, "operationId" | "project">;
 
 export interface OperationSource {
   readonly clock: Pick<Clock, "now">;
@@ -33,30 +39,4 @@ export function beginOperation(
     requestDigest: digestRequest(kind, request),
     timeMs: clock.now(),
   };
-}
-
-/** Like `beginOperation`, for a request about an object of a project. */
-export function beginProjectOperation(
-  source: OperationSource,
-  options: RequestOptions | undefined,
-  kind: string,
-  request: object,
-): Operation & { readonly project: string } {
-  return {
-    ...beginOperation(source, options?.operationId, kind, request),
-    project: projectOrDefault(options?.project),
-  };
-}
-
-/** What every request that is audited has. */
-export interface Request {
-  /** Default: a new one. */
-  readonly operationId?: string | undefined;
-  /** In place of `operationId`, for a step of one of the cluster's own jobs. No caller can choose the same ID. */
-  readonly stepId?: string | undefined;
-  /** Who requested it, as in the audit log. */
-  readonly caller?: string | undefined;
-  /** As in `RequestOptions`. */
-  readonly project?: string | undefined;
-  readonly principal?: Principal | undefined;
 }

@@ -7,11 +7,11 @@ import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { kindPrefix } from "#store/kv/keys.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createTraceRuleRepository } from "#store/repositories/trace-rule-repository.ts";
-import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import { createWatchCache } from "#store/cache/watch-cache.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aCreateVm, anImage } from "#test/support/store-fixtures.ts";
+import { createTestVms } from "#test/support/test-vms.ts";
 import { createUnreliableStore } from "#test/support/unreliable-store.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
@@ -29,7 +29,7 @@ async function startScene(context: TestContext) {
     await memory.close();
   });
   await createImageRepository(memory).create(anImage());
-  const { vm, revision } = await createVmRepository(memory).create(aCreateVm({ name: "web" }));
+  const { vm, revision } = await createTestVms(memory).create(aCreateVm({ name: "web" }));
   await cache.waitForRevision(revision);
   const repository = createTraceRuleRepository(store);
   const rules = createTraceRules({

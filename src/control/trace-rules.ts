@@ -2,15 +2,15 @@
  * Trace rules export all traces of one VM. They are validated and stored here. Each node's recorder reads them from the
  * watch cache and applies them.
  */
-import type { Clock } from "#base/clock.ts";
 import { parseVmReference } from "#model/names.ts";
+import { projectOrDefault } from "#model/project.ts";
 import { checkTraceRuleDuration, parseTraceRuleId, type TraceRule } from "#model/telemetry/trace-rule.ts";
 import { findVm } from "#store/cache/find.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { TraceRuleRepository } from "#store/repositories/trace-rule-repository.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { Tracing } from "#telemetry/port.ts";
-import { beginProjectOperation, type OperationSource, type RequestOptions } from "./request.ts";
+import type { AdmissionOptions } from "./admission.ts";
+import { beginOperation, type RequestOptions } from "./request.ts";
 
 export interface TraceRules {
   /** @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, TOO_MANY_REQUESTS, STORE_* */
@@ -21,39 +21,34 @@ export interface TraceRules {
   delete(ruleId: string, options?: RequestOptions): Promise<void>;
 }
 
-export interface TraceRulesOptions extends OperationSource {
+export interface TraceRulesOptions extends Omit<AdmissionOptions, "telemetry"> {
   readonly repository: TraceRuleRepository;
-  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
-  readonly clock: Clock;
   readonly newRuleId: () => string;
   readonly tracing: Pick<Tracing, "active">;
 }
 
 export function createTraceRules(options: TraceRulesOptions): TraceRules {
   const { repository, cache, clock, newRuleId, tracing } = options;
+  const begin = (request: RequestOptions | undefined, kind: string, content: object) => ({
+    ...beginOperation(options, request?.operationId, kind, content),
+    project: projectOrDefault(request?.project),
+  });
 
   return {
     async create({ vm, durationMs }, request) {
       const reference = parseVmReference(vm);
       const lifetimeMs = checkTraceRuleDuration(durationMs);
-      const operation = beginProjectOperation(options, request, "create trace rule", { vm, durationMs });
+      const operation = begin(request, "create trace rule", { vm, durationMs });
       const traceId = tracing.active()?.traceId;
       const planRule = (): TraceRule => {
         const { id: vmId, name: vmName, project } = findVm(cache.snapshot(), reference, operation.project).intent;
         const createTimeMs = operation.timeMs;
-        return {
-          id: newRuleId(),
-          project,
-          vmId,
-          vmName,
-          createTimeMs,
-          expireTimeMs: createTimeMs + lifetimeMs,
-          traceId,
-        };
+        const expireTimeMs = createTimeMs + lifetimeMs;
+        return { id: newRuleId(), project, vmId, vmName, createTimeMs, expireTimeMs, traceId };
       };
-      const { rule, revision } = await repository.create(operation, planRule, request);
+      const { answer, revision } = await repository.create(operation, planRule, request);
       await readBack(cache, clock, revision, request?.signal);
-      return rule;
+      return answer;
     },
     list() {
       const nowMs = clock.now();
@@ -63,7 +58,7 @@ export function createTraceRules(options: TraceRulesOptions): TraceRules {
     },
     async delete(ruleId, request) {
       const id = parseTraceRuleId(ruleId);
-      const operation = beginProjectOperation(options, request, "delete trace rule", { id });
+      const operation = begin(request, "delete trace rule", { id });
       await readBack(cache, clock, await repository.delete(operation, id, request), request?.signal);
     },
   };

@@ -6,10 +6,10 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { findCacheDir } from "#config/paths.ts";
 import { findTool } from "#process/find-tool.ts";
-import { createClusterRepository } from "#store/repositories/cluster-repository.ts";
 import { recoverMember } from "#store/etcd/member/recover-member.ts";
 import { kindPrefix } from "#store/kv/keys.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import { readCluster } from "#store/repositories/cluster-repository.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { checkSnapshot, restoreSnapshot, type SnapshotSummary } from "#store/snapshot-file.ts";
 import type { Logger } from "#telemetry/port.ts";
@@ -136,7 +136,7 @@ async function checkIdentity(dataDir: string, nodeId: string | undefined, snapsh
 }
 
 async function describeStore(store: KeyValueStore): Promise<{ readonly name: string; readonly vmCount: number }> {
-  const cluster = await createClusterRepository(store).get();
+  const cluster = await readCluster(store);
   if (cluster === undefined) {
     throw new BlixardError("DATA_DIRECTORY_CORRUPT", "the recovered store contains no cluster", {
       hint: "Run the recovery on another server, or restore a snapshot.",

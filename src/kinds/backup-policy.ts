@@ -152,7 +152,7 @@ export function selectedVms(view: KindView, { metadata, spec }: ObjectOf<BackupP
     .filter(({ intent }) => selects(selector, intent.spec.labels));
 }
 
-function backupJobsOf(view: KindView, { metadata }: ObjectOf<BackupPolicy>, { intent }: Vm): readonly BackupJob[] {
+export function backupJobsOf(view: KindView, { metadata }: ObjectOf<BackupPolicy>, { intent }: Vm): BackupJob[] {
   return view.backups.jobsOfVm(intent).filter(({ kind, policy }) => kind === "backup" && policy === metadata.name);
 }
 

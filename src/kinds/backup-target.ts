@@ -1,4 +1,5 @@
 /** A backup target is a folder that all nodes share, or a prefix of an S3 bucket. */
+import { unlessThrown } from "#base/errors.ts";
 import {
   type BackupTarget,
   BackupTargetSchema,
@@ -170,12 +171,8 @@ function checkKey(spec: BackupTargetSpec): void {
   if (spec.key === "") {
     throw invalid("spec.key", "the target needs a key", `Give --key-file FILE or --no-encryption. ${NEW_KEY}`);
   }
-  let length = 0;
-  try {
-    length = atob(keyOf(spec)).length;
-  } catch {
-    throw invalid("spec.key", `the text after "${BINARY}" is not valid`, NEW_KEY);
-  }
+  const length = unlessThrown(() => atob(keyOf(spec)).length);
+  if (length === undefined) throw invalid("spec.key", `the text after "${BINARY}" is not valid`, NEW_KEY);
   if (length < MINIMUM_KEY_BYTES) {
     throw invalid(
       "spec.key",

@@ -1,6 +1,6 @@
 /** Refusals that are the same for every kind. They never name an object of another project. */
-import type { ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { listFirst } from "#model/names.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { type Claim, nounOf, type ObjectName } from "./kind.ts";
 import { projectKind } from "./project.ts";
@@ -46,19 +46,15 @@ export function objectChanged(object: ObjectName, generation: number, expected: 
   });
 }
 
-export function objectInUse(object: ObjectName, users: ReadonlyMap<string, ObjectReference>): BlixardError {
-  const named = users
-    .values()
-    .take(MAXIMUM_USERS_NAMED)
-    .map(({ kind, name }) => `${titleOf(kind)} ${name}`)
-    .toArray();
-  const rest = users.size > named.length ? ` and ${users.size - named.length} more` : "";
+export function objectInUse(object: ObjectName, users: readonly ObjectName[]): BlixardError {
+  const names = users.map(({ kind, name }) => `${titleOf(kind)} ${name}`);
   const relation = object.kind === projectKind.name ? "still has" : "is used by";
-  return new BlixardError("OBJECT_IN_USE", `${describeObject(object)} ${relation} ${named.join(", ")}${rest}`, {
+  const message = `${describeObject(object)} ${relation} ${listFirst(names, MAXIMUM_USERS_NAMED)}`;
+  return new BlixardError("OBJECT_IN_USE", message, {
     hint:
       object.kind === "volume"
         ? `Detach it first: ${commandFor(object, `detach ${object.name} --wait`)}.`
-        : `Delete ${users.size === 1 ? "it" : "them"} first.`,
+        : `Delete ${users.length === 1 ? "it" : "them"} first.`,
   });
 }
 

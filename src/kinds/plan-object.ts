@@ -1,5 +1,6 @@
 /** What a request makes of an object of any kind. Pure. */
 import { create, type Message } from "@bufbuild/protobuf";
+import { hasSameContent } from "#base/same-content.ts";
 import { type Change, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { describe, invalid, isObjectId, parseLabels, parseObjectName } from "#model/names.ts";
 import { kindNamed } from "./all-kinds.ts";
@@ -94,7 +95,7 @@ export function planUpdate<T extends KindMessage>(
       `Create another ${nounOf(kind.name)} with this setting.`,
     );
   }
-  const isSame = changed.length === 0 && haveSameLabels(metadata.labels, labels);
+  const isSame = changed.length === 0 && hasSameContent(metadata.labels, labels);
   if (isSame && appliedFrom === metadata.appliedFrom) return { before, after: before };
   const next = { ...metadata, labels, appliedFrom, generation: metadata.generation + 1, updated: change };
   // The fields of a newer release stay.
@@ -116,7 +117,7 @@ export function planDelete<T extends KindMessage>(
   }
   const after = kind.remains?.(before, change, view);
   const users = view.usersOf(name);
-  if (users.size > 0) throw objectInUse(name, users);
+  if (users.size > 0) throw objectInUse(name, [...users.values()]);
   return { before, after };
 }
 
@@ -175,9 +176,4 @@ function mergeLabels(current: Labels, { labels, removedLabels = [] }: ObjectChan
     throw invalid("removedLabels", `there is no label ${describe(unknown)}`, "Give the key of a label that exists.");
   }
   return { ...Object.fromEntries(Object.entries(current).filter(([key]) => !removedLabels.includes(key))), ...labels };
-}
-
-function haveSameLabels(one: Labels, other: Labels): boolean {
-  const entries = Object.entries(one);
-  return entries.length === Object.keys(other).length && entries.every(([key, value]) => other[key] === value);
 }

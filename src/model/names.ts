@@ -182,3 +182,9 @@ export function findRepeatedKey(pairs: readonly string[]): string | undefined {
   const keys = [...new Set(pairs)].map((pair) => pair.split("=", 1)[0]);
   return keys.find((key, index) => keys.indexOf(key) !== index);
 }
+
+/** Lists names in a message: `web, db and 3 more`. */
+export function listFirst(names: readonly string[], maximum: number): string {
+  const more = names.length > maximum ? ` and ${names.length - maximum} more` : "";
+  return `${names.slice(0, maximum).join(", ")}${more}`;
+}

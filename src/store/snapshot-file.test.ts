@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { anImage, aRegistration } from "#test/support/store-fixtures.ts";
-import { createClusterRepository } from "./repositories/cluster-repository.ts";
+import { ensureCluster } from "./repositories/cluster-repository.ts";
 import { createImageRepository } from "./repositories/image-repository.ts";
 import type { KeyValueStore } from "./kv/key-value-store.ts";
 import { parseKey, recordKinds, STORE_PREFIX, vmKey } from "./kv/keys.ts";
@@ -17,7 +17,7 @@ const info = { version: "0.1.0", createTimeMs: 1_700_000_000_000 };
 
 async function aStore(): Promise<KeyValueStore> {
   const store = createMemoryKeyValueStore({ clock });
-  await createClusterRepository(store).ensure(cluster);
+  await ensureCluster(store, cluster);
   await createImageRepository(store).create(anImage());
   await createNodeRepository(store).register({ registration: aRegistration(), instanceId: "1", leaseTtlMs: 10_000 });
   // More than one part: many small records, and one that is large.

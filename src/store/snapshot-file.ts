@@ -16,7 +16,7 @@ import { inBatches } from "./kv/key-value-limits.ts";
 import { collectionOf, kindPrefix, type RecordKind, recordKinds } from "./kv/keys.ts";
 import type { KeyValue, KeyValueStore, StoreOperation } from "./kv/key-value-store.ts";
 import { checkStoreFormat, STORE_FORMAT } from "./kv/store-format.ts";
-import type { Cluster } from "./records/cluster-codec.ts";
+import type { Cluster } from "./records/codecs.ts";
 
 export interface SnapshotInfo {
   readonly clusterId: string;

@@ -9,7 +9,7 @@ import { unixEndpoint } from "#store/etcd/client/endpoint.ts";
 import { createEtcdKeyValueStore } from "#store/etcd/client/etcd-key-value-store.ts";
 import { CLIENT_SOCKET_NAME } from "#store/etcd/member/etcd-arguments.ts";
 import { kindPrefix } from "#store/kv/keys.ts";
-import { leaseHolderCodec } from "#store/records/node-codec.ts";
+import { leaseHolderCodec } from "#store/records/codecs.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { createGuests, isLost, keepsGuests } from "./support/healthy-guests.ts";

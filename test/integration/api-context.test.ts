@@ -11,6 +11,7 @@ import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { rulesOf } from "#api/call/method-rules.ts";
+import { readVmByName } from "#store/repositories/vm-repository.ts";
 import type { PropagatorName } from "#trace/propagators.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { startApi, type ApiFixture } from "#test/support/api-server.ts";
@@ -123,7 +124,7 @@ test("baggage of an authenticated caller is stored with the trace", async (conte
     body: '{"name":"web-1","spec":{"image":"demo"}}',
     headers: { ...formats["w3c"], baggage: "user=alice" },
   });
-  const intent = await fixture.vms.getByName("web-1");
+  const intent = await readVmByName(fixture.store, "web-1");
   assert.equal(intent?.value.origin?.traceId, traceId);
   assert.equal(intent.value.origin.baggage, "user=alice");
 });

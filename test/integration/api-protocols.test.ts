@@ -34,9 +34,9 @@ const run = promisify(execFile);
 
 async function addVm(fixture: ApiFixture, name: string): Promise<string> {
   await fixture.manifests.create(anImage());
-  const { vm, revision } = await fixture.vms.create(aCreateVm({ name, operationId: `create-${name}` }));
+  const { answer, revision } = await fixture.vms.create(aCreateVm({ name, operationId: `create-${name}` }));
   await fixture.cache.waitForRevision(revision);
-  return vm.value.id;
+  return answer.intent.id;
 }
 
 const bearer = (fixture: ApiFixture): Record<string, string> => ({ authorization: `Bearer ${fixture.token}` });

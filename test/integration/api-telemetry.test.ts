@@ -12,6 +12,7 @@ import {
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
+import { readVmByName } from "#store/repositories/vm-repository.ts";
 import { noMachines, startApi, type ApiFixture } from "#test/support/api-server.ts";
 import { callHttp2, callPlain, envelope } from "#test/support/http-calls.ts";
 import { createGrpcClient } from "#test/support/grpc-client.ts";
@@ -41,7 +42,7 @@ test("an authenticated caller's trace continues in admission and in the stored r
   assert.equal(server.parentSpanId, spanId);
   assert.equal(server.kind, "server");
   assert.equal(admit.parentSpanId, server.spanId);
-  const intent = await fixture.vms.getByName("web-1");
+  const intent = await readVmByName(fixture.store, "web-1");
   assert.equal(intent?.value.origin?.traceId, traceId);
   assert.equal(intent.value.origin.spanId, server.spanId);
   assert.equal(server.attributes["blixard.vm.name"], "web-1");

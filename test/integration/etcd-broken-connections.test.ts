@@ -5,12 +5,12 @@ import { after, before, beforeEach, test } from "node:test";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import type { KeyValueStore, WatchEvent } from "#store/kv/key-value-store.ts";
-import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import { createEtcdConnection } from "#store/etcd/client/connection.ts";
 import { endpointAddress, unixEndpoint } from "#store/etcd/client/endpoint.ts";
 import { createEtcdMaintenance } from "#store/etcd/client/etcd-maintenance.ts";
 import { startTestEtcd, type TestEtcd } from "#test/support/etcd.ts";
 import { aCreateVm, anImage } from "#test/support/store-fixtures.ts";
+import { createTestVms } from "#test/support/test-vms.ts";
 import { startUnixProxy, type UnixProxy } from "#test/support/unix-proxy.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -223,7 +223,7 @@ test("creating a VM succeeds and creates exactly one, although responses are los
       }
     },
   };
-  const vms = createVmRepository(lossy);
+  const vms = createTestVms(lossy);
   for (let round = 0; round < 5; round++) {
     lost = 0;
     const request = aCreateVm({ name: `vm-${round}`, operationId: `operation-${round}` });

@@ -18,7 +18,7 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { nounOf, type ObjectOf } from "#kinds/kind.ts";
 import { placementKey, STORE_PREFIX } from "#store/kv/keys.ts";
-import { placementCodec } from "#store/records/placement-codec.ts";
+import { placementCodec } from "#store/records/codecs.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { aKernel } from "#test/support/image-files.ts";

@@ -5,7 +5,7 @@ import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { placementKey } from "#store/kv/keys.ts";
-import { placementCodec } from "#store/records/placement-codec.ts";
+import { placementCodec } from "#store/records/codecs.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { assignVm } from "#test/support/assign-vm.ts";

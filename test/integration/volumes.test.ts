@@ -5,7 +5,7 @@ import { runCli } from "#cli/run-cli.ts";
 import { nameOf } from "#kinds/kind.ts";
 import { volumeKind, withData } from "#kinds/volume.ts";
 import { objectKey } from "#store/kv/keys.ts";
-import { objectCodec } from "#store/records/object-codec.ts";
+import { objectCodec } from "#store/records/codecs.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import { createApplyScene, vmTable } from "#test/support/apply-scene.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";

@@ -1,15 +1,15 @@
 /** Admission over a store in memory, without a leader or nodes. */
 import type { VmStatus } from "#model/vm/vm.ts";
+import { placementCodec } from "#store/records/codecs.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
+import { createTestVms } from "#test/support/test-vms.ts";
 import { assignVm } from "./assign-vm.ts";
 import { createMemoryKeyValueStore } from "./memory-store/memory-key-value-store.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
-import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import { createWatchCache } from "#store/cache/watch-cache.ts";
 import { placementKey } from "#store/kv/keys.ts";
-import { placementCodec } from "#store/records/placement-codec.ts";
 import { createMemoryTelemetry } from "./memory-telemetry.ts";
 import { anImage, aReportOrder, aStatus } from "./store-fixtures.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
@@ -55,7 +55,7 @@ export async function createBench(t: { after(fn: () => Promise<void>): void }) {
     cache,
     nodes,
     admission: {
-      ...createVmAdmission({ ...writing, vms: createVmRepository(store), images }),
+      ...createVmAdmission({ ...writing, vms: createTestVms(store), images }),
       ...createNodeAdmission({ ...writing, nodes }),
     },
     place,

@@ -46,7 +46,6 @@ import {
   type MemoryKeyValueStore,
 } from "#test/support/memory-store/memory-key-value-store.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
-import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { createNodeRepository, type NodeRepository } from "#store/repositories/node-repository.ts";
 import { createApplyLocks } from "#store/repositories/apply-locks.ts";
@@ -367,7 +366,6 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
         nodeId,
         instanceId,
         nodes,
-        assignments: createAssignmentRepository(store),
         statuses: createStatusRepository(store),
         images: manifests,
         placements,

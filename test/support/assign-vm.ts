@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { assignmentKey, vmKey } from "#store/kv/keys.ts";
-import { assignmentCodec } from "#store/records/placement-codec.ts";
-import { vmIntentCodec } from "#store/records/vm-codec.ts";
+import { assignmentCodec, vmIntentCodec } from "#store/records/codecs.ts";
 import { putRecord, readRecord } from "#store/writes/transaction-parts.ts";
 import { primaryAssignment } from "./placement-fixtures.ts";
 

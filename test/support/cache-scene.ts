@@ -6,7 +6,7 @@ import {
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createWatchCache, type WatchCache, type WatchCacheOptions } from "#store/cache/watch-cache.ts";
-import type { vmIntentCodec } from "#store/records/vm-codec.ts";
+import type { vmIntentCodec } from "#store/records/codecs.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { aCreateVm, aSpec } from "./store-fixtures.ts";
 

@@ -6,7 +6,7 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { DiskSet } from "#model/disks/disk-set.ts";
 import type { VmState, VmStatus } from "#model/vm/vm.ts";
 import { placementKey } from "#store/kv/keys.ts";
-import { placementCodec } from "#store/records/placement-codec.ts";
+import { placementCodec } from "#store/records/codecs.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { assignVm } from "./assign-vm.ts";

@@ -28,7 +28,7 @@ test("an image keeps its content if its caller leaves at the moment when it is r
       // The store has received the write, and applies it.
       if (signal?.aborted === true) return Promise.reject(new BlixardError("CANCELLED", "the caller has left"));
       return Promise.resolve({
-        image: { value: image, modRevision: 1n },
+        answer: image,
         created: true,
         repeated: false,
         revision: 1n,

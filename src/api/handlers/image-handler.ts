@@ -57,10 +57,10 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
       };
       const imported = await images.import({ ...announced, roomBytes }, piecesOf(input), signal);
       const written = await registerImage(imported, clock, () => manifests.create({ ...imported.manifest, ...origin }));
-      const { image, created, repeated, revision } = written;
+      const { answer, created, repeated, revision } = written;
       await readBack(cache, clock, revision, signal);
-      if (created || repeated) return { image: imageToMessage(image.value, []) };
-      return { image: toMessage(image.value, { project, allProjects: false }, context) };
+      if (created || repeated) return { image: imageToMessage(answer, []) };
+      return { image: toMessage(answer, { project, allProjects: false }, context) };
     },
     getImage({ project, ...request }, context) {
       const name = parseImageName(request.name);
@@ -79,12 +79,12 @@ export function createImageHandler(ports: ServerPorts): ServiceImpl<typeof Image
     async shareImage({ project, ...request }, { signal }) {
       const name = parseImageName(request.name);
       const operationId = parseOperationId(request.operationId) ?? ports.newOperationId();
-      const { image, revision } = await manifests.share(
+      const { answer, revision } = await manifests.share(
         { project, name, operationId, timeMs: clock.now() },
         { signal },
       );
       await readBack(cache, clock, revision, signal);
-      return { image: imageToMessage(image.value, [], true) };
+      return { image: imageToMessage(answer, [], true) };
     },
     unshareImage: (request, { signal }) => deleteImage(ports, { ...request, project: SHARED }, signal),
     deleteImage: (request, { signal }) =>
@@ -106,10 +106,10 @@ export async function deleteImage(
   const named = { project: request.project, name: parseImageName(request.name) };
   const operationId = parseOperationId(request.operationId) ?? newOperationId();
   refuseWhileOrphansNeedIt(cache.snapshot(), named);
-  const { revision, image } = await manifests.delete({ ...named, operationId, timeMs: clock.now() }, { signal });
+  const deleted = await manifests.delete({ ...named, operationId, timeMs: clock.now() }, { signal });
   // Does nothing if the same request has deleted it before, because another image may have the name now.
-  if (image !== undefined) await images.remove(image);
-  await readBack(cache, clock, revision, signal);
+  if (!deleted.repeated) await images.remove(deleted.answer);
+  await readBack(cache, clock, deleted.revision, signal);
   return {};
 }
 

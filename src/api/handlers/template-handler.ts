@@ -60,12 +60,12 @@ export function createTemplateHandler(ports: ServerPorts): ServiceImpl<typeof Te
       const guest = { ...saved.guest, spec, fromImage: request.fromImage };
       const header = { project, name, operationId, base, guest, files: saved.files };
       const imported = await images.importTemplate(header, saved.data, signal);
-      const { image, revision } = await registerImage(imported, clock, () =>
+      const { answer, revision } = await registerImage(imported, clock, () =>
         manifests.createTemplate({ ...imported.manifest, appliedFrom }, { project, name, vm }),
       );
       await readBack(cache, clock, revision, signal);
       const warnings = saved.hasSentTelemetry === true ? [REPEATED_IDS] : [];
-      return { template: toMessage({ image: image.value, usedBy: [], shared: false }), warnings };
+      return { template: toMessage({ image: answer, usedBy: [], shared: false }), warnings };
     },
     getTemplate({ project, ...request }, { values }) {
       const name = parseImageName(request.name);

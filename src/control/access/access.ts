@@ -21,14 +21,11 @@ import { formatDuration } from "#base/quantity.ts";
 import type { Secret } from "#base/secret.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import { parseProjectName } from "#model/project.ts";
-import {
-  type AccessRepository,
-  type RecordChange,
-  type TokenCreated,
-  tokenNotFound,
-} from "#store/repositories/access-repository.ts";
+import type { TokenAnswer } from "#store/records/codecs.ts";
+import { type AccessRepository, tokenNotFound } from "#store/repositories/access-repository.ts";
 import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";
+import type { RecordChange } from "#store/writes/transaction-parts.ts";
 import {
   deriveJoinToken,
   fingerprintOfAuthority,
@@ -97,18 +94,13 @@ export function createAccess(accessOptions: AccessOptions): Access {
   const { repository, cache, clock } = accessOptions;
 
   /** A token neither creates nor changes the user that it names. */
-  async function requireUser(
-    name: string,
-    role: UserRole,
-    input: CreateTokenInput,
-    options?: CallOptions,
-  ): Promise<void> {
+  async function requireUser(input: CreateTokenInput, options?: CallOptions): Promise<undefined> {
+    const { role, name } = input;
+    if (role === "node" || name === undefined) return;
     const { projects = [], rights = [] } = parseScope(input);
-    const scope = [...projects.map((each) => ` --project ${each}`), ...rights.map((each) => ` --allow ${each}`)].join(
-      "",
-    );
+    const scope = [...projects.map((each) => ` --project ${each}`), ...rights.map((each) => ` --allow ${each}`)];
     const user = await repository.user(name, options);
-    const hint = `Use \`blixard access create ${name} --role ${role}${scope}\` instead: it also prints a token.`;
+    const hint = `Use \`blixard access create ${name} --role ${role}${scope.join("")}\` instead: it also prints a token.`;
     if (user === undefined)
       throw new BlixardError("USER_NOT_FOUND", `there is no user ${name}`, { field: "name", hint });
     const { value } = user;
@@ -119,13 +111,8 @@ export function createAccess(accessOptions: AccessOptions): Access {
 
   return {
     ...createLogins(accessOptions),
-    async createToken(input, request) {
-      const { role, name } = input;
-      const checkUser = async (): Promise<undefined> => {
-        if (role !== "node" && name !== undefined) await requireUser(name, role, input, request);
-      };
-      return writeToken(accessOptions, "create a token", input, checkUser, request);
-    },
+    createToken: (input, request) =>
+      writeToken(accessOptions, "create a token", input, () => requireUser(input, request), request),
     listTokens: async (options) => {
       const tokens = await repository.tokens({ ...options, limit: accessLimits.tokens });
       return tokens.filter(({ expireTimeMs }) => expireTimeMs > clock.now());
@@ -172,13 +159,18 @@ async function writeToken(
   input: CreateTokenInput,
   planUser: (nowMs: number) => Promise<RecordChange<User> | undefined>,
   request?: RequestOptions,
-): Promise<TokenCreated & { readonly text: Secret }> {
+): Promise<TokenAnswer & CreatedToken & { readonly revision: bigint }> {
   const { repository, issuer, cache, authorityFingerprint } = accessOptions;
   const { role, name } = input;
   const scope = parseScope(input);
   const lifetimeMs = checkLifetime(input.lifetimeMs ?? DEFAULT_TOKEN_LIFETIME_MS);
   const { nodes: authorities, replacement, removedServers } = await issuer.authorities(request);
-  if (replacement !== undefined) throw noTokensNow();
+  // Its secret would follow from the key of the old authority.
+  if (replacement !== undefined) {
+    const message = "no token is created while the certificate authorities are being replaced";
+    const hint = "Try again afterwards. `blixard cluster authorities` shows the progress.";
+    throw new BlixardError("REPLACEMENT_IN_PROGRESS", message, { hint });
+  }
   const known = authorityFingerprint();
   const authority = authorities.find((each) => fingerprintOfAuthority(each) === known) ?? authorities[0];
   if (authority === undefined) throw new Error("the cluster has no certificate authority");
@@ -201,9 +193,9 @@ async function writeToken(
     if (missing !== undefined) throw projectNotFound(missing);
     return planUser(createTimeMs);
   };
-  const created = await repository.createToken({ operation, what, token, plan }, request);
+  const { answer, revision } = await repository.createToken({ operation, what, token, plan }, request);
   const named = removedServers.length === 0 ? {} : { authorityFingerprint: accessOptions.serverFingerprint() };
-  return { ...created, text: formatJoinToken({ ...textOf(created.token, authorities), ...named }) };
+  return { ...answer, revision, text: formatJoinToken({ ...textOf(answer.token, authorities), ...named }) };
 }
 
 async function checkTokenCount(repository: AccessRepository, options?: CallOptions): Promise<void> {
@@ -264,17 +256,6 @@ function textOf({ id, secretHash }: AccessToken, authorities: readonly Authority
   throw new BlixardError("TOKEN_NOT_FOUND", `the text of token ${id} is no longer known`, {
     hint: "Create another token with a new operation id.",
   });
-}
-
-/** Its secret would follow from the key of the old authority. */
-function noTokensNow(): BlixardError {
-  return new BlixardError(
-    "REPLACEMENT_IN_PROGRESS",
-    "no token is created while the certificate authorities are being replaced",
-    {
-      hint: "Try again afterwards. `blixard cluster authorities` shows the progress.",
-    },
-  );
 }
 
 function checkLifetime(lifetimeMs: number): number {

@@ -90,10 +90,7 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
           keys: addKey(previous?.value.keys ?? [], key, nowMs),
         };
         const use = token.use ?? { timeMs: nowMs, name, keyFingerprint: key.fingerprint };
-        const change = {
-          token: { previous: stored, next: { ...token, use } },
-          user: { previous, next: user },
-        };
+        const change = { token: { previous: stored, next: { ...token, use } }, user: { previous, next: user } };
         const revision = await repository.apply(change, options);
         return revision === undefined ? undefined : { value: { user, revision } };
       });

@@ -2,6 +2,7 @@
 import type { CertifiedKey } from "#model/access/access.ts";
 import { type AuthorityState, type ReplacementStep, replacementSteps } from "#model/access/authority.ts";
 import { fulfils } from "#model/cluster/held-trust.ts";
+import { nodeIdsWithMember } from "#store/cache/node-members.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { wantedTrust } from "#trust/authority-replacement.ts";
 
@@ -29,7 +30,7 @@ export function pendingNodes(state: AuthorityState, view: ProgressView): readonl
     const alive = view.nodes().flatMap(({ id, alive }) => (alive ? [id] : []));
     return alive.filter((id) => awaitsTrustReport(state, view, id)).toSorted();
   }
-  const members = [...view.serverParts].flatMap(([id, { value }]) => (value.invitation === undefined ? [] : [id]));
+  const members = nodeIdsWithMember(view);
   return members.filter((id) => !fulfils(view.nodeKeys.get(id)?.memberTrust, wantedTrust(state, "peers"))).toSorted();
 }
 

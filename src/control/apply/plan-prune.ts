@@ -1,7 +1,7 @@
 /** Finds what an earlier apply of the same files has created, and what they no longer declare. Changes nothing. */
 import type { ApplyHeader } from "#gen/api/blixard/v1/apply_pb.ts";
 import { create } from "@bufbuild/protobuf";
-import { ChangeSchema, ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
 import { nameOf, type ObjectName, pathOf } from "#kinds/kind.ts";
@@ -112,13 +112,9 @@ function objectsIn(view: StoreView, project: string): readonly StoredObject[] {
  */
 export function findPruned({ view, targets, principal }: Planning, set: ApplySet): readonly StoredObject[] {
   if (targets.size === 0) {
-    throw new BlixardError(
-      "INVALID_ARGUMENT",
-      "nothing is declared, so --prune would delete everything that was applied",
-      {
-        hint: "If you want that, delete the objects with their own commands.",
-      },
-    );
+    const message = "nothing is declared, so --prune would delete everything that was applied";
+    const hint = "If you want that, delete the objects with their own commands.";
+    throw new BlixardError("INVALID_ARGUMENT", message, { hint });
   }
   const created = view.objects(projectKind).filter(({ metadata }) => set.all.has(metadata.appliedFrom));
   const declared = [...targets.values()];
@@ -144,10 +140,7 @@ export function planDeletion(
   // Declared users are about to use something else, or the plan would have a problem already.
   const staying = usersOf(view, object).filter((user) => !pruned.has(pathOf(user)) && !targets.has(pathOf(user)));
   if (staying.length > 0) {
-    const references = staying.map(
-      ({ kind, name }) => [`${kind} ${name}`, create(ObjectReferenceSchema, { kind, name })] as const,
-    );
-    const { code, message } = objectInUse(object, new Map(references));
+    const { code, message } = objectInUse(object, staying);
     throw new BlixardError(code, `--prune cannot delete it: ${message}`, {
       hint: "Declare it again, or delete what uses it.",
     });
@@ -164,16 +157,8 @@ export function planDeletion(
   const lostDisks = volume === undefined || !dataOf(volume).hasData ? [] : [object.name];
   if (lostDisks.length > 0 && !deleteDisks) throw wouldLoseData(`${describeObject(object)} with its data`);
   const named = { name: object.name, generation: found?.metadata.generation };
-  return [
-    stepFor(
-      "delete",
-      object,
-      ({ objects }, request, signal) => objects.delete(kind, { ...request, ...named }, signal),
-      {
-        lostDisks,
-      },
-    ),
-  ];
+  const write: Step["write"] = ({ objects }, request, signal) => objects.delete(kind, { ...request, ...named }, signal);
+  return [stepFor("delete", object, write, { lostDisks })];
 }
 
 function planVmDeletion(object: ObjectName, { intent }: Vm, deleteDisks: boolean): readonly Step[] {
@@ -187,11 +172,8 @@ function planVmDeletion(object: ObjectName, { intent }: Vm, deleteDisks: boolean
   if (lostDisks.length > 0 && !deleteDisks) {
     throw wouldLoseData(`${describeObject(object)} with its persistent disks: ${lostDisks.join(", ")}`);
   }
-  return [
-    stepFor("delete", object, ({ vms }, request, signal) => vms.changeVm("delete", { ...request, vm: id }, signal), {
-      lostDisks,
-    }),
-  ];
+  const write: Step["write"] = ({ vms }, request, signal) => vms.changeVm("delete", { ...request, vm: id }, signal);
+  return [stepFor("delete", object, write, { lostDisks })];
 }
 
 function wouldLoseData(what: string): BlixardError {

@@ -1,5 +1,4 @@
 /** Plans an apply for VMs, with the rules of `vm create` and `vm update`. Changes nothing. */
-import { createHash } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import {
   type Declaration,
@@ -260,15 +259,9 @@ function fieldChangeOf(name: VmFieldName, before: VmSettings, after: VmSettings)
 }
 
 function differingVariables(before: readonly string[], after: readonly string[]): string[] {
-  const hashesOf = (variables: readonly string[]) =>
-    new Map(
-      variables.map((variable) => [
-        variable.split("=", 1)[0] ?? "",
-        createHash("sha256").update(variable).digest("hex"),
-      ]),
-    );
-  const old = hashesOf(before);
-  const next = hashesOf(after);
+  const byName = (variables: readonly string[]) => new Map(variables.map((text) => [text.split("=", 1).join(), text]));
+  const old = byName(before);
+  const next = byName(after);
   return [...new Set([...old.keys(), ...next.keys()])].filter((name) => old.get(name) !== next.get(name));
 }
 

@@ -59,14 +59,8 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
     const kind = kindOfJob(first);
     const isActive = (): boolean => !hasEnded(run.job) && cache.snapshot().backups.activeJobs.has(first.id);
     const warning = "a backup job was interrupted; retrying";
-    const task = {
-      name: "backup_job",
-      subject: `job ${first.id}`,
-      warning,
-      clock,
-      backoff: RETRY_MS,
-      signal: term.signal,
-    } as const;
+    const subject = `job ${first.id}`;
+    const task = { name: "backup_job", subject, warning, clock, backoff: RETRY_MS, signal: term.signal } as const;
     async function runUntilEnded(): Promise<void> {
       while (kind !== undefined && isActive()) {
         await runJob(run, kind);
@@ -101,12 +95,8 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
       refreshedMs.set(key, isDue ? nowMs : lastMs);
       if (!isDue) continue;
       const warning = "the list of a backup target could not be stored";
-      const task = {
-        name: "backup_list",
-        subject: `target ${target.metadata.name}`,
-        warning,
-        signal: term.signal,
-      } as const;
+      const subject = `target ${target.metadata.name}`;
+      const task = { name: "backup_list", subject, warning, signal: term.signal } as const;
       telemetry.tasks.run(task, () => catalog.refresh(target, term.signal));
     }
   }

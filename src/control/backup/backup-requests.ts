@@ -131,7 +131,7 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
     async cancel(request) {
       const { name, project, signal } = request;
       if (!isObjectId(name)) throw jobNotFound(name, project);
-      const { job } = await admit(options, request, signal, {
+      return admit(options, request, signal, {
         action: "cancel backup job",
         content: { name },
         span: backupAdmit,
@@ -149,7 +149,6 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
           return repository.request({ what: `cancel job ${name}`, operation, jobId: name }, plan, { signal });
         },
       });
-      return job;
     },
     find,
     refresh: (project, target, signal) => refresh(project, target, signal, LIST_PATIENCE_MS),
@@ -165,7 +164,7 @@ async function submit(
   complete?: (job: BackupJob) => Promise<BackupJob>,
 ): Promise<BackupJob> {
   const { project, signal } = request;
-  const { job } = await admit(options, request, signal, {
+  return admit(options, request, signal, {
     action: `backup job ${kind}`,
     content,
     span: backupAdmit,
@@ -184,7 +183,6 @@ async function submit(
       return options.repository.request(begin, planJob, { signal });
     },
   });
-  return job;
 }
 
 /** Finds backups in the store's copy of the lists, and reads the targets where that is not enough. */

@@ -5,9 +5,10 @@ import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1
 import type { ArchiveCall } from "#backup/archive.ts";
 import { BlixardError, type ErrorCode, toBlixardError } from "#base/errors.ts";
 import { backoffMs, succeeds, withDeadline } from "#base/waiting.ts";
-import { backupTargetKind } from "#kinds/backup-target.ts";
+import { accessOf, backupTargetKind } from "#kinds/backup-target.ts";
 import { timeOf } from "#kinds/backup-view.ts";
 import { objectNotFound } from "#kinds/object-errors.ts";
+import type { TargetAccess } from "#model/backup/archive.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -67,11 +68,11 @@ export function targetOf({ cache, job }: JobRun): Target {
   throw objectNotFound({ kind: backupTargetKind.name, project: job.project, name: job.target }, "target");
 }
 
-/** Reports the progress of work that the leader does itself. */
+/** Lets the leader itself work on the job's target, and reports the progress. */
 export async function withProgress<T>(
   run: JobRun,
   message: string,
-  work: (call: ArchiveCall) => Promise<T>,
+  work: (access: TargetAccess, call: ArchiveCall) => Promise<T>,
 ): Promise<T> {
   await report(run, { message, nodeId: run.nodeId, doneBytes: 0n, totalBytes: 0n });
   let writing: Promise<unknown> | undefined;
@@ -80,7 +81,7 @@ export async function withProgress<T>(
     writing ??= succeeds(report(run, progress)).finally(() => (writing = undefined));
   };
   try {
-    return await work({ signal: run.signal, onProgress });
+    return await work(accessOf(targetOf(run).spec, run.job.project), { signal: run.signal, onProgress });
   } finally {
     await writing;
   }
@@ -206,10 +207,8 @@ async function transferOnce(run: JobRun, plan: TransferPlan, place: TransferPlac
   try {
     let reportedMs = 0;
     let result: { backup: Backup | undefined } | undefined;
-    for await (const { isNew, isComplete, backup, message, doneBytes, totalBytes } of node.runTransfer(
-      request,
-      signal,
-    )) {
+    for await (const progress of node.runTransfer(request, signal)) {
+      const { isNew, isComplete, backup, message, doneBytes, totalBytes } = progress;
       onReport();
       if (isComplete) result = { backup };
       // This also ends a job that crashes its node's daemon each time.

@@ -1,23 +1,28 @@
 /** Decides which backups are due, which jobs may run, and what can be forgotten or deleted. Pure. */
+import { addCount } from "#base/maps.ts";
 import { isWithinShare } from "#base/shares.ts";
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupPolicy } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import type { BackupTarget } from "#gen/api/blixard/v1/backup_target_pb.ts";
-import { backupPolicyKind, backupsOfPolicy, lastTurnMs, retentionOf, selectedVms } from "#kinds/backup-policy.ts";
+import {
+  backupJobsOf,
+  backupPolicyKind,
+  backupsOfPolicy,
+  lastTurnMs,
+  retentionOf,
+  selectedVms,
+} from "#kinds/backup-policy.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { type BackupJobKind, hasEnded, kindOfJob, msOf } from "#kinds/backup-view.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
-import { planRetention, type RetainedBackup } from "#model/backup/plan-retention.ts";
+import { planExpiry, type RetainedBackup } from "#model/backup/plan-retention.ts";
 import { lastRunMs } from "#model/backup/schedule.ts";
 import type { Vm } from "#model/vm/vm.ts";
 
 /** The policy's VMs that have had no turn since its last run. One that is still being backed up gets no second job. */
 export function planDueVms(view: KindView, policy: ObjectOf<BackupPolicy>, nowMs: number) {
   const runMs = lastRunMs(policy.spec, nowMs);
-  const isBusy = ({ intent }: Vm): boolean =>
-    view.backups
-      .jobsOfVm(intent)
-      .some((job) => job.kind === "backup" && job.policy === policy.metadata.name && !hasEnded(job));
+  const isBusy = (vm: Vm): boolean => !backupJobsOf(view, policy, vm).every(hasEnded);
   const vms = selectedVms(view, policy).filter((vm) => lastTurnMs(view, policy, vm) < runMs && !isBusy(vm));
   return { runMs, vms: vms.toArray() };
 }
@@ -74,8 +79,7 @@ export function planRunningJobs(view: KindView, begun: ReadonlySet<string>, nowM
       const hasRoom = ([what, limit]: [string, number]): boolean =>
         isWithinShare(used.get(`${what} of ${job.project}`) ?? 0, limit - (used.get(what) ?? 0));
       if (!hasBegun(job) && (waitsForTarget(job) || !needs.every(hasRoom))) return false;
-      for (const key of needs.flatMap(([what]) => [what, `${what} of ${job.project}`]))
-        used.set(key, (used.get(key) ?? 0) + 1);
+      for (const key of needs.flatMap(([what]) => [what, `${what} of ${job.project}`])) addCount(used, key, 1);
       return true;
     });
 }
@@ -128,8 +132,8 @@ export function planExpiredBackups(view: KindView, { metadata }: ObjectOf<Backup
   return [...policies.filter(({ spec }) => spec.target === metadata.name)].flatMap((policy) => {
     // A backup that waits for its test must not displace one that is known to be good.
     const settled = backupsOfPolicy(view, policy).own.filter(({ id }) => !inUse.has(id));
-    return [...Map.groupBy(settled, ({ vmId }) => vmId).values()].flatMap(
-      (backups) => planRetention(backups.map(retained), retentionOf(policy.spec), policy.spec.timeZone).remove,
+    return [...Map.groupBy(settled, ({ vmId }) => vmId).values()].flatMap((backups) =>
+      planExpiry(backups.map(retained), retentionOf(policy.spec), policy.spec.timeZone),
     );
   });
 }

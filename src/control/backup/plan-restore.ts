@@ -6,7 +6,7 @@ import { create, fromJsonString } from "@bufbuild/protobuf";
 import { type BackupImage, type BackupSettings, BackupSettingsSchema } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import { type BackupJob, type BackupRestore, BackupRestoreSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { StoredBackup } from "#backup/archive.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { networkKind, objectsIn } from "#kinds/network.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
@@ -33,13 +33,8 @@ export type Settings = BackupSettings & { readonly image: BackupImage };
 /** @throws BlixardError BACKUP_TOO_NEW, BACKUP_DAMAGED */
 export function readSettings({ id, settings: json }: Pick<StoredBackup, "id" | "settings">): BackupSettings {
   // The parser's messages quote values, which may be secrets.
-  const parse = (ignoreUnknownFields: boolean): BackupSettings | undefined => {
-    try {
-      return fromJsonString(BackupSettingsSchema, json, { ignoreUnknownFields });
-    } catch {
-      return undefined;
-    }
-  };
+  const parse = (ignoreUnknownFields: boolean): BackupSettings | undefined =>
+    unlessThrown(() => fromJsonString(BackupSettingsSchema, json, { ignoreUnknownFields }));
   const settings = parse(false);
   if (settings !== undefined && isConsistent(settings)) return settings;
   if (settings === undefined && parse(true) !== undefined) {

@@ -20,7 +20,6 @@ import { backupJob } from "#gen/telemetry/spans.ts";
 import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { backupPolicyKind } from "#kinds/backup-policy.ts";
-import { accessOf } from "#kinds/backup-target.ts";
 import { type BackupJobKind, hasEnded, listedDisks, msOf, timeOf } from "#kinds/backup-view.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
@@ -51,8 +50,8 @@ const steps: Readonly<Record<BackupJobKind, (run: JobRun) => Promise<void>>> = {
     await succeed(run, message, { backup, next: planNext(run) });
   },
   async delete(run) {
-    await withProgress(run, "deletes the backup", (call) =>
-      run.archive.delete(accessOf(targetOf(run).spec, run.job.project), [run.job.backupId], call),
+    await withProgress(run, "deletes the backup", (access, call) =>
+      run.archive.delete(access, [run.job.backupId], call),
     );
     await changeJob(run, { job: (job) => ({ ...job }), backup: () => undefined });
     await succeed(run, `backup ${run.job.backupId} is deleted; ${await freeSpace(run)}`);
@@ -138,14 +137,8 @@ async function backUp(run: JobRun): Promise<void> {
   const { time, sizeBytes, storedBytes, guest } = described;
   const { backupId: id, project, target, targetId, vm, vmId, policy } = run.job;
   const ofJob = { id, project, target, targetId, vm, vmId, policy };
-  const backup = create(BackupSchema, {
-    ...ofJob,
-    time,
-    sizeBytes,
-    storedBytes,
-    guest,
-    disks: listedDisks(described.disks),
-  });
+  const disks = listedDisks(described.disks);
+  const backup = create(BackupSchema, { ...ofJob, time, sizeBytes, storedBytes, guest, disks });
   const added = `${approximateSize(Number(backup.storedBytes))} added to ${backup.target}`;
   await succeed(run, `backup ${backup.id} of ${backup.vm} is complete: ${added}`, {
     backup: () => backup,
@@ -173,8 +166,7 @@ function planNext({ job, cache, clock }: JobRun, { hasBackup = false } = {}): re
 
 async function verifyData(run: JobRun): Promise<void> {
   const { archive, job } = run;
-  const access = accessOf(targetOf(run).spec, run.job.project);
-  await withProgress(run, "reads all data", async (call) => {
+  await withProgress(run, "reads all data", async (access, call) => {
     const { id, parts } = await archive.get(access, job.backupId, call);
     await archive.restore(access, { id, parts: parts.map(({ name }) => ({ name, to: { kind: "nowhere" } })) }, call);
   });
@@ -196,9 +188,7 @@ async function prune(run: JobRun): Promise<void> {
   }
   const expired = planExpiredBackups(run.cache.snapshot(), target);
   if (expired.length > 0) {
-    await withProgress(run, "deletes expired backups", (call) =>
-      run.archive.delete(accessOf(target.spec, run.job.project), expired, call),
-    );
+    await withProgress(run, "deletes expired backups", (access, call) => run.archive.delete(access, expired, call));
     await run.catalog.refresh(target, run.signal);
   }
   await succeed(
@@ -208,8 +198,8 @@ async function prune(run: JobRun): Promise<void> {
 }
 
 async function freeSpace(run: JobRun): Promise<string> {
-  const { freedBytes, isComplete } = await withProgress(run, "frees space", (call) =>
-    run.archive.prune(accessOf(targetOf(run).spec, run.job.project), call),
+  const { freedBytes, isComplete } = await withProgress(run, "frees space", (access, call) =>
+    run.archive.prune(access, call),
   );
   const rest = isComplete ? "" : ". The target is in use, so the next prune frees the rest";
   return `${approximateSize(freedBytes)} freed${rest}`;

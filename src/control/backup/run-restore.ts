@@ -10,7 +10,6 @@ import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { BackupCheckSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { accessOf } from "#kinds/backup-target.ts";
 import { minuteText, readyText, timeOf } from "#kinds/backup-view.ts";
 import { restoring } from "#model/cluster/join-vm.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
@@ -23,13 +22,12 @@ import { stepIdOf } from "./backup-environment.ts";
 import {
   changeJob,
   type JobRun,
-  unless,
   planVmTransfer,
   report,
   requireVm,
   succeed,
-  targetOf,
   transfer,
+  unless,
   waitFor,
   withProgress,
 } from "./job-run.ts";
@@ -69,7 +67,7 @@ async function restoreVm(run: JobRun): Promise<void> {
 }
 
 async function restoreVolume(run: JobRun): Promise<void> {
-  const { backup } = await readBackup(run);
+  const backup = await readBackup(run);
   await createVolumes(run, jobOf(run), readSettings(backup));
   await fillVolume(run, jobOf(run));
   await complete(run);
@@ -80,12 +78,8 @@ function complete(run: JobRun, vm?: JobChange["vm"]): Promise<void> {
   return changeJob(run, { job: (job) => (job.failure ? job : { ...job, restore }), vm });
 }
 
-async function readBackup(run: JobRun) {
-  const access = accessOf(targetOf(run).spec, run.job.project);
-  const backup = await withProgress(run, "reads the settings", (call) =>
-    run.archive.get(access, run.job.backupId, call),
-  );
-  return { access, backup };
+function readBackup(run: JobRun) {
+  return withProgress(run, "reads the settings", (access, call) => run.archive.get(access, run.job.backupId, call));
 }
 
 /** Resolves with the result when nothing of the test is left. */
@@ -124,11 +118,7 @@ async function bootCopy(run: JobRun): Promise<void> {
     });
   }
   // The VM's own boot timeout ends this.
-  const {
-    stateTimeMs,
-    startTimeMs = stateTimeMs,
-    readiness,
-  } = await waitFor(run, run.signal, (view) => {
+  const ready = await waitFor(run, run.signal, (view) => {
     const { intent, status } = requireVm(view, vmId, name);
     const { state, message, lastExit } = status;
     if (state === "lost") throw new BlixardError("NODE_UNREACHABLE", `the node of the test was lost: ${message}`);
@@ -141,6 +131,7 @@ async function bootCopy(run: JobRun): Promise<void> {
       hint: `Look at it: \`blixard backup restore ${run.job.backupId} --as NAME --network none\`.`,
     });
   });
+  const { stateTimeMs, startTimeMs = stateTimeMs, readiness } = ready;
   const readyAfter = durationFromMs(Math.max(0, Math.round(stateTimeMs - startTimeMs)));
   const onlyStarted = readiness === "hypervisor";
   const passed = create(BackupCheckSchema, { time: timeOf(run.clock.now()), readyAfter, onlyStarted });
@@ -159,7 +150,7 @@ async function createWithDisks(run: JobRun): Promise<void> {
 async function createVm(run: JobRun): Promise<void> {
   const { cache, signal } = run;
   const { project } = run.job;
-  const { access, backup } = await readBackup(run);
+  const backup = await readBackup(run);
   const settings = requireVmSettings(readSettings(backup));
   // The job's own volumes take quota, so the check would fail when it is repeated.
   if (createdVolumes(run).length === 0) checkRestore(cache.snapshot(), jobOf(run), settings);
@@ -176,8 +167,10 @@ async function createVm(run: JobRun): Promise<void> {
   requireShownGrants(cache.snapshot(), job, settings);
   const { name, exists } = planImage(cache.snapshot(), job, settings);
   if (!exists) {
-    const image = { project, name, operationId: stepIdOf(run.job.id, "image"), access, backup, image: settings.image };
-    await withProgress(run, `restores the image ${name}`, (call) => run.images.restore(image, call));
+    const image = { project, name, operationId: stepIdOf(run.job.id, "image"), backup, image: settings.image };
+    await withProgress(run, `restores the image ${name}`, (access, call) =>
+      run.images.restore({ ...image, access }, call),
+    );
   }
   await createVolumes(run, job, settings);
   const request = { project, caller: job.created?.caller, principal: principalOf(job) };
@@ -231,14 +224,8 @@ function started(run: JobRun, vm: VmIntent): VmIntent {
   const trace = run.telemetry.tracing.active();
   const timeMs = run.clock.now();
   const caller = run.job.created?.caller ?? "";
-  return planIntentChange(vm, {
-    operationId: stepIdOf(run.job.id, "start"),
-    kind: "start",
-    force: false,
-    trace,
-    timeMs,
-    caller,
-  });
+  const operationId = stepIdOf(run.job.id, "start");
+  return planIntentChange(vm, { operationId, kind: "start", force: false, trace, timeMs, caller });
 }
 
 function jobOf({ job }: JobRun): RestoreJob {

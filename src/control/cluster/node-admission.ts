@@ -1,5 +1,4 @@
 /** Operators' changes to nodes: cordon, drain and removal. Each is one transaction; reconciliation does the rest. */
-import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { hasStopped, isGone, type Node } from "#model/cluster/node.ts";
 import type { NodePolicyChange } from "#model/cluster/node-history.ts";
@@ -7,12 +6,11 @@ import { isRestorable } from "#model/disks/disk-set.ts";
 import { parseNodeId, parseOperationId } from "#model/names.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import { readBack } from "#store/cache/read-back.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { NodeRepository } from "#store/repositories/node-repository.ts";
-import type { Telemetry } from "#telemetry/port.ts";
 import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import { isServer } from "../access/node-rights.ts";
-import type { OperationSource, Request } from "../request.ts";
+import type { AdmissionOptions } from "../admission.ts";
+import type { Request } from "../request.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -39,11 +37,8 @@ export interface NodeAdmission {
   removeNode(input: RemoveNodeInput, signal?: AbortSignal): Promise<Node>;
 }
 
-export interface NodeAdmissionOptions extends OperationSource {
-  readonly nodes: Pick<NodeRepository, "changePolicy" | "revokeKeys">;
-  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
+export interface NodeAdmissionOptions extends AdmissionOptions {
+  readonly nodes: NodeRepository;
 }
 
 /** The wait is shorter than the deadline of a command. */
@@ -64,8 +59,8 @@ export function createNodeAdmission(options: NodeAdmissionOptions): NodeAdmissio
     const { caller = "" } = input;
     const trace = telemetry.tracing.active();
     const request = { nodeId, change, operationId, timeMs: clock.now(), caller, trace, check };
-    const answer = await nodes.changePolicy(request, { signal });
-    await readBack(cache, clock, answer.revision, signal);
+    const { answer, revision } = await nodes.changePolicy(request, { signal });
+    await readBack(cache, clock, revision, signal);
     const { registration, policy } = answer;
     const { alive, seenAlive } = cache.snapshot().node(nodeId) ?? { alive: false, seenAlive: false };
     // The first response, even if the node was changed or deleted since.

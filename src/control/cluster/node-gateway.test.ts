@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
-import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
+import { assignmentCodec, placementCodec, serverPartCodec, vmIntentCodec } from "#store/records/codecs.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { assignmentKey, placementKey, serverPartKey, vmKey } from "#store/kv/keys.ts";
@@ -11,11 +11,8 @@ import { createTurns } from "#base/turns.ts";
 import { completeDiskCopy, type DiskCopyChange } from "#model/vm/disk-copy.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
-import { serverPartCodec } from "#store/records/consensus-codec.ts";
-import { assignmentCodec, placementCodec } from "#store/records/placement-codec.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { createWatchCache } from "#store/cache/watch-cache.ts";
-import { vmIntentCodec } from "#store/records/vm-codec.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
@@ -57,7 +54,6 @@ async function aStore(context: TestContext, arrival?: Promise<void>) {
       nodeId,
       instanceId: "first",
       nodes: createNodeRepository(store),
-      assignments: createAssignmentRepository(store),
       statuses: createStatusRepository(store),
       images: createImageRepository(store),
       placements: createPlacementRepository(store),

@@ -19,7 +19,7 @@ import type { ImageManifest } from "#model/image/image.ts";
 import { imageNotFound } from "#model/not-found.ts";
 import { checkRelease } from "#model/cluster/release.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
-import type { AssignmentRepository } from "#store/repositories/assignment-repository.ts";
+import { nodeIdsWithMember } from "#store/cache/node-members.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import type { NodeLease, NodeRepository } from "#store/repositories/node-repository.ts";
 import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
@@ -41,10 +41,9 @@ export interface NodeGatewayOptions {
   /** The ID is new for every start of the node's daemon. */
   readonly instanceId: string;
   readonly nodes: Pick<NodeRepository, "register" | "renew" | "confirmHeartbeat">;
-  readonly assignments: Pick<AssignmentRepository, "list">;
   readonly statuses: StatusRepository;
   readonly images: Pick<ImageRepository, "get" | "list" | "deletions">;
-  readonly placements: Pick<PlacementRepository, "change">;
+  readonly placements: Pick<PlacementRepository, "change" | "assignmentsOf">;
   readonly volumes: Pick<VolumeRepository, "change">;
   readonly objects: Pick<ObjectDelivery, "watch">;
   readonly portRoutes: Pick<PortRoutes, "watch">;
@@ -61,23 +60,12 @@ export function liveNodes(view: Pick<StoreView, "nodes">): readonly Node[] {
 }
 
 /**
- * Without this node, nobody could start its VMs elsewhere. With it, a store that stalls must not end them. An external
- * store has no such node.
- */
-function isOnlyServer({ serverParts }: Pick<StoreView, "serverParts">, nodeId: string): boolean {
-  const servers = [...serverParts.values()].filter(({ value }) => value.invitation !== undefined);
-  return servers.length === 1 && servers[0]?.value.nodeId === nodeId;
-}
-
-/**
  * If the cluster cannot lose another server, nobody could start the VMs of one elsewhere. So its guests need not end
  * soon after a heartbeat, and survive the restart of another server.
  */
-function isIndispensable({ serverParts, node }: Pick<StoreView, "serverParts" | "node">, nodeId: string): boolean {
-  const servers = [...serverParts.values()].flatMap(({ value }) =>
-    value.invitation === undefined ? [] : [value.nodeId],
-  );
-  const alive = servers.filter((id) => node(id)?.alive === true).length;
+function isIndispensable(view: StoreView, nodeId: string): boolean {
+  const servers = nodeIdsWithMember(view);
+  const alive = servers.filter((id) => view.node(id)?.alive === true).length;
   // With two, the cluster is still growing or shrinking.
   return servers.length > 2 && servers.includes(nodeId) && toleratedLosses(servers.length, alive) <= 0;
 }
@@ -101,15 +89,19 @@ function withoutContent({ project, name, digest, createTimeMs, operationId }: Im
 }
 
 export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
-  const { nodeId, instanceId, nodes, assignments, statuses, images, clock, cache } = options;
+  const { nodeId, instanceId, nodes, placements, statuses, images, clock, cache } = options;
 
   function grant({ leaseId, ttlMs }: Pick<NodeLease, "leaseId" | "ttlMs">): LeaseGrant {
     const view = cache.snapshot();
     const { registrations, serverParts } = view;
+    // Without the only server, nobody could start its VMs elsewhere. With it, a store that stalls must not end them.
+    // An external store has no such node.
+    const members = nodeIdsWithMember(view);
+    const isOnlyServer = members.length === 1 && members[0] === nodeId;
     return {
       leaseId,
       ttlMs,
-      mustFence: registrations.size > 1 && !isOnlyServer(view, nodeId),
+      mustFence: registrations.size > 1 && !isOnlyServer,
       servers: view.serverAddresses(),
       serverPart: serverParts.get(nodeId)?.value,
       registerAgain: false,
@@ -122,9 +114,8 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
   /** The cache may not have the assignment yet that the node has got from the store. */
   async function needsImage(name: string): Promise<boolean> {
     if (imagesOfNode(cache.snapshot(), nodeId).has(name)) return true;
-    return (await assignments.list(nodeId)).assignments.some((assignment) =>
-      imagesOfAssignment(assignment).includes(name),
-    );
+    const { assignments } = await placements.assignmentsOf(nodeId);
+    return assignments.some((assignment) => imagesOfAssignment(assignment).includes(name));
   }
 
   return {
@@ -207,11 +198,11 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
  * has moved. Changes since then come from the cache.
  */
 async function* watchAssignments(options: NodeGatewayOptions, signal: AbortSignal): AsyncGenerator<AssignmentEvent> {
-  const { nodeId, assignments, statuses, cache, turns } = options;
+  const { nodeId, placements, statuses, cache, turns } = options;
   let listed = 0n;
   // This is a function, because a waiting generator keeps its variables, and a thousand nodes wait.
   const readSnapshot = async (): Promise<AssignmentEvent> => {
-    const list = await assignments.list(nodeId, { signal });
+    const list = await placements.assignmentsOf(nodeId, { signal });
     listed = list.revision;
     const reports = await statuses.list(nodeId, { signal });
     return {

@@ -1,15 +1,10 @@
 /** Records when nodes are lost, return, restart, or change their role in the consensus. */
 import type { Clock } from "#base/clock.ts";
 import { observeNode } from "#model/cluster/node-history.ts";
-import type { NodeHistoryRepository } from "#store/repositories/node-history-repository.ts";
+import type { NodeRepository } from "#store/repositories/node-repository.ts";
 import { nothingDone, outcomeOfBatch, type Reconciler } from "../loop/reconciler.ts";
 
-export interface NodeHistoryReconcilerOptions {
-  readonly histories: NodeHistoryRepository;
-  readonly clock: Clock;
-}
-
-export function createNodeHistoryReconciler({ histories, clock }: NodeHistoryReconcilerOptions): Reconciler {
+export function createNodeHistoryReconciler(nodes: NodeRepository, clock: Clock): Reconciler {
   return {
     name: "node_history",
     async reconcile({ term, view, nodesChanged }) {
@@ -22,7 +17,7 @@ export function createNodeHistoryReconciler({ histories, clock }: NodeHistoryRec
           const next = observeNode(previous?.value, node, clock.now());
           return next === previous?.value ? [] : [{ previous, next }];
         });
-      return outcomeOfBatch("recorded", await histories.apply(term, writes));
+      return outcomeOfBatch("recorded", await nodes.recordHistories(term, writes));
     },
   };
 }

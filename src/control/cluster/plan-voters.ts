@@ -224,7 +224,7 @@ function removeSurplus(situation: Situation): VotersPlan | undefined {
   );
 }
 
-function isEligible(node: VoterNode): boolean {
+export function isEligible(node: VoterNode): boolean {
   return node.alive && !node.cordoned && node.peerUrl !== undefined;
 }
 

@@ -6,6 +6,8 @@ import { assignNodes, type NodeMember } from "#store/cache/node-members.ts";
 import type { ServerRepository, SetBarred } from "#store/repositories/server-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { beginOperation, type OperationSource, type RequestOptions } from "../request.ts";
+import { isEligible } from "./plan-voters.ts";
+import { voterNodesOf } from "./voters-reconciler.ts";
 
 export interface ServerAdmissionOptions extends OperationSource {
   readonly nodeId: string;
@@ -65,24 +67,12 @@ function checkRemoval(nodeId: string, members: readonly NodeMember[], view: Stor
   const voters = members.filter(({ learner }) => !learner);
   if (!voters.some((voter) => voter.nodeId === nodeId)) return;
   const others = voters.filter((voter) => voter.nodeId !== nodeId);
-  const successor = view
-    .nodes()
-    .find(
-      ({ id, alive, cordoned, peerUrl }) =>
-        alive &&
-        !cordoned &&
-        peerUrl !== undefined &&
-        view.policy(id)?.barredFromConsensus !== true &&
-        members.every((member) => member.nodeId !== id),
-    );
+  const successor = voterNodesOf(view).find(
+    (node) => isEligible(node) && members.every((member) => member.nodeId !== node.id),
+  );
   if (others.length === 0 && successor === undefined) {
-    throw new BlixardError(
-      "SERVER_REQUIRED",
-      `node ${nodeId} is the only server, and no other node can take its place`,
-      {
-        hint: "Add another node to the cluster first.",
-      },
-    );
+    const message = `node ${nodeId} is the only server, and no other node can take its place`;
+    throw new BlixardError("SERVER_REQUIRED", message, { hint: "Add another node to the cluster first." });
   }
   const connected = others.filter(({ connected: isConnected }) => isConnected).length;
   if (others.length > 0 && connected < quorumOf(others.length)) {

@@ -116,14 +116,8 @@ export function createVotersReconciler(options: VotersReconcilerOptions): Reconc
   };
 }
 
-interface PartChanges {
-  readonly changed: readonly ServerPart[];
-  /** IDs of nodes. */
-  readonly forgotten: readonly string[];
-}
-
-/** Changes to `servers/`. Pure. */
-export function planServerParts(view: StoreView, members: readonly NodeMember[], nowMs: number): PartChanges {
+/** Returns the changed records of `servers/`, and the IDs of the nodes whose records end. Pure. */
+export function planServerParts(view: StoreView, members: readonly NodeMember[], nowMs: number) {
   const peers: readonly PeerMember[] = members.map(({ name, peerUrl }) => ({ name, peerUrl }));
   const memberIds = new Set(members.map(({ id }) => id));
   const changed: ServerPart[] = [];
@@ -171,24 +165,15 @@ export function voterNodesOf(
 }
 
 function snapshotOf(view: StoreView, members: readonly NodeMember[], ages: Ages): VotersSnapshot {
-  const partOf = (nodeId: string | undefined): ServerPart | undefined =>
-    nodeId === undefined ? undefined : view.serverParts.get(nodeId)?.value;
   return {
     nodes: voterNodesOf(view),
     members: members.map(({ id, nodeId, name, learner, own }) => {
       const sinceMs = ages.unreachableSinceMs.get(id);
       const unreachableForMs = sinceMs === undefined ? undefined : ages.monotonicMs - sinceMs;
-      const sinceChangeMs = ages.nowMs - (partOf(nodeId)?.changeTimeMs ?? ages.nowMs);
-      return {
-        id,
-        nodeId,
-        learner,
-        own,
-        started: name !== "",
-        unreachableForMs,
-        // Nobody has stored when the member of an unknown node was added, and the clock may have been set back.
-        ageMs: Math.max(0, sinceChangeMs, unreachableForMs ?? 0),
-      };
+      const sinceChangeMs = ages.nowMs - (view.serverParts.get(nodeId ?? "")?.value.changeTimeMs ?? ages.nowMs);
+      // Nobody has stored when the member of an unknown node was added, and the clock may have been set back.
+      const ageMs = Math.max(0, sinceChangeMs, unreachableForMs ?? 0);
+      return { id, nodeId, learner, own, started: name !== "", unreachableForMs, ageMs };
     }),
   };
 }

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { vmDiskCopyMissing } from "#gen/telemetry/metrics.ts";
 import { createTurns } from "#base/turns.ts";
 import { vmKey } from "#store/kv/keys.ts";
-import { vmIntentCodec } from "#store/records/vm-codec.ts";
+import { vmIntentCodec } from "#store/records/codecs.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createCacheScene, intentOf } from "#test/support/cache-scene.ts";

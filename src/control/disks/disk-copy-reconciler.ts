@@ -4,25 +4,21 @@
  * If a second node is lost, the first one ends the copy, and this loop begins another.
  */
 import { vmDiskCopyDiffering, vmDiskCopyMissing, vmOlderDisks } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#base/clock.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { flatMapInTurns } from "#base/turns.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
-import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
 import { recordsOf, toPlacementWrite } from "#store/writes/placement-write.ts";
-import type { Telemetry } from "#telemetry/port.ts";
 import { createDiskCopyPlanner, needsNextCopy, wantsDiskCopy } from "./plan-disk-copies.ts";
-import { joinOutcomes, outcomeOfBatch, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
+import {
+  joinOutcomes,
+  outcomeOfBatch,
+  type PassOutcome,
+  type Reconciler,
+  type ReconcilerOptions,
+} from "../loop/reconciler.ts";
 import { createVmGauge } from "./vm-gauge.ts";
 
-export interface DiskCopyReconcilerOptions {
-  readonly placements: Pick<PlacementRepository, "apply">;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-  readonly maximumVmsPerNode: number;
-}
-
-export function createDiskCopyReconciler(options: DiskCopyReconcilerOptions): Reconciler {
+export function createDiskCopyReconciler(options: ReconcilerOptions): Reconciler {
   const { placements, clock, telemetry, maximumVmsPerNode } = options;
   const missing = createVmGauge(
     (attributes) => telemetry.metrics.bind(vmDiskCopyMissing, attributes),

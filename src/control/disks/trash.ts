@@ -71,7 +71,7 @@ export function createTrash(options: AdmissionOptions & { readonly repository: T
         graceLeftMs,
       });
     }
-    const { item } = await admit(options, request, signal, {
+    return admit(options, request, signal, {
       action: `${verb} from the trash`,
       content: { reference, newName: request.newName },
       span: objectAdmit,
@@ -82,7 +82,6 @@ export function createTrash(options: AdmissionOptions & { readonly repository: T
       }),
       write: (operation) => repository(`${verb} ${reference}`, operation, (view) => plan(view, operation), signal),
     });
-    return item;
   }
 
   return {

@@ -1,26 +1,18 @@
 /** Keeps the files of detached volumes on enough nodes, and lets the nodes delete the others. */
 import { volumeCopyMissing, volumeSize } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#base/clock.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { flatMapInTurns } from "#base/turns.ts";
 import { TRASH } from "#kinds/kind.ts";
 import { statusOfVolume, volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import { volumesOf } from "#model/vm/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
 import { toVolumeWrite, versionedVolume } from "#store/writes/placement-write.ts";
 import type { GaugeCell, Telemetry } from "#telemetry/port.ts";
-import { outcomeOfBatch, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
+import { outcomeOfBatch, type ReconcilePass, type Reconciler, type ReconcilerOptions } from "../loop/reconciler.ts";
 import { placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type FreeSpace, planVolume } from "./plan-volumes.ts";
 
-export interface VolumeReconcilerOptions {
-  readonly placements: Pick<PlacementRepository, "apply">;
-  readonly clock: Pick<Clock, "now">;
-  readonly telemetry: Telemetry;
-}
-
-export function createVolumeReconciler({ placements, clock, telemetry }: VolumeReconcilerOptions): Reconciler {
+export function createVolumeReconciler({ placements, clock, telemetry }: ReconcilerOptions): Reconciler {
   const gauges = createVolumeGauges(telemetry);
   return {
     name: "volume",

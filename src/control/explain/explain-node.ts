@@ -1,6 +1,6 @@
 /** Explains the state of a node, and what happened to the VMs that left it. Pure. */
 import type { Node } from "#model/cluster/node.ts";
-import type { VmMove, VmMoveReason } from "#model/vm/vm-placement.ts";
+import type { VmMove } from "#model/vm/vm-placement.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
@@ -37,13 +37,9 @@ function summarize(view: NodeHistoryView, node: Node): string {
   ].join("; ");
 }
 
-interface Departure {
-  readonly reason: VmMoveReason;
-  readonly timeMs: number;
+interface Departure extends Pick<VmMove, "reason" | "timeMs" | "trace"> {
   lastMs: number;
-  vmCount: number;
   readonly names: string[];
-  readonly trace: VmMove["trace"];
 }
 
 function departures(view: NodeHistoryView, nodeId: string): readonly TimelineEntry[] {
@@ -51,21 +47,21 @@ function departures(view: NodeHistoryView, nodeId: string): readonly TimelineEnt
   for (const { move, name } of movesFrom(view, nodeId)) {
     const last = found.findLast(({ reason }) => reason === move.reason);
     if (last === undefined || move.timeMs - last.lastMs > SAME_DEPARTURE_MS) {
-      const { reason, timeMs, trace } = move;
-      found.push({ reason, timeMs, lastMs: timeMs, vmCount: 1, names: [name], trace });
+      found.push({ ...move, lastMs: move.timeMs, names: [name] });
       continue;
     }
     last.lastMs = move.timeMs;
-    last.vmCount++;
-    if (last.names.length < MAXIMUM_NAMES) last.names.push(name);
+    last.names.push(name);
   }
-  return found.slice(-MAXIMUM_DEPARTURES).map(({ reason, timeMs, vmCount, names, trace }) => ({
+  const listed = (names: readonly string[]): string =>
+    [...names.slice(0, MAXIMUM_NAMES), ...(names.length > MAXIMUM_NAMES ? ["…"] : [])].join(", ");
+  return found.slice(-MAXIMUM_DEPARTURES).map(({ reason, timeMs, names, trace }) => ({
     timeMs,
     kind: "moved",
     actor: "scheduler",
-    message: `moved ${vmCount} ${vmCount === 1 ? "VM" : "VMs"} to other nodes: ${[...names, ...(vmCount > names.length ? ["…"] : [])].join(", ")}`,
+    message: `moved ${names.length} ${names.length === 1 ? "VM" : "VMs"} to other nodes: ${listed(names)}`,
     reasons: [reason === "node_lost" ? `${nodeId} was lost` : `${nodeId} was drained`],
-    trace: vmCount === 1 ? trace : undefined,
+    trace: names.length === 1 ? trace : undefined,
   }));
 }
 

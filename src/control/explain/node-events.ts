@@ -1,5 +1,5 @@
 /** Converts events of a node to timeline entries. Pure. */
-import type { NodeLifeEventKind, NodePolicyChange } from "#model/cluster/node-history.ts";
+import type { NodeLifeEventKind } from "#model/cluster/node-history.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { actorOf, type TimelineEntry } from "./timeline.ts";
 
@@ -12,12 +12,7 @@ const lifeMessages: Readonly<Record<NodeLifeEventKind, string>> = {
   became_agent: "is no longer a server of the cluster's store",
 };
 
-const policyMessages: Readonly<Record<NodePolicyChange, (nodeId: string) => string>> = {
-  cordon: (nodeId) => `cordoned ${nodeId}`,
-  uncordon: (nodeId) => `uncordoned ${nodeId}`,
-  drain: (nodeId) => `drained ${nodeId}`,
-  remove: (nodeId) => `removed ${nodeId}`,
-};
+const policyVerbs = { cordon: "cordoned", uncordon: "uncordoned", drain: "drained", remove: "removed" };
 
 /** Within each kind, the oldest entry comes first. */
 export function nodeEntries(
@@ -39,7 +34,7 @@ export function nodeEntries(
       timeMs,
       kind: change,
       actor: actorOf(caller),
-      message: policyMessages[change](nodeId),
+      message: `${policyVerbs[change]} ${nodeId}`,
       reasons: [],
       trace,
     })),

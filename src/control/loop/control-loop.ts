@@ -116,7 +116,7 @@ export function createControlLoop(options: ControlLoopOptions): ControlLoop {
 
   async function pass(run: Run, term: LeaderTerm): Promise<PassOutcome> {
     const { reconciler, turns } = run;
-    const scope = run.takeScope(() => cache.snapshot());
+    const scope = run.takeScope(cache.snapshot());
     if (scope.vmIds?.size === 0 && scope.objectIds?.size === 0 && !scope.nodesChanged) return nothingDone;
     const start = momentOf(clock);
     try {
@@ -132,12 +132,8 @@ export function createControlLoop(options: ControlLoopOptions): ControlLoop {
 
   function report(name: string, start: Moment, changes: LoopChanges, error: BlixardError | undefined): void {
     const durationMs = clock.monotonicMs() - start.monotonicMs;
-    telemetry.metrics
-      .bind(schedulerReconcileDuration, {
-        "blixard.scheduler.reconciler": name,
-        ...(error === undefined ? {} : { "error.type": error.code }),
-      })
-      .record(durationMs / 1000);
+    const attributes = { "blixard.scheduler.reconciler": name, "error.type": error?.code };
+    telemetry.metrics.bind(schedulerReconcileDuration, attributes).record(durationMs / 1000);
     const lastError =
       error === undefined
         ? passes.get(name)?.lastError
@@ -148,20 +144,10 @@ export function createControlLoop(options: ControlLoopOptions): ControlLoop {
   return { act, passes: () => [...passes.values()] };
 }
 
-/** State of one reconciler in one term: the objects for its next pass. */
-interface Run {
-  readonly reconciler: Reconciler;
-  readonly wake: WakeSignal;
-  readonly turns: Turns;
-  note(change: StoreChange): void;
-  noteEverything(): void;
-  noteTimer(view: StoreView): void;
-  /** The next pass looks at everything. */
-  isFull(): boolean;
-  takeScope(view: () => StoreView): Pick<ReconcilePass, "vmIds" | "objectIds" | "nodesChanged">;
-}
+type Run = ReturnType<typeof createRun>;
 
-function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns): Run {
+/** Collects the objects for the next pass of one reconciler, during one term. */
+function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns) {
   let everything = true;
   const vmIds = new Set<string>();
   const nodeIds = new Set<string>();
@@ -172,7 +158,7 @@ function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns): Run 
     reconciler,
     wake,
     turns,
-    note(change) {
+    note(change: StoreChange): void {
       if (change.everything || (change.access && reconciler.followsAccess === true)) everything = true;
       for (const vmId of change.vmIds) vmIds.add(vmId);
       for (const nodeId of change.nodeIds) nodeIds.add(nodeId);
@@ -182,7 +168,7 @@ function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns): Run 
     noteEverything() {
       everything = true;
     },
-    noteTimer(view) {
+    noteTimer(view: StoreView): void {
       everything ||= reconciler.waitingVmIds === undefined || view.intents.size <= VMS_PER_PERIOD;
       if (everything) return;
       rest ??= view.intents.keys();
@@ -190,13 +176,12 @@ function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns): Run 
       if (portion.length < VMS_PER_PERIOD) rest = undefined;
       for (const vmId of [...portion, ...(reconciler.waitingVmIds?.(view) ?? [])]) vmIds.add(vmId);
     },
+    /** The next pass looks at everything. */
     isFull: () => everything,
-    takeScope(view) {
-      const affected = everything
-        ? undefined
-        : new Set([...vmIds, ...[...nodeIds].flatMap((id) => vmIdsOf(view(), id))]);
+    takeScope(view: StoreView): Pick<ReconcilePass, "vmIds" | "objectIds" | "nodesChanged"> {
+      const ofNodes = nodeIds.values().flatMap((id) => vmIdsOf(view, id));
       const scope = {
-        vmIds: affected,
+        vmIds: everything ? undefined : new Set([...vmIds, ...ofNodes]),
         objectIds: everything ? undefined : new Set(objectIds),
         nodesChanged: everything || nodeIds.size > 0,
       };

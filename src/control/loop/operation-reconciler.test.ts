@@ -1,20 +1,21 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createTurns } from "#base/turns.ts";
+import { emptyAnswerCodec } from "#store/records/codecs.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import {
-  changeOnce,
   createOperationRepository,
   OPERATION_RETENTION_MS,
   type OperationRepository,
+  settleOnce,
 } from "#store/writes/operations.ts";
-import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { removeVm } from "#test/support/remove-vm.ts";
 import { aCreateVm, anImage } from "#test/support/store-fixtures.ts";
 import { takeOffice } from "#test/support/take-office.ts";
+import { createTestVms } from "#test/support/test-vms.ts";
 import { createOperationReconciler } from "./operation-reconciler.ts";
 
 const HOUR_MS = 3_600_000;
@@ -55,7 +56,7 @@ async function createBench(operations?: OperationRepository) {
 
 test("an operation is kept for a week, and then deleted", async () => {
   const { store, term, clock, live } = await createBench();
-  const vms = createVmRepository(store);
+  const vms = createTestVms(store);
   await createImageRepository(store).create(anImage({ createTimeMs: clock.now() }));
   const request = aCreateVm({ timeMs: clock.now() });
   const { vm, answer } = await vms.create(request);
@@ -109,18 +110,10 @@ test("a project with too many operations does not shorten the time in which othe
   const { store, clock, live } = await createBench();
   /** Resolves with whether the request had an effect. */
   async function request(project: string, operationId: string, what = ""): Promise<boolean> {
-    let isDone = false;
     const operation = { project, operationId, requestDigest: "", timeMs: clock.now() };
-    await changeOnce(store, undefined, {
-      what,
-      operation,
-      async attempt({ compare, record }) {
-        const { succeeded, revision } = await store.transact({ compare: [compare], success: [record] });
-        isDone = succeeded;
-        return succeeded ? revision : undefined;
-      },
-    });
-    return isDone;
+    const request = { what, operation, codec: emptyAnswerCodec, options: undefined };
+    return !(await settleOnce(store, request, (once) => store.transact(once({}, { compare: [], success: [] }))))
+      .repeated;
   }
   for (const project of ["default", "blog"]) await request(project, "old");
   await live(HOUR_MS, PERIOD_MS);

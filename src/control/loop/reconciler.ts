@@ -1,9 +1,12 @@
 /** A reconciler makes one aspect of the actual state match the desired one. It is idempotent and only uses the view. */
+import type { Clock } from "#base/clock.ts";
 import type { LoopChanges } from "#model/cluster/loop-pass.ts";
 import type { Turns } from "#base/turns.ts";
+import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
 import type { BatchOutcome } from "#store/writes/control-batch.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { Telemetry } from "#telemetry/port.ts";
 
 export interface Reconciler {
   /** The name is in lower case, for metrics and logs. */
@@ -26,6 +29,14 @@ export interface Reconciler {
   waitingVmIds?(view: StoreView): Iterable<string>;
   /** Withdraw metrics that only the leader reports, and forget what belongs to the term. */
   termEnded?(): void;
+}
+
+/** The reconcilers of VMs and their disks share these. */
+export interface ReconcilerOptions {
+  readonly placements: Pick<PlacementRepository, "apply">;
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+  readonly maximumVmsPerNode: number;
 }
 
 export interface PassOutcome {

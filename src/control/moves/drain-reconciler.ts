@@ -1,30 +1,28 @@
 /** Moves VMs away from drained nodes, and deletes the records of removed nodes without VMs. */
 import { vmPlace } from "#gen/telemetry/spans.ts";
-import type { Clock } from "#base/clock.ts";
+import { isGone } from "#model/cluster/node.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import { beginMigration } from "#model/vm/vm-migration.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import type { NodeRepository } from "#store/repositories/node-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
 import { recordsOf, toPlacementWrite } from "#store/writes/placement-write.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { planDrain, waitsForRetry } from "./plan-drain.ts";
-import { joinOutcomes, outcomeOf, outcomeOfBatch, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
+import {
+  joinOutcomes,
+  outcomeOf,
+  outcomeOfBatch,
+  type PassOutcome,
+  type Reconciler,
+  type ReconcilerOptions,
+} from "../loop/reconciler.ts";
 import type { PlannedMigration } from "./plan-migration.ts";
-
-export interface DrainReconcilerOptions {
-  readonly placements: Pick<PlacementRepository, "apply">;
-  readonly nodes: Pick<NodeRepository, "forget">;
-  readonly clock: Pick<Clock, "now">;
-  readonly telemetry: Telemetry;
-  readonly maximumVmsPerNode: number;
-}
 
 const RETRY_PERIOD_MS = 1_000;
 
-export function createDrainReconciler(options: DrainReconcilerOptions): Reconciler {
+export function createDrainReconciler(options: ReconcilerOptions & { readonly nodes: NodeRepository }): Reconciler {
   const { placements, nodes, clock, telemetry, maximumVmsPerNode } = options;
   let isWaiting = false;
   return {
@@ -78,9 +76,6 @@ function traceMigration(
 function forgettable(view: StoreView): readonly string[] {
   return view
     .nodesToLeave()
-    .filter(
-      ({ id, removed, alive }) =>
-        removed && !alive && view.vmIdsOnNode(id).size === 0 && view.assignmentsOf(id).size === 0,
-    )
+    .filter((node) => isGone(node) && view.vmIdsOnNode(node.id).size === 0 && view.assignmentsOf(node.id).size === 0)
     .map(({ id }) => id);
 }

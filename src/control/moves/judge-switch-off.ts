@@ -7,6 +7,7 @@
  */
 import { quorumOf } from "#model/cluster/consensus.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
+import { listFirst } from "#model/names.ts";
 import { currentDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
@@ -139,12 +140,7 @@ function findInVms(view: StoreView, node: Node, remaining: readonly RemainingVm[
     return obstacle ?? [];
   });
   if (resting.length === 0) return obstacles;
-  return [...obstacles, `VMs that do not run stay on ${node.id}: ${listNames(resting)}`];
-}
-
-function listNames(names: readonly string[]): string {
-  const more = names.length > MAXIMUM_NAMES ? ` and ${names.length - MAXIMUM_NAMES} more` : "";
-  return `${names.slice(0, MAXIMUM_NAMES).join(", ")}${more}`;
+  return [...obstacles, `VMs that do not run stay on ${node.id}: ${listFirst(resting, MAXIMUM_NAMES)}`];
 }
 
 function judgeVm(vm: Vm, left: RemainingVm, node: Node, isOnlyNode: boolean): Obstacle | undefined {
@@ -305,7 +301,7 @@ function findInImages(view: StoreView, nodeId: string, images: SwitchOffFacts["i
   const onlyHere = new Set(here).difference(new Set(onServers.flat()));
   const names = [...view.images.values()].flatMap(({ value }) => (onlyHere.has(value.digest) ? [value.name] : []));
   if (names.length === 0) return [];
-  const message = `no other server has a copy of these images yet: ${listNames(names)}`;
+  const message = `no other server has a copy of these images yet: ${listFirst(names, MAXIMUM_NAMES)}`;
   return [temporary("image_copy", message, "If this lasts, the logs of the other servers say why.")];
 }
 

@@ -43,7 +43,7 @@ export function createPlacementRequests(options: PlacementRequestsOptions): Plac
       const records = recordsOf(cache.snapshot(), vm.intent.id);
       return { write: { records, placement, timeMs: operation.timeMs }, answer: { ...vm, placement } };
     }
-    const { vm } = await admit(options, request, signal, {
+    return admit(options, request, signal, {
       action: `${verb} VM`,
       content,
       span: vmAdmit,
@@ -54,7 +54,6 @@ export function createPlacementRequests(options: PlacementRequestsOptions): Plac
       write: (operation) =>
         repository.request(verb, { ...operation, vm: reference }, () => decide(operation), { signal }),
     });
-    return vm;
   }
 
   return {

@@ -111,13 +111,8 @@ async function testPort(
   const { id, name, project, networkAddress } = vm.intent;
   if (wanted.protocol === "icmp") return [];
   if (wanted.protocol === "udp") {
-    return [
-      {
-        stage: "port",
-        result: "unknown",
-        message: `only ${name} itself knows whether a program reads UDP port ${port}`,
-      },
-    ];
+    const message = `only ${name} itself knows whether a program reads UDP port ${port}`;
+    return [{ stage: "port", result: "unknown", message }];
   }
   switch (await planes.probePort(vm.placement?.nodeId ?? "", id, port, signal)) {
     case "listening":

@@ -11,6 +11,7 @@ import { addressScope, networkKind, networkOf, objectsIn, vmsIn } from "#kinds/n
 import { ruleKind, ruleOf, ruleText } from "#kinds/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
 import { addressToNumber } from "#model/address-range.ts";
+import { listFirst } from "#model/names.ts";
 import { domainOf, type PortRange } from "#model/network/network.ts";
 import { OUTSIDE, portRangeText } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
@@ -122,13 +123,9 @@ function wayToUnknown(view: View, network: ObjectOf<Network>, wanted: WantedConn
   if (isInternal(host)) {
     const isElsewhere =
       view.findVm(short, project) !== undefined || view.object(serviceKind, project, short) !== undefined;
-    return isElsewhere
-      ? blocked(
-          "name",
-          `${host} is not in network ${name}`,
-          "Networks are sealed from each other. Put both in one network.",
-        )
-      : blocked("name", `network ${name} has no VM or service named ${host}`, listing);
+    if (!isElsewhere) return blocked("name", `network ${name} has no VM or service named ${host}`, listing);
+    const hint = "Networks are sealed from each other. Put both in one network.";
+    return blocked("name", `${host} is not in network ${name}`, hint);
   }
   if (!egress) {
     const hint = `Allow it with ${command(project, `network update ${name} --egress`)}.`;
@@ -192,11 +189,10 @@ function wayToService(
     const hint = `Give its VMs these labels, or change ${command(wanted.project, `service update ${name} --select`)}.`;
     return stop(`service ${name} selects ${labels}, and no VM in the network has these labels`, hint);
   }
-  const [serving, idle] = [true, false].map((wants) =>
-    selected.filter((vm) => (whyNotServing(service, vm) === "") === wants),
-  );
-  const problems = listed((idle ?? []).map((vm) => `${vm.intent.name}: ${whyNotServing(service, vm)}`));
-  if (serving === undefined || serving.length === 0) {
+  const serving = selected.filter((vm) => whyNotServing(service, vm) === "");
+  const idle = selected.filter((vm) => whyNotServing(service, vm) !== "");
+  const problems = listed(idle.map((vm) => `${vm.intent.name}: ${whyNotServing(service, vm)}`));
+  if (serving.length === 0) {
     const hint = `${command(wanted.project, `service get ${name}`)} shows all of its VMs.`;
     return stop(`no VM of service ${name} takes connections (${problems})`, hint);
   }
@@ -272,10 +268,7 @@ export function portText({ protocol, port }: Pick<WantedConnection, "protocol" |
   return portRangeText({ protocol, first: port, last: port });
 }
 
-function listed(items: readonly string[]): string {
-  const more = items.length - MAXIMUM_NAMED;
-  return `${items.slice(0, MAXIMUM_NAMED).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
-}
+const listed = (items: readonly string[]): string => listFirst(items, MAXIMUM_NAMED);
 
 export function command(project: string, words: string): string {
   return `\`blixard ${words}${projectOption(project)}\``;

@@ -21,7 +21,7 @@ import {
 } from "#kinds/plan-object.ts";
 import { changedFields, isSet, readField } from "#kinds/spec.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { ObjectRepository } from "#store/repositories/object-repository.ts";
+import type { ObjectRepository, ObjectWrite } from "#store/repositories/object-repository.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import type { Request } from "../request.ts";
 
@@ -79,26 +79,17 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
   ): Promise<ObjectOf<T>> {
     const name = isObjectId(input.name) ? input.name : parseObjectName(kind.name, input.name);
     const project = projectOf(kind, input);
-    const { labels, resetFields, removedLabels, replace, generation } = input;
+    const { resetFields, removedLabels, replace, generation, action } = input;
+    const labels = Object.entries(input.labels ?? {})
+      .map(String)
+      .toSorted();
     // The fields become text, because a digest does not tell 0 from an absent value.
     const spec = kind.fields
       .filter((field) => isSet(input.spec, field))
       .map((field) => JSON.stringify([field.name, readField(input.spec, field)]));
-    const { object } = await admit(options, { ...input, project }, signal, {
+    return admit(options, { ...input, project }, signal, {
       action: `${verb} ${kind.name}`,
-      content: {
-        project,
-        name,
-        labels: Object.entries(labels ?? {})
-          .map(String)
-          .toSorted(),
-        spec,
-        resetFields,
-        removedLabels,
-        replace,
-        generation,
-        action: input.action,
-      },
+      content: { project, name, labels, spec, resetFields, removedLabels, replace, generation, action },
       span: objectAdmit,
       attributes: () => ({
         "blixard.project.name": project,
@@ -107,24 +98,19 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
         "blixard.object.verb": verb,
       }),
       write(operation) {
-        // Changes of projects have the operation IDs of the cluster, which no user of a project can ask about.
-        const what = `${verb} ${describeObject({ kind: kind.name, project, name })}`;
-        return options.repository.write(
-          kind,
-          {
-            what,
-            operation: kind.isProject ? { ...operation, project: undefined } : operation,
-            plan: (view) => checkPowers(kind, { principal: input.principal, view }, plan(view, changeOf(operation))),
-            async check({ before, after }) {
-              if (after === undefined || (before && changedFields(kind, before.spec, after.spec).length === 0)) return;
-              await options.checks?.[kind.name]?.(after.spec, { project, isNew: before === undefined, signal });
-            },
+        const write: ObjectWrite<T> = {
+          what: `${verb} ${describeObject({ kind: kind.name, project, name })}`,
+          // Changes of projects have the operation IDs of the cluster, which no user of a project can ask about.
+          operation: kind.isProject ? { ...operation, project: undefined } : operation,
+          plan: (view) => checkPowers(kind, { principal: input.principal, view }, plan(view, changeOf(operation))),
+          async check({ before, after }) {
+            if (after === undefined || (before && changedFields(kind, before.spec, after.spec).length === 0)) return;
+            await options.checks?.[kind.name]?.(after.spec, { project, isNew: before === undefined, signal });
           },
-          signal,
-        );
+        };
+        return options.repository.write(kind, write, signal);
       },
     });
-    return object;
   }
 
   return {

@@ -8,17 +8,15 @@
  * the latest state of each object waits.
  */
 import { toBinary } from "@bufbuild/protobuf";
-import type { Clock } from "#base/clock.ts";
 import { createTurns } from "#base/turns.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { allKinds, derivedKinds } from "#kinds/all-kinds.ts";
 import type { ObjectUpdate } from "#kinds/delivered-object.ts";
 import { type DerivedKind, type Kind, nameOf, pathOf } from "#kinds/kind.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import { catchUp } from "#store/cache/read-back.ts";
+import { type CachedStore, catchUp } from "#store/cache/read-back.ts";
 import type { StoreChange, StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
 import { createDeliveryQueues, type DeliveryQueues } from "./delivery-queues.ts";
 
@@ -29,10 +27,7 @@ export interface ObjectDelivery {
   follow(signal: AbortSignal): Promise<void>;
 }
 
-export interface ObjectDeliveryOptions {
-  readonly store: Pick<KeyValueStore, "transact">;
-  readonly cache: Pick<WatchCache, "snapshot" | "subscribe" | "waitForRevision">;
-  readonly clock: Clock;
+export interface ObjectDeliveryOptions extends CachedStore {
   /** Default: all. */
   readonly kinds?: { readonly stored: readonly Kind[]; readonly derived: readonly DerivedKind[] };
 }
@@ -47,7 +42,7 @@ const NODES = "nodes";
 const NODES_EVERYWHERE = "nodes-everywhere";
 
 export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDelivery {
-  const { store, cache, clock, kinds = { stored: allKinds, derived: derivedKinds } } = options;
+  const { cache, clock, kinds = { stored: allKinds, derived: derivedKinds } } = options;
   const stored = kinds.stored.filter((kind) => kind.delivery !== undefined || kind.deliverTo !== undefined);
   const queues = createDeliveryQueues(clock);
   const needs = createNodeNeeds(cache, stored, queues);
@@ -123,7 +118,7 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
 
   async function* watch(nodeId: string, signal: AbortSignal): AsyncGenerator<ObjectUpdate> {
     // The node may come from a server that knew more. It must not go back to older objects.
-    await catchUp(store, cache, clock, signal);
+    await catchUp(options, signal);
     await unlessAborted(filled.promise, signal);
     yield* queues.watch(nodeId, needs.groupsOf, signal);
   }

@@ -7,17 +7,6 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { pendingOf, placementSnapshot } from "./placement-snapshot.ts";
 import { createPlacementPlanner, type PlacementDecision, type PlacementPlanner } from "./plan-placements.ts";
 
-export interface KeptPlanner {
-  /**
-   * Begins a pass. The planner of the last one is still valid if no VMs but its own have come to a node since, and none
-   * has left one.
-   * @param leaving VMs that will leave their nodes
-   */
-  begin(view: StoreView, leaving: readonly VmIntent[]): void;
-  place(view: StoreView, vm: VmIntent): PlacementDecision;
-  forget(): void;
-}
-
 interface State {
   readonly planner: PlacementPlanner;
   readonly roomRevision: number;
@@ -27,7 +16,7 @@ interface State {
   readonly decided: Map<string, string>;
 }
 
-export function createKeptPlanner(maximumVmsPerNode: number): KeptPlanner {
+export function createKeptPlanner(maximumVmsPerNode: number) {
   let leavingVms: readonly VmIntent[] = [];
   let state: State | undefined;
   /** The planner is from an earlier pass, and has placed nothing in this one. */
@@ -46,13 +35,18 @@ export function createKeptPlanner(maximumVmsPerNode: number): KeptPlanner {
   }
 
   return {
-    begin(view, leaving) {
+    /**
+     * Begins a pass. The planner of the last one is still valid if no VMs but its own have come to a node since, and none
+     * has left one.
+     * @param leaving VMs that will leave their nodes
+     */
+    begin(view: StoreView, leaving: readonly VmIntent[]): void {
       if (leaving.length > 0 || leavingVms.length > 0 || !isValid(view)) state = undefined;
       leavingVms = leaving;
       state?.decided.clear();
       isKept = state !== undefined;
     },
-    place(view, vm) {
+    place(view: StoreView, vm: VmIntent): PlacementDecision {
       const pending = pendingOf(view, vm);
       state ??= create(view);
       let decision = state.planner.place(pending);

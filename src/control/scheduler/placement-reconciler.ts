@@ -4,6 +4,7 @@
  * its decisions in few transactions. VMs that changed meanwhile are handled in the next pass. The decision is a span in
  * the operation's trace, and the assignment passes its context to the node.
  */
+import { addCount } from "#base/maps.ts";
 import {
   schedulerQueueAge,
   schedulerQueueSize,
@@ -25,7 +26,6 @@ import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmIntent, VmRequest, VmStatus } from "#model/vm/vm.ts";
 import { addPlacement } from "#model/vm/vm-history.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
-import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { compareAges } from "#store/cache/vm-index.ts";
 import { type PlacementWrite, recordsOf, toPlacementWrite, type VmRecords } from "#store/writes/placement-write.ts";
@@ -33,17 +33,16 @@ import type { ManualSpan, SpanLink, Telemetry } from "#telemetry/port.ts";
 import { freshRequest } from "./fresh-request.ts";
 import { createKeptPlanner } from "./kept-planner.ts";
 import { type PlannedMove, planMoves } from "./plan-moves.ts";
-import { joinOutcomes, outcomeOf, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
+import {
+  joinOutcomes,
+  outcomeOf,
+  type PassOutcome,
+  type Reconciler,
+  type ReconcilerOptions,
+} from "../loop/reconciler.ts";
 import type { PlacementDecision } from "./plan-placements.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
-
-export interface PlacementReconcilerOptions {
-  readonly placements: PlacementRepository;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-  readonly maximumVmsPerNode: number;
-}
 
 /** The rest are handled in the next pass, which starts immediately and sees VMs that were lost meanwhile. */
 const MAXIMUM_DECISIONS_PER_PASS = 2000;
@@ -71,7 +70,7 @@ interface Examined {
   readonly mayBeStarting: boolean;
 }
 
-export function createPlacementReconciler(options: PlacementReconcilerOptions): Reconciler {
+export function createPlacementReconciler(options: ReconcilerOptions): Reconciler {
   const { placements, clock, telemetry } = options;
   const planner = createKeptPlanner(options.maximumVmsPerNode);
   const queue = createQueueMetrics(telemetry, clock);
@@ -85,7 +84,9 @@ export function createPlacementReconciler(options: PlacementReconcilerOptions): 
     const attempts = news.map((decided) => beginAttempt(telemetry, decided, losses, startTimeMs));
     try {
       const writes = attempts.map((attempt) => toPlacementWrite(attempt.write));
-      const outcome = await runUnder(telemetry, attempts, () => placements.apply(term, writes));
+      // If the transaction contains a single decision, it belongs to that decision's span.
+      const only = attempts.length === 1 ? attempts[0]?.span.context : undefined;
+      const outcome = await telemetry.tracing.run(only, () => placements.apply(term, writes));
       const stale = new Set(outcome.stale);
       for (const attempt of attempts) {
         endAttempt(telemetry, attempt, stale.has(attempt.decided.decision.vmId), clock.now());
@@ -124,7 +125,8 @@ export function createPlacementReconciler(options: PlacementReconcilerOptions): 
       let news: Decided[] = [];
       let decisions = 0;
       examined = undefined;
-      planner.begin(view(), intentsOf(view(), moves));
+      const leaving = [...moves.keys()].flatMap((vmId) => view().intents.get(vmId)?.value ?? []);
+      planner.begin(view(), leaving);
       for (const vmId of vmIdsToPlace(view, moves, scope)) {
         await turns.end();
         const candidate = candidateOf(view(), vmId, moves.get(vmId));
@@ -186,10 +188,6 @@ function candidateOf(view: StoreView, vmId: string, planned: PlannedMove | undef
   return { records: recordsOf(view, vmId), move, status: move && view.status(move.fromNodeId, vmId)?.value };
 }
 
-function intentsOf(view: StoreView, moves: ReadonlyMap<string, PlannedMove>): readonly VmIntent[] {
-  return [...moves.keys()].flatMap((vmId) => view.intents.get(vmId)?.value ?? []);
-}
-
 interface Decided extends Candidate {
   readonly decision: PlacementDecision;
   readonly request: VmRequest;
@@ -235,8 +233,7 @@ interface Attempt {
 function reportLosses(telemetry: Telemetry, news: readonly Decided[]): ReadonlyMap<string, TraceContext> {
   const counts = new Map<string, number>();
   for (const { move, decision } of news) {
-    if (move?.reason !== "node_lost" || decision.nodeId === undefined) continue;
-    counts.set(move.fromNodeId, (counts.get(move.fromNodeId) ?? 0) + 1);
+    if (move?.reason === "node_lost" && decision.nodeId !== undefined) addCount(counts, move.fromNodeId, 1);
   }
   return new Map(
     [...counts].map(([nodeId, count]) => {
@@ -325,12 +322,6 @@ function linksOfMove({ origin }: VmIntent, loss: TraceContext | undefined): read
     ...(origin === undefined ? [] : [{ context: origin, relation: "origin" }]),
     ...(loss === undefined ? [] : [{ context: loss, relation: "cause" }]),
   ];
-}
-
-/** If the transaction contains a single decision, it belongs to that decision's span. */
-function runUnder<T>(telemetry: Telemetry, attempts: readonly Attempt[], work: () => Promise<T>): Promise<T> {
-  const only = attempts.length === 1 ? attempts[0]?.span.context : undefined;
-  return telemetry.tracing.run(only, work);
 }
 
 function endAttempt(telemetry: Telemetry, { decided, span }: Attempt, stale: boolean, nowMs: number): void {

@@ -81,12 +81,8 @@ export function createPlacementPlanner(snapshot: PlacementSnapshot): PlacementPl
       if (room === undefined) return refuse(vm, (fit.explanation ??= explainRefusals(rooms, fit.refusals, vm)));
       const passedOver =
         choiceCount === candidateCount ? [] : nameRefusals(rooms, fit.refusals, vm, vmHistoryLimits.refusals);
-      neighbours.add({
-        nodeId: room.id,
-        project: vm.project,
-        labels: vm.rules.labels,
-        antiAffinity: vm.rules.antiAffinity,
-      });
+      const { labels, antiAffinity } = vm.rules;
+      neighbours.add({ nodeId: room.id, project: vm.project, labels, antiAffinity });
       ports.add(vm);
       take(best, vm);
       return { vmId: vm.vmId, nodeId: room.id, refusals: [], candidateCount, choiceCount, passedOver };

@@ -23,18 +23,12 @@ export function publisherOfService(object: ObjectOf<Service>): PortPublisher {
   return { vmId: id, project: object.metadata.project, vmName: name, isService: true, ports };
 }
 
-export interface PortClaims {
-  add(publisher: PortPublisher): void;
-  /** Describes the first port that another VM has. Undefined: all are free. */
-  findTaken(wanted: PortPublisher): string | undefined;
-}
-
 interface Claim {
   readonly port: PublishedPort;
   readonly publisher: PortPublisher;
 }
 
-export function createPortClaims(publishers: Iterable<PortPublisher>): PortClaims {
+export function createPortClaims(publishers: Iterable<PortPublisher>) {
   // Most VMs need no port, so the publishers are read only when the first one does.
   let claims: Map<number, Claim[]> | undefined;
 
@@ -46,22 +40,19 @@ export function createPortClaims(publishers: Iterable<PortPublisher>): PortClaim
   }
 
   return {
-    add(publisher) {
+    add(publisher: PortPublisher): void {
       if (publisher.ports.length > 0) addTo(claimsByNumber(), publisher);
     },
-    findTaken({ vmId, project, ports }) {
+    /** Describes the first port that another VM has. Undefined: all are free. */
+    findTaken({ vmId, project, ports }: PortPublisher): string | undefined {
       for (const port of ports) {
         const other = claimsByNumber()
           .get(port.hostPort)
           ?.find((claim) => claim.publisher.vmId !== vmId && portsCollide(claim.port, port));
-        if (other !== undefined) {
-          const { publisher } = other;
-          const state =
-            publisher.project === project
-              ? `is published by ${publisher.isService ? "service" : "VM"} ${publisher.vmName}`
-              : "is taken";
-          return `port ${port.hostPort}/${port.protocol} ${state}, and a port belongs to one VM of the cluster`;
-        }
+        if (other === undefined) continue;
+        const owner = `${other.publisher.isService ? "service" : "VM"} ${other.publisher.vmName}`;
+        const state = other.publisher.project === project ? `is published by ${owner}` : "is taken";
+        return `port ${port.hostPort}/${port.protocol} ${state}, and a port belongs to one VM of the cluster`;
       }
       return undefined;
     },

@@ -1,4 +1,5 @@
 /** Explains in words why nodes do not suit a VM. */
+import { addCount } from "#base/maps.ts";
 import { approximateSize } from "#base/quantity.ts";
 import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm/vm-placement.ts";
 import type { PendingVm, StoppedVms } from "./nodes-and-vms.ts";
@@ -37,9 +38,7 @@ export function nameRefusals(
 
 function countRefusals(refusals: readonly (Refusal | undefined)[]): readonly PlacementRefusal[] {
   const counts = new Map<PlacementRefusalReason, number>();
-  for (const refusal of refusals) {
-    if (refusal !== undefined) counts.set(refusal.reason, (counts.get(refusal.reason) ?? 0) + 1);
-  }
+  for (const refusal of refusals) if (refusal !== undefined) addCount(counts, refusal.reason, 1);
   return [...counts].map(([reason, count]) => ({
     nodeId: "",
     reason,

@@ -2,50 +2,21 @@
  * Which nodes suit a VM, and how well. The results for all nodes are kept for the next VM with the same requirements:
  * placing a VM changes only one node, and a server may place thousands of VMs on a thousand nodes at once.
  */
-import { type OwnPorts, whyReserved } from "#model/cluster/own-ports.ts";
-import type { NodeResources } from "#model/cluster/node.ts";
-import { findLack, type Processor } from "#model/cluster/processor.ts";
+import { whyReserved } from "#model/cluster/own-ports.ts";
+import { findLack } from "#model/cluster/processor.ts";
 import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";
 import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm/vm-placement.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
 import { matches, type Neighbours } from "./neighbours.ts";
-import type { PendingVm, SchedulableNode, StoppedVms } from "./nodes-and-vms.ts";
+import type { PendingVm, SchedulableNode } from "./nodes-and-vms.ts";
 
-/** Free resources of a node during planning. */
-export interface Room extends Pick<SchedulableNode, "tunnel" | "noTunnelReason"> {
-  readonly id: string;
-  readonly open: boolean;
-  readonly alive: boolean;
-  readonly capacity: NodeResources;
-  readonly stopped: StoppedVms;
-  readonly labels: Readonly<Record<string, string>>;
-  readonly hostAddresses: readonly string[];
-  readonly ownPorts: readonly OwnPorts[];
-  readonly processor: Processor | undefined;
+/** A node during planning. Its figures include the VMs that are planned for it. */
+export interface Room extends SchedulableNode {
   readonly maximumVms: number;
   vcpus: number;
   memoryBytes: number;
   diskBytes: number;
   vmCount: number;
-}
-
-function toRoom(node: SchedulableNode, maximumVms: number): Room {
-  return {
-    id: node.id,
-    alive: node.alive,
-    open: node.alive && !node.cordoned,
-    capacity: node.capacity,
-    stopped: node.stopped,
-    labels: node.labels,
-    hostAddresses: node.hostAddresses,
-    ownPorts: node.ownPorts ?? [],
-    processor: node.processor,
-    tunnel: node.tunnel,
-    noTunnelReason: node.noTunnelReason,
-    maximumVms,
-    ...node.allocated,
-    vmCount: node.vmCount,
-  };
 }
 
 /** What all nodes are for VMs with the same requirements. Both arrays have one element per node. */
@@ -55,17 +26,6 @@ export interface Fit {
   readonly refusals: (Refusal | undefined)[];
   /** Why no node is suitable. It stays true, because placing more VMs never makes room. */
   explanation?: readonly PlacementRefusal[];
-}
-
-export interface Rooms {
-  /** They are sorted by ID. */
-  readonly rooms: readonly Room[];
-  fitOf(vm: PendingVm): Fit;
-  /** @param index of the node in `rooms` */
-  take(index: number, vm: PendingVm): void;
-}
-
-interface KeptFit extends Fit {
   /** Number of VMs placed when it was last up to date. */
   placedCount: number;
 }
@@ -74,15 +34,11 @@ interface KeptFit extends Fit {
 const MAXIMUM_KEPT_FITS = 16;
 
 /** @param neighbours must know a VM as soon as it is placed */
-export function createRooms(
-  nodes: readonly SchedulableNode[],
-  maximumVmsPerNode: number,
-  neighbours: Neighbours,
-): Rooms {
+export function createRooms(nodes: readonly SchedulableNode[], maximumVmsPerNode: number, neighbours: Neighbours) {
   const rooms = nodes
-    .map((node) => toRoom(node, maximumVmsPerNode))
+    .map((node): Room => ({ maximumVms: maximumVmsPerNode, ...node.allocated, ...node }))
     .toSorted((left, right) => compareStrings(left.id, right.id));
-  const fits = new Map<string, KeptFit>();
+  const fits = new Map<string, Fit>();
   /** The node of each VM that was placed, as an index. */
   const placed: number[] = [];
 
@@ -94,7 +50,7 @@ export function createRooms(
     fit.shares[index] = refusal === undefined ? scarcestShareAfter(room, vm) : Number.NaN;
   }
 
-  function createFit(vm: PendingVm): KeptFit {
+  function createFit(vm: PendingVm): Fit {
     const fit = {
       shares: new Float64Array(rooms.length),
       refusals: Array.from<Refusal | undefined>({ length: rooms.length }),
@@ -106,7 +62,7 @@ export function createRooms(
 
   return {
     rooms,
-    fitOf(vm) {
+    fitOf(vm: PendingVm): Fit {
       // For VMs with affinity, placing another VM can change every node.
       if (vm.rules.affinity.length > 0) return createFit(vm);
       const key = requirementsOf(vm);
@@ -122,7 +78,8 @@ export function createRooms(
       known.placedCount = placed.length;
       return known;
     },
-    take(index, vm) {
+    /** @param index of the node in `rooms` */
+    take(index: number, vm: PendingVm): void {
       const room = rooms[index];
       if (room === undefined) return;
       room.vcpus += vm.vcpus;
@@ -162,14 +119,14 @@ export interface Refusal {
 
 function findRefusal(room: Room, vm: PendingVm, neighbours: Neighbours): Refusal | undefined {
   if (!room.alive) return { reason: "not_alive" };
-  if (!room.open) return { reason: "cordoned" };
+  if (room.cordoned) return { reason: "cordoned" };
   if (vm.leavingNodeIds.includes(room.id)) return { reason: "leaving" };
   const { constraints } = vm.rules;
   for (const term of constraints) if (!matches(term, room.labels)) return { reason: "constraint", term };
   const address = vm.addresses.find((wanted) => room.hostAddresses.length > 0 && !room.hostAddresses.includes(wanted));
   if (address !== undefined) return { reason: "missing_address", term: address };
   for (const port of vm.ports) {
-    const reserved = whyReserved(room.ownPorts, port);
+    const reserved = whyReserved(room.ownPorts ?? [], port);
     if (reserved !== undefined) return { reason: "port_taken", term: reserved };
   }
   const lack = vm.cpu && room.processor && findLack(room.processor, { cpu: vm.cpu });

@@ -1,23 +1,14 @@
 /** Keeps the placement and the assignments of each VM in line with requests and reports, by `plan-vm.ts`. */
-import type { Clock } from "#base/clock.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { flatMapInTurns } from "#base/turns.ts";
 import { userOf, volumeKind } from "#kinds/volume.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
-import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
 import type { ControlWrite } from "#store/writes/control-batch.ts";
 import { type PlacementWrite, toPlacementWrite, toWithdrawal } from "#store/writes/placement-write.ts";
-import type { Telemetry } from "#telemetry/port.ts";
-import { outcomeOf, type ReconcilePass, type Reconciler } from "../loop/reconciler.ts";
+import { outcomeOf, type ReconcilePass, type Reconciler, type ReconcilerOptions } from "../loop/reconciler.ts";
 import { planVm } from "./plan-vm.ts";
 
-export interface AssignmentReconcilerOptions {
-  readonly placements: Pick<PlacementRepository, "apply">;
-  readonly clock: Pick<Clock, "now">;
-  readonly telemetry: Telemetry;
-}
-
-export function createAssignmentReconciler({ placements, clock, telemetry }: AssignmentReconcilerOptions): Reconciler {
+export function createAssignmentReconciler({ placements, clock, telemetry }: ReconcilerOptions): Reconciler {
   return {
     name: "assignment",
     kinds: [volumeKind.name],

@@ -14,15 +14,17 @@ export type ChangeKind = Exclude<VmOperationKind, "create" | "adopt" | "update">
  * @throws BlixardError VM_STATE_CONFLICT with the state and a hint
  */
 export function checkOperation(kind: ChangeKind, vm: Vm, fromDisk = false): void {
-  if (kind !== "delete") refuseWhileRestored(kind, vm.intent);
-  if (isBeingDeleted(vm.intent) && kind !== "delete") throw stateConflict(kind, vm);
-  if (kind === "pause" && !(isIn(vm, "running") || vm.intent.desiredState === "paused")) throw stateConflict(kind, vm);
+  if (kind === "delete") return;
+  const { state } = vm.status;
+  refuseWhileRestored(kind, vm.intent);
+  if (isBeingDeleted(vm.intent)) throw stateConflict(kind, vm);
+  if (kind === "pause" && !(state === "running" || vm.intent.desiredState === "paused")) throw stateConflict(kind, vm);
   const needsMemory = kind === "suspend" || kind === "resume";
   if (needsMemory && vm.intent.desiredState === "stopped" && !isSuspended(vm)) throw stateConflict(kind, vm);
-  const mayBeSaved = isIn(vm, "running") || isIn(vm, "paused") || isSuspended(vm);
+  const mayBeSaved = state === "running" || state === "paused" || isSuspended(vm);
   if (kind === "suspend" && !mayBeSaved) throw stateConflict(kind, vm);
   if (kind === "suspend" && !isSuspended(vm)) requireSettledVolumes(kind, vm);
-  const isHalted = !fromDisk && (isIn(vm, "paused") || vm.intent.desiredState === "paused");
+  const isHalted = !fromDisk && (state === "paused" || vm.intent.desiredState === "paused");
   if (kind === "resume" && !isHalted && !isSuspended(vm)) throw stateConflict(kind, vm);
 }
 
@@ -63,26 +65,9 @@ function hintFor(kind: ChangeKind | "update", name: string, state: VmState): str
       ? "It runs already, there is nothing to resume."
       : `Only a paused or suspended VM can be resumed; to make it run: blixard vm start ${name}`;
   }
-  const done = kind === "suspend" ? "suspended" : "paused";
-  switch (state) {
-    case "stopped":
-    case "failed":
-      return `Only a running VM can be ${done}; start it first: blixard vm start ${name}`;
-    case "pending":
-      return `Only a running VM can be ${done}; see why it waits: blixard vm get ${name}`;
-    case "stopping":
-      return `Only a running VM can be ${done}; wait until it has stopped, then start it: blixard vm start ${name}`;
-    case "scheduled":
-    case "preparing":
-    case "starting":
-    case "migrating":
-    case "lost":
-    case "running":
-    case "paused":
-      return `Only a running VM can be ${done}; wait until it runs: blixard vm watch ${name}`;
-  }
-}
-
-function isIn(vm: Vm, state: VmState): boolean {
-  return vm.status.state === state;
+  const rule = `Only a running VM can be ${kind === "suspend" ? "suspended" : "paused"}`;
+  if (state === "stopped" || state === "failed") return `${rule}; start it first: blixard vm start ${name}`;
+  if (state === "pending") return `${rule}; see why it waits: blixard vm get ${name}`;
+  if (state === "stopping") return `${rule}; wait until it has stopped, then start it: blixard vm start ${name}`;
+  return `${rule}; wait until it runs: blixard vm watch ${name}`;
 }

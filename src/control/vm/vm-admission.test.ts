@@ -4,13 +4,13 @@ import { BlixardError } from "#base/errors.ts";
 import { MAXIMUM_OPERATIONS } from "#model/vm/vm.ts";
 import type { VmSpecInput } from "#model/vm/vm-spec.ts";
 import type { VmDiskInput } from "#model/vm/vm-disk.ts";
-import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { aRegistration, anImage, aSavedMachine, aSpec } from "#test/support/store-fixtures.ts";
 import { takeOffice } from "#test/support/take-office.ts";
 import { cliCommand } from "#gen/telemetry/spans.ts";
 import { createBench } from "#test/support/admission-bench.ts";
 import { removeVm } from "#test/support/remove-vm.ts";
+import { createTestVms } from "#test/support/test-vms.ts";
 
 const demo = { image: "demo" };
 
@@ -142,7 +142,7 @@ describe("admission", () => {
     await images.create(anImage({ name: "warm", guest }));
     const request = { name: "web", spec: {}, template: "warm", operationId: "op-t" };
     const first = await admission.createVm(request);
-    const vms = createVmRepository(store);
+    const vms = createTestVms(store);
     const stored = await vms.get(first.intent.id);
     assert.ok(stored !== undefined);
     await removeVm(store, await takeOffice(store), stored);

@@ -5,7 +5,7 @@
  *   request ─► parse ─► legal in this state? ─► one transaction ─► the VM, read back from the cache
  */
 import { vmAdmit } from "#gen/telemetry/spans.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { parseImageName, parseVmName, parseVmReference } from "#model/names.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
 import { imageNameOf, type NewVmSpecInput, parseNewVmSpec } from "#model/image/vm-from-image.ts";
@@ -18,16 +18,11 @@ import { imageCandidates, imageOfVm } from "#model/image/image.ts";
 import { type ProjectObject, projectOrDefault, qualifiedName } from "#model/project.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import { lookUpImage } from "#store/cache/find.ts";
-import {
-  type ChangeIntentOptions,
-  type VmRepository,
-  vmIdOf,
-  type VmWritten,
-} from "#store/repositories/vm-repository.ts";
+import { type ChangeIntentOptions, vmIdOf, type VmRepository } from "#store/repositories/vm-repository.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
 import { checkHolding } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { operationIdReused } from "#store/writes/operations.ts";
+import { type Answered, operationIdReused } from "#store/writes/operations.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import { requireSamePolicies } from "./keep-policies.ts";
 import type { Request } from "../request.ts";
@@ -101,7 +96,7 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
   requireHostAccess({ principal: input.principal, view: cache.snapshot() }, spec);
   const desiredState = input.stopped === true ? "stopped" : "running";
   const { appliedFrom, secretReferences, restoreJobId } = input;
-  const { answer } = await admit(options, input, signal, {
+  return admit(options, input, signal, {
     action: "create VM",
     content: contentOfCreate(input),
     span: vmAdmit,
@@ -114,21 +109,16 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
       "blixard.image.name": spec.image,
     }),
     async write(operation, span) {
+      const vm = { ...operation, name, spec, desiredState, appliedFrom, secretReferences, restoreJobId } as const;
+      const check = (): void => refuseIdWithBackups(cache.snapshot(), operation);
       try {
-        return describe(
-          span,
-          await vms.create(
-            { ...operation, name, spec, desiredState, appliedFrom, secretReferences, restoreJobId },
-            { signal, knownImage: image, admit: () => refuseIdWithBackups(cache.snapshot(), operation) },
-          ),
-        );
+        return describe(span, await vms.create(vm, { signal, knownImage: image, admit: check }));
       } catch (error) {
         const isMissing = error instanceof BlixardError && error.code === "IMAGE_NOT_FOUND";
         throw isMissing && spec.image === input.template ? templateNotFound(spec.image, "template") : error;
       }
     },
   });
-  return answer;
 }
 
 async function changeVm(
@@ -150,14 +140,14 @@ async function changeVm(
     return startsWithPendingSettings(cache.snapshot(), kind, vm) ? withPendingSettings(next, current) : next;
   };
   return operate(options, kind, input, {}, signal, async (reference, operation, found) => {
+    const change = { ...operation, force: input.force === true, purge: input.purge };
     try {
-      return await vms.changeIntent(
-        reference,
-        { ...operation, force: input.force === true, purge: input.purge },
-        { ...found, admit: accept },
-      );
+      return await vms.changeIntent(reference, change, { ...found, admit: accept });
     } catch (error) {
-      throw explainConflict(kind, cache.snapshot().findVm(reference, found.project), error);
+      // The store detects the conflict. The cache knows the state, which the hint needs.
+      const { code, hint } = toBlixardError(error);
+      const vm = cache.snapshot().findVm(reference, found.project);
+      throw vm && code === "VM_STATE_CONFLICT" && hint === undefined ? stateConflict(kind, vm, error) : error;
     }
   });
 }
@@ -166,10 +156,8 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
   const { vms, cache, clock } = options;
   const { spec, removedLabels, removedVolumes, replaceRootDisk = false, isWhole = false } = input;
   const named = spec.image ? parseImageName(spec.image, "spec.image") : undefined;
-  const found =
-    named === undefined
-      ? undefined
-      : await findImage(options, { project: projectOrDefault(input.project), name: named }, signal);
+  const project = projectOrDefault(input.project);
+  const found = named === undefined ? undefined : await findImage(options, { project, name: named }, signal);
   const imageOf = (name: string) =>
     cache.snapshot().images.get(name) ?? (found && name === qualifiedName(found.value) ? found : undefined);
   const plan = (current: VmIntent) => {
@@ -206,14 +194,14 @@ async function operate<Kind extends VmOperationKind>(
     operation: VmOperation & { readonly kind: Kind },
     found: ChangeIntentOptions,
     requestDigest: string,
-  ) => Promise<VmWritten>,
+  ) => Promise<Answered<Vm>>,
 ): Promise<Vm> {
   const { cache } = options;
   const reference = parseVmReference(input.vm);
   // The cache may not contain a VM that was just created. The repository then reads the store.
   const project = projectOrDefault(input.project);
   const knownId = (): string | undefined => cache.snapshot().findVm(reference, project)?.intent.id;
-  const { answer } = await admit(options, input, signal, {
+  return admit(options, input, signal, {
     action: `${kind} VM`,
     content,
     span: vmAdmit,
@@ -223,7 +211,6 @@ async function operate<Kind extends VmOperationKind>(
       return describe(span, await write(reference, { operationId, kind, trace, timeMs, caller }, found, requestDigest));
     },
   });
-  return answer;
 }
 
 function viewOf(view: StoreView, intent: VmIntent): Vm {
@@ -231,15 +218,9 @@ function viewOf(view: StoreView, intent: VmIntent): Vm {
   return seen === undefined ? joinVm(intent, undefined, undefined) : { ...seen, intent };
 }
 
-/** The store detects the conflict. The cache knows the state, which the hint needs. */
-function explainConflict(kind: ChangeKind, vm: Vm | undefined, error: unknown): unknown {
-  if (!(error instanceof BlixardError) || error.code !== "VM_STATE_CONFLICT" || error.hint !== undefined) return error;
-  return vm === undefined ? error : stateConflict(kind, vm, error);
-}
-
 /** Adds the VM to the span. */
-function describe(span: ActiveSpan, written: VmWritten): VmWritten {
-  const intent = written.vm.value;
+function describe(span: ActiveSpan, written: Answered<Vm>): Answered<Vm> {
+  const { intent } = written.answer;
   span.setAttributes({
     "blixard.vm.id": intent.id,
     "blixard.vm.name": intent.name,

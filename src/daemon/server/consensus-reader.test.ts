@@ -4,8 +4,8 @@ import { create } from "@bufbuild/protobuf";
 import { Cluster, MemberListResponseSchema, StatusResponseSchema } from "#gen/etcd/etcd/etcdserverpb/rpc_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { memberReportKey } from "#store/kv/keys.ts";
-import { memberReportCodec } from "#store/records/consensus-codec.ts";
 import { createStoreTables } from "#store/cache/store-tables.ts";
+import { memberReportCodec } from "#store/records/codecs.ts";
 import { createConsensusReader, type ConsensusReaderOptions } from "./consensus-reader.ts";
 
 const { signal } = new AbortController();

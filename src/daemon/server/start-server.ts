@@ -26,7 +26,6 @@ import { createTraceRules } from "#control/trace-rules.ts";
 import { createVotersReconciler, type VotersReconcilerOptions } from "#control/cluster/voters-reconciler.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
 import { createClusterNetworks } from "#peer/cluster-networks.ts";
-import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { joinReads } from "#store/kv/joined-reads.ts";
 import { joinTransactions } from "#store/kv/joined-transactions.ts";
@@ -159,7 +158,6 @@ function createControlPlanes(
 ): (nodeId: string, instanceId: string) => ControlPlane {
   const repositories = {
     nodes: createNodeRepository(store, joinReads(heartbeatStore, clock)),
-    assignments: createAssignmentRepository(store),
     statuses: createStatusRepository(requestStore, (nodeId, vmId) => cache.snapshot().status(nodeId, vmId)),
     images: createImageRepository(store),
     placements: createPlacementRepository(store),

@@ -7,7 +7,6 @@ import type { Config } from "#config/config.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Consensus } from "#store/kv/consensus.ts";
-import { createClusterRepository } from "#store/repositories/cluster-repository.ts";
 import { createAuthorityReloader, type ReloadAuthorities } from "#store/etcd/member/authority-reloader.ts";
 import { createMemberTurns, RESTART_ROLE, type TakeTurn } from "#store/etcd/member/member-turn.ts";
 import { createEtcdConnection, type EtcdConnection } from "#store/etcd/client/connection.ts";
@@ -26,6 +25,7 @@ import {
 } from "#store/etcd/client/instrumented-key-value-store.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
+import { ensureCluster } from "#store/repositories/cluster-repository.ts";
 import { createLeadership } from "#store/writes/leadership.ts";
 import { createMemberReporter } from "#store/repositories/member-reporter.ts";
 import { nodeIdOfMember } from "#store/cache/node-members.ts";
@@ -122,7 +122,7 @@ export async function startStore(
     stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS,
   });
   const proposed = { id: environment.identity.clusterId, name: config.cluster.name, createTimeMs: clock.now() };
-  const cluster = await createClusterRepository(store).ensure(proposed, { signal });
+  const cluster = await ensureCluster(store, proposed, { signal });
   checkCluster(cluster.id, environment);
   const cache = createWatchCache({ store, clock, tasks: telemetry.tasks, random, logger: telemetry.logger });
   clients.started({ name: "watch cache", stop: () => cache.stop(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
@@ -211,11 +211,7 @@ export async function learnClusterId(
   const store = createEtcdKeyValueStore({ connection, clock, random });
   try {
     const cluster = { id: proposed, name: config.cluster.name, createTimeMs: clock.now() };
-    return (
-      await outlastStoreTrouble({ clock, limitMs: FIRST_CONTACT_MS }, () =>
-        createClusterRepository(store).ensure(cluster),
-      )
-    ).id;
+    return (await outlastStoreTrouble({ clock, limitMs: FIRST_CONTACT_MS }, () => ensureCluster(store, cluster))).id;
   } finally {
     await store.close();
   }

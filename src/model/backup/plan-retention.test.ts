@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { planRetention, type RetainedBackup, type Retention } from "./plan-retention.ts";
+import { planExpiry, type RetainedBackup, type Retention } from "./plan-retention.ts";
 
 const NONE: Retention = { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 };
 const at = (id: string, verified?: RetainedBackup["verified"]): RetainedBackup => ({
@@ -10,9 +10,8 @@ const at = (id: string, verified?: RetainedBackup["verified"]): RetainedBackup =
 });
 
 function kept(backups: readonly RetainedBackup[], rules: Partial<Retention>, timeZone?: string): readonly string[] {
-  const { keep, remove } = planRetention(backups, { ...NONE, ...rules }, timeZone);
-  assert.deepEqual([...keep.map(({ id }) => id), ...remove].toSorted(), backups.map(({ id }) => id).toSorted());
-  return keep.map(({ id }) => id);
+  const expired = planExpiry(backups, { ...NONE, ...rules }, timeZone);
+  return backups.flatMap(({ id }) => (expired.includes(id) ? [] : [id])).toReversed();
 }
 
 describe("retention", () => {
@@ -38,11 +37,8 @@ describe("retention", () => {
     assert.deepEqual(kept(backups, { monthly: 2 }), ["03-03T03:00", "02-27T03:00"]);
   });
 
-  it("keeps what any rule keeps, and says why", () => {
-    assert.deepEqual(planRetention(backups, { ...NONE, last: 1, monthly: 2 }).keep, [
-      { id: "03-03T03:00", reasons: ["last", "monthly", "last good"] },
-      { id: "02-27T03:00", reasons: ["monthly"] },
-    ]);
+  it("keeps what any rule keeps", () => {
+    assert.deepEqual(kept(backups, { last: 2, monthly: 2 }), ["03-03T03:00", "03-02T03:30", "02-27T03:00"]);
   });
 
   it("counts days in the time zone of the policy", () => {

@@ -16,55 +16,31 @@ export interface RetainedBackup {
   readonly verified?: "passed" | "failed" | undefined;
 }
 
-export type KeepReason = keyof Retention | "no rule" | "last good" | "last tested" | "failed its test";
-
-export interface RetentionPlan {
-  /** Newest first. */
-  readonly keep: readonly { readonly id: string; readonly reasons: readonly KeepReason[] }[];
-  readonly remove: readonly string[];
-}
-
 const RULES = ["last", "hourly", "daily", "weekly", "monthly"] as const;
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 
 /**
+ * Returns the IDs of the backups that have expired.
+ *
  * Each rule keeps the newest backup of each of its periods; a backup stays if any rule keeps it. Without rules, all stay.
  * A backup that failed its test never takes the place of a good one. It stays only while it is the newest.
  * @param backups complete ones, in any order
  * @param timeZone of the periods, such as `Europe/Berlin`. Weeks begin on Monday
  */
-export function planRetention(
-  backups: readonly RetainedBackup[],
-  retention: Retention,
-  timeZone = "UTC",
-): RetentionPlan {
+export function planExpiry(backups: readonly RetainedBackup[], retention: Retention, timeZone = "UTC"): string[] {
   const sorted = backups.toSorted((left, right) => right.timeMs - left.timeMs || right.id.localeCompare(left.id));
   const good = sorted.filter(({ verified }) => verified !== "failed");
-  const reasons = new Map(sorted.map(({ id }): [string, KeepReason[]] => [id, []]));
-  const keep = (backup: RetainedBackup | undefined, reason: KeepReason): void => {
-    if (backup !== undefined) reasons.get(backup.id)?.push(reason);
-  };
-  if (RULES.every((rule) => retention[rule] === 0)) for (const backup of sorted) keep(backup, "no rule");
+  // The test may be at fault. Without any good backup, each one may be the only one that works.
+  if (good.length === 0 || RULES.every((rule) => retention[rule] === 0)) return [];
+  const lastTested = good.find(({ verified }) => verified === "passed");
+  const kept = new Set([sorted[0], good[0], lastTested]);
   const localTimeMs = localTimeIn(timeZone);
   for (const rule of RULES) {
     const periods = Map.groupBy(good, ({ id, timeMs }) => (rule === "last" ? id : periodOf(rule, localTimeMs(timeMs))));
-    for (const [newest] of periods.values().take(retention[rule])) keep(newest, rule);
+    for (const [newest] of periods.values().take(retention[rule])) kept.add(newest);
   }
-  keep(good[0], "last good");
-  keep(
-    good.find(({ verified }) => verified === "passed"),
-    "last tested",
-  );
-  // The test may be at fault. Without any good backup, each one may be the only one that works.
-  for (const backup of good.length === 0 ? sorted : sorted.slice(0, 1)) {
-    if (backup.verified === "failed") keep(backup, "failed its test");
-  }
-  const all = [...reasons].map(([id, why]) => ({ id, reasons: why }));
-  return {
-    keep: all.filter((backup) => backup.reasons.length > 0),
-    remove: all.filter((backup) => backup.reasons.length === 0).map(({ id }) => id),
-  };
+  return sorted.filter((backup) => !kept.has(backup)).map(({ id }) => id);
 }
 
 function periodOf(rule: Exclude<keyof Retention, "last">, localMs: number): number {

@@ -1,5 +1,6 @@
 /** When a policy runs: a cron expression in a time zone. Pure. */
 import { Cron } from "croner";
+import { unlessThrown } from "#base/errors.ts";
 import { describe, invalid } from "../names.ts";
 
 export interface Schedule {
@@ -18,14 +19,9 @@ export function checkSchedule({ schedule, timeZone }: Schedule): void {
     throw invalid("spec.timeZone", `${describe(timeZone)} is not a time zone`, "Write it like Europe/Berlin or UTC.");
   }
   const hint = "Write minute, hour, day, month and weekday, such as '0 3 * * *' for every day at 03:00.";
-  let firstMs;
-  try {
-    // The library also takes seconds, years and single dates.
-    if (/^(?:@[a-z]+|[^\s:]+(?: +[^\s:]+){4})$/.test(schedule))
-      firstMs = nextRunMs({ schedule, timeZone }, SOME_TIME_MS);
-  } catch {
-    firstMs = undefined;
-  }
+  // The library also takes seconds, years and single dates.
+  const isCron = /^(?:@[a-z]+|[^\s:]+(?: +[^\s:]+){4})$/.test(schedule);
+  const firstMs = isCron ? unlessThrown(() => nextRunMs({ schedule, timeZone }, SOME_TIME_MS)) : undefined;
   if (firstMs === undefined) throw invalid("spec.schedule", `${describe(schedule)} is not a cron expression`, hint);
   if (firstMs === Infinity) throw invalid("spec.schedule", `${describe(schedule)} never runs`, hint);
 }

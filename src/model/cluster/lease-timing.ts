@@ -23,9 +23,6 @@ export const heartbeatTiming = {
 /** Longest delay before the store's client repeats a call. */
 export const STORE_RETRY_MS = 500;
 
-/** Time that the budget allows for one heartbeat through a healthy server. It usually takes milliseconds. */
-const ANSWER_MS = 500;
-
 export interface ElectionTimers {
   /** Interval of the leading member's heartbeats. */
   readonly heartbeatMs: number;
@@ -41,18 +38,3 @@ export const electionTimers = {
   alone: { heartbeatMs: 20, electionMs: 200 },
   withPeers: { heartbeatMs: 100, electionMs: 1_000 },
 } as const satisfies Record<string, ElectionTimers>;
-
-/** Longest time without a serving leader, with one split vote. Source: etcd's raft, with check-quorum and pre-vote. */
-export function longestElectionMs({ electionMs }: ElectionTimers): number {
-  // A leader that can send but not hear keeps its followers quiet, until a whole period has passed without their answers.
-  const stepDownMs = 2 * electionMs;
-  const roundMs = 2 * electionMs;
-  return stepDownMs + 2 * roundMs;
-}
-
-/** Longest time from the moment when the store serves again until a node has a confirmed heartbeat. */
-export function longestRecoveryMs(): number {
-  // The heartbeat under way times out just before its answer. The next one first goes to the server that has failed.
-  const wastedMs = STORE_RETRY_MS + ANSWER_MS;
-  return wastedMs + heartbeatTiming.retryMs + heartbeatTiming.askOthersAfterMs + ANSWER_MS;
-}

@@ -3,7 +3,7 @@ import { setIn, setOrDelete } from "#base/maps.ts";
 import type { Backup, BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupTargetStatus } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { BACKUP_JOBS, type BackupView, hasEnded } from "#kinds/backup-view.ts";
-import { backupCodec, backupJobCodec, backupListingCodec } from "../records/backup-codec.ts";
+import { backupCodec, backupJobCodec, backupListingCodec } from "../records/codecs.ts";
 import { recordsIn, type SomeTables, valueOf } from "./record-table.ts";
 
 type Groups<T> = Map<string, Map<string, T>>;

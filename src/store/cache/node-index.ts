@@ -6,12 +6,12 @@ import { followHeartbeat } from "#model/cluster/silence.ts";
 import type { KeyValue } from "../kv/key-value-store.ts";
 import {
   leaseHolderCodec,
-  type NodePolicy,
-  noNodePolicy,
   nodeCodec,
   nodeHistoryCodec,
+  type NodePolicy,
   nodePolicyCodec,
-} from "../records/node-codec.ts";
+  noNodePolicy,
+} from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { recordsIn, type SomeTables, type Touched, valueOf } from "./record-table.ts";
 import type { NodeHeartbeat, StoreView } from "./store-view.ts";

@@ -36,3 +36,7 @@ export function nodeIdOfMember(view: Pick<StoreView, "serverParts">, memberId: s
   for (const { value } of view.serverParts.values()) if (value.invitation?.memberId === memberId) return value.nodeId;
   return undefined;
 }
+
+export function nodeIdsWithMember(view: Pick<StoreView, "serverParts">): readonly string[] {
+  return [...view.serverParts].flatMap(([nodeId, { value }]) => (value.invitation === undefined ? [] : [nodeId]));
+}

@@ -5,9 +5,8 @@ import type { VmAssignment } from "#model/vm/vm.ts";
 import type { ReportedVmStatus } from "#wire/vm-status-codec.ts";
 import { statusKey } from "../kv/keys.ts";
 import type { KeyValue } from "../kv/key-value-store.ts";
-import { assignmentCodec } from "../records/placement-codec.ts";
+import { assignmentCodec, vmStatusCodec } from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
-import { vmStatusCodec } from "../records/vm-status-codec.ts";
 import type { DecodeRecord } from "./shared-values.ts";
 import type { Orphan, StoreView } from "./store-view.ts";
 

@@ -5,7 +5,7 @@ import { MetadataSchema, type ObjectReference } from "#gen/api/blixard/v1/object
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
 import { type Kind, type KindMessage, type ObjectOf, pathOf } from "#kinds/kind.ts";
 import { parseSpec } from "#kinds/spec.ts";
-import { holderCodec, objectCodec } from "../records/object-codec.ts";
+import { holderCodec, objectCodec } from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { type SomeTables, valueOf } from "./record-table.ts";
 import { compareStrings, createSortedSet } from "./sorted-set.ts";

@@ -13,20 +13,25 @@ import { isOutdated, type VmPlacement } from "#model/vm/vm-placement.ts";
 import { addUsage, noUsage } from "#model/quota.ts";
 import { parseKey, type RecordKind } from "../kv/keys.ts";
 import type { KeyValue } from "../kv/key-value-store.ts";
-import { nodeKeysCodec, userCodec } from "../records/access-codec.ts";
-import { authoritiesCodec } from "../records/authorities-codec.ts";
-import { type Cluster, clusterCodec } from "../records/cluster-codec.ts";
-import { memberReportCodec, serverPartCodec } from "../records/consensus-codec.ts";
-import { imageCodec } from "../records/image-codec.ts";
+import {
+  authoritiesCodec,
+  type Cluster,
+  clusterCodec,
+  imageCodec,
+  leaseHolderCodec,
+  memberReportCodec,
+  nodeKeysCodec,
+  placementCodec,
+  serverPartCodec,
+  traceRuleCodec,
+  userCodec,
+  vmIntentCodec,
+} from "../records/codecs.ts";
 import { createBackupIndex } from "./backup-index.ts";
 import { createNodeIndex } from "./node-index.ts";
 import { createObjectIndex } from "./object-index.ts";
 import { createNodeVms } from "./node-vms.ts";
-import { leaseHolderCodec } from "../records/node-codec.ts";
-import { placementCodec } from "../records/placement-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
-import { traceRuleCodec } from "../records/trace-rule-codec.ts";
-import { vmIntentCodec } from "../records/vm-codec.ts";
 import { recordsIn, type RecordTable, type SomeTables, type Touched, valueOf } from "./record-table.ts";
 import { createSharingDecoder } from "./shared-values.ts";
 import type { Leader, SeenMemberReport, StoreView } from "./store-view.ts";

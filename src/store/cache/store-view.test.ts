@@ -6,6 +6,17 @@ import { createCacheScene, intentOf } from "#test/support/cache-scene.ts";
 import { type NodeRole, type VmState, vmStates } from "#model/vm/vm.ts";
 import { aPlacement, primaryAssignment } from "#test/support/placement-fixtures.ts";
 import { aCreateVm, anImage, aRegistration, aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
+import { createTestVms } from "#test/support/test-vms.ts";
+import {
+  assignmentCodec,
+  imageUserCodec,
+  leaseHolderCodec,
+  nodeCodec,
+  nodePolicyCodec,
+  placementCodec,
+  vmIntentCodec,
+  vmStatusCodec,
+} from "../records/codecs.ts";
 import { createImageRepository } from "../repositories/image-repository.ts";
 import {
   assignmentKey,
@@ -17,20 +28,15 @@ import {
   statusKey,
   vmKey,
 } from "../kv/keys.ts";
-import { leaseHolderCodec, nodeCodec, nodePolicyCodec } from "../records/node-codec.ts";
-import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
-import { imageUserCodec, vmIntentCodec } from "../records/vm-codec.ts";
-import { vmStatusCodec } from "../records/vm-status-codec.ts";
 import { createStatusRepository } from "../repositories/status-repository.ts";
 import type { StoreView } from "./store-view.ts";
-import { createVmRepository } from "../repositories/vm-repository.ts";
 
 test("a VM without a status has a reason: the missing resources of each node, or a missing report of its node", async () => {
   await using scene = createCacheScene();
   const { openCache, put, store } = scene;
   await createImageRepository(store).create(anImage());
   const cache = await openCache();
-  const { vm } = await createVmRepository(store).create(aCreateVm());
+  const { vm } = await createTestVms(store).create(aCreateVm());
   const { id } = vm.value;
   const seen = async (revision: bigint): Promise<{ state: string; reason: string; message: string }> => {
     await cache.waitForRevision(revision);
@@ -74,7 +80,7 @@ test("only reports of the VM's current node and placement are used", async () =>
   const { openCache, put, store } = scene;
   await createImageRepository(store).create(anImage());
   const cache = await openCache();
-  const { vm } = await createVmRepository(store).create(aCreateVm());
+  const { vm } = await createTestVms(store).create(aCreateVm());
   const vmId = vm.value.id;
   const servers = [createStatusRepository(store), createStatusRepository(store)] as const;
   const place = async (nodeId: string, epoch: number) => {

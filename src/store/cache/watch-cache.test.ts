@@ -4,15 +4,14 @@ import { createCacheScene, intentOf } from "#test/support/cache-scene.ts";
 import { nodeTaskFailures } from "#gen/telemetry/metrics.ts";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { aCreateVm, anImage, aRegistration } from "#test/support/store-fixtures.ts";
+import { createTestVms } from "#test/support/test-vms.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { nodeCodec, vmIntentCodec } from "../records/codecs.ts";
 import { createImageRepository } from "../repositories/image-repository.ts";
 import { nodeKey, vmKey } from "../kv/keys.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
-import { nodeCodec } from "../records/node-codec.ts";
-import { vmIntentCodec } from "../records/vm-codec.ts";
 import type { StoreChange } from "./store-view.ts";
-import { createVmRepository } from "../repositories/vm-repository.ts";
 import { createWatchCache, type WatchCache } from "./watch-cache.ts";
 
 test("a caller that waits for the revision of a write reads this write", async () => {
@@ -21,7 +20,7 @@ test("a caller that waits for the revision of a write reads this write", async (
   await createImageRepository(store).create(anImage());
   const cache = await openCache();
   assert.equal(cache.snapshot().images.get("demo")?.value.name, "demo");
-  const vms = createVmRepository(store);
+  const vms = createTestVms(store);
   for (let index = 0; index < 20; index++) {
     const { vm, revision } = await vms.create(aCreateVm({ name: `vm-${index}`, operationId: `create-${index}` }));
     await cache.waitForRevision(revision);

@@ -5,7 +5,7 @@
  * own earlier write (by operation ID or key), and because every write compares what was read, so at most one of several
  * copies takes effect.
  */
-import { BlixardError, type ErrorCode, withContext } from "#base/errors.ts";
+import { BlixardError, type ErrorCode, toBlixardError, withContext } from "#base/errors.ts";
 
 const MAXIMUM_CONFLICTS = 32;
 const MAXIMUM_UNKNOWN_OUTCOMES = 3;
@@ -23,7 +23,8 @@ export async function settle<T>(what: string, attempt: () => Promise<{ readonly 
       if (settled !== undefined) return settled.value;
       conflicts++;
     } catch (error) {
-      if (!isUnknownOutcome(error) || ++unknownOutcomes >= MAXIMUM_UNKNOWN_OUTCOMES) throw inWords(what, error);
+      const isUnknown = toBlixardError(error).code === "STORE_OUTCOME_UNKNOWN";
+      if (!isUnknown || ++unknownOutcomes >= MAXIMUM_UNKNOWN_OUTCOMES) throw inWords(what, error);
     }
   }
   throw new BlixardError("STORE_CONFLICT", `cannot ${what}: others changed it ${conflicts} times meanwhile`, {
@@ -42,8 +43,4 @@ const troubles: Partial<Record<ErrorCode, (what: string) => string>> = {
 function inWords(what: string, error: unknown): unknown {
   const describe = error instanceof BlixardError ? troubles[error.code] : undefined;
   return describe === undefined ? error : withContext(error, describe(what));
-}
-
-function isUnknownOutcome(error: unknown): boolean {
-  return error instanceof BlixardError && error.code === "STORE_OUTCOME_UNKNOWN";
 }

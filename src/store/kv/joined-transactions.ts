@@ -5,7 +5,7 @@
  * Only independent transactions are joined: none writes a key that another one writes or compares. So together, they
  * have the same effect as one after the other. If a comparison fails, each is sent by itself.
  */
-import { BlixardError } from "#base/errors.ts";
+import { toBlixardError } from "#base/errors.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { batchLimits, transactionBytes } from "./key-value-limits.ts";
 import type { CallOptions, KeyValueStore, Transaction, TransactionResult } from "./key-value-store.ts";
@@ -14,51 +14,40 @@ interface Waiting {
   readonly transaction: Transaction;
   /** Sends it by itself, in the trace of its caller. */
   readonly sendAlone: () => Promise<TransactionResult>;
-  readonly resolve: (result: TransactionResult | Promise<TransactionResult>) => void;
-  readonly reject: (error: unknown) => void;
+  readonly resolve: (result: Promise<TransactionResult>) => void;
 }
 
 export function joinTransactions(store: KeyValueStore, tracing: Telemetry["tracing"]): KeyValueStore {
-  let waiting: Waiting[] = [];
+  const waiting: Waiting[] = [];
 
   function sendWaiting(): void {
-    const groups = planGroups(waiting);
-    waiting = [];
-    for (const group of groups) {
-      send(group).catch((error: unknown) => {
-        for (const { reject } of group) reject(error);
-      });
+    for (const group of planGroups(waiting.splice(0))) {
+      const joined = group.length === 1 ? undefined : sendJoined(group);
+      for (const { resolve, sendAlone } of group) {
+        resolve(joined?.then((result) => (result?.succeeded ? result : sendAlone())) ?? sendAlone());
+      }
     }
   }
 
-  async function send(group: readonly Waiting[]): Promise<void> {
-    const [first, ...others] = group;
-    if (first !== undefined && others.length === 0) {
-      first.resolve(first.sendAlone());
-      return;
-    }
+  async function sendJoined(group: readonly Waiting[]): Promise<TransactionResult | undefined> {
     const compare = group.flatMap(({ transaction }) => transaction.compare);
     const success = group.flatMap(({ transaction }) => transaction.success);
     try {
       // Belongs to none of the callers' traces.
-      const result = await tracing.run(undefined, () => store.transact({ compare, success }));
-      for (const { resolve, sendAlone } of group) resolve(result.succeeded ? result : sendAlone());
+      return await tracing.run(undefined, () => store.transact({ compare, success }));
     } catch (error) {
       // One of them is not valid. The others must not fail for that.
-      const isRefused = error instanceof BlixardError && error.fault === "user";
-      for (const { resolve, reject, sendAlone } of group) {
-        if (isRefused) resolve(sendAlone());
-        else reject(error);
-      }
+      if (toBlixardError(error).fault === "user") return undefined;
+      throw error;
     }
   }
 
   function transact(transaction: Transaction, options?: CallOptions): Promise<TransactionResult> {
     if (!isSimple(transaction)) return store.transact(transaction, options);
     const trace = tracing.active();
-    return new Promise((resolve, reject) => {
-      const sendAlone = () => tracing.run(trace, () => store.transact(transaction, options));
-      waiting.push({ transaction, sendAlone, resolve, reject });
+    return new Promise((resolve) => {
+      const sendAlone = async () => tracing.run(trace, () => store.transact(transaction, options));
+      waiting.push({ transaction, sendAlone, resolve });
       if (waiting.length === 1) setImmediate(sendWaiting);
     });
   }

@@ -5,8 +5,8 @@ import { test } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { SnapshotPartSchema } from "#gen/store/blixard/store/v1/snapshot_pb.ts";
 import { createCacheScene } from "#test/support/cache-scene.ts";
-import { clusterCodec } from "../records/cluster-codec.ts";
-import { createClusterRepository } from "../repositories/cluster-repository.ts";
+import { clusterCodec } from "../records/codecs.ts";
+import { ensureCluster } from "../repositories/cluster-repository.ts";
 import { checkSnapshot } from "../snapshot-file.ts";
 import { clusterKey } from "./keys.ts";
 import { STORE_FORMAT } from "./store-format.ts";
@@ -16,7 +16,7 @@ const cluster = { id: "one", name: "lab", createTimeMs: 1 };
 test("a store of a newer format is refused and not changed", async () => {
   await using scene = createCacheScene();
   const revision = await scene.put(clusterKey, clusterCodec.encode({ ...cluster, storeFormat: STORE_FORMAT + 1 }));
-  await assert.rejects(createClusterRepository(scene.store).ensure(cluster), {
+  await assert.rejects(ensureCluster(scene.store, cluster), {
     code: "VERSION_UNSUPPORTED",
     hint: /newer release/,
   });

@@ -29,18 +29,31 @@ import { anyVmSpec } from "#test/support/vm-spec-arbitrary.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { createSharingDecoder } from "../cache/shared-values.ts";
-import { accessTokenCodec, nodeKeysCodec, userCodec } from "./access-codec.ts";
-import { authoritiesCodec } from "./authorities-codec.ts";
-import { clusterCodec } from "./cluster-codec.ts";
-import { memberReportCodec, serverPartCodec } from "./consensus-codec.ts";
-import { imageCodec, imageDeletionCodec } from "./image-codec.ts";
-import { leaseHolderCodec, nodeCodec, nodeHistoryCodec, nodePolicyCodec } from "./node-codec.ts";
-import { operationCodec, vmAnswerCodec } from "./operation-codec.ts";
-import { assignmentCodec, placementCodec } from "./placement-codec.ts";
+import {
+  accessTokenCodec,
+  assignmentCodec,
+  authoritiesCodec,
+  clusterCodec,
+  imageCodec,
+  imageDeletionCodec,
+  imageUserCodec,
+  leaseHolderCodec,
+  memberReportCodec,
+  nodeCodec,
+  nodeHistoryCodec,
+  nodeKeysCodec,
+  nodePolicyCodec,
+  operationCodec,
+  placementCodec,
+  serverPartCodec,
+  traceRuleCodec,
+  userCodec,
+  vmAnswerCodec,
+  vmIntentCodec,
+  vmNameCodec,
+  vmStatusCodec,
+} from "./codecs.ts";
 import type { RecordCodec } from "./record-codec.ts";
-import { traceRuleCodec } from "./trace-rule-codec.ts";
-import { imageUserCodec, vmIntentCodec, vmNameCodec } from "./vm-codec.ts";
-import { vmStatusCodec } from "./vm-status-codec.ts";
 import fc from "fast-check";
 import * as schemas from "#gen/store/blixard/store/v1/records_pb.ts";
 import { diskSetStates } from "#model/disks/disk-set.ts";

@@ -9,35 +9,38 @@ import type { AccessToken, NodeKeys, User } from "#model/access/access.ts";
 import type { ClusterAuthorities } from "#model/access/authority.ts";
 import { BlixardError } from "#base/errors.ts";
 import { authoritiesKey, kindPrefix, nodeKeysKey, nodePolicyKey, objectKey, tokenKey, userKey } from "../kv/keys.ts";
-import type { CallOptions, Compare, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
-import { changeOnce, type OnceChange, type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
+import type { CallOptions, KeyValueStore, StoreOperation, Transaction } from "../kv/key-value-store.ts";
 import {
   accessTokenCodec,
+  authoritiesCodec,
+  holderCodec,
   nodeKeysCodec,
+  nodePolicyCodec,
+  noNodePolicy,
   type TokenAnswer,
   tokenAnswerCodec,
   userCodec,
-} from "../records/access-codec.ts";
-import { authoritiesCodec } from "../records/authorities-codec.ts";
-import type { RecordCodec, Versioned } from "../records/record-codec.ts";
-import { type GrantLease, withLease } from "../kv/with-lease.ts";
-import { nodePolicyCodec, noNodePolicy } from "../records/node-codec.ts";
-import { holderCodec } from "../records/object-codec.ts";
+} from "../records/codecs.ts";
+import { type Answered, changeOnce, type Operation, settleOnce } from "../writes/operations.ts";
+import type { Versioned } from "../records/record-codec.ts";
+import { withLease } from "../kv/with-lease.ts";
 import { linkKeys } from "../writes/link-writes.ts";
-import { deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+import {
+  combine,
+  deleteKey,
+  putRecord,
+  readRecord,
+  type RecordChange,
+  replaceRecord,
+  unchanged,
+} from "../writes/transaction-parts.ts";
 
 export interface StoredToken extends Versioned<AccessToken> {
   readonly leaseId: string | undefined;
 }
 
-/** A record as it was read and its new version. `previous` undefined: the record must not exist. */
-export interface RecordChange<T, P = Versioned<T>> {
-  readonly previous: P | undefined;
-  readonly next: T;
-}
-
 export interface AccessChange {
-  readonly token?: RecordChange<AccessToken, StoredToken> & { readonly previous: StoredToken };
+  readonly token?: RecordChange<AccessToken> & { readonly previous: StoredToken };
   readonly user?: RecordChange<User>;
   readonly nodeKeys?: RecordChange<NodeKeys>;
 }
@@ -51,17 +54,13 @@ export interface CreateToken {
   readonly plan: () => Promise<RecordChange<User> | undefined>;
 }
 
-export interface TokenCreated extends TokenAnswer {
-  readonly revision: bigint;
-}
-
 export interface AccessRepository {
   authorities(options?: CallOptions): Promise<Versioned<ClusterAuthorities> | undefined>;
   /** Undefined if another writer has changed the records. */
   setAuthorities(change: RecordChange<ClusterAuthorities>, options?: CallOptions): Promise<bigint | undefined>;
 
   /** Also writes the token's user. @throws BlixardError OPERATION_ID_REUSED, STORE_*; errors of `plan` */
-  createToken(request: CreateToken, options?: CallOptions): Promise<TokenCreated>;
+  createToken(request: CreateToken, options?: CallOptions): Promise<Answered<TokenAnswer>>;
   token(id: string, options?: CallOptions): Promise<StoredToken | undefined>;
   tokens(options?: CallOptions & { readonly limit?: number }): Promise<readonly AccessToken[]>;
   /** @throws BlixardError TOKEN_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
@@ -85,29 +84,26 @@ export interface AccessRepository {
 }
 
 export function createAccessRepository(store: KeyValueStore): AccessRepository {
-  async function write(
-    changes: readonly PreparedChange[],
-    options?: CallOptions,
-    more: readonly StoreOperation[] = [],
-  ): Promise<bigint | undefined> {
-    const compare = changes.map((change) => change.compare);
-    const success = [...changes.map((change) => change.put), ...more];
-    const result = await store.transact({ compare, success }, options);
-    return result.succeeded ? result.revision : undefined;
+  async function write(transaction: Transaction, options?: CallOptions): Promise<bigint | undefined> {
+    const { succeeded, revision } = await store.transact(transaction, options);
+    return succeeded ? revision : undefined;
   }
 
   return {
     authorities: (options) => readRecord(store, authoritiesKey, authoritiesCodec, options),
-    setAuthorities: (change, options) => write([prepare(authoritiesKey, authoritiesCodec, change)], options),
+    setAuthorities: (change, options) => write(replaceRecord(authoritiesKey, authoritiesCodec, change), options),
 
-    createToken: (request, options) =>
+    createToken: ({ what, operation, token, plan }, options) =>
       withLease(store, options, (grant) =>
-        settleOnce<TokenAnswer, TokenCreated>(store, options, {
-          what: request.what,
-          operation: request.operation,
-          codec: tokenAnswerCodec,
-          attempt: (once) => tryCreateToken(store, request, once, grant, options),
-          repeat: (answer, revision) => ({ ...answer, revision }),
+        settleOnce(store, { what, operation, codec: tokenAnswerCodec, options }, async (once) => {
+          const user = await plan();
+          const lease = await grant(token.expireTimeMs - token.createTimeMs);
+          const transaction = combine([
+            replaceRecord(tokenKey(token.id), accessTokenCodec, { previous: undefined, next: token }, lease.id),
+            ...projectUses("token", token.id, token.projects, lease.id),
+            user && (await replaceUser(store, user, token.id, options)),
+          ]);
+          return store.transact(once({ token, user: user?.next }, transaction), options);
         }),
       ),
     async token(id, options) {
@@ -115,75 +111,38 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
       return entry && { ...accessTokenCodec.decode(entry), leaseId: entry.leaseId };
     },
     tokens: (options) => listTokens(store, options),
-    deleteToken(operation, id, options) {
-      const key = tokenKey(id);
-      const attempt: OnceChange["attempt"] = async (once) => {
+    deleteToken: (operation, id, options) =>
+      changeOnce(store, { what: `revoke token ${id}`, operation, options }, async () => {
+        const key = tokenKey(id);
         const token = await readRecord(store, key, accessTokenCodec, options);
-        const uses = projectUses("token", id, token?.value.projects).map((use) => deleteKey(use.key));
-        const result = await store.transact(
-          { compare: [once.compare, { kind: "exists", key }], success: [deleteKey(key), ...uses, once.record] },
-          options,
-        );
-        if (result.succeeded) return result.revision;
-        throw tokenNotFound(id);
-      };
-      return changeOnce(store, options, { what: `revoke token ${id}`, operation, attempt });
-    },
+        if (token === undefined) throw tokenNotFound(id);
+        const uses = projectUses("token", id, token.value.projects).map((use) => deleteKey(use.key));
+        return { compare: [{ kind: "exists", key }], success: [deleteKey(key), ...uses] };
+      }),
 
     user: (name, options) => readRecord(store, userKey(name), userCodec, options),
     nodeKeys: (nodeId, options) => readRecord(store, nodeKeysKey(nodeId), nodeKeysCodec, options),
     async apply({ token, user, nodeKeys }, options) {
-      const changes = [
-        ...(token === undefined
-          ? []
-          : [prepare(tokenKey(token.next.id), accessTokenCodec, token, token.previous.leaseId)]),
-        ...(user === undefined ? [] : [prepare(userKey(user.next.name), userCodec, user)]),
-        ...(nodeKeys === undefined ? [] : [prepare(nodeKeysKey(nodeKeys.next.nodeId), nodeKeysCodec, nodeKeys)]),
-      ];
       // A node that was removed begins again, also if its record is still there.
       const isNewNode = nodeKeys !== undefined && nodeKeys.previous === undefined;
-      return write(changes, options, [
-        ...(isNewNode ? [firstPolicy(nodeKeys.next.nodeId, token?.next)] : []),
-        ...changeUses(user),
-        ...(await revokedTokens(store, user, token?.next.id, options)),
+      const transaction = combine([
+        token && replaceRecord(tokenKey(token.next.id), accessTokenCodec, token, token.previous.leaseId),
+        user && (await replaceUser(store, user, token?.next.id, options)),
+        nodeKeys && replaceRecord(nodeKeysKey(nodeKeys.next.nodeId), nodeKeysCodec, nodeKeys),
+        { success: isNewNode ? [firstPolicy(nodeKeys.next.nodeId, token?.next)] : [] },
       ]);
+      return write(transaction, options);
     },
-    revokeUser(operation, name, plan, options) {
-      const key = userKey(name);
-      const attempt: OnceChange["attempt"] = async (once) => {
+    revokeUser: (operation, name, plan, options) =>
+      changeOnce(store, { what: `revoke user ${name}`, operation, options }, async () => {
+        const key = userKey(name);
         const user = await readRecord(store, key, userCodec, options);
         if (user === undefined) throw userNotFound(name);
         const rest = plan(user.value);
         const change = rest === undefined ? deleteKey(key) : putRecord(key, userCodec, rest);
-        const success = [change, ...changeUses({ previous: user, next: rest }), once.record];
-        const result = await store.transact({ compare: [once.compare, unchanged(key, user)], success }, options);
-        return result.succeeded ? result.revision : undefined;
-      };
-      return changeOnce(store, options, { what: `revoke user ${name}`, operation, attempt });
-    },
+        return { compare: [unchanged(key, user)], success: [change, ...changeUses(name, user.value, rest)] };
+      }),
   };
-}
-
-async function tryCreateToken(
-  store: KeyValueStore,
-  { token, plan }: CreateToken,
-  once: OncePart<TokenAnswer>,
-  grant: GrantLease,
-  options?: CallOptions,
-): Promise<TokenCreated | undefined> {
-  const user = await plan();
-  const lease = await grant(token.expireTimeMs - token.createTimeMs);
-  const changes = [
-    prepare(tokenKey(token.id), accessTokenCodec, { previous: undefined, next: token }, lease.id),
-    ...projectUses("token", token.id, token.projects, lease.id),
-    ...(user === undefined ? [] : [prepare(userKey(user.next.name), userCodec, user)]),
-  ];
-  const answer = { token, user: user?.next };
-  const revoked = await revokedTokens(store, user, token.id, options);
-  const compare = [once.compare, ...changes.map((change) => change.compare)];
-  const success = [...changes.map((change) => change.put), ...changeUses(user), ...revoked, once.record(answer)];
-  const { succeeded, revision } = await store.transact({ compare, success }, options);
-  return succeeded ? { ...answer, revision } : undefined;
 }
 
 async function listTokens(store: KeyValueStore, options?: CallOptions): Promise<readonly AccessToken[]> {
@@ -191,17 +150,14 @@ async function listTokens(store: KeyValueStore, options?: CallOptions): Promise<
   return entries.map((entry) => accessTokenCodec.decode(entry).value);
 }
 
-/** With the tokens of an earlier user of the same name, who was revoked, somebody could become the new one. */
-async function revokedTokens(
-  store: KeyValueStore,
-  user: RecordChange<User> | undefined,
-  ownTokenId: string | undefined,
-  options?: CallOptions,
-): Promise<readonly StoreOperation[]> {
-  if (user === undefined || user.previous !== undefined) return [];
-  return (await listTokens(store, options))
-    .filter(({ id, role, name, use }) => id !== ownTokenId && role !== "node" && (use?.name ?? name) === user.next.name)
+async function replaceUser(store: KeyValueStore, user: RecordChange<User>, ownTokenId?: string, options?: CallOptions) {
+  const { previous, next } = user;
+  // With the tokens of an earlier user of the same name, who was revoked, somebody could become the new one.
+  const revoked = (previous === undefined ? await listTokens(store, options) : [])
+    .filter(({ id, role, name, use }) => id !== ownTokenId && role !== "node" && (use?.name ?? name) === next.name)
     .map(({ id }) => deleteKey(tokenKey(id)));
+  const success = [...changeUses(next.name, previous?.value, next), ...revoked];
+  return combine([replaceRecord(userKey(next.name), userCodec, user), { success }]);
 }
 
 /** It is written with the node's first key, so the leader never sees the node without it. */
@@ -221,37 +177,20 @@ export function projectUses(kind: "user" | "token", name: string, projects: Iter
     const holder = create(ObjectReferenceSchema, { kind, project, name });
     return linkKeys(`${kind}:${name}`, { uses: [used], claims: [] }).map((key) => ({
       key,
-      compare: { kind: "exists", key: objectKey(used) } as const,
-      put: putRecord(key, holderCodec, holder, leaseId),
+      compare: [{ kind: "exists", key: objectKey(used) } as const],
+      success: [putRecord(key, holderCodec, holder, leaseId)],
     }));
   });
 }
 
 /** A user gets a project only from a token, whose own use shows that the project exists. */
-function changeUses(change: RecordChange<User | undefined, Versioned<User>> | undefined): readonly StoreOperation[] {
-  const before = change?.previous?.value;
-  const after = change?.next;
-  const onlyIn = (one: User | undefined, other: User | undefined) =>
-    projectUses(
-      "user",
-      one?.name ?? "",
-      one?.projects?.keys().filter((project) => other?.projects?.has(project) !== true),
-    );
-  return [...onlyIn(after, before).map(({ put }) => put), ...onlyIn(before, after).map(({ key }) => deleteKey(key))];
-}
-
-interface PreparedChange {
-  readonly compare: Compare;
-  readonly put: StoreOperation;
-}
-
-function prepare<T extends object>(
-  key: string,
-  codec: RecordCodec<T>,
-  { previous, next }: RecordChange<T>,
-  leaseId?: string,
-): PreparedChange {
-  return { compare: unchanged(key, previous), put: putRecord(key, codec, next, leaseId) };
+function changeUses(name: string, before: User | undefined, after: User | undefined): readonly StoreOperation[] {
+  const had = new Set(before?.projects?.keys());
+  const has = new Set(after?.projects?.keys());
+  return [
+    ...projectUses("user", name, has.difference(had)).flatMap(({ success }) => success),
+    ...projectUses("user", name, had.difference(has)).map(({ key }) => deleteKey(key)),
+  ];
 }
 
 export function tokenNotFound(id: string): BlixardError {

@@ -4,11 +4,11 @@
  */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { pause, succeeds } from "#base/waiting.ts";
+import { pause } from "#base/waiting.ts";
 import { inProject } from "#model/project.ts";
 import { applyLockKey } from "../kv/keys.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
-import { absent } from "../writes/transaction-parts.ts";
+import { absent, getKey } from "../writes/transaction-parts.ts";
 
 export interface ApplyLock extends AsyncDisposable {
   readonly revision: bigint;
@@ -40,7 +40,7 @@ export function createApplyLocks(store: KeyValueStore, clock: Clock): ApplyLocks
     const transaction = {
       compare: keys.map(absent),
       success: keys.map((key) => ({ kind: "put", key, value, leaseId }) as const),
-      failure: keys.map((key) => ({ kind: "get", key }) as const),
+      failure: keys.map(getKey),
     };
     for (const endMs = clock.monotonicMs() + PATIENCE_MS; ; await clock.delay(RETRY_MS, signal)) {
       const { succeeded, revision, gets } = await store.transact(transaction, { signal });
@@ -61,7 +61,9 @@ export function createApplyLocks(store: KeyValueStore, clock: Clock): ApplyLocks
         throw new BlixardError("REQUEST_TOO_LARGE", `${projects.length} projects are too many`, { hint });
       }
       const lease = await store.grantLease(TTL_MS, { signal });
-      const released = new AbortController();
+      await using held = new AsyncDisposableStack();
+      held.defer(() => store.revokeLease(lease.id).catch(() => undefined));
+      const released = held.adopt(new AbortController(), (controller) => controller.abort());
       const lost = new AbortController();
       const renew = async (): Promise<void> => {
         while (await pause(clock, TTL_MS / 3, released.signal)) await store.renewLease(lease.id);
@@ -69,20 +71,8 @@ export function createApplyLocks(store: KeyValueStore, clock: Clock): ApplyLocks
       renew().catch((cause: unknown) =>
         lost.abort(new BlixardError("LEASE_LOST", "the apply has lost its lock", { cause })),
       );
-      async function release(): Promise<void> {
-        released.abort();
-        await succeeds(store.revokeLease(lease.id));
-      }
-      try {
-        return {
-          revision: await take(projects, holder, lease.id, signal),
-          lost: lost.signal,
-          [Symbol.asyncDispose]: release,
-        };
-      } catch (error) {
-        await release();
-        throw error;
-      }
+      const revision = await take(projects, holder, lease.id, signal);
+      return Object.assign(held.move(), { revision, lost: lost.signal });
     },
   };
 }

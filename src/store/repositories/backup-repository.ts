@@ -10,12 +10,19 @@ import { batchLimits } from "../kv/key-value-limits.ts";
 import type { CallOptions, KeyValue, KeyValueStore } from "../kv/key-value-store.ts";
 import { backupJobKey, backupKey, backupListingKey, backupPrefix, vmKey } from "../kv/keys.ts";
 import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
-import { backupCodec, backupJobCodec, backupListingCodec } from "../records/backup-codec.ts";
-import { vmIntentCodec } from "../records/vm-codec.ts";
-import { applyControlWrites, type BatchOutcome } from "../writes/control-batch.ts";
-import { type Operation, settleOnce } from "../writes/operations.ts";
+import { backupCodec, backupJobCodec, backupListingCodec, vmIntentCodec } from "../records/codecs.ts";
+import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../writes/control-batch.ts";
+import { type Answered, type OnceRequest, type Operation, settleOnce } from "../writes/operations.ts";
 import { withoutQuotas } from "../writes/quota-gate.ts";
-import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+import {
+  absent,
+  combine,
+  deleteKey,
+  putRecord,
+  readRecord,
+  replaceRecord,
+  unchanged,
+} from "../writes/transaction-parts.ts";
 
 /** What the leader changes in one transaction. */
 export interface JobChange {
@@ -28,9 +35,7 @@ export interface JobChange {
   readonly next?: readonly BackupJob[] | undefined;
 }
 
-export interface JobRequest {
-  /** Messages name the request by this text, such as "cancel job 1a2b3c4d". */
-  readonly what: string;
+export interface JobRequest extends Pick<OnceRequest<BackupJob>, "what"> {
   readonly operation: Operation & { readonly project: string };
   readonly jobId: string;
   readonly addsRecords?: boolean;
@@ -55,7 +60,7 @@ export interface BackupRepository {
     request: JobRequest,
     plan: (current: BackupJob | undefined) => Promise<BackupJob>,
     options?: CallOptions,
-  ): Promise<{ readonly job: BackupJob; readonly revision: bigint }>;
+  ): Promise<Answered<BackupJob>>;
   /** Skips jobs that exist. */
   add(term: LeaderTerm, jobs: readonly BackupJob[]): Promise<BatchOutcome>;
   /** Resolves with the job as it is now. A job that has ended never changes. */
@@ -86,12 +91,10 @@ export function createBackupRepository(store: KeyValueStore, withinQuota = witho
       // Only the store has the results of checks.
       const after = listed && { ...listed, dataCheck: before?.value.dataCheck, bootCheck: before?.value.bootCheck };
       if (before !== undefined && after !== undefined && equals(BackupSchema, before.value, after)) return [];
-      return { compare: unchanged(key, before), change: after ? putRecord(key, backupCodec, after) : deleteKey(key) };
+      const change = after ? putRecord(key, backupCodec, after) : deleteKey(key);
+      return { compare: [unchanged(key, before)], success: [change] };
     });
-    const write = async (batch: typeof writes): Promise<boolean> => {
-      const transaction = { compare: batch.map(({ compare }) => compare), success: batch.map(({ change }) => change) };
-      return (await withinQuota(growth, transaction, options)).succeeded;
-    };
+    const write = async (batch: typeof writes) => (await withinQuota(growth, combine(batch), options)).succeeded;
     for (const batch of Map.groupBy(writes, (_, index) => Math.floor(index / batchLimits.operations)).values()) {
       if (!(await write(batch))) for (const one of batch) await write([one]);
     }
@@ -101,52 +104,34 @@ export function createBackupRepository(store: KeyValueStore, withinQuota = witho
 
   return {
     request: ({ what, operation, jobId, addsRecords = false }, plan, options) =>
-      settleOnce(store, options, {
-        what,
-        operation,
-        codec: backupJobCodec,
-        async attempt(once) {
-          const key = backupJobKey(jobId);
-          const current = await readRecord(store, key, backupJobCodec, options);
-          const job = await plan(current?.value);
-          const success = [putRecord(key, backupJobCodec, job), once.record(job)];
-          const growth = { project: operation.project, title: `a job to ${job.kind}`, usage: noUsage, addsRecords };
-          const result = await withinQuota(
-            growth,
-            { compare: [once.compare, unchanged(key, current)], success },
-            options,
-          );
-          return result.succeeded ? { job, revision: result.revision } : undefined;
-        },
-        repeat: (job, revision) => ({ job, revision }),
+      settleOnce(store, { what, operation, codec: backupJobCodec, options }, async (once) => {
+        const key = backupJobKey(jobId);
+        const previous = await readRecord(store, key, backupJobCodec, options);
+        const next = await plan(previous?.value);
+        const growth = { project: operation.project, title: `a job to ${next.kind}`, usage: noUsage, addsRecords };
+        return withinQuota(growth, once(next, replaceRecord(key, backupJobCodec, { previous, next })), options);
       }),
-    add: (term, jobs) =>
-      applyControlWrites(
-        store,
-        term,
-        jobs.map((job) => ({
-          id: job.id,
-          compare: [absent(backupJobKey(job.id))],
-          operations: [putRecord(backupJobKey(job.id), backupJobCodec, job)],
-        })),
-      ),
+    add(term, jobs) {
+      const writes = jobs.map((job) => ({
+        id: job.id,
+        compare: [absent(backupJobKey(job.id))],
+        operations: [putRecord(backupJobKey(job.id), backupJobCodec, job)],
+      }));
+      return applyControlWrites(store, term, writes);
+    },
     change: (term, jobId, change) => settle(`change job ${jobId}`, () => tryChange(store, term, jobId, change)),
-    forgetJobs: (term, jobIds) =>
-      applyControlWrites(
-        store,
-        term,
-        jobIds.map((id) => ({ id, compare: [], operations: [deleteKey(backupJobKey(id))] })),
-      ),
-    forgetTargets: (term, targetIds) =>
-      applyControlWrites(
-        store,
-        term,
-        targetIds.map((id) => ({
-          id,
-          compare: [],
-          operations: [deleteKey(backupListingKey(id)), { kind: "deletePrefix", prefix: backupPrefix(id) }],
-        })),
-      ),
+    forgetJobs(term, jobIds) {
+      const writes = jobIds.map((id) => ({ id, compare: [], operations: [deleteKey(backupJobKey(id))] }));
+      return applyControlWrites(store, term, writes);
+    },
+    forgetTargets(term, targetIds) {
+      const writes = targetIds.map((id): ControlWrite => ({
+        id,
+        compare: [],
+        operations: [deleteKey(backupListingKey(id)), { kind: "deletePrefix", prefix: backupPrefix(id) }],
+      }));
+      return applyControlWrites(store, term, writes);
+    },
     async beginListing(target, options) {
       const { entries } = await store.range(backupPrefix(target.targetId), options);
       return (listing) => storeListing(target, entries, listing, options);

@@ -10,25 +10,17 @@ import { qualifiedName, SHARED, splitQualifiedName } from "#model/project.ts";
 import { noUsage, usageOfImage } from "#model/quota.ts";
 import { imageDeletionKey, imageKey, imageUserPrefix, kindPrefix, parseKey, vmKey } from "../kv/keys.ts";
 import type { CallOptions, Compare, KeyValueStore } from "../kv/key-value-store.ts";
-import { digestRequest, findAnswer, type OncePart, settleOnce } from "../writes/operations.ts";
-import { imageCodec, imageDeletionCodec } from "../records/image-codec.ts";
+import { holderCodec, imageCodec, imageDeletionCodec, vmIntentCodec } from "../records/codecs.ts";
+import { type Answered, digestRequest, findAnswer, type OnceRequest, settleOnce } from "../writes/operations.ts";
 import type { Versioned } from "../records/record-codec.ts";
-import { vmIntentCodec } from "../records/vm-codec.ts";
-import { holderCodec } from "../records/object-codec.ts";
 import { linkKeys } from "../writes/link-writes.ts";
 import { withoutQuotas } from "../writes/quota-gate.ts";
 import { deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
-export interface ImageWritten {
-  readonly image: Versioned<ImageManifest>;
+/** A repeated request gets the image without the checksums of its chunks. It may have been deleted since. */
+export interface ImageWritten extends Answered<ImageManifest> {
   /** False if an image with this name and content already existed. */
   readonly created: boolean;
-  /**
-   * The same request was answered before. Returns the image as it was then, without the checksums of its chunks. It may
-   * have been deleted since.
-   */
-  readonly repeated: boolean;
-  readonly revision: bigint;
 }
 
 export interface ImageRequest {
@@ -36,12 +28,6 @@ export interface ImageRequest {
   readonly name: string;
   readonly operationId: string;
   readonly timeMs: number;
-}
-
-export interface ImageDeleted {
-  readonly revision: bigint;
-  /** The image that this call deleted. Undefined if the same request had deleted it before. */
-  readonly image: ImageManifest | undefined;
 }
 
 export interface TemplateRequest {
@@ -74,53 +60,47 @@ export interface ImageRepository {
   /** Images that were deleted in the last 90 days and not imported again. */
   deletions(options?: CallOptions): Promise<readonly ImageReference[]>;
   /** Records the deletion. @throws BlixardError IMAGE_IN_USE, IMAGE_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
-  delete(request: ImageRequest, options?: CallOptions): Promise<ImageDeleted>;
+  delete(request: ImageRequest, options?: CallOptions): Promise<Answered<ImageManifest>>;
 }
 
 const USERS_IN_MESSAGE = 3;
 const DELETION_RETENTION_MS = 90 * 24 * 3600_000;
 /** Each deletion removes more old records than it adds, so they cannot accumulate. */
 const EXPIRED_PER_DELETION = 10;
+const answerCodec: typeof imageCodec = { ...imageCodec, encode: (image) => imageCodec.encode(withoutChunks(image)) };
 
 export function createImageRepository(store: KeyValueStore, withinQuota = withoutQuotas(store)): ImageRepository {
-  async function tryCreate(
-    image: ImageManifest,
-    once: OncePart<ImageManifest>,
-    options?: CallOptions,
-    conditions: readonly Compare[] = [],
-  ): Promise<ImageWritten | undefined> {
-    const key = imageKey(qualifiedName(image));
-    const existing = await readRecord(store, key, imageCodec, options);
-    if (existing !== undefined) checkSameImage(existing.value, image);
-    const holder = create(ObjectReferenceSchema, { kind: kindOf(image), project: image.project, name: image.name });
-    const uses = projectUseKeys(image).map((use) => putRecord(use, holderCodec, holder));
-    const usage = existing === undefined ? usageOfImage(image) : noUsage;
-    const { succeeded, revision } = await withinQuota(
-      { project: image.project, title: `${holder.kind} ${image.name}`, usage, addsRecords: true },
-      {
-        compare: [once.compare, unchanged(key, existing), ...conditions],
-        success: [
-          ...(existing === undefined ? [putRecord(key, imageCodec, image), ...uses] : []),
-          deleteKey(imageDeletionKey(qualifiedName(image), image.digest)),
-          once.record(withoutChunks(existing?.value ?? image)),
-        ],
-      },
-      options,
-    );
-    if (!succeeded) return undefined;
-    const written = existing ?? { value: image, modRevision: revision };
-    return { image: written, created: existing === undefined, repeated: false, revision };
+  /** @param plan returns the image, and what must be unchanged for it */
+  async function put(
+    request: Omit<OnceRequest<ImageManifest>, "codec">,
+    plan: () => Promise<{ readonly image: ImageManifest; readonly compare: readonly Compare[] }>,
+  ): Promise<ImageWritten> {
+    let isNew = false;
+    const written = await settleOnce(store, { ...request, codec: answerCodec }, async (once) => {
+      const { image, compare } = await plan();
+      const { project, name } = image;
+      const key = imageKey(qualifiedName(image));
+      const existing = await readRecord(store, key, imageCodec, request.options);
+      if (existing !== undefined) checkSameImage(existing.value, image);
+      isNew = existing === undefined;
+      const kind = image.guest === undefined ? "image" : "template";
+      const holder = create(ObjectReferenceSchema, { kind, project, name });
+      const uses = projectUseKeys(image).map((use) => putRecord(use, holderCodec, holder));
+      const added = isNew ? [putRecord(key, imageCodec, image), ...uses] : [];
+      const transaction = once(existing?.value ?? image, {
+        compare: [unchanged(key, existing), ...compare],
+        success: [...added, deleteKey(imageDeletionKey(qualifiedName(image), image.digest))],
+      });
+      const usage = isNew ? usageOfImage(image) : noUsage;
+      return withinQuota({ project, title: `${kind} ${name}`, usage, addsRecords: true }, transaction, request.options);
+    });
+    return { ...written, created: isNew && !written.repeated };
   }
 
   function createOnce(image: ImageManifest, what: string, requestDigest: string, options?: CallOptions) {
-    const { project, operationId, createTimeMs } = image;
-    return settleOnce(store, options, {
-      what,
-      operation: { project, operationId, requestDigest, timeMs: createTimeMs },
-      codec: imageCodec,
-      attempt: (once) => tryCreate(image, once, options),
-      repeat: answeredBefore,
-    });
+    const { project, operationId, createTimeMs: timeMs } = image;
+    const operation = { project, operationId, requestDigest, timeMs };
+    return put({ what, operation, options }, async () => ({ image, compare: [] }));
   }
 
   return {
@@ -128,25 +108,21 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
       const { name, digest } = image;
       return createOnce(image, `import image ${name}`, digestRequest("import image", { name, digest }), options);
     },
-    share: ({ project, name, ...operation }, options) =>
-      settleOnce(store, options, {
-        what: `share image ${name}`,
-        operation: { ...operation, requestDigest: digestRequest("share image", { project, name }) },
-        codec: imageCodec,
-        async attempt(once) {
-          const key = imageKey(qualifiedName({ project, name }));
-          const own = await readRecord(store, key, imageCodec, options);
-          if (own === undefined) throw imageNotFound(name, "name");
-          // If it were deleted in between, its content could be removed.
-          return tryCreate({ ...own.value, project: SHARED }, once, options, [unchanged(key, own)]);
-        },
-        repeat: answeredBefore,
-      }),
+    share({ project, name, ...request }, options) {
+      const operation = { ...request, requestDigest: digestRequest("share image", { project, name }) };
+      return put({ what: `share image ${name}`, operation, options }, async () => {
+        const key = imageKey(qualifiedName({ project, name }));
+        const own = await readRecord(store, key, imageCodec, options);
+        if (own === undefined) throw imageNotFound(name, "name");
+        // If it were deleted in between, its content could be removed.
+        return { image: { ...own.value, project: SHARED }, compare: [unchanged(key, own)] };
+      });
+    },
     createTemplate: (template, request, options) =>
       createOnce(template, `create template ${template.name}`, digestTemplate(request), options),
     async createdTemplate(operationId, request, options) {
       const operation = { project: request.project, operationId, requestDigest: digestTemplate(request) };
-      return (await findAnswer(store, { operation, codec: imageCodec }, options))?.value;
+      return (await findAnswer(store, operation, answerCodec, options))?.value;
     },
     get: (name, options) => readRecord(store, imageKey(name), imageCodec, options),
     list: async (options) => (await store.range(kindPrefix("images"), options)).entries.map(imageCodec.decode),
@@ -158,47 +134,33 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
         return name === "" ? [] : [{ ...splitQualifiedName(name), digest }];
       });
     },
-    delete: ({ name, ...operation }, options) =>
-      settleOnce(store, options, {
-        what: `delete image ${name}`,
-        operation: { ...operation, requestDigest: digestRequest("delete image", { name }) },
-        codec: imageCodec,
-        attempt: (once) => tryDelete(store, { name, ...operation }, once, options),
-        repeat: (_image, revision) => ({ revision, image: undefined }),
-      }),
+    delete: (request, options) => deleteImage(store, request, options),
   };
 }
 
-async function tryDelete(
-  store: KeyValueStore,
-  request: ImageRequest,
-  once: OncePart<ImageManifest>,
-  options?: CallOptions,
-): Promise<ImageDeleted | undefined> {
+function deleteImage(store: KeyValueStore, request: ImageRequest, options?: CallOptions) {
   const { timeMs } = request;
   const name = qualifiedName(request);
   const key = imageKey(name);
-  const read = await readRecord(store, key, imageCodec, options);
-  if (read === undefined) throw imageNotFound(request.name);
-  const { value: image } = read;
-  const result = await store.transact(
-    {
-      compare: [once.compare, unchanged(key, read), { kind: "prefixEmpty", prefix: imageUserPrefix(name) }],
+  const operation = { ...request, requestDigest: digestRequest("delete image", { name: request.name }) };
+  const what = `delete image ${request.name}`;
+  return settleOnce(store, { what, operation, codec: answerCodec, options }, async (once) => {
+    const read = await readRecord(store, key, imageCodec, options);
+    if (read === undefined) throw imageNotFound(request.name);
+    const usedBy = await readUsers(store, name, { ...options, limit: USERS_IN_MESSAGE + 1 });
+    if (usedBy.length > 0)
+      throw imageInUse(request.name, await Promise.all(usedBy.map((vmId) => vmNameOf(store, vmId, options))));
+    const transaction = once(read.value, {
+      compare: [unchanged(key, read), { kind: "prefixEmpty", prefix: imageUserPrefix(name) }],
       success: [
         deleteKey(key),
-        ...projectUseKeys(image).map(deleteKey),
-        putRecord(imageDeletionKey(name, image.digest), imageDeletionCodec, { timeMs }),
+        ...projectUseKeys(read.value).map(deleteKey),
+        putRecord(imageDeletionKey(name, read.value.digest), imageDeletionCodec, { timeMs }),
         ...(await expiredDeletions(store, timeMs, options)).map(deleteKey),
-        once.record(withoutChunks(image)),
       ],
-    },
-    options,
-  );
-  if (result.succeeded) return { revision: result.revision, image };
-  const usedBy = await readUsers(store, name, { ...options, limit: USERS_IN_MESSAGE + 1 });
-  if (usedBy.length > 0)
-    throw imageInUse(request.name, await Promise.all(usedBy.map((vmId) => vmNameOf(store, vmId, options))));
-  return undefined;
+    });
+    return store.transact(transaction, options);
+  });
 }
 
 async function readUsers(store: KeyValueStore, name: string, options?: CallOptions & { readonly limit?: number }) {
@@ -219,14 +181,6 @@ async function expiredDeletions(store: KeyValueStore, nowMs: number, options?: C
     .filter((entry) => imageDeletionCodec.decode(entry).value.timeMs < nowMs - DELETION_RETENTION_MS)
     .slice(0, EXPIRED_PER_DELETION)
     .map(({ key }) => key);
-}
-
-function answeredBefore(value: ImageManifest, revision: bigint): ImageWritten {
-  return { image: { value, modRevision: revision }, created: false, repeated: true, revision };
-}
-
-function kindOf({ guest }: ImageManifest): string {
-  return guest === undefined ? "image" : "template";
 }
 
 /** The keys that keep its project from being deleted. The transaction compares the project in `QuotaGate`. */

@@ -4,7 +4,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { joiningNode, type NodeRegistration } from "#model/cluster/node.ts";
-import { addPolicyEvent, type NodePolicyChange } from "#model/cluster/node-history.ts";
+import { addPolicyEvent, type NodeHistory, type NodePolicyChange } from "#model/cluster/node-history.ts";
 import { nodeNotFound, nodeWasRemoved } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { settle } from "../kv/compare-and-swap.ts";
@@ -18,23 +18,25 @@ import {
   statusPrefix,
 } from "../kv/keys.ts";
 import type { CallOptions, Compare, KeyValueStore } from "../kv/key-value-store.ts";
-import { recordRemovedServer } from "./replacement-repository.ts";
-import { CONTROL_ROLE } from "../writes/leadership.ts";
-import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
-import { digestRequest, type OncePart, settleOnce } from "../writes/operations.ts";
 import {
   leaseHolderCodec,
   type NodeAnswer,
   nodeAnswerCodec,
   nodeCodec,
+  nodeHistoryCodec,
+  nodeKeysCodec,
   type NodePolicy,
   nodePolicyCodec,
   noNodePolicy,
-} from "../records/node-codec.ts";
-import { nodeKeysCodec } from "../records/access-codec.ts";
+} from "../records/codecs.ts";
+import { applyControlWrites, type BatchOutcome } from "../writes/control-batch.ts";
+import { recordRemovedServer } from "./replacement-repository.ts";
+import { CONTROL_ROLE } from "../writes/leadership.ts";
+import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
+import { type Answered, digestRequest, type Once, settleOnce } from "../writes/operations.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
 import { withLease } from "../kv/with-lease.ts";
-import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+import { absent, deleteKey, putRecord, readRecord, type RecordChange, unchanged } from "../writes/transaction-parts.ts";
 
 export interface RegisterNode {
   readonly registration: NodeRegistration;
@@ -72,10 +74,6 @@ export interface ChangeNodePolicy {
   readonly check?: (() => void) | undefined;
 }
 
-export interface NodePolicyChanged extends NodeAnswer {
-  readonly revision: bigint;
-}
-
 export interface NodeRepository {
   /**
    * Registers with a new lease. The node's previous lease is revoked afterwards, so the node never looks dead in
@@ -96,7 +94,9 @@ export interface NodeRepository {
    */
   giveUp(silent: SilentNode, options?: CallOptions): Promise<boolean>;
   /** @throws BlixardError NODE_NOT_FOUND, OPERATION_ID_REUSED, STORE_*; errors of `check` */
-  changePolicy(request: ChangeNodePolicy, options?: CallOptions): Promise<NodePolicyChanged>;
+  changePolicy(request: ChangeNodePolicy, options?: CallOptions): Promise<Answered<NodeAnswer>>;
+  /** Stores what the leader has seen, for `blixard explain`. @throws BlixardError NOT_LEADER, STORE_* */
+  recordHistories(term: LeaderTerm, changes: readonly RecordChange<NodeHistory>[]): Promise<BatchOutcome>;
   /** The node's certificates are refused from now on, so it loses its lease. @throws BlixardError STORE_* */
   revokeKeys(nodeId: string, options?: CallOptions): Promise<void>;
   /**
@@ -133,40 +133,21 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
       }
       return (await store.transact({ compare, success }, options)).succeeded;
     },
-    changePolicy({ nodeId, change, caller, trace, check, ...operation }, options) {
-      const what = `${change} node ${nodeId}`;
-      const key = nodePolicyKey(nodeId);
-      return settleOnce<NodeAnswer, NodePolicyChanged>(store, options, {
-        what,
-        operation: { ...operation, requestDigest: digestRequest(what, {}) },
-        codec: nodeAnswerCodec,
-        async attempt(once) {
-          const [node, previous] = await Promise.all([
-            readRecord(store, nodeKey(nodeId), nodeCodec, options),
-            readRecord(store, key, nodePolicyCodec, options),
-          ]);
-          if (node === undefined && change === "remove") return removeJoining(store, nodeId, once, options);
-          if (node === undefined) throw nodeNotFound(nodeId);
-          if (previous?.value.removed === true && change !== "remove") throw nodeWasRemoved(nodeId);
-          check?.();
-          const event = { change, timeMs: operation.timeMs, caller, trace };
-          const events = addPolicyEvent(previous?.value.events ?? [], event);
-          const policy = { ...noNodePolicy, ...previous?.value, ...policiesAfter[change], events };
-          const answer = { registration: node.value, policy };
-          const compare: Compare[] = [once.compare, { kind: "exists", key: nodeKey(nodeId) }, unchanged(key, previous)];
-          const success = [putRecord(key, nodePolicyCodec, policy), once.record(answer)];
-          if (change === "remove") {
-            const server = await recordRemovedServer(store, node.value, options);
-            // Its VMs start elsewhere. Only the lease shows for certain that the node is lost.
-            compare.push(absent(livenessKey(nodeId)), ...server.compare);
-            // Its certificates are no longer accepted, wherever the machine is.
-            success.push(deleteKey(nodeKeysKey(nodeId)), ...server.success);
-          }
-          const { succeeded, revision } = await store.transact({ compare, success }, options);
-          return succeeded ? { ...answer, revision } : undefined;
-        },
-        repeat: (answer, revision) => ({ ...answer, revision }),
-      });
+    changePolicy(request, options) {
+      const what = `${request.change} node ${request.nodeId}`;
+      const operation = { ...request, requestDigest: digestRequest(what, {}) };
+      return settleOnce(store, { what, operation, codec: nodeAnswerCodec, options }, async (once) =>
+        store.transact(await planPolicy(store, request, once, options), options),
+      );
+    },
+
+    recordHistories(term, changes) {
+      const writes = changes.map(({ previous, next }) => ({
+        id: next.nodeId,
+        compare: [unchanged(nodeHistoryKey(next.nodeId), previous)],
+        operations: [putRecord(nodeHistoryKey(next.nodeId), nodeHistoryCodec, next)],
+      }));
+      return applyControlWrites(store, term, writes);
     },
     revokeKeys: (nodeId, options) => revokeKeys(store, nodeId, options),
     forget: (term, nodeId) =>
@@ -196,16 +177,12 @@ function register(store: KeyValueStore, request: RegisterNode, options?: CallOpt
         store.get(livenessKey(nodeId), options),
       ]);
       if (liveness !== undefined) checkLocation(registration, node?.value);
-      const result = await store.transact(
-        {
-          compare: [unchanged(nodeKey(nodeId), node), unchanged(livenessKey(nodeId), liveness)],
-          success: [
-            putRecord(nodeKey(nodeId), nodeCodec, carryUnknown(node?.value, registration)),
-            putRecord(livenessKey(nodeId), leaseHolderCodec, holder, lease.id),
-          ],
-        },
-        options,
-      );
+      const compare = [unchanged(nodeKey(nodeId), node), unchanged(livenessKey(nodeId), liveness)];
+      const success = [
+        putRecord(nodeKey(nodeId), nodeCodec, carryUnknown(node?.value, registration)),
+        putRecord(livenessKey(nodeId), leaseHolderCodec, holder, lease.id),
+      ];
+      const result = await store.transact({ compare, success }, options);
       if (!result.succeeded) return undefined;
       return { value: { revision: result.revision, previousLeaseId: liveness?.leaseId } };
     });
@@ -217,15 +194,43 @@ function register(store: KeyValueStore, request: RegisterNode, options?: CallOpt
   });
 }
 
+async function planPolicy(
+  store: KeyValueStore,
+  asked: ChangeNodePolicy,
+  once: Once<NodeAnswer>,
+  options?: CallOptions,
+) {
+  const { nodeId, change, timeMs, caller, trace } = asked;
+  const key = nodePolicyKey(nodeId);
+  const [node, previous] = await Promise.all([
+    readRecord(store, nodeKey(nodeId), nodeCodec, options),
+    readRecord(store, key, nodePolicyCodec, options),
+  ]);
+  if (node === undefined && change === "remove") return removeJoining(store, nodeId, once, options);
+  if (node === undefined) throw nodeNotFound(nodeId);
+  if (previous?.value.removed === true && change !== "remove") throw nodeWasRemoved(nodeId);
+  asked.check?.();
+  const events = addPolicyEvent(previous?.value.events ?? [], { change, timeMs, caller, trace });
+  const policy = { ...noNodePolicy, ...previous?.value, ...policiesAfter[change], events };
+  const compare: Compare[] = [{ kind: "exists", key: nodeKey(nodeId) }, unchanged(key, previous)];
+  const success = [putRecord(key, nodePolicyCodec, policy)];
+  if (change === "remove") {
+    const server = await recordRemovedServer(store, node.value, options);
+    // Its VMs start elsewhere. Only the lease shows for certain that the node is lost.
+    compare.push(absent(livenessKey(nodeId)), ...server.compare);
+    // Its certificates are no longer accepted, wherever the machine is.
+    success.push(deleteKey(nodeKeysKey(nodeId)), ...server.success);
+  }
+  return once({ registration: node.value, policy }, { compare, success });
+}
+
 /** A machine that has never registered has only its keys, and perhaps a policy. */
-async function removeJoining(store: KeyValueStore, nodeId: string, once: OncePart<NodeAnswer>, options?: CallOptions) {
+async function removeJoining(store: KeyValueStore, nodeId: string, once: Once<NodeAnswer>, options?: CallOptions) {
   const keys = await store.get(nodeKeysKey(nodeId), options);
   if (keys === undefined) throw nodeNotFound(nodeId);
   const answer = { registration: joiningNode(nodeId), policy: { ...noNodePolicy, ...policiesAfter.remove } };
-  const compare = [once.compare, absent(nodeKey(nodeId)), unchanged(keys.key, keys)];
-  const success = [deleteKey(keys.key), deleteKey(nodePolicyKey(nodeId)), once.record(answer)];
-  const { succeeded, revision } = await store.transact({ compare, success }, options);
-  return succeeded ? { ...answer, revision } : undefined;
+  const compare = [absent(nodeKey(nodeId)), unchanged(keys.key, keys)];
+  return once(answer, { compare, success: [deleteKey(keys.key), deleteKey(nodePolicyKey(nodeId))] });
 }
 
 function revokeKeys(store: KeyValueStore, nodeId: string, options?: CallOptions): Promise<void> {

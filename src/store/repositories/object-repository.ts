@@ -6,20 +6,18 @@
  *        └─ the cache catches up ◄┘
  */
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
 import { type Kind, type KindMessage, nameOf, type ObjectName, type ObjectOf, pathOf, TRASH } from "#kinds/kind.ts";
 import { linksOf } from "#kinds/links.ts";
 import type { ObjectPlan } from "#kinds/plan-object.ts";
 import { withoutSecrets } from "#kinds/spec.ts";
-import { catchUp, readBack } from "../cache/read-back.ts";
+import { type CachedStore, decideOnView, readBack } from "../cache/read-back.ts";
 import type { StoreView } from "../cache/store-view.ts";
-import type { WatchCache } from "../cache/watch-cache.ts";
 import { objectKey, usePrefix } from "../kv/keys.ts";
-import type { KeyValueStore, Transaction } from "../kv/key-value-store.ts";
-import { objectCodec } from "../records/object-codec.ts";
+import type { KeyValueStore, Transaction, TransactionResult } from "../kv/key-value-store.ts";
+import { objectCodec } from "../records/codecs.ts";
 import { planLinks } from "../writes/link-writes.ts";
-import { type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
+import { type Answered, type Once, type Operation, settleOnce } from "../writes/operations.ts";
 import { deleteKey, putRecord, unchanged } from "../writes/transaction-parts.ts";
 import { type Growth, growthOf, noUsage, type Usage } from "#model/quota.ts";
 import { type QuotaGate, withoutQuotas } from "../writes/quota-gate.ts";
@@ -34,70 +32,46 @@ export interface ObjectWrite<T extends KindMessage> {
   readonly check?: ((plan: ObjectPlan<T>) => Promise<void>) | undefined;
 }
 
-export interface ObjectWritten<T extends KindMessage> {
-  /** It has no secrets. A deletion returns its last state, and a repeated request gets the first answer. */
-  readonly object: ObjectOf<T>;
-  readonly revision: bigint;
-}
-
-export interface ObjectRepository {
-  /** @throws BlixardError OBJECT_NOT_FOUND, VALUE_TAKEN, OPERATION_ID_REUSED, STORE_*; errors of `plan` */
-  write<T extends KindMessage>(kind: Kind<T>, write: ObjectWrite<T>, signal?: AbortSignal): Promise<ObjectWritten<T>>;
-}
+export type ObjectRepository = ReturnType<typeof createObjectRepository>;
 
 export function createObjectRepository(
   store: KeyValueStore,
-  cache: Pick<WatchCache, "snapshot" | "waitForRevision">,
+  cache: CachedStore["cache"],
   clock: Clock,
   withinQuota: QuotaGate = withoutQuotas(store),
-): ObjectRepository {
+) {
   /** Requests that have chosen the same free value try again one after the other, or they would collide again. */
   const retries = createSlots(1);
 
-  async function write<T extends KindMessage>(
+  /**
+   * The answer has no secrets. That of a deletion is the object's last state.
+   * @throws BlixardError OBJECT_NOT_FOUND, VALUE_TAKEN, OPERATION_ID_REUSED, STORE_*; errors of `plan`
+   */
+  function write<T extends KindMessage>(
     kind: Kind<T>,
     { what, operation, plan, check }: ObjectWrite<T>,
     signal = new AbortController().signal,
-  ): Promise<ObjectWritten<T>> {
-    async function attempt(once: OncePart<ObjectOf<T>>): Promise<ObjectWritten<T> | undefined> {
-      const decide = () => {
-        const planned = plan(cache.snapshot());
-        return { planned, ...toTransaction(cache.snapshot(), kind, planned, once) };
-      };
-      let decided;
-      try {
-        decided = decide();
-      } catch (error) {
-        if (!(error instanceof BlixardError)) throw error;
-        // The cache may lack what another server has just written, so only a current view may refuse.
-        await catchUp(store, cache, clock, signal);
-        decided = decide();
-      }
-      await check?.(decided.planned);
-      const { succeeded, revision } = await withinQuota(decided.growth, decided.transaction, { signal });
-      await readBack(cache, clock, revision, signal);
-      return succeeded ? { object: decided.answer, revision } : undefined;
+  ): Promise<Answered<ObjectOf<T>>> {
+    async function attempt(once: Once<ObjectOf<T>>): Promise<TransactionResult> {
+      const { planned, growth, ...transaction } = await decideOnView({ store, cache, clock }, signal, (view) => {
+        const planned = plan(view);
+        return { planned, ...planObjectWrite(view, kind, planned) };
+      });
+      await check?.(planned);
+      const isDeleted = planned.after === undefined || planned.after.metadata.project === TRASH;
+      const answer = withoutSecrets(kind, (isDeleted ? planned.before : planned.after) as ObjectOf<T>);
+      const result = await withinQuota(growth, once(answer, transaction), { signal });
+      await readBack(cache, clock, result.revision, signal);
+      return result;
     }
 
     let attempts = 0;
-    return settleOnce<ObjectOf<T>, ObjectWritten<T>>(
-      store,
-      { signal },
-      {
-        what,
-        operation,
-        codec: objectCodec(kind),
-        attempt: (once) => (attempts++ === 0 ? attempt(once) : retries.run(signal, () => attempt(once))),
-        repeat: (object, revision) => ({ object, revision }),
-      },
+    return settleOnce(store, { what, operation, codec: objectCodec(kind), options: { signal } }, (once) =>
+      attempts++ === 0 ? attempt(once) : retries.run(signal, () => attempt(once)),
     );
   }
 
   return { write };
-}
-
-export interface PlannedObjectWrite extends Transaction {
-  readonly growth: Growth;
 }
 
 /** An object that goes to the trash, or comes back from it, gets another key. @throws as `planLinks` */
@@ -105,7 +79,7 @@ export function planObjectWrite<T extends KindMessage>(
   view: StoreView,
   kind: Kind<T>,
   { before, after }: ObjectPlan<T>,
-): PlannedObjectWrite {
+): Transaction & { readonly growth: Growth } {
   const object = (after ?? before) as ObjectOf<T>;
   const name = nameOf(kind, object);
   const links = planLinks(view, { ...name, id: object.metadata.id }, linksOf(kind, before), linksOf(kind, after));
@@ -127,18 +101,4 @@ export function planObjectWrite<T extends KindMessage>(
     success,
     growth: { project: name.project, title: `${kind.name} ${name.name}`, id: object.metadata.id, usage, addsRecords },
   };
-}
-
-function toTransaction<T extends KindMessage>(
-  view: StoreView,
-  kind: Kind<T>,
-  plan: ObjectPlan<T>,
-  once: OncePart<ObjectOf<T>>,
-): { readonly growth: Growth; readonly transaction: Transaction; readonly answer: ObjectOf<T> } {
-  const { before, after } = plan;
-  const { growth, compare, success } = planObjectWrite(view, kind, plan);
-  const isDeleted = after === undefined || after.metadata.project === TRASH;
-  const answer = withoutSecrets(kind, (isDeleted ? before : after) as ObjectOf<T>);
-  const transaction = { compare: [once.compare, ...compare], success: [once.record(answer), ...success] };
-  return { growth, transaction, answer };
 }

@@ -7,29 +7,22 @@ import { distrustRecovered } from "#model/vm/disk-copy.ts";
 import { newPlacement } from "#model/vm/move-vm.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
-import type { Vm } from "#model/vm/vm.ts";
+import type { Vm, VmAssignment } from "#model/vm/vm.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
-import { assignmentKey, kindPrefix, objectKey, placementKey, vmKey } from "../kv/keys.ts";
+import { assignmentKey, assignmentPrefix, kindPrefix, objectKey, placementKey, vmKey } from "../kv/keys.ts";
 import type { LeaderTerm } from "../kv/leader-term.ts";
-import { objectCodec } from "../records/object-codec.ts";
-import { vmAnswerCodec } from "../records/operation-codec.ts";
-import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
-import { vmIntentCodec } from "../records/vm-codec.ts";
+import { assignmentCodec, objectCodec, placementCodec, vmIntentCodec } from "../records/codecs.ts";
 import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../writes/control-batch.ts";
-import { type Operation, operationIdReused, settleOnce } from "../writes/operations.ts";
+import type { Answered, Operation } from "../writes/operations.ts";
 import { type PlacementWrite, toPlacementWrite, toVolumeWrite, type VmRecords } from "../writes/placement-write.ts";
 import { withoutQuotas } from "../writes/quota-gate.ts";
 import { putRecord, readRecord } from "../writes/transaction-parts.ts";
+import { changeVmOnce } from "./vm-repository.ts";
 
 export interface PlacementRequest extends Operation {
   /** The name or the ID of the VM. */
   readonly vm: string;
-}
-
-export interface PlacementChanged {
-  readonly vm: Vm;
-  readonly revision: bigint;
 }
 
 /** A node changes this much of a VM. */
@@ -50,7 +43,12 @@ export interface PlacementRepository {
     operation: PlacementRequest,
     plan: () => { readonly write: PlacementWrite; readonly answer: Vm },
     options?: CallOptions,
-  ): Promise<PlacementChanged>;
+  ): Promise<Answered<Vm>>;
+  /** Each is decoded when it is read, so that the caller can pause. */
+  assignmentsOf(
+    nodeId: string,
+    options?: CallOptions,
+  ): Promise<{ readonly revision: bigint; readonly assignments: IteratorObject<VmAssignment> }>;
   /**
    * Decides on the stored records, because a node acts on the answer and a cache may be behind.
    * @returns the planned placement, or undefined if the VM has none or the plan has refused
@@ -83,27 +81,17 @@ export function createPlacementRepository(
   return {
     apply: (term, writes) => applyControlWrites(store, term, writes),
     request: (verb, operation, plan, options) =>
-      settleOnce<Vm, PlacementChanged>(store, options, {
-        what: `${verb} VM ${operation.vm}`,
-        operation,
-        codec: vmAnswerCodec,
-        async attempt(once) {
-          const { answer, write } = plan();
-          const { compare, operations } = toPlacementWrite(write);
-          // It takes nothing from the quotas, but the store keeps the rewritten assignment as history.
-          const result = await withinQuota(
-            { project: answer.intent.project, title: `VM ${answer.intent.name}`, usage: noUsage },
-            { compare: [once.compare, ...compare], success: [...operations, once.record(answer)] },
-            options,
-          );
-          return result.succeeded ? { vm: answer, revision: result.revision } : undefined;
-        },
-        repeat(vm, revision) {
-          const { id, name } = vm.intent;
-          if (operation.vm === id || operation.vm === name) return { vm, revision };
-          throw operationIdReused(operation.operationId, `${verb} VM ${name}`);
-        },
+      changeVmOnce(store, { verb, reference: operation.vm, operation, options }, (once) => {
+        const { answer, write } = plan();
+        const { compare, operations } = toPlacementWrite(write);
+        // It takes nothing from the quotas, but the store keeps the rewritten assignment as history.
+        const growth = { project: answer.intent.project, title: `VM ${answer.intent.name}`, usage: noUsage };
+        return withinQuota(growth, once(answer, { compare, success: operations }), options);
       }),
+    async assignmentsOf(nodeId, options) {
+      const { revision, entries } = await store.range(assignmentPrefix(nodeId), options);
+      return { revision, assignments: entries.values().map((entry) => assignmentCodec.decode(entry).value) };
+    },
     change,
     async distrustAll(cause) {
       await keepDeletedVolumes(store);

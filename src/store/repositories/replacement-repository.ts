@@ -5,10 +5,9 @@ import type { CallOptions, KeyValueStore, Transaction } from "../kv/key-value-st
 import { authoritiesKey, kindPrefix, nodeKeysKey, serverPartKey } from "../kv/keys.ts";
 import { type LeaderTerm, termCompare } from "../kv/leader-term.ts";
 import { settle } from "../kv/compare-and-swap.ts";
-import { accessTokenCodec, nodeKeysCodec } from "../records/access-codec.ts";
-import { authoritiesCodec } from "../records/authorities-codec.ts";
-import { changeOnce, type Operation } from "../writes/operations.ts";
-import { deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+import { accessTokenCodec, authoritiesCodec, emptyAnswerCodec, nodeKeysCodec } from "../records/codecs.ts";
+import { type Operation, settleOnce } from "../writes/operations.ts";
+import { combine, deleteKey, putRecord, readRecord, replaceRecord, unchanged } from "../writes/transaction-parts.ts";
 import { projectUses } from "./access-repository.ts";
 
 /** Returns the same object if nothing is to change. */
@@ -27,8 +26,8 @@ export interface ReplacementRepository {
 }
 
 export function createReplacementRepository(store: KeyValueStore): ReplacementRepository {
-  /** Undefined if a comparison has failed. */
-  async function attempt(plan: PlanAuthorities, more: Transaction, options?: CallOptions) {
+  /** @param complete adds the caller's own parts to the transaction */
+  async function attempt(plan: PlanAuthorities, complete: (own: Transaction) => Transaction, options?: CallOptions) {
     const previous = await readRecord(store, authoritiesKey, authoritiesCodec, options);
     if (previous === undefined) throw new Error("the cluster has no certificate authority");
     const next = await plan(previous.value);
@@ -36,33 +35,27 @@ export function createReplacementRepository(store: KeyValueStore): ReplacementRe
     const prefix = kindPrefix("tokens");
     const tokens = isChanged ? (await store.range(prefix, options)).entries : [];
     const changes = [putRecord(authoritiesKey, authoritiesCodec, next), { kind: "deletePrefix", prefix } as const];
-    const { succeeded, revision } = await store.transact(
-      {
-        compare: [unchanged(authoritiesKey, previous), ...more.compare],
-        success: [...(isChanged ? changes : []), ...more.success],
-      },
-      options,
-    );
-    if (!succeeded) return undefined;
+    const own = { compare: [unchanged(authoritiesKey, previous)], success: isChanged ? changes : [] };
+    const result = await store.transact(complete(own), options);
+    if (!result.succeeded) return result;
     // They do not fit into one transaction. If this fails, they go when the token would have expired.
     for (const { id, projects } of tokens.map((entry) => accessTokenCodec.decode(entry).value)) {
       const success = projectUses("token", id, projects).map(({ key }) => deleteKey(key));
       if (success.length > 0) await store.transact({ compare: [], success }, options);
     }
-    return revision;
+    return result;
   }
 
   return {
-    begin: (operation, plan, options) =>
-      changeOnce(store, options, {
-        what: "replace the certificate authorities",
-        operation,
-        attempt: (once) => attempt(plan, { compare: [once.compare], success: [once.record] }, options),
-      }),
+    async begin(operation, plan, options) {
+      const request = { what: "replace the certificate authorities", operation, codec: emptyAnswerCodec, options };
+      return (await settleOnce(store, request, (once) => attempt(plan, (own) => once({}, own), options))).revision;
+    },
     change: (plan, { term, ...options } = {}) =>
       settle("continue to replace the certificate authorities", async () => {
-        const revision = await attempt(plan, { compare: term ? [termCompare(term)] : [], success: [] }, options);
-        return revision === undefined ? undefined : { value: revision };
+        const inTerm = term && { compare: [termCompare(term)] };
+        const { succeeded, revision } = await attempt(plan, (own) => combine([own, inTerm]), options);
+        return succeeded ? { value: revision } : undefined;
       }),
   };
 }
@@ -84,8 +77,5 @@ export async function recordRemovedServer(
   const keyFingerprints = keys.value.keys.slice(-authorityLimits.keysOfRemovedServer).map((key) => key.fingerprint);
   const removedServers = [...previous.value.removedServers, { nodeId, keyFingerprints, isCovered: false }];
   const next = { ...previous.value, removedServers: removedServers.slice(-authorityLimits.removedServers) };
-  return {
-    compare: [unchanged(authoritiesKey, previous)],
-    success: [putRecord(authoritiesKey, authoritiesCodec, next)],
-  };
+  return replaceRecord(authoritiesKey, authoritiesCodec, { previous, next });
 }

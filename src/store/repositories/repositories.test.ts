@@ -8,11 +8,12 @@ import type { VmIntent } from "#model/vm/vm.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";
 import { assignVm } from "#test/support/assign-vm.ts";
 import { aCreateVm, aDeletion, anImage, aRegistration, aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
+import { createTestVms } from "#test/support/test-vms.ts";
 import { createUnreliableStore, type UnreliableStore } from "#test/support/unreliable-store.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { createAssignmentRepository } from "./assignment-repository.ts";
-import { createClusterRepository } from "./cluster-repository.ts";
+import { assignmentCodec, placementCodec } from "../records/codecs.ts";
 import { type ControlWrite, planBatches } from "../writes/control-batch.ts";
+import { ensureCluster, readCluster } from "./cluster-repository.ts";
 import { createImageRepository } from "./image-repository.ts";
 import { assignmentKey, livenessKey, placementKey } from "../kv/keys.ts";
 import type { LeaderTerm } from "../kv/leader-term.ts";
@@ -25,13 +26,11 @@ import { createNodeRepository } from "./node-repository.ts";
 import { createPlacementRepository } from "./placement-repository.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { createStatusRepository } from "./status-repository.ts";
-import { createVmRepository } from "./vm-repository.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { aPlacement, primaryAssignment } from "#test/support/placement-fixtures.ts";
 import { removeVm } from "#test/support/remove-vm.ts";
 import { toPlacementWrite, type VmRecords } from "../writes/placement-write.ts";
 import { readRecord } from "../writes/transaction-parts.ts";
-import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
 
 let memory: MemoryKeyValueStore;
 let store: UnreliableStore;
@@ -45,7 +44,7 @@ async function openStore(): Promise<void> {
 
 async function createVms(count: number): Promise<Versioned<VmIntent>[]> {
   await createImageRepository(memory).create(anImage());
-  const vms = createVmRepository(memory);
+  const vms = createTestVms(memory);
   const created: Versioned<VmIntent>[] = [];
   for (let index = 0; index < count; index++) {
     created.push((await vms.create(aCreateVm({ name: `vm-${index}`, operationId: `create-${index}` }))).vm);
@@ -77,7 +76,7 @@ describe("placements", () => {
     assert.deepEqual(outcome.stale, []);
     assert.equal(outcome.revision, memory.revision);
     assert.ok(memory.revision - before <= 6n);
-    const { assignments } = await createAssignmentRepository(store).list("node-1");
+    const { assignments } = await createPlacementRepository(store).assignmentsOf("node-1");
     assert.equal(assignments.toArray().length, 300);
   });
 
@@ -85,7 +84,7 @@ describe("placements", () => {
     const vms = await createVms(10);
     const [changed] = vms;
     assert.ok(changed !== undefined);
-    await createVmRepository(memory).changeIntent(changed.value.id, {
+    await createTestVms(memory).changeIntent(changed.value.id, {
       operationId: "stop",
       kind: "stop",
       force: false,
@@ -110,9 +109,8 @@ describe("placements", () => {
     const assignment = (await readRecord(memory, assignmentKey("node-1", id), assignmentCodec)) ?? assert.fail();
     const moved = placeOn("node-2", { vm, placement, assignments: new Map([["node-1", assignment]]) });
     await placements.apply(term, [moved]);
-    const assignments = createAssignmentRepository(store);
     const wanted = async (nodeId: string) =>
-      (await assignments.list(nodeId)).assignments.map((one) => one.role).toArray();
+      (await placements.assignmentsOf(nodeId)).assignments.map((one) => one.role).toArray();
     assert.deepEqual([await wanted("node-1"), await wanted("node-2")], [["former"], ["primary"]]);
     // The same decision again is stale: its basis is gone.
     assert.deepEqual((await placements.apply(term, [moved])).stale, [id]);
@@ -286,7 +284,7 @@ describe("nodes", () => {
     let requests = 0;
     const change = async (kind: NodePolicyChange) => {
       const request = { change: kind, operationId: `${requests++}`, timeMs: 0, caller: "", trace: undefined };
-      return (await nodes.changePolicy({ ...request, nodeId: "node-1" })).policy;
+      return (await nodes.changePolicy({ ...request, nodeId: "node-1" })).answer.policy;
     };
     await change("drain");
     assert.equal((await change("cordon")).draining, true);
@@ -349,7 +347,7 @@ describe("images and the cluster", () => {
     const first = await images.create(anImage());
     assert.equal((await images.create(anImage())).created, false);
     assert.equal((await images.create(anImage({ operationId: "import-2" }))).created, false);
-    assert.equal((await images.get("demo"))?.value.digest, first.image.value.digest);
+    assert.equal((await images.get("demo"))?.value.digest, first.answer.digest);
     await assert.rejects(images.create(anImage({ digest: "sha256:other" })), hasCode("OPERATION_ID_REUSED"));
     await assert.rejects(
       images.create(anImage({ digest: "sha256:other", operationId: "import-3" })),
@@ -379,13 +377,12 @@ describe("images and the cluster", () => {
   });
 
   test("the first server creates the cluster ID, and all others use it", async () => {
-    const clusters = createClusterRepository(store);
-    assert.equal(await clusters.get(), undefined);
+    assert.equal(await readCluster(store), undefined);
     store.doom("answer_lost");
-    const first = await clusters.ensure({ id: "one", name: "lab", createTimeMs: 1 });
+    const first = await ensureCluster(store, { id: "one", name: "lab", createTimeMs: 1 });
     assert.equal(first.id, "one");
-    assert.equal((await clusters.ensure({ id: "two", name: "lab", createTimeMs: 2 })).id, "one");
-    assert.equal((await clusters.get())?.id, "one");
+    assert.equal((await ensureCluster(store, { id: "two", name: "lab", createTimeMs: 2 })).id, "one");
+    assert.equal((await readCluster(store))?.id, "one");
   });
 });
 

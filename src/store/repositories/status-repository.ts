@@ -14,10 +14,11 @@ import { carryUnknown } from "#wire/unknown-fields.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { assignmentKey, livenessKey, statusKey, statusPrefix } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
-import { leaseHolderCodec } from "../records/node-codec.ts";
+import { leaseHolderCodec, vmStatusCodec } from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
-import { vmStatusCodec } from "../records/vm-status-codec.ts";
-import { absent, deleteKey, putRecord, unchanged } from "../writes/transaction-parts.ts";
+import { absent, deleteKey, getKey, putRecord, unchanged } from "../writes/transaction-parts.ts";
+
+type NodeReport = VmStatus & { readonly nodeId: string };
 
 export interface StatusRepository {
   /**
@@ -25,11 +26,7 @@ export interface StatusRepository {
    * this one is late. Undefined: it was dropped because the node does not have the VM.
    * @throws BlixardError STORE_*
    */
-  report(
-    status: VmStatus & { readonly nodeId: string },
-    order: ReportOrder,
-    options?: CallOptions,
-  ): Promise<bigint | undefined>;
+  report(status: NodeReport, order: ReportOrder, options?: CallOptions): Promise<bigint | undefined>;
   /** All statuses of the node in the store. Each is decoded when it is read, so that the caller can pause. */
   list(nodeId: string, options?: CallOptions): Promise<IteratorObject<VmStatus>>;
 }
@@ -40,19 +37,12 @@ export function createStatusRepository(
   lastReport: (nodeId: string, vmId: string) => Versioned<ReportedVmStatus> | undefined = () => undefined,
 ): StatusRepository {
   /** Whether the stored report is newer than this one. */
-  async function isOvertaken(
-    nodeId: string,
-    last: ReportedVmStatus | undefined,
-    status: VmStatus,
-    order: ReportOrder,
-    options: CallOptions | undefined,
-  ): Promise<boolean> {
-    if (last === undefined) return false;
+  async function isOvertaken(last: ReportedVmStatus, status: NodeReport, order: ReportOrder, options?: CallOptions) {
     const stored = last.order;
     // This comes before the epoch, which goes back when the store is recovered.
     if (stored?.instanceId === order.instanceId) return stored.sequence >= order.sequence;
     // Of two runs of the daemon, the one that registered last is newer.
-    const entry = await store.get(livenessKey(nodeId), options);
+    const entry = await store.get(livenessKey(status.nodeId), options);
     const holder = entry && leaseHolderCodec.decode(entry).value.instanceId;
     if (holder === order.instanceId) return false;
     return (holder !== undefined && holder === stored?.instanceId) || isOutdated(status, last.epoch);
@@ -63,7 +53,7 @@ export function createStatusRepository(
       const key = statusKey(status.nodeId, status.vmId);
       let last = lastReport(status.nodeId, status.vmId);
       return settle(`report the status of VM ${status.vmId}`, async () => {
-        if (last !== undefined && (await isOvertaken(status.nodeId, last.value, status, order, options))) {
+        if (last !== undefined && (await isOvertaken(last.value, status, order, options))) {
           return { value: last.modRevision };
         }
         // The placement has the exits from the VM's earlier times on this node.
@@ -80,7 +70,7 @@ export function createStatusRepository(
           {
             compare: [isOrphan ? absent(owner) : { kind: "exists", key: owner }, unchanged(key, last)],
             success: [isOrphan && status.removed ? deleteKey(key) : putRecord(key, vmStatusCodec, next)],
-            failure: [key, owner].map((each) => ({ kind: "get", key: each })),
+            failure: [key, owner].map(getKey),
           },
           options,
         );

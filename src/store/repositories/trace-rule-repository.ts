@@ -4,86 +4,49 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { isWithinShare } from "#base/shares.ts";
+import { projectOrDefault } from "#model/project.ts";
 import { tooManyTraceRules, traceRuleLimits, type TraceRule } from "#model/telemetry/trace-rule.ts";
-import { DEFAULT_PROJECT } from "#model/project.ts";
 import { kindPrefix, traceRuleGuardKey, traceRuleKey } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
-import { changeOnce, type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
-import { traceRuleCodec } from "../records/trace-rule-codec.ts";
-import { type GrantLease, withLease } from "../kv/with-lease.ts";
+import { traceRuleCodec } from "../records/codecs.ts";
+import { type Answered, changeOnce, type Operation, settleOnce } from "../writes/operations.ts";
+import { withLease } from "../kv/with-lease.ts";
 import { deleteKey, putRecord, unchanged } from "../writes/transaction-parts.ts";
 
-export interface TraceRuleWritten {
-  readonly rule: TraceRule;
-  readonly revision: bigint;
-}
+export type TraceRuleRepository = ReturnType<typeof createTraceRuleRepository>;
 
-export interface TraceRuleRepository {
-  /**
-   * `plan` creates the rule, or throws to refuse it.
-   * @throws BlixardError TOO_MANY_REQUESTS, OPERATION_ID_REUSED, STORE_*; errors of `plan`
-   */
-  create(operation: Operation, plan: () => TraceRule, options?: CallOptions): Promise<TraceRuleWritten>;
-  /** Returns the revision. @throws BlixardError TRACE_RULE_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
-  delete(operation: Operation, ruleId: string, options?: CallOptions): Promise<bigint>;
-}
-
-export function createTraceRuleRepository(store: KeyValueStore): TraceRuleRepository {
-  async function tryCreate(
-    plan: () => TraceRule,
-    once: OncePart<TraceRule>,
-    grant: GrantLease,
-    options?: CallOptions,
-  ): Promise<TraceRuleWritten | undefined> {
-    const rule = plan();
-    const guard = await store.get(traceRuleGuardKey, options);
-    const { entries } = await store.range(kindPrefix("trace-rules"), { ...options, limit: traceRuleLimits.rules });
-    const own = entries.filter((entry) => traceRuleCodec.decode(entry).value.project === rule.project).length;
-    if (!isWithinShare(own, traceRuleLimits.rules - entries.length)) throw tooManyTraceRules(own);
-    const lease = await grant(rule.expireTimeMs - rule.createTimeMs);
-    const result = await store.transact(
-      {
-        compare: [once.compare, unchanged(traceRuleGuardKey, guard)],
-        success: [
-          putRecord(traceRuleKey(rule.id), traceRuleCodec, rule, lease.id),
-          { kind: "put", key: traceRuleGuardKey, value: new TextEncoder().encode(rule.id) },
-          once.record(rule),
-        ],
-      },
-      options,
-    );
-    return result.succeeded ? { rule, revision: result.revision } : undefined;
-  }
-
+export function createTraceRuleRepository(store: KeyValueStore) {
   return {
-    create: (operation, plan, options) =>
+    /** @throws BlixardError TOO_MANY_REQUESTS, OPERATION_ID_REUSED, STORE_*; errors of `plan` */
+    create: (operation: Operation, plan: () => TraceRule, options?: CallOptions): Promise<Answered<TraceRule>> =>
       withLease(store, options, (grant) =>
-        settleOnce<TraceRule, TraceRuleWritten>(store, options, {
-          what: "create a trace rule",
-          operation,
-          codec: traceRuleCodec,
-          attempt: (once) => tryCreate(plan, once, grant, options),
-          repeat: (rule, revision) => ({ rule, revision }),
+        settleOnce(store, { what: "create a trace rule", operation, codec: traceRuleCodec, options }, async (once) => {
+          const rule = plan();
+          const guard = await store.get(traceRuleGuardKey, options);
+          const limit = traceRuleLimits.rules;
+          const { entries } = await store.range(kindPrefix("trace-rules"), { ...options, limit });
+          const own = entries.filter((entry) => traceRuleCodec.decode(entry).value.project === rule.project).length;
+          if (!isWithinShare(own, limit - entries.length)) throw tooManyTraceRules(own);
+          const lease = await grant(rule.expireTimeMs - rule.createTimeMs);
+          const success = [
+            putRecord(traceRuleKey(rule.id), traceRuleCodec, rule, lease.id),
+            { kind: "put", key: traceRuleGuardKey, value: new TextEncoder().encode(rule.id) } as const,
+          ];
+          return store.transact(once(rule, { compare: [unchanged(traceRuleGuardKey, guard)], success }), options);
         }),
       ),
-    async delete(operation, ruleId, options) {
+
+    /** Returns the revision. @throws BlixardError TRACE_RULE_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
+    async delete(operation: Operation, ruleId: string, options?: CallOptions): Promise<bigint> {
       const key = traceRuleKey(ruleId);
+      const what = `delete trace rule ${ruleId}`;
       let leaseId: string | undefined;
-      const revision = await changeOnce(store, options, {
-        what: `delete trace rule ${ruleId}`,
-        operation,
-        async attempt(once) {
-          const entry = await store.get(key, options);
-          const { project = DEFAULT_PROJECT } = operation;
-          if (entry === undefined || traceRuleCodec.decode(entry).value.project !== project)
-            throw traceRuleNotFound(ruleId);
-          leaseId = entry.leaseId;
-          const result = await store.transact(
-            { compare: [once.compare, { kind: "exists", key }], success: [deleteKey(key), once.record] },
-            options,
-          );
-          return result.succeeded ? result.revision : undefined;
-        },
+      const revision = await changeOnce(store, { what, operation, options }, async () => {
+        const entry = await store.get(key, options);
+        if (entry === undefined || traceRuleCodec.decode(entry).value.project !== projectOrDefault(operation.project))
+          throw traceRuleNotFound(ruleId);
+        leaseId = entry.leaseId;
+        return { compare: [{ kind: "exists", key }], success: [deleteKey(key)] };
       });
       // The lease has no more keys. If revoking it fails, it expires.
       if (leaseId !== undefined) await store.revokeLease(leaseId, options).catch(() => undefined);

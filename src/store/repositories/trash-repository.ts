@@ -2,7 +2,6 @@
 import { create } from "@bufbuild/protobuf";
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { TrashAnswerRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import { imageOfVm } from "#model/image/image.ts";
@@ -12,28 +11,22 @@ import { newestOperation, planRequest } from "#model/vm/vm-assignments.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { catchUp } from "../cache/read-back.ts";
 import type { StoreView } from "../cache/store-view.ts";
-import type { WatchCache } from "../cache/watch-cache.ts";
-import type { KeyValueStore, Transaction } from "../kv/key-value-store.ts";
-import { imageKey, imageUserKey, vmKey, vmNameKey } from "../kv/keys.ts";
+import type { Transaction } from "../kv/key-value-store.ts";
+import { imageKey, vmKey, vmNameKey } from "../kv/keys.ts";
+import { vmIntentCodec } from "../records/codecs.ts";
 import { createRecordCodec } from "../records/record-codec.ts";
-import { imageUserCodec, vmIntentCodec, vmNameCodec } from "../records/vm-codec.ts";
-import { type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
+import { type Answered, type Once, type Operation, settleOnce } from "../writes/operations.ts";
 import { type PlacementWrite, toPlacementWrite } from "../writes/placement-write.ts";
-import type { QuotaGate } from "../writes/quota-gate.ts";
 import { absent, putRecord, unchanged } from "../writes/transaction-parts.ts";
-import type { VmWriter } from "../writes/vm-writer.ts";
+import type { VmWriter, WriterOptions } from "../writes/vm-writer.ts";
 import { planObjectWrite } from "./object-repository.ts";
+import { putNewVm } from "./vm-repository.ts";
 
 export type TrashWrite = { readonly answer: TrashItem } & (
   | { readonly kind: "volume"; readonly before: VolumeObject; readonly after: VolumeObject }
   /** With an intent, the VM exists again. */
   | { readonly kind: "vm"; readonly write: PlacementWrite; readonly intent?: VmIntent }
 );
-
-export interface TrashWritten {
-  readonly item: TrashItem;
-  readonly revision: bigint;
-}
 
 /**
  * @param plan may throw to refuse, and is called again if something has changed
@@ -44,15 +37,7 @@ export type TrashRepository = (
   operation: Operation,
   plan: (view: StoreView) => TrashWrite,
   signal?: AbortSignal,
-) => Promise<TrashWritten>;
-
-export interface TrashRepositoryOptions {
-  readonly store: KeyValueStore;
-  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
-  readonly clock: Clock;
-  readonly writeVm: VmWriter;
-  readonly withinQuota: QuotaGate;
-}
+) => Promise<Answered<TrashItem>>;
 
 const answerCodec = createRecordCodec({
   schema: TrashAnswerRecordSchema,
@@ -63,54 +48,38 @@ const answerCodec = createRecordCodec({
   },
 });
 
-export function createTrashRepository(options: TrashRepositoryOptions): TrashRepository {
-  const { store, cache, clock, writeVm, withinQuota } = options;
+export function createTrashRepository(options: WriterOptions & { readonly writeVm: VmWriter }): TrashRepository {
+  const { store, cache, writeVm, withinQuota } = options;
 
-  function send(write: TrashWrite, once: OncePart<TrashItem>, signal: AbortSignal | undefined) {
-    const withOnce = ({ compare, success }: Transaction): Transaction => ({
-      compare: [once.compare, ...compare],
-      success: [once.record(write.answer), ...success],
-    });
+  function send(write: TrashWrite, once: Once<TrashItem>, signal: AbortSignal | undefined) {
     if (write.kind === "volume") {
       const planned = planObjectWrite(cache.snapshot(), volumeKind, write);
-      return withinQuota(planned.growth, withOnce(planned), { signal });
+      return withinQuota(planned.growth, once(write.answer, planned), { signal });
     }
     if (write.intent !== undefined) {
-      const transactionOf = (intent: VmIntent) => withOnce(toRestoration(cache.snapshot(), write.write, intent));
+      const transactionOf = (intent: VmIntent) =>
+        once(write.answer, toRestoration(cache.snapshot(), write.write, intent));
       return writeVm({ before: undefined, next: write.intent }, transactionOf, { signal });
     }
     const { compare, operations } = toPlacementWrite(write.write);
     const { value: intent, modRevision } = write.write.records.vm;
     const created = modRevision === 0n ? [putRecord(vmKey(intent.id), vmIntentCodec, intent)] : [];
     const growth = { project: intent.project, title: `VM ${intent.name}`, usage: noUsage };
-    const transaction = withOnce({ compare, success: [...created, ...operations] });
+    const transaction = once(write.answer, { compare, success: [...created, ...operations] });
     // The store keeps rewritten assignments as history, but a purge must always be possible.
     return write.write.request ? withinQuota(growth, transaction, { signal }) : store.transact(transaction, { signal });
   }
 
   return (what, operation, plan, signal) =>
-    settleOnce<TrashItem, TrashWritten>(
-      store,
-      { signal },
-      {
-        what,
-        operation,
-        codec: answerCodec,
-        async attempt(once) {
-          // Another server may have completed the deletion just now.
-          await catchUp(store, cache, clock, signal ?? new AbortController().signal);
-          const write = plan(cache.snapshot());
-          const { succeeded, revision } = await send(write, once, signal);
-          return succeeded ? { item: write.answer, revision } : undefined;
-        },
-        repeat: (item, revision) => ({ item, revision }),
-      },
-    );
+    settleOnce(store, { what, operation, codec: answerCodec, options: { signal } }, async (once) => {
+      // Another server may have completed the deletion just now.
+      await catchUp(options, signal);
+      return send(plan(cache.snapshot()), once, signal);
+    });
 }
 
 /** The VM gets its name and its image back. */
 function toRestoration(view: StoreView, write: PlacementWrite, intent: VmIntent): Transaction {
-  const { id: vmId } = intent;
   const nameKey = vmNameKey(qualifiedName(intent));
   const image = imageOfVm(intent);
   const { compare, operations } = toPlacementWrite({
@@ -120,11 +89,6 @@ function toRestoration(view: StoreView, write: PlacementWrite, intent: VmIntent)
   });
   return {
     compare: [...compare, absent(nameKey), unchanged(imageKey(image), view.images.get(image))],
-    success: [
-      putRecord(vmKey(vmId), vmIntentCodec, intent),
-      putRecord(nameKey, vmNameCodec, { vmId }),
-      putRecord(imageUserKey(image, vmId), imageUserCodec, { vmId }),
-      ...operations,
-    ],
+    success: [...putNewVm(intent), ...operations],
   };
 }

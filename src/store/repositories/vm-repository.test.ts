@@ -13,6 +13,7 @@ import {
   aSpec,
   aStatus,
 } from "#test/support/store-fixtures.ts";
+import { createTestVms, type TestVms } from "#test/support/test-vms.ts";
 import { createUnreliableStore, type UnreliableStore } from "#test/support/unreliable-store.ts";
 import { createImageRepository } from "./image-repository.ts";
 import { takeOffice } from "#test/support/take-office.ts";
@@ -23,18 +24,18 @@ import {
 } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createStatusRepository } from "./status-repository.ts";
 import type { IntentOperation } from "#model/vm/vm-intent.ts";
-import { createVmRepository, vmIdOf, type VmRepository } from "./vm-repository.ts";
+import { vmIdOf } from "./vm-repository.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { removeVm } from "#test/support/remove-vm.ts";
 
 let memory: MemoryKeyValueStore;
 let store: UnreliableStore;
-let vms: VmRepository;
+let vms: TestVms;
 
 async function openStore(): Promise<void> {
   memory = createMemoryKeyValueStore({ clock: createSystemClock() });
   store = createUnreliableStore(memory);
-  vms = createVmRepository(store);
+  vms = createTestVms(store);
   await createImageRepository(memory).create(anImage());
 }
 
@@ -117,7 +118,7 @@ describe("a new VM", () => {
   test("repeating an operation ID returns the same VM and creates no other", async () => {
     const first = await vms.create(aCreateVm());
     const again = await vms.create(aCreateVm({ timeMs: 9, trace: undefined }));
-    assert.deepEqual(again, { ...first, changed: false });
+    assert.deepEqual(again, { ...first, changed: false, repeated: true });
     assert.equal((await keys()).filter((key) => key.startsWith("vms/")).length, 1);
   });
 
@@ -160,7 +161,7 @@ describe("a new VM", () => {
         await openStore();
         const request = aCreateVm();
         store.doom(...fates);
-        let vm: Awaited<ReturnType<VmRepository["create"]>>["vm"] | undefined;
+        let vm: Awaited<ReturnType<TestVms["create"]>>["vm"] | undefined;
         // If the outcome is unknown, the user sends the same request again.
         for (let asked = 0; vm === undefined; asked++) {
           assert.ok(asked < 5);

@@ -8,29 +8,31 @@ import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent, VmOperation } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { imageKey, imageUserKey, placementKey, vmKey, vmNameKey } from "../kv/keys.ts";
-import type { CallOptions, KeyValueStore, TransactionResult } from "../kv/key-value-store.ts";
-import { digestRequest, type OncePart, operationIdReused, settleOnce } from "../writes/operations.ts";
-import { imageCodec } from "../records/image-codec.ts";
-import { vmAnswerCodec } from "../records/operation-codec.ts";
+import type {
+  CallOptions,
+  KeyValueStore,
+  StoreOperation,
+  Transaction,
+  TransactionResult,
+} from "../kv/key-value-store.ts";
+import { imageCodec, imageUserCodec, vmAnswerCodec, vmIntentCodec, vmNameCodec } from "../records/codecs.ts";
+import {
+  type Answered,
+  digestRequest,
+  type Once,
+  type OnceRequest,
+  operationIdReused,
+  settleOnce,
+} from "../writes/operations.ts";
 import type { Versioned } from "../records/record-codec.ts";
-import { imageUserCodec, vmIntentCodec, vmNameCodec } from "../records/vm-codec.ts";
 import { changeSettings, type IntentOperation, planIntentChange, type UpdatedSettings } from "#model/vm/vm-intent.ts";
 import { DEFAULT_PROJECT, inProject, qualifiedName } from "#model/project.ts";
-import { plainVmWriter, type VmWriter } from "../writes/vm-writer.ts";
-import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+import type { VmWriter } from "../writes/vm-writer.ts";
+import { absent, deleteKey, getKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface CreateVm extends NewVm {
   /** Result of `digestRequest`. Distinguishes a retry from another request with the same operation ID. */
   readonly requestDigest: string;
-}
-
-export interface VmWritten {
-  readonly vm: Versioned<VmIntent>;
-  /** The VM in the response. A repeated request gets the first response. */
-  readonly answer: Vm;
-  /** False if nothing changed, or if the request was repeated. */
-  readonly changed: boolean;
-  readonly revision: bigint;
 }
 
 export interface CreateVmOptions extends CallOptions {
@@ -69,19 +71,17 @@ interface PlannedChange extends Partial<Pick<UpdateSettings, "placementOf" | "im
 
 export interface VmRepository {
   /** @throws BlixardError VM_NAME_TAKEN, OPERATION_ID_REUSED, IMAGE_NOT_FOUND, QUOTA_EXCEEDED, STORE_* */
-  create(request: CreateVm, options?: CreateVmOptions): Promise<VmWritten>;
-  get(vmId: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined>;
-  getByName(qualifiedName: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined>;
+  create(request: CreateVm, options?: CreateVmOptions): Promise<Answered<Vm>>;
   /**
    * `reference`: ID or name of the VM.
    * @throws BlixardError VM_NOT_FOUND, VM_STATE_CONFLICT, OPERATION_ID_REUSED, STORE_*
    */
-  changeIntent(reference: string, operation: IntentOperation, options?: ChangeIntentOptions): Promise<VmWritten>;
+  changeIntent(reference: string, operation: IntentOperation, options?: ChangeIntentOptions): Promise<Answered<Vm>>;
   updateSettings(
     reference: string,
     update: UpdateSettings,
     options?: Omit<ChangeIntentOptions, "admit">,
-  ): Promise<VmWritten>;
+  ): Promise<Answered<Vm>>;
 }
 
 /** A UUID (version 8) derived from the operation ID. */
@@ -99,45 +99,43 @@ export function vmIdOf(operationId: string, project = DEFAULT_PROJECT): string {
   ].join("-");
 }
 
-export function createVmRepository(store: KeyValueStore, writeVm = plainVmWriter(store)): VmRepository {
-  function changeVm(
-    reference: string,
-    operation: VmOperation,
-    change: PlannedChange,
-    options: ChangeIntentOptions,
-  ): Promise<VmWritten> {
-    return settleOnce(store, options, {
-      what: `${operation.kind} VM ${reference}`,
-      operation: { ...operation, project: options.project ?? DEFAULT_PROJECT, requestDigest: change.requestDigest },
-      codec: vmAnswerCodec,
-      attempt: async (once) => tryChange(writeVm, await requireVm(store, reference, options), change, once, options),
-      repeat(answer, revision) {
-        const { id, name } = answer.intent;
-        if (reference === id || reference === name) return answeredBefore(answer, revision);
-        throw operationIdReused(operation.operationId, `${operation.kind} VM ${name}`);
-      },
+export function createVmRepository(store: KeyValueStore, writeVm: VmWriter): VmRepository {
+  function changeVm(reference: string, asked: VmOperation, change: PlannedChange, options: ChangeIntentOptions) {
+    const { requestDigest, plan, placementOf, imageOf } = change;
+    const operation = { ...asked, project: options.project ?? DEFAULT_PROJECT, requestDigest };
+    return changeVmOnce(store, { verb: asked.kind, reference, operation, options }, async (once) => {
+      const current = await requireVm(store, reference, options);
+      const planned = plan(current.value);
+      const isChanged = planned !== current.value;
+      const next = isChanged ? (options.admit?.(current.value, planned) ?? planned) : planned;
+      const images = changeImageUse(current.value, next, imageOf);
+      const key = vmKey(next.id);
+      const placed = placementOf === undefined ? [] : [unchanged(placementKey(next.id), placementOf(next.id))];
+      const transactionOf = (intent: VmIntent): Transaction =>
+        once(options.view?.(intent) ?? joinVm(intent, undefined, undefined), {
+          compare: [unchanged(key, current), ...placed, ...images.compare],
+          success: [...(isChanged ? [putRecord(key, vmIntentCodec, intent)] : []), ...images.success],
+        });
+      return writeVm({ before: current.value, next }, transactionOf, options);
     });
   }
 
   return {
     create(request, options) {
+      const what = `create VM ${request.name}`;
       // Only the first attempt uses it, because it may be out of date.
-      let image = options?.knownImage;
-      return settleOnce(store, options, {
-        what: `create VM ${request.name}`,
-        operation: request,
-        codec: vmAnswerCodec,
-        async attempt(once) {
-          options?.admit?.();
-          const known = image ?? (await readImage(store, request, options));
-          image = undefined;
-          return tryCreate(writeVm, request, once, known, options);
-        },
-        repeat: answeredBefore,
+      let knownImage = options?.knownImage;
+      return settleOnce(store, { what, operation: request, codec: vmAnswerCodec, options }, async (once) => {
+        options?.admit?.();
+        const image = knownImage ?? (await readImage(store, request, options));
+        knownImage = undefined;
+        const next = newIntent(vmIdOf(request.operationId, request.project), request, image?.value);
+        const transactionOf = (vm: VmIntent) => once(joinVm(vm, undefined, undefined), toCreation(vm, image));
+        const result = await writeVm({ before: undefined, next }, transactionOf, options);
+        if (!result.succeeded) explainFailedCreate(request, result);
+        return result;
       });
     },
-    get: (vmId, options) => readVm(store, vmId, options),
-    getByName: (name, options) => readVmByName(store, name, options),
     changeIntent(reference, operation, options = {}) {
       const requestDigest = digestRequest(operation.kind, { force: operation.force, purge: operation.purge });
       const plan = (current: VmIntent): VmIntent => planIntentChange(current, operation);
@@ -150,12 +148,26 @@ export function createVmRepository(store: KeyValueStore, writeVm = plainVmWriter
   };
 }
 
-async function readVm(store: KeyValueStore, vmId: string, options?: CallOptions) {
+/** A repeated request may name the VM by its name or by its ID, so the digest contains neither. */
+export async function changeVmOnce(
+  store: KeyValueStore,
+  request: Pick<OnceRequest<Vm>, "operation" | "options"> & { readonly verb: string; readonly reference: string },
+  attempt: (once: Once<Vm>) => Promise<TransactionResult>,
+): Promise<Answered<Vm>> {
+  const { verb, reference, operation } = request;
+  const what = `${verb} VM ${reference}`;
+  const result = await settleOnce(store, { ...request, what, codec: vmAnswerCodec }, attempt);
+  const { id, name } = result.answer.intent;
+  if (!result.repeated || reference === id || reference === name) return result;
+  throw operationIdReused(operation.operationId, `${verb} VM ${name}`);
+}
+
+export async function readVm(store: KeyValueStore, vmId: string, options?: CallOptions) {
   const vm = await readRecord(store, vmKey(vmId), vmIntentCodec, options);
   return vm?.value.isDeletionComplete === true ? undefined : vm;
 }
 
-async function readVmByName(store: KeyValueStore, name: string, options?: CallOptions) {
+export async function readVmByName(store: KeyValueStore, name: string, options?: CallOptions) {
   const named = await readRecord(store, vmNameKey(name), vmNameCodec, options);
   return named && readVm(store, named.value.vmId, options);
 }
@@ -177,80 +189,24 @@ async function readImage(store: KeyValueStore, { project, spec }: CreateVm, opti
   );
 }
 
-async function tryCreate(
-  writeVm: VmWriter,
-  request: CreateVm,
-  once: OncePart<Vm>,
-  image: Versioned<ImageManifest> | undefined,
-  options?: CallOptions,
-): Promise<VmWritten | undefined> {
-  const vmId = vmIdOf(request.operationId, request.project);
-  const next = newIntent(vmId, request, image?.value);
-  const answerOf = (intent: VmIntent): Vm => joinVm(intent, undefined, undefined);
-  const nameKey = vmNameKey(qualifiedName(next));
-  const imageName = imageOfVm(next);
-  const result = await writeVm(
-    { before: undefined, next },
-    (intent) => ({
-      compare: [
-        once.compare,
-        absent(vmKey(vmId)),
-        absent(nameKey),
-        { kind: "modRevision", key: imageKey(imageName), equals: image?.modRevision ?? -1n },
-      ],
-      success: [
-        putRecord(vmKey(vmId), vmIntentCodec, intent),
-        putRecord(nameKey, vmNameCodec, { vmId }),
-        putRecord(imageUserKey(imageName, vmId), imageUserCodec, { vmId }),
-        once.record(answerOf(intent)),
-      ],
-      failure: [
-        { kind: "get", key: vmKey(vmId) },
-        { kind: "get", key: nameKey },
-        ...imageCandidates({ ...request, name: request.spec.image }).map(
-          (name) => ({ kind: "get", key: imageKey(name) }) as const,
-        ),
-      ],
-    }),
-    options,
-  );
-  if (!result.succeeded) {
-    explainFailedCreate(request, result);
-    return undefined;
-  }
-  const { revision, intent } = result;
-  return { vm: { value: intent, modRevision: revision }, answer: answerOf(intent), changed: true, revision };
+function toCreation(intent: VmIntent, image: Versioned<ImageManifest> | undefined): Transaction {
+  const keys = [vmKey(intent.id), vmNameKey(qualifiedName(intent))];
+  const images = imageCandidates({ project: intent.project, name: intent.spec.image });
+  return {
+    compare: [...keys.map(absent), unchanged(imageKey(imageOfVm(intent)), image ?? { modRevision: -1n })],
+    success: putNewVm(intent),
+    failure: [...keys, ...images.map(imageKey)].map(getKey),
+  };
 }
 
-async function tryChange(
-  writeVm: VmWriter,
-  current: Versioned<VmIntent>,
-  { plan, placementOf, imageOf }: PlannedChange,
-  once: OncePart<Vm>,
-  options: ChangeIntentOptions,
-): Promise<VmWritten | undefined> {
-  const planned = plan(current.value);
-  const changed = planned !== current.value;
-  const next = changed ? (options.admit?.(current.value, planned) ?? planned) : planned;
-  const images = changeImageUse(current.value, next, imageOf);
-  let answer = joinVm(next, undefined, undefined);
-  const key = vmKey(next.id);
-  const placed = placementOf === undefined ? [] : [unchanged(placementKey(next.id), placementOf(next.id))];
-  const result = await writeVm(
-    { before: current.value, next },
-    (intent) => {
-      answer = options.view?.(intent) ?? { ...answer, intent };
-      return {
-        compare: [once.compare, unchanged(key, current), ...placed, ...images.compare],
-        success: [...(changed ? [putRecord(key, vmIntentCodec, intent)] : []), ...images.success, once.record(answer)],
-      };
-    },
-    options,
-  );
-  if (!result.succeeded) return undefined;
-  const { revision } = result;
-  const vm = changed ? { value: result.intent, modRevision: revision } : current;
-  return { vm, answer, changed, revision };
+/** The VM takes its name, and begins to use its image. */
+export function putNewVm(intent: VmIntent): readonly StoreOperation[] {
+  const { id: vmId } = intent;
+  return [
+    putRecord(vmKey(vmId), vmIntentCodec, intent),
+    putRecord(vmNameKey(qualifiedName(intent)), vmNameCodec, { vmId }),
+    putRecord(imageUserKey(imageOfVm(intent), vmId), imageUserCodec, { vmId }),
+  ];
 }
 
 /** The parts of a transaction that keep the images of a VM from being deleted, and release those that it has left. */
@@ -267,10 +223,6 @@ function changeImageUse(current: VmIntent, next: VmIntent, imageOf: PlannedChang
   };
 }
 
-function answeredBefore(answer: Vm, revision: bigint): VmWritten {
-  return { vm: { value: answer.intent, modRevision: revision }, answer, changed: false, revision };
-}
-
 /** Throws the reason why the VM cannot be created. Returns if the image changed in between; then retry. */
 function explainFailedCreate(request: CreateVm, { gets }: TransactionResult): void {
   const [vmEntry, nameEntry, ownImage, sharedImage] = gets;
@@ -285,13 +237,10 @@ function explainFailedCreate(request: CreateVm, { gets }: TransactionResult): vo
     });
   }
   if (ownImage === undefined && sharedImage === undefined) {
-    throw new BlixardError(
-      "IMAGE_NOT_FOUND",
-      `there is no image named ${request.spec.image}${inProject(request.project)}`,
-      {
-        field: "spec.image",
-        hint: `\`blixard image list\` shows all images, \`blixard image catalog\` those that you can import by name. To use a container image: \`blixard image import ${request.spec.image} docker://${request.spec.image}\`.`,
-      },
-    );
+    const { image } = request.spec;
+    throw new BlixardError("IMAGE_NOT_FOUND", `there is no image named ${image}${inProject(request.project)}`, {
+      field: "spec.image",
+      hint: `\`blixard image list\` shows all images, \`blixard image catalog\` those that you can import by name. To use a container image: \`blixard image import ${image} docker://${image}\`.`,
+    });
   }
 }

@@ -6,7 +6,7 @@ import type { VolumeChange } from "#model/vm/vm-volumes.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
 import { objectKey } from "../kv/keys.ts";
-import { objectCodec } from "../records/object-codec.ts";
+import { objectCodec } from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { toVolumeWrite } from "../writes/placement-write.ts";
 import { readRecord } from "../writes/transaction-parts.ts";

@@ -7,8 +7,8 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { leadershipKey } from "../kv/keys.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
 import { checkTerm, type LeaderTerm, termCompare } from "../kv/leader-term.ts";
+import { leaseHolderCodec } from "../records/codecs.ts";
 import { createLeadership, type Leadership, type LeadershipOptions } from "./leadership.ts";
-import { leaseHolderCodec } from "../records/node-codec.ts";
 import {
   createMemoryKeyValueStore,
   type MemoryKeyValueStore,

@@ -18,7 +18,7 @@ import { settle } from "../kv/compare-and-swap.ts";
 import { leadershipKey } from "../kv/keys.ts";
 import type { KeyValue, KeyValueStore, Lease } from "../kv/key-value-store.ts";
 import type { LeaderTerm } from "../kv/leader-term.ts";
-import { leaseHolderCodec } from "../records/node-codec.ts";
+import { leaseHolderCodec } from "../records/codecs.ts";
 import { absent, deleteKey, putRecord, unchanged } from "./transaction-parts.ts";
 
 export interface LeadershipOptions {

@@ -13,7 +13,7 @@ import type { Links, UsedObject } from "#kinds/links.ts";
 import { objectNotFound, valueTaken } from "#kinds/object-errors.ts";
 import { claimKey, objectKey, useKey } from "../kv/keys.ts";
 import type { Compare, StoreOperation } from "../kv/key-value-store.ts";
-import { holderCodec } from "../records/object-codec.ts";
+import { holderCodec } from "../records/codecs.ts";
 import { absent, deleteKey, putRecord, unchanged } from "./transaction-parts.ts";
 
 export interface Holder extends ObjectName {

@@ -9,14 +9,22 @@
  * deletes them.
  */
 import { createHash } from "node:crypto";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
+import { addCount } from "#base/maps.ts";
 import { qualifiedName, splitQualifiedName } from "#model/project.ts";
 import { settle } from "../kv/compare-and-swap.ts";
+import { emptyAnswerCodec, operationCodec } from "../records/codecs.ts";
 import { applyControlWrites } from "./control-batch.ts";
 import { kindPrefix, operationKey, parseKey } from "../kv/keys.ts";
-import type { CallOptions, Compare, KeyValue, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
+import type {
+  CallOptions,
+  KeyValue,
+  KeyValueStore,
+  RangeResult,
+  Transaction,
+  TransactionResult,
+} from "../kv/key-value-store.ts";
 import type { LeaderTerm } from "../kv/leader-term.ts";
-import { emptyAnswerCodec, operationCodec } from "../records/operation-codec.ts";
 import type { RecordCodec, Versioned } from "../records/record-codec.ts";
 import { absent, deleteKey, putRecord, unchanged } from "./transaction-parts.ts";
 
@@ -33,54 +41,54 @@ export interface Operation {
   readonly timeMs: number;
 }
 
-/** Additions to the transaction of a write. */
-export interface OncePart<Answer> {
-  /** True while the operation has not happened. */
-  readonly compare: Compare;
-  record(answer: Answer): StoreOperation;
-}
-
-export interface OnceWrite<Answer extends object, Result> {
-  /** Description for messages: "delete VM web". */
+export interface OnceRequest<Answer extends object> {
+  /** Messages name the request by this text, such as "delete VM web". */
   readonly what: string;
   readonly operation: Operation;
   readonly codec: RecordCodec<Answer>;
-  /** Makes one attempt. Resolves with undefined if a comparison failed. */
-  attempt(once: OncePart<Answer>): Promise<Result | undefined>;
-  /** Result for a request that was answered before. */
-  repeat(answer: Answer, revision: bigint): Result;
+  readonly options: CallOptions | undefined;
 }
 
-/** @throws BlixardError OPERATION_ID_REUSED; errors of `settle` and `attempt` */
-export async function settleOnce<Answer extends object, Result>(
+/** Makes a transaction record its operation with this answer, and fail if the operation has happened before. */
+export type Once<Answer> = (answer: Answer, transaction: Transaction) => Transaction;
+
+export interface Answered<Answer> {
+  readonly answer: Answer;
+  readonly revision: bigint;
+  /** The same request was answered before, and this is its first answer. */
+  readonly repeated: boolean;
+}
+
+/**
+ * @param attempt sends one transaction that has passed through `once`. It is called again if a comparison has failed
+ * @throws BlixardError OPERATION_ID_REUSED; errors of `settle` and `attempt`
+ */
+export function settleOnce<Answer extends object>(
   store: KeyValueStore,
-  options: CallOptions | undefined,
-  { what, operation, codec, attempt, repeat }: OnceWrite<Answer, Result>,
-): Promise<Result> {
+  { what, operation, codec, options }: OnceRequest<Answer>,
+  attempt: (once: Once<Answer>) => Promise<TransactionResult>,
+): Promise<Answered<Answer>> {
   const key = keyOf(operation);
-  const once: OncePart<Answer> = {
-    compare: absent(key),
-    record: (answer) => putRecord(key, operationCodec, { ...operation, what, answer: codec.encode(answer) }),
+  let recorded: Answer;
+  const once: Once<Answer> = (answer, { compare, success, failure = [] }) => {
+    recorded = answer;
+    const record = putRecord(key, operationCodec, { ...operation, what, answer: codec.encode(answer) });
+    return { compare: [absent(key), ...compare], success: [...success, record], failure };
   };
 
-  async function findEarlier(): Promise<{ readonly value: Result } | undefined> {
-    const answer = await findAnswer(store, { operation, codec }, options);
-    return answer === undefined ? undefined : { value: repeat(answer.value, answer.modRevision) };
-  }
-
-  return settle(what, async () => {
+  return settle<Answered<Answer>>(what, async () => {
     let refusal: BlixardError | undefined;
     try {
-      const written = await attempt(once);
-      if (written !== undefined) return { value: written };
+      const { succeeded, revision } = await attempt(once);
+      if (succeeded) return { value: { answer: recorded, revision, repeated: false } };
     } catch (error) {
       // The first request itself may be the reason for the error, for example if it deleted the VM.
       if (!(error instanceof BlixardError) || error.fault !== "user" || error.code === "CANCELLED") throw error;
       refusal = error;
     }
-    const earlier = await findEarlier();
+    const earlier = await findAnswer(store, operation, codec, options);
     if (earlier === undefined && refusal !== undefined) throw refusal;
-    return earlier;
+    return earlier && { value: { answer: earlier.value, revision: earlier.modRevision, repeated: true } };
   });
 }
 
@@ -90,12 +98,8 @@ export async function settleOnce<Answer extends object, Result>(
  */
 export async function findAnswer<Answer extends object>(
   store: Pick<KeyValueStore, "get">,
-  {
-    operation,
-    codec,
-  }: Pick<OnceWrite<Answer, unknown>, "codec"> & {
-    readonly operation: Omit<Operation, "timeMs">;
-  },
+  operation: Omit<Operation, "timeMs">,
+  codec: RecordCodec<Answer>,
   options?: CallOptions,
 ): Promise<Versioned<Answer> | undefined> {
   const entry = await store.get(keyOf(operation), options);
@@ -109,29 +113,17 @@ function keyOf({ project = CLUSTER, operationId }: Pick<Operation, "project" | "
   return operationKey(qualifiedName({ project, name: operationId }));
 }
 
-export interface OnceChange {
-  readonly what: string;
-  readonly operation: Operation;
-  /** One attempt. `once` is part of its transaction. Undefined if a comparison failed. */
-  attempt(once: { readonly compare: Compare; readonly record: StoreOperation }): Promise<bigint | undefined>;
-}
-
 /**
  * `settleOnce` for requests with an empty response. Resolves with the revision of the change.
  * @throws BlixardError like `settleOnce`
  */
-export function changeOnce(
+export async function changeOnce(
   store: KeyValueStore,
-  options: CallOptions | undefined,
-  { what, operation, attempt }: OnceChange,
+  request: Omit<OnceRequest<object>, "codec">,
+  plan: () => Promise<Transaction>,
 ): Promise<bigint> {
-  return settleOnce<object, bigint>(store, options, {
-    what,
-    operation,
-    codec: emptyAnswerCodec,
-    attempt: ({ compare, record }) => attempt({ compare, record: record({}) }),
-    repeat: (_answer, revision) => revision,
-  });
+  const attempt = async (once: Once<object>) => store.transact(once({}, await plan()), request.options);
+  return (await settleOnce(store, { ...request, codec: emptyAnswerCodec }, attempt)).revision;
 }
 
 export function operationIdReused(operationId: string, what: string): BlixardError {
@@ -141,37 +133,31 @@ export function operationIdReused(operationId: string, what: string): BlixardErr
   });
 }
 
-export interface OperationRepository {
-  /**
-   * Deletes the records of each project's operations before its time. Returns the size of the others, by project.
-   * @throws BlixardError NOT_LEADER, STORE_*
-   */
-  removeBefore(
-    term: LeaderTerm,
-    timeMsOf: (project: string) => number,
-  ): Promise<{ readonly removed: number; readonly remainingBytes: ReadonlyMap<string, number> }>;
-}
+export type OperationRepository = ReturnType<typeof createOperationRepository>;
 
 const PAGE_SIZE = 500;
 
-export function createOperationRepository(store: KeyValueStore): OperationRepository {
+export function createOperationRepository(store: KeyValueStore) {
   return {
-    async removeBefore(term, timeMsOf) {
+    /**
+     * Deletes the records of each project's operations before its time. Returns the size of the others, by project.
+     * @throws BlixardError NOT_LEADER, STORE_*
+     */
+    async removeBefore(term: LeaderTerm, timeMsOf: (project: string) => number) {
+      const { signal } = term;
       const remainingBytes = new Map<string, number>();
       let removed = 0;
-      let startAfter: string | undefined;
+      let startAfter: string | undefined = "";
       do {
-        const { entries } = await store.range(kindPrefix("operations"), {
-          signal: term.signal,
-          limit: PAGE_SIZE,
-          ...(startAfter === undefined ? {} : { startAfter }),
-        });
+        const page: RangeResult = await store.range(kindPrefix("operations"), { signal, limit: PAGE_SIZE, startAfter });
+        const { entries } = page;
         const old: KeyValue[] = [];
         for (const entry of entries) {
           const { project } = splitQualifiedName(parseKey(entry.key)?.parts[0]?.replace("~", "/") ?? "");
-          const bytes = entry.key.length + entry.value.length;
-          if (isBefore(entry, timeMsOf(project))) old.push(entry);
-          else remainingBytes.set(project, (remainingBytes.get(project) ?? 0) + bytes);
+          // The key of an unreadable record still proves that the operation has happened.
+          const timeMs = unlessThrown(() => operationCodec.decode(entry).value.timeMs) ?? Infinity;
+          if (timeMs < timeMsOf(project)) old.push(entry);
+          else addCount(remainingBytes, project, entry.key.length + entry.value.length);
         }
         const deletions = old.map((entry) => ({
           id: entry.key,
@@ -184,15 +170,6 @@ export function createOperationRepository(store: KeyValueStore): OperationReposi
       return { removed, remainingBytes };
     },
   };
-}
-
-function isBefore(entry: KeyValue, timeMs: number): boolean {
-  try {
-    return operationCodec.decode(entry).value.timeMs < timeMs;
-  } catch {
-    // The content is unreadable, but the key proves that the operation has happened.
-    return false;
-  }
 }
 
 /**

@@ -26,10 +26,8 @@ import {
   vmKey,
   vmNameKey,
 } from "../kv/keys.ts";
-import { objectCodec } from "../records/object-codec.ts";
-import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
+import { assignmentCodec, objectCodec, placementCodec, vmIntentCodec } from "../records/codecs.ts";
 import type { Versioned } from "../records/record-codec.ts";
-import { vmIntentCodec } from "../records/vm-codec.ts";
 import type { ControlWrite } from "./control-batch.ts";
 import { linkKeys } from "./link-writes.ts";
 import { absent, deleteKey, putRecord, unchanged } from "./transaction-parts.ts";

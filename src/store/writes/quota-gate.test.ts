@@ -8,12 +8,12 @@ import { intentOf } from "#test/support/cache-scene.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { startProjects } from "#test/support/project-scene.ts";
 import { aCreateVm } from "#test/support/store-fixtures.ts";
+import { createTestVms } from "#test/support/test-vms.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { aDiskSet, aPlacement } from "#test/support/placement-fixtures.ts";
 import { createBackupRepository } from "../repositories/backup-repository.ts";
-import { createVmRepository } from "../repositories/vm-repository.ts";
 import { createQuotaGate, writeLimits } from "./quota-gate.ts";
 import { createVmWriter } from "./vm-writer.ts";
 import { createPlacementRepository } from "../repositories/placement-repository.ts";
@@ -32,7 +32,7 @@ async function aServer(context: TestContext, quotas: string, beforeTransaction: 
   };
   const clock = createSystemClock();
   const withinQuota = createQuotaGate({ store, cache, clock, tracing: telemetry.tracing });
-  const vms = createVmRepository(store, createVmWriter({ store, cache, clock, withinQuota }));
+  const vms = createTestVms(store, createVmWriter({ store, cache, clock, withinQuota }));
   const create = (name: string) => vms.create(aCreateVm({ project: "shop", name, operationId: name }));
   return { owner: scene.owner, create };
 }

@@ -21,13 +21,12 @@ import { SHARED } from "#model/project.ts";
 import { addUsage, findExceeded, grows, type Growth, growthOnly, hasQuota, type Usage } from "#model/quota.ts";
 import type { Tracing } from "#telemetry/port.ts";
 import { checkQuota, checkRecords, findQuotas } from "../cache/check-quota.ts";
-import { readBack } from "../cache/read-back.ts";
+import { type CachedStore, readBack } from "../cache/read-back.ts";
 import type { StoreView } from "../cache/store-view.ts";
-import type { WatchCache } from "../cache/watch-cache.ts";
 import { planGroups } from "../kv/joined-transactions.ts";
 import type { CallOptions, KeyValueStore, Transaction, TransactionResult } from "../kv/key-value-store.ts";
 import { objectKey, quotaGuardKey } from "../kv/keys.ts";
-import { type RevisionCompare, unchanged } from "./transaction-parts.ts";
+import { combine, getKey, type RevisionCompare, unchanged } from "./transaction-parts.ts";
 
 /**
  * Like `KeyValueStore.transact`. It fails only because of the transaction's own comparisons.
@@ -35,10 +34,7 @@ import { type RevisionCompare, unchanged } from "./transaction-parts.ts";
  */
 export type QuotaGate = (growth: Growth, transaction: Transaction, options?: CallOptions) => Promise<TransactionResult>;
 
-export interface QuotaGateOptions {
-  readonly store: KeyValueStore;
-  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
-  readonly clock: Clock;
+export interface QuotaGateOptions extends CachedStore {
   readonly tracing: Pick<Tracing, "run">;
 }
 
@@ -105,7 +101,7 @@ export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptio
 
   /** Undefined if one of `conditions` has failed. The cache then has the change. */
   async function transactIf(conditions: readonly RevisionCompare[], own: Transaction, options?: CallOptions) {
-    const reads = conditions.map(({ key }) => ({ kind: "get", key }) as const);
+    const reads = conditions.map(({ key }) => getKey(key));
     const result = await store.transact(
       { compare: [...conditions, ...own.compare], success: own.success, failure: [...reads, ...(own.failure ?? [])] },
       options,
@@ -211,14 +207,9 @@ function projectUnchanged(view: StoreView, project: string): RevisionCompare {
 
 function joinGroup(group: readonly Waiting[]): Transaction {
   const transactions = group.map(({ transaction }) => transaction);
-  return {
-    compare: transactions.flatMap(({ compare }) => compare),
-    success: [
-      ...transactions.flatMap(({ success }) => success),
-      { kind: "put", key: quotaGuardKey, value: new Uint8Array() },
-    ],
-    failure: transactions.length === 1 ? (transactions[0]?.failure ?? []) : [],
-  };
+  const guard = { kind: "put", key: quotaGuardKey, value: new Uint8Array() } as const;
+  const failure = transactions.length === 1 ? (transactions[0]?.failure ?? []) : [];
+  return { ...combine([...transactions, { success: [guard] }]), failure };
 }
 
 function tooManyRaces(): BlixardError {

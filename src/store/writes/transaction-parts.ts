@@ -1,8 +1,21 @@
 /** Reads records, and builds the parts of transactions that change them. */
-import type { CallOptions, Compare, KeyValue, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
+import type {
+  CallOptions,
+  Compare,
+  KeyValue,
+  KeyValueStore,
+  StoreOperation,
+  Transaction,
+} from "../kv/key-value-store.ts";
 import type { RecordCodec, Versioned } from "../records/record-codec.ts";
 
 export type RevisionCompare = Extract<Compare, { kind: "modRevision" }>;
+
+/** A record as it was read and its new version. `previous` undefined: the record must not exist. */
+export interface RecordChange<T> {
+  readonly previous: Versioned<T> | undefined;
+  readonly next: T;
+}
 
 /** Undefined if it does not exist. @throws BlixardError STORE_* */
 export async function readRecord<T extends object>(
@@ -40,4 +53,20 @@ export function deleteKey(key: string): StoreOperation {
 
 export function getKey(key: string): StoreOperation {
   return { kind: "get", key };
+}
+
+export function replaceRecord<T extends object>(
+  key: string,
+  codec: RecordCodec<T>,
+  { previous, next }: RecordChange<T>,
+  leaseId?: string,
+): Transaction {
+  return { compare: [unchanged(key, previous)], success: [putRecord(key, codec, next, leaseId)] };
+}
+
+export function combine(parts: readonly (Partial<Transaction> | undefined)[]): Transaction {
+  return {
+    compare: parts.flatMap((part) => part?.compare ?? []),
+    success: parts.flatMap((part) => part?.success ?? []),
+  };
 }

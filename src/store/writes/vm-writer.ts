@@ -3,16 +3,13 @@
  * network, the keys that keep these from being deleted, and the check of its project's quotas.
  */
 import { isDeepStrictEqual } from "node:util";
-import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
 import { refuseBusyVolumes } from "#kinds/busy-volumes.ts";
 import { linksOfVm, withAddress } from "#kinds/vm-links.ts";
 import { growthOfVm } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
-import { readBack } from "../cache/read-back.ts";
-import type { WatchCache } from "../cache/watch-cache.ts";
-import { clusterKey } from "../kv/keys.ts";
-import type { CallOptions, KeyValueStore, Transaction, TransactionResult } from "../kv/key-value-store.ts";
+import { type CachedStore, decideOnView, readBack } from "../cache/read-back.ts";
+import type { StoreView } from "../cache/store-view.ts";
+import type { CallOptions, Transaction, TransactionResult } from "../kv/key-value-store.ts";
 import { planLinks } from "./link-writes.ts";
 import type { QuotaGate } from "./quota-gate.ts";
 import { withVolumes } from "#kinds/volume-changes.ts";
@@ -27,57 +24,30 @@ export type VmWriter = (
   change: { readonly before: VmIntent | undefined; readonly next: VmIntent },
   transactionOf: (intent: VmIntent) => Transaction,
   options?: CallOptions,
-) => Promise<TransactionResult & { readonly intent: VmIntent }>;
+) => Promise<TransactionResult>;
 
-export interface VmWriterOptions {
-  readonly store: KeyValueStore;
-  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
-  readonly clock: Clock;
+export interface WriterOptions extends CachedStore {
   readonly withinQuota: QuotaGate;
 }
 
-export function createVmWriter({ store, cache, clock, withinQuota }: VmWriterOptions): VmWriter {
+export function createVmWriter({ withinQuota, ...cached }: WriterOptions): VmWriter {
   return async ({ before, next }, transactionOf, options) => {
-    const catchUp = (revision: bigint) => readBack(cache, clock, revision, options?.signal);
-
-    function decide() {
-      const view = cache.snapshot();
+    function decide(view: StoreView) {
       refuseBusyVolumes(view, before, next);
       const intent = withAddress(view, before, withVolumes(view, before, next));
       return { intent, ...planLinks(view, { ...intent, kind: "vm" }, linksOfVm(before), linksOfVm(intent)) };
     }
 
-    async function plan() {
-      try {
-        return decide();
-      } catch (error) {
-        if (!(error instanceof BlixardError)) throw error;
-        // The cache may lack what another server has just written, so only a current view may refuse.
-        await catchUp(
-          (await store.transact({ compare: [], success: [{ kind: "get", key: clusterKey }] }, options)).revision,
-        );
-        return decide();
-      }
-    }
-
     // Each lost race means that another request has got an address, so this ends.
-    for (let links = await plan(); ;) {
+    for (let links = await decideOnView(cached, options?.signal, decide); ;) {
       const { intent, compare, operations } = links;
       const own = transactionOf(intent);
       const transaction = { ...own, compare: [...own.compare, ...compare], success: [...own.success, ...operations] };
       const result = await withinQuota(growthOfVm(before, intent), transaction, options);
-      if (result.succeeded || compare.length === 0) return { ...result, intent };
-      await catchUp(result.revision);
-      links = await plan();
-      if (isDeepStrictEqual(links.compare, compare)) return { ...result, intent };
+      if (result.succeeded || compare.length === 0) return result;
+      await readBack(cached.cache, cached.clock, result.revision, options?.signal);
+      links = await decideOnView(cached, options?.signal, decide);
+      if (isDeepStrictEqual(links.compare, compare)) return result;
     }
   };
-}
-
-/** This writer knows neither networks nor quotas. */
-export function plainVmWriter(store: KeyValueStore): VmWriter {
-  return async ({ next }, transactionOf, options) => ({
-    ...(await store.transact(transactionOf(next), options)),
-    intent: next,
-  });
 }

@@ -6,10 +6,10 @@ import { schedulerQueueAge, schedulerQueueSize, vmCount, vmPlacementAttempts } f
 import { leadershipKey, placementKey, vmKey, vmNameKey } from "#store/kv/keys.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
-import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import { deleteKey } from "#store/writes/transaction-parts.ts";
 import { createTrace } from "#test/support/agent-fixtures.ts";
 import { aCreateVm, aDiskFile, anImage, aSpec } from "#test/support/store-fixtures.ts";
+import { createTestVms } from "#test/support/test-vms.ts";
 import { listOrphans } from "./recovery.ts";
 import { scenario, TRACED } from "./scene.ts";
 
@@ -65,7 +65,7 @@ describe("the control loops", () => {
   scenario("place a VM that fits, however many older ones do not", ONE, async (scene) => {
     const { value } = scene.telemetry;
     // So many calls of the API would be slow.
-    const vms = createVmRepository(scene.cluster.store);
+    const vms = createTestVms(scene.cluster.store);
     const spec = aSpec({ memoryBytes: 2 ** 40 });
     await createImageRepository(scene.cluster.store).create(anImage());
     for (let index = 0; index < 2100; index++)

@@ -8,7 +8,7 @@ import { jobIdOf } from "#control/backup/backup-environment.ts";
 import { hasEnded } from "#kinds/backup-view.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import { backupJobKey } from "#store/kv/keys.ts";
-import { backupJobCodec } from "#store/records/backup-codec.ts";
+import { backupJobCodec } from "#store/records/codecs.ts";
 import { putRecord } from "#store/writes/transaction-parts.ts";
 import type { Request } from "../workload/calls.ts";
 import { targetSpecOf } from "../workload/object-operations.ts";

@@ -23,7 +23,7 @@ import type { SimulatedHost } from "#runtime/simulated/simulated-host.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { createWatchCache } from "#store/cache/watch-cache.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
-import { createClusterRepository } from "#store/repositories/cluster-repository.ts";
+import { ensureCluster } from "#store/repositories/cluster-repository.ts";
 import { createTelemetry, type TelemetryRuntime } from "#telemetry/create-telemetry.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { SeededRandom } from "#test/support/seeded-random.ts";
@@ -168,7 +168,7 @@ async function connectServer(
   parts: Pick<ServerOptions, "link" | "images" | "archive">,
 ): Promise<ServerOptions> {
   const { clock, random, telemetry } = environment;
-  await createClusterRepository(store).ensure(CLUSTER);
+  await ensureCluster(store, CLUSTER);
   const cache = createWatchCache({ store, clock, random, tasks: telemetry.tasks, logger: telemetry.logger });
   await cache.start();
   const members: ServerPorts["consensus"] = { kind: "external", members: async () => [] };

@@ -17,8 +17,8 @@ import { KV, type TxnRequest, TxnRequestSchema, TxnResponseSchema } from "#gen/e
 import { BlixardError, causeChain, type ErrorCode } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { aCreateVm } from "#test/support/store-fixtures.ts";
+import { createTestVms } from "#test/support/test-vms.ts";
 import type { KeyValueStore } from "../../kv/key-value-store.ts";
-import { createVmRepository } from "../../repositories/vm-repository.ts";
 import { createEtcdConnection } from "./connection.ts";
 import { createEtcdKeyValueStore } from "./etcd-key-value-store.ts";
 
@@ -147,7 +147,7 @@ describe("a failed call of the store", () => {
 
   test("the error for a VM that cannot be created while the store is down names the VM and what to do", async () => {
     server.forceShutdown();
-    const creation = createVmRepository(store).create(aCreateVm({ name: "web" }), { timeoutMs: 150.123456 });
+    const creation = createTestVms(store).create(aCreateVm({ name: "web" }), { timeoutMs: 150.123456 });
     await assert.rejects(creation, (error) => {
       assert.ok(error instanceof BlixardError);
       assert.equal(error.message, "cannot create VM web: the store does not answer");

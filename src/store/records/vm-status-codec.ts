@@ -1,5 +1,0 @@
-/** Encodes status/<node>/<vm>. */
-import { vmStatusMapping } from "#wire/vm-status-codec.ts";
-import { createRecordCodec } from "./record-codec.ts";
-
-export const vmStatusCodec = createRecordCodec(vmStatusMapping);
