@@ -12,6 +12,7 @@ export const savedMachineMapping = mapModel<SavedMachine>().to(SavedMachineSchem
   machineType: machineTypeCodec,
   cpuVendor: omitEmpty(),
   cpuFeatures: omitEmpty(),
+  diskSlots: omitEmpty(),
   baggage: { property: "hasBaggage" },
   devices: required(),
 });

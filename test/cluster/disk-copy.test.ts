@@ -31,7 +31,7 @@ test("a VM with two disk copies starts on the second node with everything that i
     const explained = await witness.node.cli(["explain", "vm", "db"]);
     assert.match(explained.stdout, /has a complete copy of its disks/);
 
-    // Its copy does not have this disk yet when the node is lost.
+    // No guest has had this disk when the node is lost.
     await lost.start();
     await cluster.waitForVoters(3);
     await witness.node.json(["vm", "stop", "db", "--wait"]);

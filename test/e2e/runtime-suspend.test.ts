@@ -49,6 +49,25 @@ async function end(machine: Machine): Promise<void> {
 }
 
 describe("a suspended guest", () => {
+  it("finds each disk where it was, although a recovered store has them in another order", async () => {
+    const disks = ["log", "data"].map((name) => ({ name, sizeBytes: MEBIBYTE, kind: "persistent" }) as const);
+    const vmId = randomUUID();
+    const first = await start({ vmId, spec: { ...request.spec, disks } });
+    await runInGuest(runtime, first, "echo logged | dd of=/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_log conv=fsync");
+    // The next daemon has to ask QEMU for the disks.
+    await runtime.stop();
+    ({ runtime } = await scene.startRuntime());
+    const [found] = await runtime.recover();
+    assert.ok(found?.kind === "running");
+    assert.equal((await nextEvent(found.machine.events[Symbol.asyncIterator]())).kind, "ready");
+    await runtime.suspend(vmId);
+    await end(found.machine);
+    const second = await start({ vmId, spec: { ...request.spec, disks: disks.toReversed() } });
+    assert.match(await runInGuest(runtime, second, "echo; head -n 1 /dev/sda"), /^logged/m);
+    await end(second);
+    await runtime.remove(vmId);
+  });
+
   it("continues where it was, with its memory, its disk and the right time", async () => {
     const first = running ?? (await start());
     await runInGuest(runtime, first, "kept=in-memory; echo on-disk >/dev/vda");

@@ -12,6 +12,7 @@ import { BackupSchema, BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { doneReportOf, firstVolumesOf } from "#model/vm/vm-volumes.ts";
 import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
@@ -48,12 +49,15 @@ async function start(context: TestContext, quotas: string, options: ApiFixtureOp
 
   /** Does what the leader and a node would do for the shop's VM `db`. */
   async function report(status: Partial<VmStatus>, olderSets: readonly number[] = []): Promise<void> {
-    const vmId = cache.snapshot().findVm("db", "shop")?.intent.id ?? assert.fail();
+    const { id: vmId, spec } = cache.snapshot().findVm("db", "shop")?.intent ?? assert.fail();
     const diskSets = olderSets.map((number) => aDiskSet({ id: diskSetId(number), nodeId: "node-2", state: "older" }));
-    const placement = aPlacement({ vmId, epoch: 9, diskSets });
+    const placement = aPlacement({ vmId, epoch: 9, diskSets, volumes: firstVolumesOf(spec) });
     await store.transact({ compare: [], success: [putRecord(placementKey(vmId), placementCodec, placement)] });
     await assignVm(store, vmId, "node-1", 9);
-    const revision = await createStatusRepository(store).report(aStatus({ vmId, epoch: 9, ...status }), aReportOrder());
+    const revision = await createStatusRepository(store).report(
+      aStatus({ vmId, epoch: 9, volumes: placement.volumes.map(doneReportOf), ...status }),
+      aReportOrder(),
+    );
     await cache.waitForRevision(revision ?? 0n);
   }
   const chunks = async (): Promise<number> => (await readdir(join(scene.api.directory, "images", "chunks"))).length;

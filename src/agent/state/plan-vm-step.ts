@@ -84,7 +84,7 @@ export function planVmStep(goal: VmGoal, observed: VmObservation, nowMs: number)
 
 /**
  * Whether a new goal interrupts the current step. A launch is cancelled if the VM should no longer run. A graceful stop
- * is forced if a user requests it. The transfer of a volume gives way to any request. All other steps are completed first.
+ * is forced if a user requests it. Waiting for a volume gives way to any request. All other steps are completed first.
  */
 export function supersedes(goal: VmGoal, underWay: VmAction): boolean {
   const wantsMachine = goal.kind === "assigned" && wantsGuest(goal.assignment);

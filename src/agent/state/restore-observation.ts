@@ -141,10 +141,15 @@ function withMachine(
       readiness: phase === "booting" ? undefined : status?.readiness,
       publishedPorts: machine.publishedPorts,
       hardware: machine.hardware,
-      warnings: sameStart ? status.warnings : undefined,
+      warnings: sameStart ? machineWarningsOf(status) : undefined,
       cpuLimitWarning: sameStart ? status.cpuLimitWarning : undefined,
     },
   };
+}
+
+/** The last warnings of a status are the problems of its volumes, which the node finds out again. */
+function machineWarningsOf({ warnings, volumes = [] }: VmStatus): VmStatus["warnings"] {
+  return warnings?.slice(0, warnings.length - volumes.filter(({ problem }) => problem !== "").length);
 }
 
 function phaseOf(status: VmStatus): MachineObservation["phase"] {

@@ -2,7 +2,13 @@
 import { backoffMs } from "#base/waiting.ts";
 import type { VmDisk, VolumeReport } from "#model/vm/vm-disk.ts";
 import type { VmAssignment, VmSpec } from "#model/vm/vm.ts";
-import { describeVmDisk, findVolumeReport, statusCommandOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import {
+  describeVmDisk,
+  findVolumeReport,
+  statusCommandOf,
+  type VolumeDisk,
+  volumeDisksOf,
+} from "#model/vm/vm-volumes.ts";
 import { acknowledge, enterState, type FollowedVolumes, type VmObservation } from "./vm-observation.ts";
 
 export const WAITING_FOR_VOLUME = "waiting_for_volume";
@@ -27,6 +33,12 @@ function isAbout({ reports }: FollowedVolumes, spec: VmSpec): boolean {
   return (
     disks.length === reports.length && disks.every((disk) => findVolumeReport({ volumes: reports }, disk) !== undefined)
   );
+}
+
+/** A guest finds a disk without a path when it boots. Only a request shows whether its image can mount one. */
+export function needsMount(observed: VmObservation, disk: VolumeDisk): boolean {
+  const isKnown = findVolumeReport({ volumes: followedVolumes(observed)?.reports }, disk)?.problem === "";
+  return observed.machine !== undefined && disk.volume.state === "attached" && (disk.path !== undefined || !isKnown);
 }
 
 /** The VM's new machine has these volumes from its start. Its guest is still asked whether it has mounted them. */

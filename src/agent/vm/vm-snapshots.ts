@@ -50,7 +50,7 @@ function refuseSnapshot({ vmName, spec }: VmAssignment): BlixardError {
     const disk = "--disk name=data,size=1GiB,persistent --on-node-loss hold";
     return new BlixardError("SNAPSHOT_UNSUPPORTED", `VM ${vmName} has no persistent disk`, {
       field: "vm",
-      hint: `Snapshots save disks. Add one, and restart the VM: \`blixard vm update ${vmName} ${disk}\`.`,
+      hint: `Snapshots save disks. Add one: \`blixard vm update ${vmName} ${disk}\`.`,
     });
   }
   return new BlixardError("SNAPSHOT_UNSUPPORTED", `VM ${vmName} may start on another node, without its snapshots`, {

@@ -1,7 +1,7 @@
 /** The node's part of the rules in `model/vm/vm-volumes.ts`. Every step can be repeated after a crash. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError, isPassing } from "#base/errors.ts";
-import { retryWhile } from "#base/waiting.ts";
+import { retryWhile, unlessAborted } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { VmDisk, VolumeReport } from "#model/vm/vm-disk.ts";
 import {
@@ -12,7 +12,7 @@ import {
   type VolumeDisk,
   volumeDisksOf,
 } from "#model/vm/vm-volumes.ts";
-import { volumesFollowed } from "../state/volume-observation.ts";
+import { needsMount, volumesFollowed } from "../state/volume-observation.ts";
 import { markDisksAsRun } from "./claim-disks.ts";
 import { chooseDisks } from "./disk-steps.ts";
 import { type StepContext, unlessStopped } from "./step-context.ts";
@@ -25,7 +25,7 @@ const COPY_RETRY = { initialMs: 50, maximumMs: 1_000 };
 
 /**
  * A disk that fails holds up neither the others nor the VM. The status says why, and it is tried again.
- * @param signal interrupts a transfer to the copy, which continues in the next step of this kind
+ * @param signal interrupts a transfer to the copy, and a wait for the guest. The next step of this kind continues them
  */
 export async function followVolumes(
   context: StepContext,
@@ -65,9 +65,8 @@ async function followDisk(
     await unlessStopped(vm, followVolume(context, assignment, disk, signal));
     // A guest that does not answer must not keep its disks from being copied.
     isDone = true;
-    // A guest that has just booted has mounted them already, unless its image cannot.
-    if (disk.volume.state === "attached" && vm.machine !== undefined)
-      await unlessStopped(vm, environment.runtime.volumes.mount(assignment.vmId, disk));
+    if (needsMount(vm.life.observed, disk))
+      await unlessAborted(environment.runtime.volumes.mount(assignment.vmId, disk), signal);
     return undefined;
   } catch (error) {
     vm.stopped.throwIfAborted();
@@ -138,10 +137,13 @@ async function followVolume(
 }
 
 function withPatience(clock: Clock, signal: AbortSignal, send: () => Promise<void>): Promise<void> {
-  let untilMs: number | undefined;
+  let waitedMs = 0;
+  let lastMs = clock.monotonicMs();
   function mayRetry(error: unknown): boolean {
-    untilMs ??= clock.monotonicMs() + COPY_PATIENCE_MS;
-    return toBlixardError(error).code === "NODE_UNREACHABLE" && clock.monotonicMs() < untilMs;
+    // A long attempt has probably sent data, so it counts only in part.
+    waitedMs += Math.min(clock.monotonicMs() - lastMs, COPY_PATIENCE_MS / 3);
+    lastMs = clock.monotonicMs();
+    return toBlixardError(error).code === "NODE_UNREACHABLE" && waitedMs < COPY_PATIENCE_MS;
   }
   return retryWhile({ clock, backoff: COPY_RETRY, signal }, mayRetry, send);
 }

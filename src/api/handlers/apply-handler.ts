@@ -11,6 +11,7 @@ import {
 import { BlixardError } from "#base/errors.ts";
 import { splitFirst } from "#base/streams.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
+import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
 import { createApplier } from "#control/apply/applier.ts";
 import { exportProject } from "#control/apply/export-project.ts";
 import { type ApplyInput, MAXIMUM_OBJECTS, type Plan } from "#control/apply/plan-apply.ts";
@@ -76,8 +77,10 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
   };
 }
 
-function isUnsettled({ intent, status }: Vm): boolean {
+function isUnsettled(vm: Vm): boolean {
+  const { intent, status } = vm;
   return (
+    (status.state === "running" && !areVolumesSettled(vm)) ||
     intent.pending !== undefined ||
     status.state !== intent.desiredState ||
     status.observedGeneration < intent.generation

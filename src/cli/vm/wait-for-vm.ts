@@ -10,7 +10,7 @@ import { timestampMs } from "#view/time.ts";
 import { failed, GOAL_STATES, judgeState, type Verdict } from "./judge-state.ts";
 
 /** `restarted`: running again after the requested restart. */
-export type WaitGoal = keyof typeof GOAL_STATES | "migrated" | "scrubbed" | "repaired" | "deleted";
+export type WaitGoal = keyof typeof GOAL_STATES | "up to date" | "migrated" | "scrubbed" | "repaired" | "deleted";
 
 /**
  * Returns the VM's final state, or `asked` after a deletion.
@@ -45,7 +45,11 @@ function deletedMeanwhile({ name }: Vm): BlixardError {
 export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
   if (goal === "migrated") return judgeMigration(vm, asked);
   if (goal === "scrubbed" || goal === "repaired") return judgeScrub(goal, vm, asked);
-  return judgeState(goal, vm, asked);
+  if (goal !== "up to date") return judgeState(goal, vm, asked);
+  const isChanging = vm.status?.state === VmState.RUNNING && !vm.volumesSettled;
+  return isChanging
+    ? { kind: "waiting", detail: vm.status?.warnings.at(-1) ?? "its disks are changing" }
+    : judgeState("running", vm, asked);
 }
 
 function judgeScrub(goal: "scrubbed" | "repaired", vm: Vm, asked: Vm): Verdict {

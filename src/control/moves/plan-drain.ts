@@ -11,7 +11,7 @@ import { BlixardError } from "#base/errors.ts";
 import { backoffMs } from "#base/waiting.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import type { VmMigration, VmPlacement } from "#model/vm/vm-placement.ts";
-import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
+import { effectiveSpecOf, findVolumeReport, isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
 import { PAUSED, SUSPENDED, type Vm, type VmIntent } from "#model/vm/vm.ts";
 import { currentMigration, GUEST_SENT } from "#model/vm/vm-migration.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
@@ -80,7 +80,7 @@ function planDeparture(
   if (vm?.placement === undefined) return [];
   if (mayMigrate(view, nodeId, vm)) {
     const failed = lastFailure(view, nodeId, vmId);
-    if (vm.status.state !== "running" || isTooEarly(failed, limits.timeMs)) return [];
+    if (vm.status.state !== "running" || isChangingDisks(vm) || isTooEarly(failed, limits.timeMs)) return [];
     // The clock may have been set back since. A migration that fails must still count as one of this drain.
     const timeMs = Math.max(limits.timeMs, drainTimeOf(view, nodeId));
     // The scheduler's choice considers the other VMs that leave, but not whether the guest can continue there.
@@ -93,6 +93,11 @@ function planDeparture(
     }
   }
   return effectiveSpecOf(vm).onNodeLoss === "restart" ? [{ kind: "eviction", placement: vm.placement }] : [];
+}
+
+/** A drain waits for this, unless it has failed. A detach can wait for the drain itself, so other volumes do not count. */
+function isChangingDisks(vm: Vm): boolean {
+  return volumesOf(vm).some((disk) => isOwn(disk) && findVolumeReport(vm.status, disk) === undefined);
 }
 
 /** The migration, or why there is none. */
@@ -206,6 +211,7 @@ export function explainDrain(view: StoreView, nodeId: string, maximumVmsPerNode:
 
 function refusalOfMigration(view: StoreView, vm: Vm, maximumVmsPerNode: number): string | undefined {
   if (vm.status.state !== "running" || vm.status.observedGeneration !== vm.intent.generation) return undefined;
+  if (isChangingDisks(vm)) return undefined;
   const planned = tryMigration(view, vm, { timeMs: 0, maximumVmsPerNode });
   return planned instanceof BlixardError ? planned.message : undefined;
 }

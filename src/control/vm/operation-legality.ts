@@ -42,7 +42,7 @@ export function requireSettledVolumes(verb: string, vm: Vm): void {
   if (areVolumesSettled(vm)) return;
   throw new BlixardError("VM_STATE_CONFLICT", `cannot ${verb} VM ${vm.intent.name}: its volumes are changing`, {
     field: "vm",
-    hint: "Try again when that is done. `blixard volume list` shows their states.",
+    hint: "Try again when that is done. `blixard vm get` and `blixard volume list` say what they wait for.",
   });
 }
 

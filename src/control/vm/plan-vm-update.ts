@@ -95,8 +95,8 @@ export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): Updat
 }
 
 function selectImmediate(fields: readonly VmFieldName[], vm: Vm, next: VmSettings): readonly VmFieldName[] {
-  // Saved memory expects the disks that it had.
-  const keepsDisks = isSuspended(vm) || vm.status.hasSavedMemory;
+  // Saved memory expects the disks that it had, and a paused guest cannot take new ones.
+  const keepsDisks = vm.intent.desiredState === "paused" || isSuspended(vm) || vm.status.hasSavedMemory;
   const atOnce = fields.filter(
     (name) => costOf(name, vm.intent, next) === "at-once" && !(name === "disks" && keepsDisks),
   );

@@ -68,6 +68,8 @@ export interface SavedMachine extends GuestProcessor {
   /** The guest was given baggage. Its firmware must then have the same entries. */
   readonly hasBaggage: boolean;
   readonly devices: GuestDevices;
+  /** Names the disk at each SCSI target. A store that was recovered may know other ones. */
+  readonly diskSlots?: readonly string[];
 }
 
 /** The devices that not every guest has. */

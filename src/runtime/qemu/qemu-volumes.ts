@@ -1,7 +1,9 @@
 /** Volumes with QEMU: their files, the machines that have them, and the guests that mount them. */
+import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { finishSnapshots } from "../change-snapshots.ts";
 import { sendVolume } from "../copy/catch-up.ts";
 import { openCopySession } from "../copy/copy-session.ts";
+import { createVmQueues } from "../vm-queues.ts";
 import type { Volumes } from "../volumes.ts";
 import { senderOf } from "./copy/disk-server.ts";
 import { inspectDisk, type VmFiles } from "./disks/confined-qemu-img.ts";
@@ -38,6 +40,10 @@ const NEVER = new AbortController().signal;
 export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts, withDisks: WithDisks): Volumes {
   const filesOf = (vmId: string): VmFiles => ({ vmId, directory: vmDirectoryOf(vmsDir, vmId), host: parts().host });
   const machineOf = (vmId: string) => parts().machines.require(vmId);
+  // A caller may stop waiting for the guest, and ask again.
+  const inOrder = createVmQueues();
+  const tell = (verb: "add" | "remove") => (vmId: string, disk: VmDisk) =>
+    inOrder(vmId, () => tellGuest(machineOf(vmId).guest, parts().host.clock, verb, disk));
   return {
     ...createVolumeFiles(vmsDir),
     stage: async (vmId, disk) => withDisks(vmId, REASON, () => stageVolume(filesOf(vmId), disk, NEVER)),
@@ -64,8 +70,8 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
       }),
     unplug: async (vmId, disk) =>
       withDisks(vmId, REASON, () => machineOf(vmId).diskCopy.changeDisks(() => machineOf(vmId).volumes.unplug(disk))),
-    mount: async (vmId, disk) => tellGuest(machineOf(vmId).guest, parts().host.clock, "add", disk),
-    unmount: async (vmId, disk) => tellGuest(machineOf(vmId).guest, parts().host.clock, "remove", disk),
+    mount: tell("add"),
+    unmount: tell("remove"),
     release: async (vmId, disk) =>
       withDisks(vmId, REASON, async () => {
         const { host, machines } = parts();

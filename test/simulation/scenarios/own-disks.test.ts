@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { listTrash } from "./recovery.ts";
+import { listTrash, restoreFromTrash } from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 function setDisk(scene: Scene, name: string, { sizeBytes = MEBIBYTE } = {}) {
@@ -55,4 +55,21 @@ scenario("a paused VM does not wait for its disks after its daemon has restarted
   machine.start();
   await scene.pass();
   await scene.expectVm("db", { state: "paused", volumesSettled: true });
+});
+
+scenario("a VM from the trash does not start with an empty disk in the place of a lost one", async (scene) => {
+  const { nodeId } = await scene.createVm("db", WITH_DISK);
+  await scene.change("delete", "db");
+  scene.damage(scene.machine(nodeId), "destroy");
+  await restoreFromTrash(scene, "db");
+  await scene.change("start", "db");
+  assert.match((await scene.vm("db")).message, /disk own of this VM is missing/);
+});
+
+scenario("a drain waits for a new disk, and then moves the running guest", async (scene) => {
+  const { nodeId } = await scene.createVm("db");
+  await scene.vms.updateVm({ vm: "db", spec: { disks: [{ name: "scratch", sizeBytes: MEBIBYTE }] } });
+  await scene.settle(scene.nodes.drainNode({ node: nodeId }));
+  assert.notEqual((await scene.vm("db")).nodeId, nodeId);
+  assert.equal(scene.boots, 1);
 });

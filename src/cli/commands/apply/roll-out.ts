@@ -76,6 +76,7 @@ async function awaitAll(context: CommandContext, vms: readonly Vm[], timeoutMs: 
       (error: unknown) => (error instanceof SilenceError ? Promise.reject(error) : { vm }),
     );
     if (judgeVm(goal, now, vm).kind !== "reached") await waitForVm(context, limit, goal, vm);
+    if (goal === "running" && !now.volumesSettled) await waitForVm(context, limit, "up to date", vm);
   }
 }
 

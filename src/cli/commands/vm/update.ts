@@ -13,7 +13,7 @@ import { changeableSpecOptions, containerCommand, vmDraftFromOptions } from "../
 export const vmUpdate = defineCommand({
   summary: "Changes the settings of a VM.",
   description:
-    "Labels, limits, volumes and rules for the placement change at once. All other settings apply when you next start or restart the VM; until then, `vm get` shows them as pending. Another image, host name, user data or other SSH keys need a new root disk; the VM keeps its other disks. Settings that are not given stay as they are. Labels, variables, disks and volumes are added to those of the VM; ports, keys, constraints and affinities replace them. Disks can only grow.",
+    "Labels, limits, disks, volumes and rules for the placement change at once. All other settings apply when you next start or restart the VM; until then, `vm get` shows them as pending. Another image, host name, user data or other SSH keys need a new root disk; the VM keeps its other disks. Settings that are not given stay as they are. Labels, variables, disks and volumes are added to those of the VM; ports, keys, constraints and affinities replace them. Disks can only grow.",
   arguments: { vm: vmArgument, command: containerCommand },
   options: {
     ...changeableSpecOptions,

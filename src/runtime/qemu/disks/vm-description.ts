@@ -26,11 +26,7 @@ export function descriptionOf({
 
 /** If the store is lost, so are the records of volumes. The VM that is adopted then has them as its own disks. */
 export function withoutVolumes(spec: VmSpec): VmSpec {
-  // The slots of an adopted VM follow from this order.
-  const ordered = spec.disks.toSorted((left, right) =>
-    left.volume && right.volume ? left.volume.slot - right.volume.slot : 0,
-  );
-  const disks = ordered.map((disk) => ({ ...disk, volume: undefined }));
+  const disks = spec.disks.map((disk) => ({ ...disk, volume: undefined }));
   if (spec.volumes.length === 0 && spec.disks.every(isOwn)) return { ...spec, disks };
   return { ...spec, disks, volumes: [], diskCopies: 1, onNodeLoss: "hold" };
 }
@@ -44,8 +40,7 @@ export async function describeDisk(directory: VmDirectory, name: string, disk: V
 
 export function withDescribedDisk(before: VmDescription, name: string, disk: VmDisk | undefined): VmDescription {
   const others = before.spec.disks.filter((each) => each.name !== name);
-  const index = before.spec.disks.findIndex((each) => each.name === name);
-  const disks = disk === undefined ? others : others.toSpliced(index < 0 ? (disk.volume?.slot ?? 0) : index, 0, disk);
+  const disks = disk === undefined ? others : [...others, disk];
   const onNodeLoss = disk?.kind === "persistent" && !before.spec.acceptDiskLoss ? "hold" : before.spec.onNodeLoss;
   return { ...before, spec: withoutVolumes({ ...before.spec, disks, onNodeLoss }) };
 }

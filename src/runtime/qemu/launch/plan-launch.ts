@@ -15,7 +15,7 @@ import { planDevices } from "../plan/guest-devices.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { planKernelCommandLine } from "../plan/kernel-command-line.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
-import { guestDiskWord } from "../plan/disk-arguments.ts";
+import { guestDiskWord, slotsOf } from "../plan/disk-arguments.ts";
 import { machineTypeFor, planQemuArguments } from "../plan/qemu-arguments.ts";
 import {
   AGENT_CHANNEL,
@@ -105,7 +105,7 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     memoryBytes: spec.memoryBytes,
     kernel: hasKernel ? { hasInitrd: image.initrdPath !== undefined } : undefined,
     firmware: image.disk?.firmware ?? "bios",
-    disks,
+    disks: disks.map((disk) => atSavedSlot(disk, saved?.machine)),
     diskAccess,
     hasDiskThread:
       spec.diskCopies === 1 &&
@@ -157,7 +157,11 @@ function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): In
     isEgressGuarded: hasEgress(request) && host.egressGuard !== undefined,
     egressRanges: egressRangesOf(spec.network),
     groupLimits: planGroupLimits(plan, { cpuLimit: spec.cpuLimit, reservedMemoryBytes: host.reservedMemoryBytes }),
-    machine: { plan, saved: { ...hardware, devices: plan.devices }, replacedBootMs: saved?.bootMs },
+    machine: {
+      plan,
+      saved: { ...hardware, devices: plan.devices, ...slotsOf(plan.disks) },
+      replacedBootMs: saved?.bootMs,
+    },
   };
 }
 
@@ -237,4 +241,10 @@ function hasSsh(request: LaunchRequest): boolean {
 /** The user requested Blixard's agent, and the image does not contain it. */
 function needsAgent({ image, spec }: LaunchRequest): boolean {
   return spec.guestAgent === true && !image.guestAgent;
+}
+
+/** A guest that continues would otherwise write to the wrong disk. */
+function atSavedSlot(disk: QemuDisk, saved: SavedMachine | undefined): QemuDisk {
+  const slot = saved?.diskSlots?.indexOf(disk.name) ?? -1;
+  return slot < 0 || disk.slot === undefined ? disk : { ...disk, slot };
 }

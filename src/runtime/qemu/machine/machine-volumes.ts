@@ -9,7 +9,7 @@ import { diskFileName, OVERLAY_NAME } from "../disks/vm-disks.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import { guestDiskWord, nodeOfDisk, planVolumeDevice, volumeOfNode } from "../plan/disk-arguments.ts";
+import { guestDiskWord, nodeOfDisk, planVolumeDevice, slotsOf, volumeOfNode } from "../plan/disk-arguments.ts";
 
 export interface MachineVolumes {
   /** The instance's note, with the disks that the machine has now. */
@@ -30,6 +30,7 @@ const NOT_FOUND_EXIT_CODE = 127;
 
 export function createMachineVolumes(launched: InstanceNote, execute: Execute, clock: Clock): MachineVolumes {
   let { disks } = launched;
+  let { saved } = launched.machine;
   const listNodes = () => query(execute, "query-named-block-nodes", { flat: true });
   const hasDevice = async (id: string): Promise<boolean> =>
     (await query(execute, "query-block")).some(({ qdev }) => qdev === id);
@@ -41,11 +42,24 @@ export function createMachineVolumes(launched: InstanceNote, execute: Execute, c
   async function refresh(): Promise<void> {
     const names = (await listNodes()).flatMap((node) => volumeOfNode(node["node-name"]) ?? []).toSorted();
     disks = launched.disks.includes(OVERLAY_NAME) ? [OVERLAY_NAME, ...names] : names;
+    const plugged = [];
+    for (const name of names) {
+      const id = nodeOfDisk(name);
+      const property = { path: `/machine/peripheral/${id}`, property: "scsi-id" };
+      if (await hasDevice(id)) plugged.push({ name, slot: await query(execute, "qom-get", property) });
+    }
+    saved = { ...launched.machine.saved, ...slotsOf(plugged) };
   }
 
   return {
     note: {
       ...launched,
+      machine: {
+        ...launched.machine,
+        get saved() {
+          return saved;
+        },
+      },
       get disks() {
         return disks;
       },
@@ -63,6 +77,7 @@ export function createMachineVolumes(launched: InstanceNote, execute: Execute, c
       await refresh();
       if (((await nodeBytes(disk)) ?? 0) < size) await execute("block_resize", { "node-name": device.id, size });
       if (!(await hasDevice(device.id))) await execute("device_add", device);
+      await refresh();
     },
     async unplug(disk) {
       const id = nodeOfDisk(disk.name);

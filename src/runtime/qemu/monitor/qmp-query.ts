@@ -25,6 +25,7 @@ export type BlockTree = z.output<typeof blockTree>;
 
 const replies = {
   "human-monitor-command": z.string(),
+  "qom-get": z.int().check(z.gte(0), z.lte(255)),
   "query-block": z.array(
     z.object({
       qdev: text,

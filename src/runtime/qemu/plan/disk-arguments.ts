@@ -1,5 +1,5 @@
 /** QEMU's block nodes and devices for the disks of a VM, and their names. Pure. */
-import type { DiskFormat } from "#model/image/image.ts";
+import type { DiskFormat, SavedMachine } from "#model/image/image.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { SCSI_CONTROLLER } from "./guest-devices.ts";
 import { openedFile, type QemuDisk, type QemuPlan } from "./qemu-plan.ts";
@@ -45,6 +45,12 @@ export function planVolumeDevice(
     node: blockNode(plan, { name, fileName, format: "qcow2", base: undefined }, id),
     device: { driver: "scsi-hd", id, drive: id, ...address, serial: name, werror: "stop" },
   };
+}
+
+export function slotsOf(disks: readonly Pick<QemuDisk, "name" | "slot">[]): Pick<SavedMachine, "diskSlots"> {
+  const length = Math.max(0, ...disks.map(({ slot = -1 }) => slot + 1));
+  const nameAt = (index: number): string => disks.find(({ slot }) => slot === index)?.name ?? "";
+  return length === 0 ? {} : { diskSlots: Array.from({ length }, (_, index) => nameAt(index)) };
 }
 
 export function volumeArguments(plan: QemuPlan, disk: QemuDisk): string[] {

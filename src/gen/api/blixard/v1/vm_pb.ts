@@ -3736,7 +3736,7 @@ export const VmService: GenService<{
     output: typeof CancelVmMigrationResponseSchema;
   },
   /**
-   * Changes settings of a VM. Labels can change at any time, other settings while the VM is stopped or has no node yet.
+   * Changes settings of a VM. Labels, limits, disks and volumes change at once, and other settings at its next start.
    *
    * @generated from rpc blixard.v1.VmService.UpdateVm
    */
