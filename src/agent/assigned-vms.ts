@@ -98,10 +98,13 @@ export function createAssignedVms(environment: VmEnvironment): AssignedVms {
 
   function supervise(vmId: string, goal: VmGoal, observation: VmObservation, reported: VmStatus | undefined): void {
     const onGone = (): void => {
+      const { orphan, diskSets = [] } = supervisors.get(vmId)?.status ?? {};
       supervisors.delete(vmId);
       const successor = successors.get(vmId);
       successors.delete(vmId);
       if (successor !== undefined) adopt(successor, undefined);
+      // A recovered store has forgotten that this node keeps older disks.
+      else if (orphan === undefined && diskSets.some(({ state }) => state === "idle")) keepOrphan(vmId, undefined);
     };
     const known = { vmId, goal, observation, recovered: recovered.get(vmId), reported };
     recovered.delete(vmId);

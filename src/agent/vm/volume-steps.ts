@@ -107,6 +107,10 @@ async function followVolume(
     case "arriving": {
       // A recovered store has forgotten that the guest has this disk.
       if (isOwn(disk) && pluggedBytes !== undefined) return report("taken");
+      if (pluggedBytes !== undefined) {
+        const hint = "The cluster has no record of that disk. Save its data from within the guest, and restart the VM.";
+        throw new BlixardError("VM_STATE_CONFLICT", `the guest has another disk named ${name}`, { hint });
+      }
       const damage = await claimDisks(context, assignment);
       if (damage !== undefined)
         throw new BlixardError("DISK_MISSING", `the copy of the VM's disks is damaged: ${damage}`);

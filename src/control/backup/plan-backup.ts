@@ -87,6 +87,11 @@ function isReadyForBackup(vm: Vm): boolean {
       hint: `Start it once: \`blixard vm start ${intent.name}\`.`,
     });
   }
+  if (intent.desiredState === "paused" && status.state === "paused" && !areVolumesSettled(vm)) {
+    throw new BlixardError("VM_STATE_CONFLICT", `the disks of VM ${intent.name} change only when it runs`, {
+      hint: `Continue it: \`blixard vm resume ${intent.name}\`.`,
+    });
+  }
   const isBusy = ["pending", "scheduled", "preparing", "stopping"].includes(status.state);
   return !isBusy && areVolumesSettled(vm);
 }

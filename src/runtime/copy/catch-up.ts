@@ -72,5 +72,5 @@ export async function sendRecord(session: CopySession, record: SnapshotRecord, t
 
 /** The VM would start there with an empty disk, or without one. */
 function otherDisks(name: string): BlixardError {
-  return new BlixardError("VM_STATE_CONFLICT", `only one of the two nodes has disk ${name}`);
+  return new BlixardError("DISK_MISSING", `only one of the two nodes has disk ${name}`);
 }

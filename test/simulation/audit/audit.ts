@@ -4,10 +4,12 @@
  */
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { backupPolicyKind } from "#kinds/backup-policy.ts";
 import { projectKind } from "#kinds/project.ts";
+import { hasArrived, volumesOf } from "#model/vm/vm-volumes.ts";
 import { importRequests } from "../workload/object-operations.ts";
-import { ask, IMAGES, PROJECTS, type Scene } from "../workload/operation.ts";
+import { aboutVm, ask, IMAGES, PROJECTS, type Scene } from "../workload/operation.ts";
 import { deleteEverything } from "./delete-everything.ts";
 import { openEveryDisk, rescueData } from "./open-every-disk.ts";
 import { settle, waitUntil } from "./settle.ts";
@@ -17,6 +19,7 @@ const QUIET_MS = 20_000;
 export async function auditCluster(scene: Scene): Promise<void> {
   await repairNodes(scene);
   await removeObstacles(scene);
+  if (scene.cluster.wasRecovered) await dropForgottenDisks(scene);
   await settle(scene, { quietMs: QUIET_MS });
   scene.records.checkAtRest();
   await rescueData(scene);
@@ -49,4 +52,16 @@ async function removeObstacles(scene: Scene): Promise<void> {
     await ask(scene, backupPolicyKind.methods.delete, { name: metadata.name, project: metadata.project });
   const imports = PROJECTS.flatMap((project) => IMAGES.map((name) => importRequests(name, project)));
   await Promise.all(imports.map((requests) => ask(scene, ImageService.method.importImage, requests)));
+}
+
+/** The cluster never takes a disk from a guest for lack of a record. Its user has to restart that guest. */
+async function dropForgottenDisks(scene: Scene): Promise<void> {
+  const { cluster } = scene;
+  for (const { vmId, disks } of cluster.machines.flatMap(({ host }) => [...host.guests.values()])) {
+    const vm = cluster.view().vm(vmId);
+    const known = vm === undefined ? [] : volumesOf(vm).filter(hasArrived);
+    if (vm === undefined || disks.every(({ name }) => name === "root" || known.some((disk) => disk.name === name)))
+      continue;
+    await ask(scene, VmService.method.restartVm, aboutVm(vm, {}).request);
+  }
 }

@@ -1,4 +1,5 @@
 /** Says what the cluster still owes its users. After the faults have ended, that must become nothing. */
+import { BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import { dataOf, statusOfVolume, volumeKind } from "#kinds/volume.ts";
 import { isLive } from "#model/disks/disk-set.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
@@ -44,11 +45,13 @@ export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boo
       ["empty", "attached"].includes(state) || (state === "detached" && hasAllCopies && data.diskSets.every(isLive));
     if (!isDone && !waitsForVm && user?.status.state !== "paused") owe(id, `volume ${id} is ${state}: ${message}`);
   }
+  const isAnyJobRunning = view.backups.activeJobs.values().some(({ state }) => state !== BackupJobState.WAITING);
   for (const job of view.backups.activeJobs.values()) {
     // It gives up by itself, but only after a long time.
     const vm = job.restore === undefined ? view.vm(job.vmId) : view.findVm(job.restore.name, job.project);
     if (vm !== undefined && (isHurt(vm.intent.id) || hasNoPlace(vm))) continue;
     if (vm === undefined && job.kind === "backup" && isHurt(job.vmId)) continue;
+    if (job.state === BackupJobState.WAITING && isAnyJobRunning) continue;
     if (job.kind === "prune" && view.backups.activeJobs.size > 1) continue;
     owe(job.restore?.name ?? (job.vmId || job.id), `${job.kind} job ${job.id} has not ended: ${job.message}`);
   }

@@ -143,3 +143,37 @@ for (const was of ["empty", "attached", "detached"]) {
     },
   );
 }
+
+scenario(
+  "a guest with a forgotten volume does not seem to get it again, and its copies are retried slowly",
+  async (scene) => {
+    const attach = () => scene.settle(scene.vms.updateVm({ vm: "db", spec: { volumes: ["data"] } }));
+    await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+    await scene.createCopiedVm();
+    const recover = await saveStore(scene);
+    await attach();
+    await recover();
+    for (const machine of scene.machines) machine.start();
+    await scene.pass();
+    assert.ok(scene.cluster.view().findVm("db")?.placement?.diskCopy?.retryTimeMs);
+    await attach();
+    const { status } = await scene.volumes.getVolume({ name: "data" });
+    assert.match(status?.message ?? "", /the guest has another disk named data/);
+  },
+);
+
+scenario(
+  "a daemon that keeps running reports the older disks that the store has forgotten",
+  { nodes: 2, servers: 1 },
+  async (scene) => {
+    const server = scene.machine("node-1");
+    await scene.nodes.cordonNode({ node: server.id });
+    const recover = await saveStore(scene, [server]);
+    const { id } = await scene.createVm("db", WITH_DISK);
+    await scene.change("delete", "db");
+    await recover();
+    server.start();
+    await scene.pass();
+    assert.partialDeepStrictEqual(await listItems(scene, "orphaned"), [{ id }]);
+  },
+);

@@ -209,3 +209,11 @@ scenario("a volume that a user deletes while it is restored leaves no file", asy
   await scene.pass();
   assert.deepEqual(listFiles(), []);
 });
+
+scenario("the backup of a paused VM whose volumes have changed fails at once", async (scene) => {
+  const { backups, finish } = await withDatabase(scene);
+  await scene.change("pause", "db");
+  await scene.vms.updateVm({ vm: "db", removedVolumes: ["pgdata"] });
+  const { failure } = await finish(await backups.createBackup({ vm: "db" }));
+  assert.match(failure?.message ?? "", /change only when it runs/);
+});
