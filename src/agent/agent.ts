@@ -39,7 +39,7 @@ import { createVmTelemetry } from "./vm/vm-telemetry.ts";
 
 export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint"> {
   /** When its `server` or what it offers to guests changes, the node registers again. */
-  readonly registration: AgentRegistration;
+  readonly registration: () => AgentRegistration;
   /** The run of the daemon, under which the control plane stores its reports. */
   readonly instanceId: string;
   readonly capabilities: RuntimeCapabilities;
@@ -105,7 +105,8 @@ export const MAXIMUM_CONCURRENT_LAUNCHES = 8;
 const WATCH_RETRY = { initialMs: 200, maximumMs: 5000 };
 
 export function createAgent(options: AgentOptions): Agent {
-  const { runtime, controlPlane, clock, telemetry, registration, capabilities } = options;
+  const { runtime, controlPlane, clock, telemetry, capabilities } = options;
+  const { id: nodeId } = options.registration();
   const stopped = new AbortController();
   const launches = createLaunchGate(createSlots(MAXIMUM_CONCURRENT_LAUNCHES));
   const reporter = createStatusReporter({
@@ -122,7 +123,7 @@ export function createAgent(options: AgentOptions): Agent {
   });
   const environment: VmEnvironment = {
     get identity() {
-      return { nodeId: registration.id, driver: capabilities.driver, accelerator: capabilities.accelerator };
+      return { nodeId, driver: capabilities.driver, accelerator: capabilities.accelerator };
     },
     capabilities,
     runtime,
@@ -141,7 +142,7 @@ export function createAgent(options: AgentOptions): Agent {
     scrubIntervalMs: options.scrubIntervalMs ?? DEFAULT_SCRUB_INTERVAL_MS,
     launches,
     freePorts: options.freePorts ?? (() => Promise.resolve()),
-    vmTelemetry: createVmTelemetry(telemetry, registration.id),
+    vmTelemetry: createVmTelemetry(telemetry, nodeId),
   };
   const vms = createAssignedVms(environment);
   options.services?.onChecks((vmId, checks) => vms.get(vmId)?.setChecks(checks));
@@ -197,7 +198,7 @@ function createControlLink(
   let hasFoundGuests = false;
   const heartbeats = createHeartbeats({
     controlPlane,
-    registration: () => ({ ...registration, ...(hasFoundGuests ? {} : { emptyInstanceId: options.instanceId }) }),
+    registration: () => ({ ...registration(), ...(hasFoundGuests ? {} : { emptyInstanceId: options.instanceId }) }),
     runtime,
     async onLeaseLost() {
       registered = Promise.withResolvers();

@@ -8,26 +8,30 @@
  */
 import type { Socket } from "node:net";
 import type { Clock } from "#base/clock.ts";
-import { toBlixardError } from "#base/errors.ts";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import type { Principal } from "#model/access/principal.ts";
-import type { Logger, Telemetry } from "#telemetry/port.ts";
-import type { CertificateHolder } from "#trust/certificate-holder.ts";
+import type { Telemetry } from "#telemetry/port.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
-import { formatServerAddress } from "#trust/invitation.ts";
-import type { TrustMaterial } from "#trust/trust-material.ts";
 import type { ClusterNews } from "./call/call-interceptor.ts";
 import { createCallTelemetry } from "./call/call-telemetry.ts";
-import { createDispatcher, type CallLimits, type DispatcherRoutes, type ListenerView } from "./call/dispatcher.ts";
+import { createDispatcher, type CallLimits } from "./call/dispatcher.ts";
 import { atMost } from "#base/waiting.ts";
+import { ActiveCalls } from "./call/active-calls.ts";
+import { type IdentifyCaller, identifyOnSocket, identifyOnTcp } from "./call/identify-caller.ts";
+import { pathOf } from "./call/request-headers.ts";
 import { createHealthHandler } from "./handlers/health-handler.ts";
-import { createRoutes, type ServedService } from "./routes.ts";
+import { createRoutes, type Routes, type ServedService } from "./routes.ts";
 import { ensureTokenFile } from "./transport/bearer-token.ts";
 import type { ConnectionHolder } from "./transport/http-connections.ts";
-import { createHttpFront, type HttpFront, type HttpFrontLimits } from "./transport/http-front.ts";
+import {
+  createHttpFront,
+  type HttpFront,
+  type HttpFrontLimits,
+  type HttpFrontOptions,
+} from "./transport/http-front.ts";
 import { listenOnSocket, listenOnTcp, type Listener } from "./transport/listen.ts";
-import { type CertifiedPeer, createSocketView, createTcpView } from "./call/listener-view.ts";
-import { afterCheck, createTunnelGate, nodeIdOf, type NodeTunnels } from "./transport/node-tunnels.ts";
-import { createTlsFront, type TlsFront, type TlsFrontOptions } from "./transport/tls-front.ts";
+import { afterCheck, createTunnelGate, type NodeTunnels } from "./transport/node-tunnels.ts";
+import { ANONYMOUS, type CertifiedPeer, createTlsFront, type TlsFrontOptions } from "./transport/tls-front.ts";
 
 export interface ApiLimits extends CallLimits, HttpFrontLimits {}
 
@@ -68,17 +72,9 @@ export interface ApiTcpOptions {
   /** Whether calls without TLS are accepted from other machines. Default false. */
   readonly plainFromAnywhere?: boolean;
   /** Absent: no TLS. */
-  readonly tls?: ApiTlsOptions;
+  readonly tls?: TlsFrontOptions;
   /** Tunnels are accepted only over TLS, and only for nodes of the cluster. */
   readonly tunnels?: readonly NodeTunnels[];
-}
-
-export interface ApiTlsOptions {
-  /** Current certificate of this node, for new connections. */
-  readonly material: () => TrustMaterial;
-  readonly watch?: TlsFrontOptions<CertifiedPeer>["watch"];
-  /** Returns the owner of a client certificate. @throws BlixardError CERTIFICATE_INVALID */
-  readonly identify: (certificate: Buffer) => CertificateHolder;
 }
 
 export interface ApiAddresses {
@@ -104,20 +100,9 @@ export interface ApiServer {
   stop(options: { readonly timeoutMs: number }): Promise<void>;
 }
 
-/** Without TLS, there are no certificates. */
-function nobody(): CertificateHolder {
-  return { principal: () => ({ kind: "anonymous" }) };
-}
-
 function holderOf(principal: Principal): ConnectionHolder {
   if (principal.kind === "user") return { kind: "user", name: principal.name };
   return { kind: principal.kind === "anonymous" ? "stranger" : "owner" };
-}
-
-interface FrontParts {
-  readonly host?: string;
-  readonly tls?: TlsFront<CertifiedPeer> | undefined;
-  readonly tunnels?: readonly NodeTunnels[] | undefined;
 }
 
 /** Time for aborted calls to send their error. */
@@ -128,33 +113,31 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   const limits: ApiLimits = { ...defaultApiLimits, ...options.limits };
   const { maximumMessageBytes } = limits;
   const health = createHealthHandler(options.services.map(({ descriptor }) => descriptor.typeName));
-  const routesOf = (services: readonly ServedService[]): DispatcherRoutes =>
+  const routesOf = (services: readonly ServedService[]): Routes =>
     createRoutes({ services, health, maximumMessageBytes, logger: telemetry.logger, news: options });
   const callTelemetry = createCallTelemetry(telemetry, () => clock.monotonicMs());
-  const dispatcher = createDispatcher({ routes: routesOf(options.services), telemetry, callTelemetry, limits, clock });
-  const gate = createTunnelGate();
+  let routes = routesOf(options.services);
+  const active = new ActiveCalls();
+  const dispatch = createDispatcher({ routes: () => routes, active, telemetry, callTelemetry, limits, clock });
+  const gate = createTunnelGate(options.tcp?.tunnels ?? []);
   const listeners: Listener[] = [];
   const fronts: HttpFront[] = [];
 
   function createAccept(
-    viewOf: (certified: CertifiedPeer | undefined) => ListenerView,
-    { host, tls, tunnels = [] }: FrontParts,
+    identifierOf: (certified: CertifiedPeer | undefined) => IdentifyCaller,
+    parts: Pick<HttpFrontOptions, "host" | "tls" | "tunnels">,
   ): (socket: Socket) => void {
-    const front = createHttpFront<CertifiedPeer>({
+    const front = createHttpFront({
+      ...parts,
       limits,
-      host,
-      tls,
-      tunnels: new Map(
-        tunnels.map((kind) => [kind.protocol, (encrypted, raw, peer) => gate.admit(kind, encrypted, raw, peer)]),
-      ),
-      // This only decides which limit of connections applies, so it need not wait for a check.
-      isNode: (certified) => nodeIdOf(certified, true) !== undefined,
-      onRequest: (request, response, certified, hold) =>
-        afterCheck(
-          certified,
-          () => hold(holderOf(dispatcher.dispatch(viewOf(certified), request, response).principal)),
-          dispatcher.isForServers(request),
-        ),
+      onRequest(request, response, connection) {
+        const isForServers = routes.byPath.get(pathOf(request))?.rules.requiredRole === "server";
+        const answer = (): void => {
+          const { principal } = dispatch(identifierOf(connection?.certified), request, response);
+          if (connection !== undefined) connection.holder = holderOf(principal);
+        };
+        afterCheck(connection?.certified, answer, isForServers);
+      },
       onOverload(address) {
         callTelemetry.rejected("overload");
         telemetry.logger.warn("closed a connection, because its caller has too many, or cancels too many calls", {
@@ -177,16 +160,15 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       allowedHosts: [...(tcp.allowedHosts ?? []), COMMON_SERVER_NAME],
       tokenFile: tcp.tokenFile,
       plainFromAnywhere: tcp.plainFromAnywhere === true,
-      identify: tcp.tls?.identify ?? nobody,
+      identify: tcp.tls?.identify ?? (() => ANONYMOUS),
       now: () => clock.now(),
     };
-    const accept = createAccept((certified) => createTcpView(token, policy, certified), {
-      tls: tcp.tls && createTls(tcp.tls, tcp.tunnels, telemetry.logger),
-      tunnels: tcp.tunnels,
-    });
+    const protocols = tcp.tunnels?.map(({ protocol }) => protocol) ?? [];
+    const tls = tcp.tls && createTlsFront(tcp.tls, protocols, telemetry.logger);
+    const accept = createAccept((certified) => identifyOnTcp(token, policy, certified), { tls, tunnels: gate });
     const listener = await listenOnTcp(tcp, accept);
     listeners.push(listener);
-    return formatServerAddress({ host: tcp.host, port: listener.port });
+    return formatSocketAddress({ host: tcp.host, port: listener.port });
   }
 
   async function stopListening(): Promise<void> {
@@ -196,7 +178,12 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   return {
     async start() {
       try {
-        listeners.push(await listenOnSocket(socketPath, createAccept(createSocketView, { host: "localhost" })));
+        listeners.push(
+          await listenOnSocket(
+            socketPath,
+            createAccept(() => identifyOnSocket, { host: "localhost" }),
+          ),
+        );
         return { unix: socketPath, tcp: options.tcp === undefined ? undefined : await listenTcp(options.tcp) };
       } catch (error) {
         await stopListening();
@@ -204,45 +191,24 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       }
     },
     setServing: (serving) => health.setServing(serving),
-    replaceServices: (services) => dispatcher.replaceRoutes(routesOf(services)),
+    replaceServices(services) {
+      routes = routesOf(services);
+      return active.outlast(routes.forwardedPaths);
+    },
     recheckCallers() {
-      dispatcher.recheckCallers();
+      active.recheckCallers();
       gate.recheck();
     },
     async stop({ timeoutMs }) {
       health.setServing(false);
       gate.stop();
       await stopListening();
-      dispatcher.drain();
+      active.drain();
       for (const front of fronts) front.drain();
-      await atMost(clock, timeoutMs, dispatcher.idle());
-      dispatcher.abort();
+      await atMost(clock, timeoutMs, active.idle());
+      active.abort();
       await atMost(clock, FAREWELL_MS, Promise.all(fronts.map((front) => front.closed())));
       for (const front of fronts) front.destroy();
     },
   };
-}
-
-function createTls(
-  { material, watch, identify }: ApiTlsOptions,
-  tunnels: readonly NodeTunnels[] = [],
-  logger: Logger,
-): TlsFront<CertifiedPeer> {
-  return createTlsFront<CertifiedPeer>({
-    material,
-    watch,
-    otherProtocols: tunnels.map(({ protocol }) => protocol),
-    identify: (certificate) => ({ certificate, ...identify(certificate) }),
-    anonymous: { certificate: undefined, principal: () => ({ kind: "anonymous" }) },
-    refuse(reason, address) {
-      logger.warn("a client certificate was refused", { "network.peer.address": address }, reason);
-      const error = toBlixardError(reason, "CERTIFICATE_INVALID");
-      return {
-        certificate: undefined,
-        principal() {
-          throw error;
-        },
-      };
-    },
-  });
 }

@@ -2,6 +2,7 @@
  * Reads JSON that other programs wrote. A schema decides whether it has the expected types, so no code after it needs a
  * type assertion. Schemas name only the fields that Blixard uses. Pure.
  */
+import { unlessThrown } from "./errors.ts";
 import * as z from "zod/mini";
 
 /** A field that may be missing. Go writes `null` for empty lists and maps, so that counts as missing, too. */
@@ -57,11 +58,7 @@ const typeNames: Readonly<Record<string, string>> = {
   string: "a string",
 };
 
+/** The error is dropped, because its message quotes the text, which may contain secrets. */
 function decode(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    // The message of this error quotes the text, which may contain secrets.
-    return undefined;
-  }
+  return unlessThrown((): unknown => JSON.parse(text));
 }

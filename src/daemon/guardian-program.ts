@@ -21,7 +21,7 @@ export function ensureRunDirectory({ node }: Config): string {
 }
 
 /** Its environment. It needs no secrets, and runs longer than they are valid. */
-const PASSED_ON = ["PATH", "NOTIFY_SOCKET", "NODE_COMPILE_CACHE"] as const;
+const PASSED_ON = new Set(["PATH", "NOTIFY_SOCKET", "NODE_COMPILE_CACHE"]);
 
 /**
  * Replaces this process with the guardian by exec. The process must contain only the guardian, because guests end with
@@ -32,21 +32,11 @@ export async function becomeGuardian(config: Config): Promise<never> {
   const dataDir = resolve(config.node.dataDir);
   await ensureDataDirectory(dataDir);
   const runDir = resolve(ensureRunDirectory(config));
-  const environment = Object.fromEntries(PASSED_ON.map((name) => [name, process.env[name]]));
+  const environment = Object.fromEntries(Object.entries(process.env).filter(([name]) => PASSED_ON.has(name)));
   process.umask(0o077);
   process.chdir("/");
-  process.execve?.(
-    process.execPath,
-    [
-      process.execPath,
-      ...NODE_FLAGS,
-      guardianEntry(),
-      "--service",
-      `--state-dir=${join(dataDir, "guardian")}`,
-      `--socket=${join(runDir, "guardian.sock")}`,
-    ],
-    Object.fromEntries(Object.entries(environment).filter(([, value]) => value !== undefined)),
-  );
+  const args = ["--service", `--state-dir=${join(dataDir, "guardian")}`, `--socket=${join(runDir, "guardian.sock")}`];
+  process.execve?.(process.execPath, [process.execPath, ...NODE_FLAGS, guardianEntry(), ...args], environment);
   throw new BlixardError("INTERNAL", "this version of Node.js cannot replace its own process", {
     hint: "Use the Node.js version that comes with Blixard.",
   });

@@ -43,27 +43,23 @@ export async function joinWhileStopped({ invitation, version, ...options }: Join
   const { dataDir, id } = config.node;
   const clock = createSystemClock();
   await ensureDataDirectory(dataDir);
-  const lock = await lockDataDirectory(dataDir, "node join");
-  try {
-    if ((await readServers(dataDir)).length > 0) {
-      const identity = await ensureNodeIdentity(dataDir, id);
-      await requireOwnCluster(config, invitation, identity.clusterId);
-      await joinAgain(config, { ...identity, invitation, version }, clock);
-      await learnServer(dataDir, invitation);
-      return { nodeId: identity.nodeId, oldDataPath: undefined };
-    }
-    refuseOnlyServer(dataDir);
-    await refuseVms(dataDir);
-    const newDir = join(dataDir, "joining");
-    await ensureDataDirectory(newDir);
-    const newConfig = { ...config, node: { ...config.node, dataDir: newDir } };
-    const { nodeId } = await ensureNodeIdentity(newDir, id, (name) =>
-      joinByInvitation(newConfig, { invitation, nodeId: name, version }, clock),
-    );
-    return { nodeId, oldDataPath: await replaceClusterFiles(dataDir, newDir) };
-  } finally {
-    await lock.release();
+  await using _lock = await lockDataDirectory(dataDir, "node join");
+  if ((await readServers(dataDir)).length > 0) {
+    const identity = await ensureNodeIdentity(dataDir, id);
+    await requireOwnCluster(config, invitation, identity.clusterId);
+    await joinAgain(config, { ...identity, invitation, version }, clock);
+    await learnServer(dataDir, invitation);
+    return { nodeId: identity.nodeId, oldDataPath: undefined };
   }
+  refuseOnlyServer(dataDir);
+  await refuseVms(dataDir);
+  const newDir = join(dataDir, "joining");
+  await ensureDataDirectory(newDir);
+  const newConfig = { ...config, node: { ...config.node, dataDir: newDir } };
+  const { nodeId } = await ensureNodeIdentity(newDir, id, (name) =>
+    joinByInvitation(newConfig, { invitation, nodeId: name, version }, clock),
+  );
+  return { nodeId, oldDataPath: await replaceClusterFiles(dataDir, newDir) };
 }
 
 function refuseOnlyServer(dataDir: string): void {

@@ -7,9 +7,9 @@ const clock = createSystemClock();
 
 test("parts stop in the reverse of the order in which they started", async () => {
   const stopped: string[] = [];
-  const lifecycle = new Lifecycle({ clock });
+  const lifecycle = new Lifecycle(clock);
   for (const name of ["store", "agent", "api"]) {
-    lifecycle.started({ name, stopTimeoutMs: 1000, stop: () => void stopped.push(name) });
+    lifecycle.started(name, () => void stopped.push(name), 1000);
   }
   assert.deepEqual(await lifecycle.stop(), []);
   assert.deepEqual(stopped, ["api", "agent", "store"]);
@@ -17,14 +17,10 @@ test("parts stop in the reverse of the order in which they started", async () =>
 
 test("a part that fails to stop is reported, and the others are stopped", async () => {
   const stopped: string[] = [];
-  const lifecycle = new Lifecycle({ clock });
-  lifecycle.started({ name: "store", stopTimeoutMs: 1000, stop: () => void stopped.push("store") });
-  lifecycle.started({
-    name: "api",
-    stopTimeoutMs: 1000,
-    stop: () => {
-      throw new Error("socket is gone");
-    },
+  const lifecycle = new Lifecycle(clock);
+  lifecycle.started("store", () => void stopped.push("store"), 1000);
+  lifecycle.started("api", () => {
+    throw new Error("socket is gone");
   });
   const failures = await lifecycle.stop();
   assert.deepEqual(stopped, ["store"]);
@@ -33,16 +29,16 @@ test("a part that fails to stop is reported, and the others are stopped", async 
 });
 
 test("a part that hangs is abandoned at its deadline", async () => {
-  const lifecycle = new Lifecycle({ clock: { ...clock, delay: async () => undefined } });
-  lifecycle.started({ name: "guardian", stopTimeoutMs: 5, stop: () => new Promise<void>(() => undefined) });
+  const lifecycle = new Lifecycle({ ...clock, delay: async () => undefined });
+  lifecycle.started("guardian", () => new Promise<void>(() => undefined), 5);
   const failures = await lifecycle.stop();
   assert.match(String(failures[0]?.error), /guardian took longer than 5 ms/);
 });
 
 test("stopping twice stops each part once", async () => {
   let stops = 0;
-  const lifecycle = new Lifecycle({ clock });
-  lifecycle.started({ name: "api", stopTimeoutMs: 1000, stop: () => void stops++ });
+  const lifecycle = new Lifecycle(clock);
+  lifecycle.started("api", () => void stops++, 1000);
   await Promise.all([lifecycle.stop(), lifecycle.stop()]);
   assert.equal(stops, 1);
 });

@@ -7,9 +7,10 @@
  */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import type { Repetition } from "#base/tasks.ts";
 import { atMost } from "#base/waiting.ts";
 
-export interface Part {
+interface Part {
   /** Name for messages: "api", "store". */
   readonly name: string;
   readonly stop: () => Promise<void> | void;
@@ -21,21 +22,25 @@ export interface StopFailure {
   readonly error: unknown;
 }
 
-export interface LifecycleOptions {
-  readonly clock: Clock;
-}
+const DEFAULT_STOP_TIMEOUT_MS = 2_000;
 
 export class Lifecycle {
   readonly #parts: Part[] = [];
   readonly #clock: Clock;
 
-  constructor(options: LifecycleOptions) {
-    this.#clock = options.clock;
+  constructor(clock: Clock) {
+    this.#clock = clock;
   }
 
   /** Registers a part that was just started. */
-  started(part: Part): void {
-    this.#parts.push(part);
+  started(name: string, stop: Part["stop"], stopTimeoutMs = DEFAULT_STOP_TIMEOUT_MS): void {
+    this.#parts.push({ name, stop, stopTimeoutMs });
+  }
+
+  /** Starts a part that works in the background, and registers it. */
+  start(name: string, part: Pick<Repetition, "start" | "stop">): void {
+    part.start();
+    this.started(name, () => part.stop());
   }
 
   /** Stops all parts in reverse order. Returns the errors. Idempotent. */

@@ -1,4 +1,4 @@
-/** All parts of a node get this environment. */
+/** All parts of a node get this environment. Its names are those of their options, so it can be spread into them. */
 import type { Config } from "#config/config.ts";
 import type { Clock } from "#base/clock.ts";
 import type { MetricsEndpoint } from "#model/cluster/node.ts";
@@ -7,17 +7,17 @@ import type { PeerListener } from "#store/etcd/member/peer-listener.ts";
 import type { TelemetryRuntime } from "#telemetry/create-telemetry.ts";
 import type { NodeIdentity } from "./files/data-directory.ts";
 
-export interface NodeEnvironment {
+export interface NodeEnvironment extends NodeIdentity {
   readonly config: Config;
   readonly version: string;
-  readonly identity: NodeIdentity;
   /** The ID is new for every start of the daemon. */
   readonly instanceId: string;
   /** This directory holds sockets and `endpoints.json`. Its path is short. */
   readonly runDirectory: string;
   /** Address of this node's consensus member for others. */
-  readonly peers: PeerListener | undefined;
+  readonly peerListener: PeerListener | undefined;
   readonly tools: FindToolOptions;
+  readonly isRoot: boolean;
   readonly clock: Clock;
   /** Returns a number between 0 (inclusive) and 1. */
   readonly random: () => number;
@@ -26,7 +26,7 @@ export interface NodeEnvironment {
 }
 
 /** The parts that start after telemetry get this environment. */
-export interface StartEnvironment extends NodeEnvironment {
+export interface StartEnvironment extends NodeEnvironment, Pick<TelemetryRuntime, "tasks" | "logger"> {
   readonly telemetry: TelemetryRuntime;
   readonly metricsEndpoint: MetricsEndpoint | undefined;
 }

@@ -19,12 +19,11 @@ export interface ServiceParts extends LocalNode {
 }
 
 export function createNodeServices(
-  { identity, clock, telemetry }: StartEnvironment,
-  { link, images, ...node }: ServiceParts,
+  { nodeId, clock, telemetry }: StartEnvironment,
+  { link, images, agent, ...node }: ServiceParts,
 ): readonly ServedService[] {
-  const { agent } = node;
   const local: NodePorts = {
-    nodeId: identity.nodeId,
+    nodeId,
     localMachines: agent,
     guests: agent,
     usage: agent.usage,

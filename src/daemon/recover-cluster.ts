@@ -62,35 +62,31 @@ export async function recoverCluster(options: RecoverClusterOptions): Promise<Re
   }
   const snapshot = snapshotFile === undefined ? undefined : await inspectSnapshot(snapshotFile);
   await ensureDataDirectory(dataDir);
-  const lock = await lockDataDirectory(dataDir, "cluster recover");
-  try {
-    if (snapshot !== undefined) await checkIdentity(dataDir, id, snapshot);
-    let recovered = { name: "", vmCount: 0 };
-    const clock = createSystemClock();
-    const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
-    const oldDataPath = await recoverMember({
-      etcdPath: findTool(config.store.etcdBinary, tools),
-      tools,
-      dataDir,
-      runDir: ensureRunDirectory(config),
-      clock,
-      random: Math.random,
-      logger: loggerFor(options.onMessage),
-      signal,
-      onNewMember: () => refuseSecondCluster(options, snapshot?.clusterId ?? "", clock),
-      fill: snapshotFile === undefined ? undefined : (store) => restoreSnapshot(store, createReadStream(snapshotFile)),
-      inspect: async (store) => {
-        recovered = await describeStore(store);
-        await createPlacementRepository(store).distrustAll({
-          reason: "the cluster was recovered",
-          timeMs: clock.now(),
-        });
-      },
-    });
-    return { ...recovered, oldDataPath };
-  } finally {
-    await lock.release();
-  }
+  await using _lock = await lockDataDirectory(dataDir, "cluster recover");
+  if (snapshot !== undefined) await checkIdentity(dataDir, id, snapshot);
+  let recovered = { name: "", vmCount: 0 };
+  const clock = createSystemClock();
+  const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
+  const oldDataPath = await recoverMember({
+    etcdPath: findTool(config.store.etcdBinary, tools),
+    tools,
+    dataDir,
+    runDir: ensureRunDirectory(config),
+    clock,
+    random: Math.random,
+    logger: loggerFor(options.onMessage),
+    signal,
+    onNewMember: () => refuseSecondCluster(options, snapshot?.clusterId ?? "", clock),
+    fill: snapshotFile === undefined ? undefined : (store) => restoreSnapshot(store, createReadStream(snapshotFile)),
+    inspect: async (store) => {
+      recovered = await describeStore(store);
+      await createPlacementRepository(store).distrustAll({
+        reason: "the cluster was recovered",
+        timeMs: clock.now(),
+      });
+    },
+  });
+  return { ...recovered, oldDataPath };
 }
 
 /**

@@ -12,15 +12,9 @@ import { succeeds } from "#base/waiting.ts";
 import { nodeCrashed, nodeCrashFound } from "#gen/telemetry/events.ts";
 import { nodeCrashes, nodeCrashTimestamp } from "#gen/telemetry/metrics.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
-import type { TelemetryRuntime } from "#telemetry/create-telemetry.ts";
 import { errorMessageOf, errorTypeOf } from "#telemetry/error-attributes.ts";
 import type { Lifecycle } from "./lifecycle.ts";
-import type { NodeEnvironment } from "./node-environment.ts";
-
-export interface CrashReports {
-  /** Call this when the node is ready. If its start fails, the next daemon reports the earlier crashes again. */
-  forgetEarlier(): Promise<void>;
-}
+import type { StartEnvironment } from "./node-environment.ts";
 
 const crashSchema = z.object({
   /** Crashes since a daemon was last ready. The other fields describe the latest one. */
@@ -42,13 +36,10 @@ const EXIT_LIMIT_MS = 8_000;
 const MAXIMUM_TEXT_LENGTH = 4_000;
 
 /** Reports the crashes of earlier daemons, and handles those of this one until it stops. */
-export async function reportCrashes(
-  { config, identity, clock, telemetry }: NodeEnvironment & { readonly telemetry: TelemetryRuntime },
-  lifecycle: Lifecycle,
-): Promise<CrashReports> {
+export async function reportCrashes({ config, nodeId, clock, telemetry }: StartEnvironment, lifecycle: Lifecycle) {
   const { metrics, logger } = telemetry;
   const path = join(config.node.dataDir, "crash.json");
-  const node = { "blixard.node.id": identity.nodeId };
+  const node = { "blixard.node.id": nodeId };
   let earlier = matchJson(crashSchema, await readFile(path, "utf8").catch(() => ""));
   let hasCrashed = false;
 
@@ -80,9 +71,10 @@ export async function reportCrashes(
   const stop = (): void => {
     if (!hasCrashed) process.off("uncaughtException", crash).off("unhandledRejection", crash);
   };
-  lifecycle.started({ name: "crash reports", stop, stopTimeoutMs: 1_000 });
+  lifecycle.started("crash reports", stop);
 
   return {
+    /** Call this when the node is ready. If its start fails, the next daemon reports the earlier crashes again. */
     async forgetEarlier() {
       if (hasCrashed) return;
       earlier = undefined;

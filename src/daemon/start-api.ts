@@ -5,10 +5,10 @@ import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
 import type { Config } from "#config/config.ts";
 import { isServer } from "#control/access/node-rights.ts";
 import { createGuestTarget } from "#peer/guest-tunnel.ts";
+import { createPortTarget } from "#peer/port-target.ts";
 import { createStoreTarget } from "#peer/store-tunnel.ts";
 import { CLIENT_SOCKET_NAME } from "#store/etcd/member/etcd-arguments.ts";
 import { planApiAddress } from "./addresses/advertised-address.ts";
-import { acceptForwardedPorts } from "./agent/start-port-forwarding.ts";
 import type { ClusterLink } from "./cluster/cluster-link.ts";
 import { createNodeDoctor } from "./doctor/diagnose-node.ts";
 import type { Lifecycle } from "./lifecycle.ts";
@@ -29,9 +29,9 @@ export async function startApi(
 ): Promise<ApiAddresses> {
   const { config, telemetry, clock, runDirectory } = environment;
   const { link } = parts;
-  let ownAddress = await planApiAddress(config, undefined);
+  let ownAddress = await planApiAddress(config);
   const stopping = new AbortController();
-  lifecycle.started({ name: "doctor", stop: () => stopping.abort(), stopTimeoutMs: 1_000 });
+  lifecycle.started("doctor", () => stopping.abort());
   const diagnose = createNodeDoctor(config, parts.doctor, stopping.signal);
   const node = { ...parts, diagnose, ownAddress: () => ownAddress };
   const api = createApiServer({
@@ -54,11 +54,7 @@ export async function startApi(
   link.callers.onChanged(() => api.recheckCallers());
   const addresses = await api.start();
   const timeoutMs = config.api.drainTimeoutMs;
-  lifecycle.started({
-    name: "api",
-    stop: () => api.stop({ timeoutMs }),
-    stopTimeoutMs: timeoutMs + API_STOP_MARGIN_MS,
-  });
+  lifecycle.started("api", () => api.stop({ timeoutMs }), timeoutMs + API_STOP_MARGIN_MS);
   ownAddress = await planApiAddress(config, addresses.tcp);
   api.setServing(true);
   return addresses;
@@ -75,12 +71,13 @@ function acceptTunnels(
     memberSocketPath: join(environment.runDirectory, CLIENT_SOCKET_NAME),
     isServer: (nodeId) => link.server !== undefined && isServer(link.server.view(), nodeId, environment.clock.now()),
   });
-  const stop = (): void => {
-    guests.stop();
-    store.stop();
-  };
-  lifecycle.started({ name: "tunnels", stop, stopTimeoutMs: 1_000 });
-  return [acceptForwardedPorts(environment, agent, lifecycle), guests, store];
+  const ports = createPortTarget({
+    publishedPorts: (vmId) => agent.vms.find((vm) => vm.vmId === vmId)?.machine?.publishedPorts ?? [],
+    telemetry: environment.telemetry,
+  });
+  const all = [ports, guests, store];
+  for (const { protocol, stop } of all) lifecycle.started(`tunnels of ${protocol}`, stop);
+  return all;
 }
 
 export function tokenFileOf(config: Config): string {

@@ -13,13 +13,14 @@
  * because they belong to the guardian.
  */
 import { randomUUID } from "node:crypto";
+import type { ApiAddresses } from "#api/api-server.ts";
 import { listenOnTcp } from "#api/transport/listen.ts";
 import type { Config } from "#config/config.ts";
 import { nodeReady } from "#gen/telemetry/events.ts";
 import { nodeState } from "#gen/telemetry/metrics.ts";
 import { nodeStart, nodeStartListen, nodeStartProbe, nodeStartStore } from "#gen/telemetry/spans.ts";
 import { unlessAborted } from "#base/waiting.ts";
-import { findCacheDir } from "#config/paths.ts";
+import { currentUserId, findCacheDir } from "#config/paths.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { readIdentity } from "#process/identity.ts";
 import { type ReadinessCheck, readinessOf } from "#telemetry/http/readiness.ts";
@@ -27,7 +28,7 @@ import { createSystemClock } from "#telemetry/system-clock.ts";
 import { readMachineAddresses } from "./addresses/advertised-address.ts";
 import { ensureDataDirectory, ensureNodeIdentity, lockDataDirectory } from "./files/data-directory.ts";
 import { learnServer } from "./files/cluster-place.ts";
-import { type EndpointsFile, writeEndpointsFile } from "./files/endpoints-file.ts";
+import { writeEndpointsFile } from "./files/endpoints-file.ts";
 import { createNodeArchive } from "./files/node-archive.ts";
 import { ensureRunDirectory } from "./guardian-program.ts";
 import { createKnownNodesBoard, type KnownNodesBoard } from "./telemetry/known-nodes.ts";
@@ -47,7 +48,7 @@ import { learnClusterId } from "./server/start-store.ts";
 import { keepRole } from "./role/keep-role.ts";
 import { reportCrashes } from "./report-crashes.ts";
 import { startApi, tokenFileOf } from "./start-api.ts";
-import { startRuntime } from "./agent/start-runtime.ts";
+import { type NodeRuntime, startRuntime } from "./agent/start-runtime.ts";
 
 export interface StartNodeOptions {
   readonly config: Config;
@@ -74,24 +75,25 @@ export interface RunningNode {
 /** Undefined if the start was cancelled. @throws BlixardError if it failed; then only guests are left running */
 export async function startNode(options: StartNodeOptions): Promise<RunningNode | undefined> {
   const clock = createSystemClock();
-  const lifecycle = new Lifecycle({ clock });
+  const lifecycle = new Lifecycle(clock);
   try {
     const { choosesBind, invitation } = options;
     const config = choosesBind ? await bindWhereClusterReaches(options.config, invitation) : options.config;
-    const environment = await prepareHost({ ...options, config }, lifecycle, clock);
+    const host = await prepareHost({ ...options, config }, lifecycle, clock);
     let check: ReadinessCheck = { name: "node", ready: false, message: "the node is starting" };
     const readiness = () => readinessOf([check]);
     const known = createKnownNodesBoard();
-    const observability = await startObservability({ ...environment, readiness, knownNodes: known.read }, lifecycle);
-    const { telemetry } = observability;
-    const crashes = await reportCrashes({ ...environment, telemetry }, lifecycle);
+    const observability = await startObservability({ ...host, readiness, knownNodes: known.read }, lifecycle);
+    const { telemetry, metricsEndpoint } = observability;
+    const environment = { ...host, telemetry, tasks: telemetry.tasks, logger: telemetry.logger, metricsEndpoint };
+    const crashes = await reportCrashes(environment, lifecycle);
     for (const warning of options.warnings) telemetry.logger.warn(warning);
     const state = telemetry.metrics.bind(nodeState, {});
     state.set("starting");
     const startedMs = clock.monotonicMs();
     const { addresses, facts, endpointsFile, context } = await telemetry.tracing.span(
       nodeStart,
-      { parent: null, attributes: { "blixard.node.id": environment.identity.nodeId } },
+      { parent: null, attributes: { "blixard.node.id": environment.nodeId } },
       async (span) => {
         const started = await startParts(environment, { ...observability, known }, lifecycle, options.signal);
         span.setAttributes(started.facts);
@@ -104,7 +106,7 @@ export async function startNode(options: StartNodeOptions): Promise<RunningNode 
     const durationMs = clock.monotonicMs() - startedMs;
     telemetry.tracing.run(context, () =>
       telemetry.logger.event(nodeReady, "the node serves", {
-        "blixard.node.id": environment.identity.nodeId,
+        "blixard.node.id": environment.nodeId,
         "blixard.node.start_duration": durationMs / 1000,
         ...facts,
       }),
@@ -117,7 +119,10 @@ export async function startNode(options: StartNodeOptions): Promise<RunningNode 
       for (const { part, error } of failures) process.stderr.write(`stopping ${part}: ${String(error)}\n`);
       return failures;
     };
-    return { readyLine: describeReady(environment, addresses, durationMs), stop };
+    return {
+      readyLine: describeReady(environment, { ...addresses, metrics: observability.metricsUrl }, durationMs),
+      stop,
+    };
   } catch (error) {
     await lifecycle.stop();
     if (options.signal.aborted) return undefined;
@@ -133,17 +138,14 @@ async function prepareHost(
   const { dataDir } = config.node;
   await ensureDataDirectory(dataDir);
   const lock = await lockDataDirectory(dataDir, config.node.id === undefined ? "a node" : `node ${config.node.id}`);
-  lifecycle.started({ name: "data directory", stop: () => lock.release(), stopTimeoutMs: 1_000 });
+  lifecycle.started("data directory", () => lock.release());
   // The API listens last. If the node noticed only then that its port is taken, the cluster would already count on it.
   await (await listenOnTcp(config.node.bind, (socket) => socket.destroy())).close();
   const runDirectory = ensureRunDirectory(config);
-  const random = Math.random;
-  const newClusterId = (nodeId: string): Promise<string> =>
-    invitation !== undefined
-      ? joinByInvitation(config, { invitation, nodeId, version }, clock)
-      : config.store.endpoints === undefined
-        ? Promise.resolve(randomUUID())
-        : learnClusterId(config, randomUUID(), clock, random);
+  async function newClusterId(nodeId: string): Promise<string> {
+    if (invitation !== undefined) return joinByInvitation(config, { invitation, nodeId, version }, clock);
+    return config.store.endpoints === undefined ? randomUUID() : learnClusterId(config, clock);
+  }
   const identity = await unlessAborted(ensureNodeIdentity(dataDir, config.node.id, newClusterId), signal);
   if (invitation !== undefined) {
     await learnServer(dataDir, invitation);
@@ -152,39 +154,27 @@ async function prepareHost(
   return {
     config,
     version,
-    identity,
+    ...identity,
     instanceId: randomUUID(),
     runDirectory,
-    peers: await planPeerListener(config, await readMachineAddresses()),
+    peerListener: await planPeerListener(config, await readMachineAddresses()),
     tools: { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) },
     clock,
-    random,
+    isRoot: currentUserId() === 0,
+    random: Math.random,
     newId: randomUUID,
   };
 }
 
-interface Addresses {
-  readonly unix: string;
-  readonly tcp: string | undefined;
-  readonly metrics: string | undefined;
-}
-
-interface Started {
-  readonly addresses: Addresses;
-  readonly facts: ReturnType<typeof describeRuntime> & ReturnType<typeof describeStore>;
-  readonly endpointsFile: EndpointsFile;
-}
-
 async function startParts(
-  base: NodeEnvironment,
+  environment: StartEnvironment,
   observability: Observability & { readonly known: KnownNodesBoard },
   lifecycle: Lifecycle,
   signal: AbortSignal,
-): Promise<Started> {
-  const { telemetry, metricsUrl, metricsEndpoint, known } = observability;
-  const environment = { ...base, telemetry, metricsEndpoint };
-  const { tracing } = telemetry;
-  const nodeId = base.identity.nodeId;
+) {
+  const { config, nodeId, runDirectory } = environment;
+  const { tracing } = environment.telemetry;
+  const { metricsUrl, known } = observability;
   const attributes = { "blixard.node.id": nodeId };
   const link = await linkToCluster(environment, lifecycle);
   const images = await startImages(environment, link, lifecycle);
@@ -192,7 +182,7 @@ async function startParts(
   const starts = [
     tracing.span(nodeStartStore, { attributes }, async (span) => {
       const started = await keepRole(environment, { link, images }, lifecycle, signal);
-      span.setAttributes(describeStore(base.config, link));
+      span.setAttributes(describeStore(config, link));
       return started;
     }),
     tracing.span(nodeStartProbe, { attributes }, async (span) => {
@@ -215,20 +205,15 @@ async function startParts(
     startApi(environment, { ...started, link, images, doctor: observability.doctor }, lifecycle),
   );
   signal.throwIfAborted();
-  const endpoints = { unix: addresses.unix, tcp: addresses.tcp, metrics: metricsUrl };
-  const endpointsFile = await writeEndpointsFile(base.runDirectory, {
+  const endpointsFile = await writeEndpointsFile(runDirectory, {
     nodeId,
     pid: process.pid,
     startTime: String(readIdentity(process.pid)?.startTicks ?? ""),
     api: { unix: addresses.unix, tcp: addresses.tcp ?? "" },
     ...(metricsUrl === undefined ? {} : { metrics: metricsUrl }),
-    tokenFile: tokenFileOf(base.config),
+    tokenFile: tokenFileOf(config),
   });
-  return {
-    addresses: endpoints,
-    facts: { ...describeRuntime(nodeRuntime), ...describeStore(base.config, link) },
-    endpointsFile,
-  };
+  return { addresses, facts: { ...describeRuntime(nodeRuntime), ...describeStore(config, link) }, endpointsFile };
 }
 
 /** Starts the agent on this machine, with the parts beside it that need files and ports. */
@@ -242,24 +227,15 @@ async function startGuests(
   const ports = await preparePortForwarding(environment, parts.link, () => vms());
   const host = await inspectHost(environment);
   const archive = createNodeArchive(environment);
-  const started = await startAgent(
-    environment,
-    { ...parts, host, archive, freePorts: ports?.makeWay },
-    lifecycle,
-    signal,
-  );
+  const agentParts = { ...parts, host, archive, freePorts: ports?.makeWay };
+  const started = await startAgent(environment, agentParts, lifecycle, signal);
   vms = () => started.agent.vms;
   keepUsage(environment, started.agent.usage.histories, lifecycle);
-  if (ports !== undefined) {
-    lifecycle.started({ name: "forwarded ports", stop: () => ports.stop(), stopTimeoutMs: 2_000 });
-    ports.start();
-  }
+  if (ports !== undefined) lifecycle.start("forwarded ports", ports);
   return started;
 }
 
-type StartedRuntime = Awaited<ReturnType<typeof startRuntime>>;
-
-function describeRuntime({ capabilities }: StartedRuntime) {
+function describeRuntime({ capabilities }: NodeRuntime) {
   return {
     "blixard.runtime.driver": capabilities.driver,
     "blixard.runtime.accelerator": capabilities.accelerator,
@@ -272,9 +248,13 @@ function describeStore({ store }: Config, { server }: ClusterLink) {
   return { "blixard.store.kind": server === undefined ? "remote" : own } as const;
 }
 
-function describeReady({ identity, version }: NodeEnvironment, addresses: Addresses, durationMs: number): string {
+function describeReady(
+  { nodeId, version }: NodeEnvironment,
+  addresses: ApiAddresses & { readonly metrics: string | undefined },
+  durationMs: number,
+): string {
   const parts = [
-    `blixard ${version} node ${identity.nodeId} ready in ${(durationMs / 1000).toFixed(2)} s`,
+    `blixard ${version} node ${nodeId} ready in ${(durationMs / 1000).toFixed(2)} s`,
     `api unix:${addresses.unix}`,
     ...(addresses.tcp === undefined ? [] : [`http://${addresses.tcp}`]),
     ...(addresses.metrics === undefined ? [] : [`metrics ${addresses.metrics}`]),

@@ -4,12 +4,12 @@ import { BlixardError } from "#base/errors.ts";
 import { createFakeControlPlane } from "#test/support/agent-fixtures.ts";
 import { createFailoverControlPlane } from "./failover-control-plane.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
-import { createServerList } from "./server-list.ts";
+import { ServerList } from "./server-list.ts";
 
 function aCluster(troubled: readonly string[], refusing: readonly string[] = []) {
   const asked: string[] = [];
   const clock = createManualClock();
-  const servers = createServerList(["a:1", "b:1", "c:1"]);
+  const servers = new ServerList(["a:1", "b:1", "c:1"]);
   const controlPlane = createFailoverControlPlane({
     servers,
     clock,

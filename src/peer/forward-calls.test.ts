@@ -4,7 +4,7 @@ import { Code, ConnectError, createClient, createRouterTransport, type Transport
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { forwardCalls } from "./forward-calls.ts";
 import type { PeerConnections } from "./peer-connections.ts";
-import { createServerList } from "./server-list.ts";
+import { ServerList } from "./server-list.ts";
 
 /** An agent's API. Each server answers with its error, or with its own name. */
 function agentBefore(servers: Readonly<Record<string, ConnectError | undefined>>) {
@@ -21,7 +21,7 @@ function agentBefore(servers: Readonly<Record<string, ConnectError | undefined>>
       }),
     );
   const peers: Pick<PeerConnections, "transport"> = { transport: serve };
-  const list = createServerList(Object.keys(servers));
+  const list = new ServerList(Object.keys(servers));
   const options = { peers: peers as PeerConnections, servers: list, headersOf: () => ({}) };
   const api = createRouterTransport(({ service }) => service(VmService, forwardCalls(VmService, options)));
   return { client: createClient(VmService, api), calls };

@@ -39,14 +39,8 @@ const TIMEOUT_MS = 30_000;
  * @throws BlixardError TOKEN_INVALID, CERTIFICATE_INVALID, VERSION_UNSUPPORTED, NODE_UNREACHABLE; ConnectError with the
  * server's response
  */
-export async function joinCluster({
-  invitation,
-  nodeId,
-  version,
-  addresses,
-  now,
-  key,
-}: JoinOptions): Promise<JoinedCluster> {
+export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> {
+  const { invitation, nodeId, version, addresses, now, key } = options;
   const { authorityFingerprint, text: token, address } = parseInvitation(invitation);
   const cluster = await recogniseCluster(address, authorityFingerprint);
   const tls = clientTlsOptions(cluster, { ...cluster, now });

@@ -3,7 +3,6 @@
  * call, one for transfers, and more for the long calls of users. Pings detect a lost peer within seconds, even while a
  * stream is idle. Clients throw `BlixardError`.
  */
-import { X509Certificate } from "node:crypto";
 import type { Http2Session } from "node:http2";
 import { connect as connectTcp, Socket } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
@@ -14,7 +13,8 @@ import { getOption } from "@bufbuild/protobuf";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { rpcClient } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { ManualSpan, Telemetry } from "#telemetry/port.ts";
+import { expireTimeOf } from "#trust/certificate-renewer.ts";
+import type { Telemetry } from "#telemetry/port.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
@@ -168,7 +168,7 @@ class PeerSession extends Http2SessionManager {
     const { clusterId, now } = options;
     const createConnection = (): TLSSocket => {
       const material = options.trust();
-      this.#opened = { material, expireTimeMs: new X509Certificate(material.certificatePem).validToDate.getTime() };
+      this.#opened = { material, expireTimeMs: expireTimeOf(material) };
       const socket = connect({ ...clientTlsOptions(material, { clusterId, now }), ...address, ALPNProtocols: ["h2"] });
       limitHandshake(socket, silenceMs);
       socket.once("secureConnect", () => options.watch?.(socket, undefined, material.authoritiesPem));
@@ -222,25 +222,22 @@ function watchOver(session: Http2Session, silenceMs: number): void {
 
 /** Creates a span for each call, except heartbeats and pings. */
 function traceCalls({ tracing }: Telemetry, { host, port }: ServerAddress): Interceptor {
-  function startSpan(method: string): ManualSpan {
-    return tracing.startSpan(rpcClient, {
-      name: method,
+  return (next) => async (request) => {
+    if (getOption(request.method, rules).untraced) return next(request);
+    const name = `${request.service.typeName}/${request.method.name}`;
+    const span = tracing.startSpan(rpcClient, {
+      name,
       attributes: {
         "rpc.system.name": "grpc",
-        "rpc.method": method,
+        "rpc.method": name,
         "server.address": host,
         "server.port": port,
         "network.transport": "tcp",
       },
     });
-  }
-
-  return (next) => async (request) => {
-    if (getOption(request.method, rules).untraced) return next(request);
-    const span = startSpan(`${request.service.typeName}/${request.method.name}`);
     try {
       return await tracing.run(span.context, () => {
-        for (const [name, value] of Object.entries(tracing.inject("ours"))) request.header.set(name, value);
+        for (const [key, value] of Object.entries(tracing.inject("ours"))) request.header.set(key, value);
         return next(request);
       });
     } catch (error) {

@@ -19,16 +19,11 @@ export interface PortCarrierLimits {
   readonly connectionsPerPort: number;
 }
 
-export interface PortCarrier {
-  /** @param toPort open connections to the same port, with this one for as long as it is open */
-  carry(client: Socket, route: PortRoute, toPort: Set<PortConnection>): void;
-}
-
 export function createPortCarrier(
   peers: Pick<PeerConnections, "openTunnel">,
   limits: PortCarrierLimits,
   { metrics }: Pick<Telemetry, "metrics">,
-): PortCarrier {
+) {
   const active = metrics.bind(peerPortConnectionActive, {});
   const io = metrics.bind(peerPortIo, {});
   const failed = (code: ErrorCode): void => metrics.bind(peerPortConnectionFailures, { "error.type": code }).add(1);
@@ -43,32 +38,31 @@ export function createPortCarrier(
     return tunnelEnd(encrypted, raw);
   }
 
-  return {
-    carry(client, route, toPort) {
-      const near = tunnelEnd(client);
-      client.on("error", () => undefined);
-      if (count >= limits.connections || toPort.size >= limits.connectionsPerPort) {
-        failed("TOO_MANY_REQUESTS");
+  /** @param toPort open connections to the same port, with this one for as long as it is open */
+  return (client: Socket, route: PortRoute, toPort: Set<PortConnection>): void => {
+    const near = tunnelEnd(client);
+    client.on("error", () => undefined);
+    if (count >= limits.connections || toPort.size >= limits.connectionsPerPort) {
+      failed("TOO_MANY_REQUESTS");
+      near.reset();
+      return;
+    }
+    const far = dial(route);
+    const connection: PortConnection = {
+      epoch: route.epoch,
+      reset() {
         near.reset();
-        return;
-      }
-      const far = dial(route);
-      const connection: PortConnection = {
-        epoch: route.epoch,
-        reset() {
-          near.reset();
-          far.reset();
-        },
-      };
-      toPort.add(connection);
-      count++;
-      active.add(1);
-      for (const { socket } of [near, far]) socket.on("data", ({ length }: Buffer) => io.add(length));
-      joinEnds(near, far, () => {
-        toPort.delete(connection);
-        count--;
-        active.add(-1);
-      });
-    },
+        far.reset();
+      },
+    };
+    toPort.add(connection);
+    count++;
+    active.add(1);
+    for (const { socket } of [near, far]) socket.on("data", ({ length }: Buffer) => io.add(length));
+    joinEnds(near, far, () => {
+      toPort.delete(connection);
+      count--;
+      active.add(-1);
+    });
   };
 }

@@ -57,7 +57,7 @@ interface Forward {
 export function createPortForwarder(options: PortForwarderOptions): PortForwarder {
   const { telemetry, clock } = options;
   const { metrics, logger, tasks } = telemetry;
-  const carrier = createPortCarrier(options.peers, { ...forwardedPortLimits, ...options.limits }, telemetry);
+  const carry = createPortCarrier(options.peers, { ...forwardedPortLimits, ...options.limits }, telemetry);
   const shown = {
     listening: metrics.bind(peerPortCount, { "blixard.peer.port.state": "listening" }),
     unavailable: metrics.bind(peerPortCount, { "blixard.peer.port.state": "unavailable" }),
@@ -90,7 +90,7 @@ export function createPortForwarder(options: PortForwarderOptions): PortForwarde
       opened.resolve(state === "listening");
     };
     forwards.set(key, forward);
-    server.on("connection", (client) => carrier.carry(client, forward.route, forward.connections));
+    server.on("connection", (client) => carry(client, forward.route, forward.connections));
     server.on("error", (error) => {
       settle("unavailable");
       if (complained.has(key)) return;

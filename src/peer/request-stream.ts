@@ -10,7 +10,7 @@ import { atMost } from "#base/waiting.ts";
 type BeginCall<I, O> = (requests: AsyncIterable<I>, options: CallOptions) => AsyncIterable<O>;
 
 interface OpenCall<I, O> {
-  readonly isOpen: boolean;
+  readonly ended: AbortSignal;
   send(request: I): Promise<O>;
 }
 
@@ -25,7 +25,7 @@ export function streamRequests<I, O extends object>(
 ): (request: I) => Promise<O> {
   let call: OpenCall<I, O> | undefined;
   return (request) => {
-    if (call?.isOpen !== true) call = openCall(begin, clock, timeoutMs);
+    if (call === undefined || call.ended.aborted) call = openCall(begin, clock, timeoutMs);
     return call.send(request);
   };
 }
@@ -56,9 +56,7 @@ function openCall<I, O extends object>(begin: BeginCall<I, O>, clock: Clock, tim
     for (const { reject } of unanswered) reject(error);
   });
   return {
-    get isOpen() {
-      return !ended.signal.aborted;
-    },
+    ended: ended.signal,
     async send(request) {
       const answer = Promise.withResolvers<O>();
       unanswered.push(answer);

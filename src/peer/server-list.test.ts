@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
-import { createServerList } from "./server-list.ts";
+import { ServerList } from "./server-list.ts";
 
 const gone = new BlixardError("NODE_UNREACHABLE", "gone");
 
 test("a node uses the next server after a failure, and finally the first again", () => {
-  const list = createServerList(["a:1", "b:1", "c:1"]);
+  const list = new ServerList(["a:1", "b:1", "c:1"]);
   for (const expected of ["b:1", "c:1", "a:1"]) {
     const watch = list.untilGivenUp(list.current);
     assert.equal(list.judge(list.current, gone), gone);
@@ -17,14 +17,14 @@ test("a node uses the next server after a failure, and finally the first again",
 });
 
 test("a failed call to the only server leaves the other calls to it alone", () => {
-  const list = createServerList(["a:1"]);
+  const list = new ServerList(["a:1"]);
   const watch = list.untilGivenUp("a:1");
   list.judge("a:1", gone);
   assert.deepEqual([list.current, watch.aborted], ["a:1", false]);
 });
 
 test("simultaneous failures change the server only once, and a refusal does not change it", () => {
-  const list = createServerList(["a:1", "b:1", "c:1"]);
+  const list = new ServerList(["a:1", "b:1", "c:1"]);
   list.judge("a:1", gone);
   list.judge("a:1", gone);
   assert.equal(list.current, "b:1");
@@ -33,7 +33,7 @@ test("simultaneous failures change the server only once, and a refusal does not 
 });
 
 test("a new list from the cluster replaces the old one, and an empty one is ignored", () => {
-  const list = createServerList(["a:1"]);
+  const list = new ServerList(["a:1"]);
   const watch = list.untilGivenUp("a:1");
   list.update([]);
   assert.deepEqual(list.all, ["a:1"]);

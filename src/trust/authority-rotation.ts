@@ -9,8 +9,7 @@
  */
 import type { Authority, TrustedAuthority } from "#model/access/authority.ts";
 import { BlixardError } from "#base/errors.ts";
-import { AUTHORITY_LIFETIME_MS, createAuthority } from "./certificates.ts";
-import { splitCertificates } from "./identify-peer.ts";
+import { AUTHORITY_LIFETIME_MS, createAuthority, endOfAuthority } from "./certificates.ts";
 import { certificateLifetimesMs } from "./plan-renewal.ts";
 
 const REPLACE_AFTER_SHARE = 2 / 3;
@@ -45,18 +44,14 @@ export function planAuthorities<A extends TrustedAuthority>(
   isAlone = false,
 ): AuthorityPlan<A> {
   const newest = authorities.at(-1);
-  const mustBegin = newest === undefined || (isAlone && nowMs >= endOf(signingAuthority(authorities, nowMs)));
+  const mustBegin = newest === undefined || (isAlone && nowMs >= endOfAuthority(signingAuthority(authorities, nowMs)));
   if (mustBegin) return { keep: [], newSignFromMs: nowMs };
   const keep = authorities.filter((_, index) => {
     const successor = authorities[index + 1];
     return successor === undefined || nowMs < successor.signFromMs + OVERLAP_MS;
   });
-  const isAged = nowMs >= endOf(newest) - AUTHORITY_LIFETIME_MS * (1 - REPLACE_AFTER_SHARE);
+  const isAged = nowMs >= endOfAuthority(newest) - AUTHORITY_LIFETIME_MS * (1 - REPLACE_AFTER_SHARE);
   return { keep, newSignFromMs: isAged ? nowMs + OVERLAP_MS : undefined };
-}
-
-function endOf({ certificatePem }: TrustedAuthority): number {
-  return Math.min(...splitCertificates(certificatePem).map(({ validToDate }) => validToDate.getTime()));
 }
 
 export interface UpdateAuthorities {

@@ -130,7 +130,7 @@ export function createCertificateRenewer(options: CertificateRenewerOptions): Ce
   };
 }
 
-function expireTimeOf({ certificatePem }: TrustMaterial): number {
+export function expireTimeOf({ certificatePem }: TrustMaterial): number {
   return new X509Certificate(certificatePem).validToDate.getTime();
 }
 

@@ -94,9 +94,7 @@ async function issue(
   names: readonly SubjectAltName[],
 ): Promise<string> {
   // A certificate must not outlive its authority, because it would look valid but be refused.
-  const authorityEndMs = Math.min(
-    ...splitCertificates(authority.certificatePem).map(({ validToDate }) => validToDate.getTime()),
-  );
+  const authorityEndMs = endOfAuthority(authority);
   const content = {
     commonName: identity.kind === "node" ? identity.nodeId : identity.name,
     notBeforeMs: VALID_FROM_MS,
@@ -105,4 +103,8 @@ async function issue(
     use: { purposes, names: [{ type: "url" as const, value: formatSpiffeId({ clusterId, identity }) }, ...names] },
   };
   return (await signCertificate(content, authority, authority.privateKeyPem)) + authority.certificatePem;
+}
+
+export function endOfAuthority({ certificatePem }: Pick<Authority, "certificatePem">): number {
+  return Math.min(...splitCertificates(certificatePem).map(({ validToDate }) => validToDate.getTime()));
 }

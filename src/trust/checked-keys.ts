@@ -138,10 +138,7 @@ function createAnswers(options: CheckedKeysOptions, stopping: AbortSignal) {
 export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
   const { clock, tasks, lookUp } = options;
   const stopping = new AbortController();
-  const { entryOf, checkNow, checkServers, checkDue, announceChange, onChanged } = createAnswers(
-    options,
-    stopping.signal,
-  );
+  const { entryOf, checkNow, announceChange, ...answers } = createAnswers(options, stopping.signal);
   /** The revision of a heartbeat since the last pass. */
   let confirmed: bigint | undefined;
   /** The first end of a certificate that is in use. Listeners check their callers again, and so find the next one. */
@@ -151,11 +148,11 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
   const repetition = tasks.repeat({ name: "key_checks", clock, backoff: INTERVAL_MS }, async () => {
     if (clock.monotonicMs() - serversCheckedMs >= SERVER_CHECK_MS) {
       serversCheckedMs = clock.monotonicMs();
-      checkServers();
+      answers.checkServers();
     }
     const wanted = confirmed;
     confirmed = undefined;
-    await checkDue(wanted);
+    await answers.checkDue(wanted);
     return INTERVAL_MS;
   });
 
@@ -200,7 +197,7 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
       confirmed = accessRevision;
     },
     announceChange,
-    onChanged,
+    onChanged: answers.onChanged,
   };
 }
 

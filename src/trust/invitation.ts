@@ -34,7 +34,3 @@ export function parseServerAddress(text: string): ServerAddress | undefined {
   const number = Number(port);
   return host === undefined || number < 1 || number > 65_535 ? undefined : { host, port: number };
 }
-
-export function formatServerAddress({ host, port }: ServerAddress): string {
-  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
-}

@@ -8,9 +8,11 @@
  */
 import { connect, type TLSSocket } from "node:tls";
 import type { X509Certificate } from "node:crypto";
+import { once } from "node:events";
 import { BlixardError } from "#base/errors.ts";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import { COMMON_SERVER_NAME } from "./certificates.ts";
-import { formatServerAddress, type ServerAddress } from "./invitation.ts";
+import type { ServerAddress } from "./invitation.ts";
 import { isIssuedBy } from "./identify-peer.ts";
 import { fingerprintOf } from "./key-pair.ts";
 import { readSpiffeId } from "./spiffe-id.ts";
@@ -39,7 +41,7 @@ export async function recogniseCluster(
   if (own === undefined || authority === undefined || !isIssuedBy(own, authority) || spiffeId === undefined) {
     throw new BlixardError(
       "CERTIFICATE_INVALID",
-      `${formatServerAddress(address)} does not belong to the cluster that the token is for`,
+      `${formatSocketAddress(address)} does not belong to the cluster that the token is for`,
       {
         hint: "Use the address of the node on which the token was created. If the certificate authorities were replaced since, create another token. The token was not sent.",
       },
@@ -59,13 +61,10 @@ export async function readServerCertificates(address: ServerAddress): Promise<X5
   });
   socket.setTimeout(TIMEOUT_MS, () => socket.destroy(new Error(`no answer within ${TIMEOUT_MS / 1000} s`)));
   try {
-    await new Promise<void>((resolve, reject) => {
-      socket.once("secureConnect", resolve);
-      socket.once("error", reject);
-    });
+    await once(socket, "secureConnect");
     return chainOf(socket);
   } catch (cause) {
-    throw new BlixardError("NODE_UNREACHABLE", `cannot reach a node at ${formatServerAddress(address)}`, {
+    throw new BlixardError("NODE_UNREACHABLE", `cannot reach a node at ${formatSocketAddress(address)}`, {
       cause,
       hint: "Check the address, that the node runs, and that [node] bind is an address that others can reach.",
     });

@@ -58,15 +58,12 @@ async function ensureDirectory({ directory }: TrustFiles): Promise<void> {
  */
 export async function ensureRequestedKey(files: TrustFiles): Promise<Pick<TrustMaterial, "privateKeyPem">> {
   const stored = await readOptional(files.requestedKeyFile);
-  if (stored !== undefined && isPrivateKey(stored)) return { privateKeyPem: new Secret(stored) };
+  if (stored !== undefined && unlessThrown(() => createPrivateKey(stored)))
+    return { privateKeyPem: new Secret(stored) };
   const { privateKeyPem } = createKeyPair();
   await ensureDirectory(files);
   await replaceDurableFile(files.requestedKeyFile, privateKeyPem.reveal());
   return { privateKeyPem };
-}
-
-function isPrivateKey(pem: string): boolean {
-  return unlessThrown(() => createPrivateKey(pem)) !== undefined;
 }
 
 /** @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE */
@@ -95,10 +92,8 @@ export async function readIntactTrustMaterial(files: TrustFiles): Promise<TrustM
  * @throws BlixardError DATA_DIRECTORY_CORRUPT if the files do not match; DATA_DIRECTORY_UNUSABLE
  */
 export async function readTrustMaterial(files: TrustFiles): Promise<TrustMaterial | undefined> {
-  const [identity, authoritiesPem] = await Promise.all([
-    readOptional(files.identityFile),
-    readOptional(files.authoritiesFile),
-  ]);
+  const identity = await readOptional(files.identityFile);
+  const authoritiesPem = await readOptional(files.authoritiesFile);
   if (identity === undefined) return undefined;
   const keyEnd = /-----END (?:EC )?PRIVATE KEY-----\n?/.exec(identity);
   const end = keyEnd === null ? 0 : keyEnd.index + keyEnd[0].length;

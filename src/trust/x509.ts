@@ -40,8 +40,8 @@ export async function signCertificate(
   privateKeyPem: Secret,
 ): Promise<string> {
   const x509 = await loadLibrary();
-  const { KeyUsageFlags } = x509;
-  const publicKey = await importPublicKey(content.publicKey);
+  const { KeyUsageFlags, ExtendedKeyUsage } = x509;
+  const publicKey = importPublicKey(content.publicKey);
   const subject = [{ CN: [content.commonName] }];
   const issuerCertificate = issuer === "itself" ? undefined : new x509.X509Certificate(issuer.certificatePem);
   const common = [
@@ -58,7 +58,7 @@ export async function signCertificate(
       notAfter: new Date(content.notAfterMs),
       signingAlgorithm: SIGNING_ALGORITHM,
       publicKey,
-      signingKey: await importSigningKey(privateKeyPem),
+      signingKey: importSigningKey(privateKeyPem),
       extensions:
         content.use === "authority"
           ? [
@@ -69,11 +69,7 @@ export async function signCertificate(
           : [
               new x509.BasicConstraintsExtension(false, undefined, true),
               new x509.KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
-              new x509.ExtendedKeyUsageExtension(
-                content.use.purposes.map((purpose) =>
-                  purpose === "server" ? x509.ExtendedKeyUsage.serverAuth : x509.ExtendedKeyUsage.clientAuth,
-                ),
-              ),
+              new x509.ExtendedKeyUsageExtension(content.use.purposes.map((each) => ExtendedKeyUsage[`${each}Auth`])),
               new x509.SubjectAlternativeNameExtension([...content.use.names]),
               ...common,
             ],
@@ -86,8 +82,8 @@ export async function signCertificate(
 /** A request without names, because the signer determines them. It proves that the requester has the key. */
 export async function createCertificateRequest(privateKeyPem: Secret): Promise<string> {
   const x509 = await loadLibrary();
-  const privateKey = await importSigningKey(privateKeyPem);
-  const publicKey = await importPublicKey(createPublicKey(privateKeyPem.reveal()));
+  const privateKey = importSigningKey(privateKeyPem);
+  const publicKey = importPublicKey(createPublicKey(privateKeyPem.reveal()));
   const request = await x509.Pkcs10CertificateRequestGenerator.create(
     { keys: { privateKey, publicKey }, signingAlgorithm: SIGNING_ALGORITHM },
     webcrypto,
@@ -120,12 +116,10 @@ export async function readCertificateRequest(requestPem: string): Promise<KeyObj
   }
 }
 
-function importPublicKey(key: KeyObject): Promise<webcrypto.CryptoKey> {
-  const spki = key.export({ format: "der", type: "spki" });
-  return webcrypto.subtle.importKey("spki", spki, KEY_ALGORITHM, true, ["verify"]);
+function importPublicKey(key: KeyObject): webcrypto.CryptoKey {
+  return key.toCryptoKey(KEY_ALGORITHM, true, ["verify"]);
 }
 
-function importSigningKey(privateKeyPem: Secret): Promise<webcrypto.CryptoKey> {
-  const pkcs8 = createPrivateKey(privateKeyPem.reveal()).export({ format: "der", type: "pkcs8" });
-  return webcrypto.subtle.importKey("pkcs8", pkcs8, KEY_ALGORITHM, false, ["sign"]);
+function importSigningKey(privateKeyPem: Secret): webcrypto.CryptoKey {
+  return createPrivateKey(privateKeyPem.reveal()).toCryptoKey(KEY_ALGORITHM, false, ["sign"]);
 }

@@ -76,7 +76,7 @@ export function createAgentBench(
   };
   let instances = 0;
   const agent = createAgent({
-    registration: aRegistration(),
+    registration: () => aRegistration(),
     instanceId: "run-1",
     capabilities: {
       driver: "simulated",

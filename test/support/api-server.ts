@@ -3,17 +3,12 @@ import { readFile } from "node:fs/promises";
 import { randomUUID, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
-import {
-  type ApiAddresses,
-  type ApiLimits,
-  type ApiServer,
-  type ApiTlsOptions,
-  createApiServer,
-} from "#api/api-server.ts";
+import { type ApiAddresses, type ApiLimits, type ApiServer, createApiServer } from "#api/api-server.ts";
 import { loadImageCatalog } from "#config/image-catalog.ts";
 import { createApiServices } from "#api/api-services.ts";
 import type { Guests, Machines, UsageReader } from "#agent/machines.ts";
 import type { ConsensusReader, GuestReceiver, NodeClients, NodePorts, TraceReader } from "#api/ports.ts";
+import type { TlsFrontOptions } from "#api/transport/tls-front.ts";
 import { type Access, createAccess } from "#control/access/access.ts";
 import { createAuthorityReplacer } from "#control/access/authority-replacer.ts";
 import { createReplacementRepository } from "#store/repositories/replacement-repository.ts";
@@ -106,7 +101,7 @@ export interface ApiFixtureOptions extends BackupFixtureOptions {
   readonly propagators?: readonly PropagatorName[];
   readonly doctor?: Doctor;
   readonly cardinality?: CardinalityReader;
-  readonly tls?: ApiTlsOptions;
+  readonly tls?: TlsFrontOptions;
   /** Instead of the spans in `telemetry` and `traces`. */
   readonly recording?: { readonly tracing: Tracing; readonly traces: TraceReader };
   /** Serve TLS with certificates from the cluster's own authority. */
@@ -211,7 +206,7 @@ async function createTrust(
   cache: WatchCache,
   clock: Clock,
   options: ApiFixtureOptions,
-): Promise<{ access: Access; membership: Membership; tls: ApiTlsOptions | undefined }> {
+): Promise<{ access: Access; membership: Membership; tls: TlsFrontOptions | undefined }> {
   const repository = createAccessRepository(store);
   const issuer = createCertificateIssuer({ repository, clusterId: CLUSTER_ID, clock });
   const membership = createMembership({ view: () => cache.snapshot(), repository, issuer, clock });

@@ -15,7 +15,7 @@ import { inspectTelemetry } from "#daemon/node-services.ts";
 import { checkKeys } from "#peer/check-keys.ts";
 import { joinCluster } from "#peer/join-cluster.ts";
 import { createPeerConnections } from "#peer/peer-connections.ts";
-import { createServerList } from "#peer/server-list.ts";
+import { ServerList } from "#peer/server-list.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { signCalls } from "#trust/call-proof.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
@@ -157,7 +157,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
       const own = { nodeId: AGENT_ID, version: "0.1.0", addresses: ["127.0.0.1"] };
       const joined = await joinCluster({ ...own, invitation, now: parts.now });
       const peers = createPeerConnections({ ...parts, clusterId: joined.clusterId, trust: () => joined });
-      const link = { peers, servers: createServerList([api.addresses.tcp]), clock };
+      const link = { peers, servers: new ServerList([api.addresses.tcp]), clock };
       const { identify } = createCheckedKeys({
         clusterId: joined.clusterId,
         authoritiesPem: () => joined.authoritiesPem,

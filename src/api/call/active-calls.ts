@@ -3,75 +3,70 @@ import { BlixardError } from "#base/errors.ts";
 import { FORMER_SERVER_MS } from "#model/cluster/consensus.ts";
 import { type Call, isStream } from "./call.ts";
 
-export interface ActiveCalls {
-  /** @param served resolves when the call has ended */
-  add(call: Call, served: Promise<void>): void;
-  delete(call: Call): void;
-  /** Waits for the calls of replaced routes, and ends the streams among them that only a server can continue. */
-  outlast(forwardedPaths: ReadonlySet<string>): Promise<void>;
-  isDraining(): boolean;
-  /** Refuses new calls, and ends streams that would not end by themselves. */
-  drain(): void;
-  /** Ends calls that would be refused now. Short ones whose handler runs end normally: one may be the change itself. */
-  recheckCallers(): void;
-  /** Aborts the remaining calls. */
-  abort(): void;
-  /** Resolves when the present calls have ended. */
-  idle(): Promise<void>;
-}
-
-export function createActiveCalls(): ActiveCalls {
+export class ActiveCalls {
+  /** New calls must be refused. */
+  isDraining = false;
   /** The promises resolve when the calls have ended. */
-  const active = new Map<Call, Promise<void>>();
+  readonly #active = new Map<Call, Promise<void>>();
   /** Calls that began before the routes were last replaced. */
-  const outlasting = new WeakSet<Call>();
-  let draining = false;
+  readonly #outlasting = new WeakSet<Call>();
 
-  return {
-    add: (call, served) => void active.set(call, served),
-    delete: (call) => void active.delete(call),
-    async outlast(forwardedPaths) {
-      // Health checks and reflection use no part of the node, and a load balancer's watch never ends.
-      const earlier = [...active].filter(([{ rpcMethod }]) => rpcMethod.startsWith("blixard."));
-      for (const [call] of earlier) {
-        const isForServer = call.rules.requiredRole === "node" && forwardedPaths.has(`/${call.rpcMethod}`);
-        if (isForServer && isStream(call.method)) call.abort.abort(noLongerServer());
+  /** @param served resolves when the call has ended */
+  add(call: Call, served: Promise<void>): void {
+    const forgotten = served.finally(() => this.#active.delete(call));
+    this.#active.set(call, forgotten);
+  }
+
+  /** Waits for the calls of replaced routes, and ends the streams among them that only a server can continue. */
+  async outlast(forwardedPaths: ReadonlySet<string>): Promise<void> {
+    // Health checks and reflection use no part of the node, and a load balancer's watch never ends.
+    const earlier = [...this.#active].filter(([{ rpcMethod }]) => rpcMethod.startsWith("blixard."));
+    for (const [call] of earlier) {
+      const isForServer = call.rules.requiredRole === "node" && forwardedPaths.has(`/${call.rpcMethod}`);
+      if (isForServer && isStream(call.method)) call.abort.abort(noLongerServer());
+    }
+    // Otherwise, one open watch would keep the store client and the cache of every later period as a server.
+    const replaced = earlier.filter(([call]) => !this.#outlasting.has(call));
+    for (const [call] of replaced) this.#outlasting.add(call);
+    // A former server loses the store after a while. Its watches would then fall silent, so their callers must move on.
+    const endWatches = (): void => {
+      for (const [{ method, rules, rpcMethod, abort }] of replaced) {
+        const follows = method?.methodKind === "server_streaming" && !rules.slow && rules.requiredRole !== "public";
+        if (follows && forwardedPaths.has(`/${rpcMethod}`)) abort.abort(noLongerServer());
       }
-      // Otherwise, one open watch would keep the store client and the cache of every later period as a server.
-      const replaced = earlier.filter(([call]) => !outlasting.has(call));
-      for (const [call] of replaced) outlasting.add(call);
-      // A former server loses the store after a while. Its watches would then fall silent, so their callers must move on.
-      const endWatches = (): void => {
-        for (const [{ method, rules, rpcMethod, abort }] of replaced) {
-          const follows = method?.methodKind === "server_streaming" && !rules.slow && rules.requiredRole !== "public";
-          if (follows && forwardedPaths.has(`/${rpcMethod}`)) abort.abort(noLongerServer());
-        }
-      };
-      const timer = setTimeout(endWatches, FORMER_SERVER_MS).unref();
-      await Promise.all(replaced.map(([, served]) => served));
-      clearTimeout(timer);
-    },
-    isDraining: () => draining,
-    drain() {
-      draining = true;
-      for (const call of active.keys()) {
-        const kind = call.method?.methodKind;
-        if (kind === "server_streaming" || kind === "bidi_streaming" || call.rules.unrepeatable)
-          call.abort.abort(shuttingDown());
-      }
-    },
-    recheckCallers() {
-      for (const call of active.keys()) {
-        const lasts = isStream(call.method) || call.rules.unrepeatable || call.rules.slow || !call.reachedHandler;
-        const refusal = call.refusal === undefined && lasts ? call.recheck() : undefined;
-        if (refusal !== undefined) call.abort.abort(refusal.error);
-      }
-    },
-    abort() {
-      for (const call of active.keys()) call.abort.abort(shuttingDown());
-    },
-    idle: async () => void (await Promise.all(active.values())),
-  };
+    };
+    const timer = setTimeout(endWatches, FORMER_SERVER_MS).unref();
+    await Promise.all(replaced.map(([, served]) => served));
+    clearTimeout(timer);
+  }
+
+  /** Ends streams that would not end by themselves. */
+  drain(): void {
+    this.isDraining = true;
+    for (const call of this.#active.keys()) {
+      const kind = call.method?.methodKind;
+      if (kind === "server_streaming" || kind === "bidi_streaming" || call.rules.unrepeatable)
+        call.abort.abort(shuttingDown());
+    }
+  }
+
+  /** Ends calls that would be refused now. Short ones whose handler runs end normally: one may be the change itself. */
+  recheckCallers(): void {
+    for (const call of this.#active.keys()) {
+      const lasts = isStream(call.method) || call.rules.unrepeatable || call.rules.slow || !call.reachedHandler;
+      const refusal = call.refusal === undefined && lasts ? call.recheck() : undefined;
+      if (refusal !== undefined) call.abort.abort(refusal.error);
+    }
+  }
+
+  abort(): void {
+    for (const call of this.#active.keys()) call.abort.abort(shuttingDown());
+  }
+
+  /** Resolves when the present calls have ended. */
+  async idle(): Promise<void> {
+    await Promise.all(this.#active.values());
+  }
 }
 
 export const shuttingDown = (): BlixardError =>

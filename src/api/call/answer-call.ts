@@ -5,7 +5,7 @@
 import { createContextValues } from "@connectrpc/connect";
 import { universalRequestFromNodeRequest } from "@connectrpc/connect-node";
 import type { UniversalHandler, UniversalServerRequest, UniversalServerResponse } from "@connectrpc/connect/protocol";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { streamOf } from "#base/streams.ts";
 import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
@@ -57,10 +57,8 @@ export async function answerCall(
     const universal = parseRequest(exchange);
     const framing: BodyFraming = isPlain(call, request) ? "plain" : "enveloped";
     const body = readMessages(exchange, framing, measurement, limits);
-    const result =
-      universal === undefined
-        ? describeRefusal(call, { status: 400 })
-        : describeRefusal(call, await handler({ ...universal, signal: call.abort.signal, body }));
+    const answer = universal && (await handler({ ...universal, signal: call.abort.signal, body }));
+    const result = describeRefusal(call, answer ?? { status: 400 });
     const sizer = createMessageSizer(framing, (bytes) => measurement.responseSize(bytes));
     await writeResponse(result, response, {
       stallTimeoutMs: call.rules.slow ? limits.uploadTimeoutMs : limits.responseStallTimeoutMs,
@@ -94,12 +92,8 @@ function armDeadline(call: Call, limits: AnswerLimits): NodeJS.Timeout | undefin
 /** Connect's form of the request. Undefined if the path and the host do not form a valid URL. */
 function parseRequest({ call, request, response }: Exchange): UniversalServerRequest | undefined {
   const values = createContextValues().set(callKey, call);
-  let universal: UniversalServerRequest;
-  try {
-    universal = universalRequestFromNodeRequest(request, response, NO_BODY, values);
-  } catch {
-    return undefined;
-  }
+  const universal = unlessThrown(() => universalRequestFromNodeRequest(request, response, NO_BODY, values));
+  if (universal === undefined) return undefined;
   removeDistantDeadline(universal.header);
   const { signal: gone } = universal;
   // The objects of AbortSignal.any would stay in memory until a full garbage collection.
@@ -115,12 +109,8 @@ function readMessages(
   { maximumMessageBytes, requestIdleTimeoutMs }: AnswerLimits,
 ): AsyncIterable<Uint8Array> {
   const sizer = createMessageSizer(framing, (bytes) => measurement.requestSize(bytes));
-  const received = readBody(request, {
-    abort: call.abort,
-    idleTimeoutMs: call.method?.methodKind === "bidi_streaming" ? undefined : requestIdleTimeoutMs,
-    onBytes: (bytes) => sizer.add(bytes),
-    onEnd: () => sizer.end(),
-  });
+  const idleTimeoutMs = call.method?.methodKind === "bidi_streaming" ? undefined : requestIdleTimeoutMs;
+  const received = readBody(request, call.abort, idleTimeoutMs, sizer);
   return guardMessages(received, {
     schema: handler.method.input,
     framing,

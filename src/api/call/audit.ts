@@ -3,7 +3,6 @@
  * a known caller that was denied. Events contain the target of the call, not its content.
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
-import type { StreamRequest, UnaryRequest } from "@connectrpc/connect";
 import type { Command } from "#gen/api/blixard/v1/guest_pb.ts";
 import { LogLevel, type CreateTraceRuleRequest, type SetLogLevelRequest } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import type { CreateVmSnapshotRequest } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -12,14 +11,12 @@ import { describePrincipal } from "#model/access/principal.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import type { Logger } from "#telemetry/port.ts";
-import { changeFirst } from "./call-project.ts";
+import { createEnumCodec } from "#wire/enum-codec.ts";
+import { type CallRequest, changeFirst } from "./call-project.ts";
 import type { Call } from "./call.ts";
 import { fieldsOf, textOf } from "./request-attributes.ts";
 
-type CallRequest = UnaryRequest | StreamRequest;
-
 const SUBJECT_FIELDS = ["vm", "name", "node", "ruleId"] as const;
-const MAXIMUM_LENGTH = 128;
 
 export interface CallAudit {
   /** The message for the handler. */
@@ -75,49 +72,42 @@ export function createDenialAudit(logger: Logger, monotonicMs: () => number): (c
  * A known caller lacks the role, or someone used an invalid certificate or token. The target is unknown if the
  * body was not read.
  */
-function auditDenial(
-  logger: Logger,
-  { method, rpcMethod, caller, peerAddress, refusal, failure, selection }: Call,
-): void {
-  const reason = (refusal?.error.message ?? failure?.rawMessage ?? "").slice(0, MAXIMUM_LENGTH);
-  logger.event(audit, `${method?.name ?? rpcMethod}: denied`, {
-    "blixard.audit.action": rpcMethod,
-    "blixard.audit.caller": describePrincipal(caller.principal),
-    "blixard.audit.forwarded_by": caller.forwardedBy,
+function auditDenial(logger: Logger, call: Call): void {
+  logger.event(audit, `${call.method?.name ?? call.rpcMethod}: denied`, {
+    ...describeCall(call),
     "blixard.audit.outcome": "denied",
-    "blixard.project.name": textOf(selection?.project),
-    "blixard.audit.detail": reason === "" ? undefined : reason,
-    "blixard.grpc.listener": caller.listener,
-    "network.peer.address": peerAddress,
+    "blixard.audit.detail": textOf(call.refusal?.error.message ?? call.failure?.rawMessage),
   });
 }
 
 function recordAudit(logger: Logger, call: Call, request: MessageShape<DescMessage> | undefined): void {
   const fields = request === undefined ? {} : fieldsOf(request);
   const subject = SUBJECT_FIELDS.map((name) => textOf(fields[name])).find((text) => text !== undefined);
-  const operationId = textOf(fields["operationId"]);
-  const detail = request === undefined ? undefined : detailOf(request);
-  const { method, rpcMethod, caller, peerAddress } = call;
-  logger.event(audit, `${method?.name ?? rpcMethod}${subject === undefined ? "" : ` ${subject}`}: accepted`, {
+  const action = call.method?.name ?? call.rpcMethod;
+  logger.event(audit, `${action}${subject === undefined ? "" : ` ${subject}`}: accepted`, {
+    ...describeCall(call),
+    "blixard.audit.outcome": "accepted",
+    "blixard.audit.subject": subject,
+    "blixard.audit.detail": request && detailOf(request),
+    "blixard.operation.id": textOf(fields["operationId"]),
+  });
+}
+
+function describeCall({ rpcMethod, caller, selection, peerAddress }: Call) {
+  return {
     "blixard.audit.action": rpcMethod,
     "blixard.audit.caller": describePrincipal(caller.principal),
     "blixard.audit.forwarded_by": caller.forwardedBy,
-    "blixard.audit.outcome": "accepted",
+    "blixard.project.name": textOf(selection?.project),
     "blixard.grpc.listener": caller.listener,
-    "blixard.audit.subject": subject,
-    "blixard.project.name": textOf(call.selection?.project),
-    "blixard.audit.detail": detail,
-    "blixard.operation.id": operationId,
     "network.peer.address": peerAddress,
-  });
+  };
 }
 
 function detailOf(request: MessageShape<DescMessage>): string | undefined {
   switch (request.$typeName) {
     case "blixard.v1.SetLogLevelRequest":
-      return Object.entries(LogLevel)
-        .find(([, value]) => value === (request as SetLogLevelRequest).level)?.[0]
-        .toLowerCase();
+      return createEnumCodec(LogLevel).fromWire((request as SetLogLevelRequest).level);
     case "blixard.v1.CreateTraceRuleRequest": {
       const { duration } = request as CreateTraceRuleRequest;
       return duration === undefined ? undefined : formatDuration(Number(duration.seconds) * 1_000);

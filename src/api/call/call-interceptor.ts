@@ -4,13 +4,13 @@
  * runs.
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
-import type { Interceptor, StreamRequest, StreamResponse, UnaryRequest } from "@connectrpc/connect";
+import type { Interceptor, StreamResponse } from "@connectrpc/connect";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { digestOf, notSigned } from "#trust/call-proof.ts";
 import { beginAudit } from "./audit.ts";
-import { changeRequest, enterProject, type ProjectDirectory } from "./call-project.ts";
+import { type CallRequest, changeRequest, enterProject, type ProjectDirectory } from "./call-project.ts";
 import { callKey, type Call } from "./call.ts";
 import { writeDataTime } from "#wire/data-time.ts";
 import { writeRefusedKeysHeader, writeServersHeader } from "#wire/servers-header.ts";
@@ -62,7 +62,7 @@ export function createCallInterceptor(
 
   async function* relay(
     messages: AsyncIterable<MessageShape<DescMessage>>,
-    { signal, method }: Pick<UnaryRequest | StreamRequest, "signal" | "method">,
+    { signal, method }: Pick<CallRequest, "signal" | "method">,
     call: Call | undefined,
   ): AsyncGenerator<MessageShape<DescMessage>> {
     const iterator = messages[Symbol.asyncIterator]();
@@ -101,12 +101,12 @@ export function createCallInterceptor(
   };
 }
 
-function withPace<T extends UnaryRequest | StreamRequest | StreamResponse>(part: T, call: Call | undefined): T {
+function withPace<T extends CallRequest | StreamResponse>(part: T, call: Call | undefined): T {
   return part.stream && call?.pace !== undefined ? { ...part, message: paced(part.message, call.pace) } : part;
 }
 
 /** An agent must not change what its user has signed. @throws BlixardError PERMISSION_DENIED; for a stream, its first message does */
-function checkSigned(request: UnaryRequest | StreamRequest, call: Call | undefined): UnaryRequest | StreamRequest {
+function checkSigned(request: CallRequest, call: Call | undefined): CallRequest {
   if (call?.caller.signedDigest === undefined) return request;
   const { signedDigest, forwardedBy = "" } = call.caller;
   function check(message: MessageShape<DescMessage>): MessageShape<DescMessage> {

@@ -33,7 +33,7 @@ export interface ProjectDirectory {
   nodeAt(address: string): string | undefined;
 }
 
-type CallRequest = UnaryRequest | StreamRequest;
+export type CallRequest = UnaryRequest | StreamRequest;
 type Message = MessageShape<DescMessage>;
 
 /** Fields that may have the ID of the object that a request is about. */
@@ -65,8 +65,10 @@ export function recheckProject(call: Call, before: Principal): Refusal | undefin
     checkRole(call);
     // The handlers of these calls decide for several projects, by the roles that they have read once.
     const isForSeveral = selection?.allProjects === true || rules.scope === "any-project";
-    if (isForSeveral && (rules.requiredRole === "viewer" ? seesLess : mayLess)(now, before)) throw rolesChanged();
-    return undefined;
+    if (!isForSeveral) return undefined;
+    const hasLess = rules.requiredRole === "viewer" ? hasLost("viewer", now, before) : mayLess(now, before);
+    if (!hasLess) return undefined;
+    throw new BlixardError("PERMISSION_DENIED", "your roles have changed during the call", { hint: "Try again." });
   } catch (error) {
     return { reason: "auth", error: toBlixardError(error) };
   }
@@ -110,17 +112,9 @@ function hasLost(role: UserRole, now: Principal, before: Principal): boolean {
   return places.some((project) => hasRole(before, role, project) && !hasRole(now, role, project));
 }
 
-function seesLess(now: Principal, before: Principal): boolean {
-  return hasLost("viewer", now, before);
-}
-
 function mayLess(now: Principal, before: Principal): boolean {
   const hasLostRight = allRights.some((right) => hasRight(before, right) && !hasRight(now, right));
   return hasLostRight || userRoles.some((role) => hasLost(role, now, before));
-}
-
-function rolesChanged(): BlixardError {
-  return new BlixardError("PERMISSION_DENIED", "your roles have changed during the call", { hint: "Try again." });
 }
 
 /** Changes the only message of a request, or the first one of a stream. */

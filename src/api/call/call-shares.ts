@@ -7,30 +7,18 @@
  *
  * Each node of the cluster has its own slots, because every node keeps a few streams open, and there may be a thousand.
  */
+import type { DescMethod } from "@bufbuild/protobuf";
 import { BlixardError } from "#base/errors.ts";
 import { createShares, holderOfAddress, type Shares } from "#base/shares.ts";
 import { describePrincipal, hasRole, ownProjects } from "#model/access/principal.ts";
-import type { Caller } from "./call.ts";
+import { type Caller, isStream, type Refusal } from "./call.ts";
+import { carriesGuestTraffic } from "./guest-traffic.ts";
 
 export interface CallShareLimits {
   /** Maximum number of calls of one kind of callers, including streams. */
   readonly maximumCalls: number;
   /** Maximum number of streaming calls among them. */
   readonly maximumStreamingCalls: number;
-}
-
-export interface CallKind {
-  readonly isStream: boolean;
-  /** A server passes on a command, a file or a log of one of its users. These must not displace its own calls. */
-  readonly isForGuest: boolean;
-}
-
-export interface CallShares {
-  /**
-   * Reserves a slot for a call. Dispose of the result to release it.
-   * @throws BlixardError TOO_MANY_REQUESTS
-   */
-  enter(caller: Caller, address: string | undefined, kind: CallKind): Disposable;
 }
 
 interface Place extends CallShareLimits {
@@ -43,26 +31,27 @@ interface Place extends CallShareLimits {
 export const STRANGERS_PART = 1 / 8;
 const nodeLimits: CallShareLimits = { maximumCalls: 256, maximumStreamingCalls: 128 };
 
-export function createCallShares(limits: CallShareLimits): CallShares {
+/** Returns a function that reserves a slot for a call, or says why there is none. Dispose of a slot to release it. */
+export function createCallShares(limits: CallShareLimits) {
   /** Only administrators add nodes, so this stays small. */
   const places = new Map<string, { readonly calls: Shares; readonly streams: Shares }>();
 
-  return {
-    enter(caller, address, { isStream, isForGuest }) {
-      const { name, holders = [], maximumCalls, maximumStreamingCalls } = placeOf(caller, address, limits, isForGuest);
-      const { calls, streams } = places.getOrInsertComputed(name, () => ({
-        calls: createShares(maximumCalls),
-        streams: createShares(maximumStreamingCalls),
-      }));
-      const call = calls.take(...holders);
-      if (call === undefined) throw tooMany("calls", holders.at(-1) ?? name);
-      if (!isStream) return call;
-      const stream = streams.take(...holders);
-      const release = (): void => [call, stream].forEach((slot) => slot?.[Symbol.dispose]());
-      if (stream !== undefined) return { [Symbol.dispose]: release };
-      release();
-      throw tooMany("streams", holders.at(-1) ?? name);
-    },
+  return (caller: Caller, address: string | undefined, method: DescMethod | undefined): Disposable | Refusal => {
+    // A server passes on the commands, files and logs of its users. These must not displace its own calls.
+    const isForGuest = carriesGuestTraffic(method);
+    const { name, holders = [], maximumCalls, maximumStreamingCalls } = placeOf(caller, address, limits, isForGuest);
+    const { calls, streams } = places.getOrInsertComputed(name, () => ({
+      calls: createShares(maximumCalls),
+      streams: createShares(maximumStreamingCalls),
+    }));
+    const call = calls.take(...holders);
+    if (call === undefined) return tooMany("calls", holders.at(-1) ?? name);
+    if (!isStream(method)) return call;
+    const stream = streams.take(...holders);
+    const release = (): void => [call, stream].forEach((slot) => slot?.[Symbol.dispose]());
+    if (stream !== undefined) return { [Symbol.dispose]: release };
+    release();
+    return tooMany("streams", holders.at(-1) ?? name);
   };
 }
 
@@ -91,8 +80,9 @@ function placeOf(caller: Caller, address: string | undefined, limits: CallShareL
   return { name: "TCP", ...limits, holders: [...projects, name] };
 }
 
-function tooMany(what: string, whose: string): BlixardError {
-  return new BlixardError("TOO_MANY_REQUESTS", `the node has no room for more ${what} of ${whose}`, {
+function tooMany(what: string, whose: string): Refusal {
+  const error = new BlixardError("TOO_MANY_REQUESTS", `the node has no room for more ${what} of ${whose}`, {
     hint: "Try again later, or end calls that you no longer need.",
   });
+  return { reason: "overload", error };
 }

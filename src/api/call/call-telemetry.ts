@@ -11,8 +11,8 @@ import {
 import { rpcServer } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { describePrincipal } from "#model/access/principal.ts";
-import type { CounterCell, HistogramCell, ManualSpan, Telemetry, UpDownCounterCell } from "#telemetry/port.ts";
-import { type Call, isStream, type ListenerKind, type RejectionReason, type RpcSystem } from "./call.ts";
+import type { HistogramCell, ManualSpan, Telemetry } from "#telemetry/port.ts";
+import { type Call, isStream, type ListenerKind, type RejectionReason } from "./call.ts";
 import { isServerFailure, statusNameOf } from "./errors.ts";
 import type { SpanPlace } from "./trace-headers.ts";
 
@@ -44,67 +44,41 @@ export interface CallTelemetry {
   rejected(reason: RejectionReason): void;
 }
 
-/** The name that the caller used, as the conventions require, not the address. */
-interface CalledServer {
-  readonly address: string | undefined;
-  readonly port: number | undefined;
-}
-
-interface MethodCells {
-  readonly callActive: UpDownCounterCell;
-  readonly streamActive: UpDownCounterCell;
-  readonly requestSize: HistogramCell;
-  readonly responseSize: HistogramCell;
-  readonly durationByStatus: Map<string, readonly HistogramCell[]>;
-}
-
 const rejectionReasons = ["auth", "overload", "invalid", "shutting_down"] as const satisfies readonly RejectionReason[];
 
 /** @param monotonicMs a monotonic clock */
 export function createCallTelemetry({ metrics, tracing }: Telemetry, monotonicMs: () => number): CallTelemetry {
+  type MethodCells = ReturnType<typeof bindMethod>;
   const cellsByMethod = { grpc: new Map<string, MethodCells>(), connectrpc: new Map<string, MethodCells>() };
+  const bindRejections = (reason: RejectionReason) =>
+    metrics.bind(grpcServerRejected, { "blixard.grpc.rejection_reason": reason });
   // The counters are bound at once, so that rejections that never happened are 0 instead of missing.
-  const rejections = new Map<RejectionReason, CounterCell>(
-    rejectionReasons.map((reason) => [
-      reason,
-      metrics.bind(grpcServerRejected, { "blixard.grpc.rejection_reason": reason }),
-    ]),
-  );
+  const rejections = new Map(rejectionReasons.map((reason) => [reason, bindRejections(reason)]));
 
-  function cellsOf(system: RpcSystem, method: string): MethodCells {
-    return cellsByMethod[system].getOrInsertComputed(method, () => {
-      const attributes = { "rpc.system.name": system, "rpc.method": method };
-      return {
-        callActive: metrics.bind(grpcServerCallActive, attributes),
-        streamActive: metrics.bind(grpcServerStreamActive, attributes),
-        requestSize: metrics.bind(grpcServerRequestSize, attributes),
-        responseSize: metrics.bind(grpcServerResponseSize, attributes),
-        durationByStatus: new Map(),
-      };
-    });
-  }
-
-  function durationsOf({ system, rpcMethod }: Call, cells: MethodCells, status: string): readonly HistogramCell[] {
-    return cells.durationByStatus.getOrInsertComputed(status, () => {
-      const attributes = {
-        "rpc.system.name": system,
-        "rpc.method": rpcMethod,
-        "rpc.status_code": status,
-        "error.type": isServerFailure(status) ? status : undefined,
-      };
-      return [metrics.bind(rpcServerCallDuration, attributes), metrics.bind(grpcServerCallDuration, attributes)];
-    });
+  function bindMethod({ system, rpcMethod }: Call) {
+    const attributes = { "rpc.system.name": system, "rpc.method": rpcMethod };
+    const durations = new Map<string, readonly HistogramCell[]>();
+    function bindDurations(status: string): readonly HistogramCell[] {
+      const errorType = isServerFailure(status) ? status : undefined;
+      const outcome = { ...attributes, "rpc.status_code": status, "error.type": errorType };
+      return [metrics.bind(rpcServerCallDuration, outcome), metrics.bind(grpcServerCallDuration, outcome)];
+    }
+    return {
+      callActive: metrics.bind(grpcServerCallActive, attributes),
+      streamActive: metrics.bind(grpcServerStreamActive, attributes),
+      requestSize: metrics.bind(grpcServerRequestSize, attributes),
+      responseSize: metrics.bind(grpcServerResponseSize, attributes),
+      durationsOf: (status: string) => durations.getOrInsertComputed(status, bindDurations),
+    };
   }
 
   return {
     startSpan(call, place, peer, originalMethod) {
-      // Callers on a Unix socket use no name.
-      const server = parseAuthority(peer.listener === "tcp" ? (peer.authority ?? "") : "");
+      // The conventions require the name that the caller used. Callers on a Unix socket use none.
+      const [, bracketed, bare, port] = AUTHORITY.exec(peer.listener === "tcp" ? (peer.authority ?? "") : "") ?? [];
       return tracing.startSpan(rpcServer, {
         // Without an explicit parent, the span would belong to the code that opened the listener.
-        parent: place.parent,
-        baggage: place.baggage,
-        links: place.links,
+        ...place,
         // Nodes continue the traces of others.
         caller: call.caller.principal.kind === "node" ? undefined : describePrincipal(call.caller.principal),
         name: call.rpcMethod,
@@ -114,8 +88,8 @@ export function createCallTelemetry({ metrics, tracing }: Telemetry, monotonicMs
           "blixard.grpc.listener": peer.listener,
           "network.transport": peer.listener,
           "rpc.method_original": call.rpcMethod === OTHER_METHOD ? originalMethod : undefined,
-          "server.address": server.address,
-          "server.port": server.port,
+          "server.address": bracketed ?? bare,
+          "server.port": port === undefined ? undefined : Number(port),
           "network.peer.address": peer.address,
           "client.address": peer.address,
           "network.peer.port": peer.port,
@@ -135,7 +109,7 @@ export function createCallTelemetry({ metrics, tracing }: Telemetry, monotonicMs
       span.end();
     },
     measure(call) {
-      const cells = cellsOf(call.system, call.rpcMethod);
+      const cells = cellsByMethod[call.system].getOrInsertComputed(call.rpcMethod, () => bindMethod(call));
       const startMs = monotonicMs();
       cells.callActive.add(1);
       if (isStream(call.method)) cells.streamActive.add(1);
@@ -147,15 +121,10 @@ export function createCallTelemetry({ metrics, tracing }: Telemetry, monotonicMs
           if (isStream(call.method)) cells.streamActive.add(-1);
           const status = call.failure === undefined ? "OK" : statusNameOf(call.failure);
           const seconds = (monotonicMs() - startMs) / 1000;
-          for (const cell of durationsOf(call, cells, status)) cell.record(seconds, call.span?.context);
+          for (const cell of cells.durationsOf(status)) cell.record(seconds, call.span?.context);
         },
       };
     },
     rejected: (reason) => rejections.get(reason)?.add(1),
   };
-}
-
-function parseAuthority(authority: string): CalledServer {
-  const [, bracketed, bare, port] = AUTHORITY.exec(authority) ?? [];
-  return { address: bracketed ?? bare, port: port === undefined ? undefined : Number(port) };
 }

@@ -2,99 +2,64 @@
  * Handles an HTTP request: identifies the caller and the method, checks access and limits, and starts the span.
  * `answer-call.ts` does the rest, in the async context of the call's span until the last message.
  */
-import type { DescMethod } from "@bufbuild/protobuf";
-import type { UniversalHandler } from "@connectrpc/connect/protocol";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createTurnQueue } from "#base/turns.ts";
 import { describePrincipal, maySee } from "#model/access/principal.ts";
 import type { ManualSpan, Telemetry } from "#telemetry/port.ts";
+import type { Routes } from "../routes.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
-import { type ActiveCalls, createActiveCalls, shuttingDown } from "./active-calls.ts";
+import { type ActiveCalls, shuttingDown } from "./active-calls.ts";
 import { answerCall, type AnswerLimits, type Exchange } from "./answer-call.ts";
 import { createDenialAudit } from "./audit.ts";
-import { type Call, type Caller, isStream, type Refusal, type RejectionReason } from "./call.ts";
+import type { Call, Caller, Refusal, RejectionReason } from "./call.ts";
 import { recheckProject } from "./call-project.ts";
 import { type CallShareLimits, createCallShares } from "./call-shares.ts";
 import { type CallTelemetry, OTHER_METHOD } from "./call-telemetry.ts";
 import { statusNameOf } from "./errors.ts";
 import { carriesGuestTraffic, createGuestTraffic } from "./guest-traffic.ts";
-import { type CallRules, foreignRules, rulesOnNode } from "./method-rules.ts";
-import { contentTypeOf, headerOf, pathOf } from "./request-headers.ts";
+import type { IdentifyCaller } from "./identify-caller.ts";
+import { foreignRules } from "./method-rules.ts";
+import { contentTypeOf, headerOf, hostOf, pathOf } from "./request-headers.ts";
 import { planSpanPlace, SAMPLING_HEADER } from "./trace-headers.ts";
 import { destroy } from "./write-response.ts";
 
 export interface CallLimits extends CallShareLimits, AnswerLimits {}
 
-export interface DispatcherRoutes {
-  readonly handlers: readonly UniversalHandler[];
-  /** Methods that another node serves. That node checks their callers. */
-  readonly forwardedPaths: ReadonlySet<string>;
-  /** Handlers for unknown methods. They only refuse calls. */
-  readonly unknown: { readonly unary: UniversalHandler; readonly stream: UniversalHandler };
-}
-
 export interface DispatcherOptions {
-  readonly routes: DispatcherRoutes;
+  /** The routes change with the node's role. */
+  readonly routes: () => Routes;
+  readonly active: ActiveCalls;
   readonly telemetry: Telemetry;
   readonly callTelemetry: CallTelemetry;
   readonly limits: CallLimits;
   readonly clock: Clock;
 }
 
-/** Identifies callers of a listener. */
-export interface ListenerView {
-  identify(request: HttpRequest, rules: CallRules): { readonly caller: Caller; readonly refusal: Refusal | undefined };
-}
-
-export interface Dispatcher extends Pick<ActiveCalls, "drain" | "recheckCallers" | "abort" | "idle"> {
-  /** Returns who has called. */
-  dispatch(view: ListenerView, request: HttpRequest, response: HttpResponse): Caller;
-  /** Whether only servers may make this call. */
-  isForServers(request: HttpRequest): boolean;
-  /** See `ApiServer.replaceServices`. */
-  replaceRoutes(routes: DispatcherRoutes): Promise<void>;
-}
-
 const MAXIMUM_METHOD_LENGTH = 128;
 
-export function createDispatcher(options: DispatcherOptions): Dispatcher {
-  const { telemetry, limits } = options;
-  const active = createActiveCalls();
+/** Returns a function that begins to answer a request, and returns who has called. */
+export function createDispatcher(options: DispatcherOptions) {
+  const { telemetry, limits, active } = options;
   const serve = createCallServer(options);
-  let table = createTable(options.routes);
-  const shares = createCallShares(limits);
+  const takeSlot = createCallShares(limits);
   const traffic = createGuestTraffic(options.clock);
 
-  /** Reserves a slot in the caller's share, or returns why there is none. */
-  function findPlace(
-    caller: Caller,
-    address: string | undefined,
-    method: DescMethod | undefined,
-  ): Disposable | Refusal {
-    if (active.isDraining()) return { reason: "shutting_down", error: shuttingDown() };
-    try {
-      return shares.enter(caller, address, { isStream: isStream(method), isForGuest: carriesGuestTraffic(method) });
-    } catch (error) {
-      return { reason: "overload", error: toBlixardError(error) };
-    }
-  }
-
-  function createExchange(
-    view: ListenerView,
-    request: HttpRequest,
-    response: HttpResponse,
-  ): { readonly exchange: Exchange; readonly place: Disposable | undefined } {
+  return (identify: IdentifyCaller, request: HttpRequest, response: HttpResponse): Caller => {
+    response.on("error", () => undefined);
+    const { byPath, unknown } = options.routes();
     const path = pathOf(request);
-    const known = table.handlers.get(path);
+    const known = byPath.get(path);
     const method = known?.handler.method;
     const rules = known?.rules ?? foreignRules;
     const contentType = contentTypeOf(request);
-    const handler =
-      known?.handler ?? (contentType.startsWith("application/connect+") ? table.unknown.stream : table.unknown.unary);
-    const { caller, refusal } = view.identify(request, rules);
+    const handler = known?.handler ?? (contentType.startsWith("application/connect+") ? unknown.stream : unknown.unary);
+    const { caller, refusal } = identify(request, rules);
     const peerAddress = caller.listener === "unix" ? undefined : request.socket.remoteAddress;
-    const place = refusal === undefined ? findPlace(caller, peerAddress, method) : refusal;
+    const closing: Refusal | undefined = active.isDraining
+      ? { reason: "shutting_down", error: shuttingDown() }
+      : undefined;
+    const place = refusal ?? closing ?? takeSlot(caller, peerAddress, method);
     const isRefused = "error" in place;
     // Heartbeats and health checks never stop, and strangers must not slow anything down.
     if (!isRefused && rules.traced && ["user", "owner"].includes(caller.principal.kind)) traffic.noteCall();
@@ -112,7 +77,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       pace: !isRefused && carriesGuestTraffic(method) ? traffic.open(holderOf, abort.signal) : undefined,
       refusal: isRefused ? place : known === undefined ? unknownMethod(path) : undefined,
       recheck() {
-        const now = view.identify(request, rules);
+        const now = identify(request, rules);
         const before = call.latestPrincipal;
         call.latestPrincipal = now.caller.principal;
         return now.refusal ?? recheckProject(call, before);
@@ -123,35 +88,14 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       reachedHandler: false,
       failure: undefined,
     };
-    return { exchange: { call, handler, request, response }, place: isRefused ? undefined : place };
-  }
-
-  return {
-    dispatch(view, request, response) {
-      response.on("error", () => undefined);
-      const { exchange, place } = createExchange(view, request, response);
-      const { call } = exchange;
-      const served = serve(exchange)
-        .catch((error: unknown) => {
-          telemetry.logger.error("a call could not be served", { "rpc.method": call.rpcMethod }, error);
-          destroy(response);
-        })
-        .finally(() => {
-          place?.[Symbol.dispose]();
-          active.delete(call);
-        });
-      active.add(call, served);
-      return call.caller;
-    },
-    isForServers: (request) => table.handlers.get(pathOf(request))?.rules.requiredRole === "server",
-    replaceRoutes(routes) {
-      table = createTable(routes);
-      return active.outlast(routes.forwardedPaths);
-    },
-    drain: active.drain,
-    recheckCallers: active.recheckCallers,
-    abort: active.abort,
-    idle: active.idle,
+    const served = serve({ call, handler, request, response })
+      .catch((error: unknown) => {
+        telemetry.logger.error("a call could not be served", { "rpc.method": call.rpcMethod }, error);
+        destroy(response);
+      })
+      .finally(() => (isRefused ? undefined : place[Symbol.dispose]()));
+    active.add(call, served);
+    return caller;
   };
 }
 
@@ -169,7 +113,7 @@ function createCallServer({ telemetry, callTelemetry, limits, clock }: Dispatche
     );
     const place = planSpanPlace(incoming, isKnown, headerOf(request, SAMPLING_HEADER));
     const { remoteAddress, remotePort } = request.socket;
-    const authority = headerOf(request, ":authority") ?? headerOf(request, "host");
+    const authority = hostOf(request);
     const peer = { listener: call.caller.listener, address: remoteAddress, port: remotePort, authority };
     return callTelemetry.startSpan(call, place, peer, pathOf(request).slice(1, MAXIMUM_METHOD_LENGTH + 1));
   }
@@ -190,15 +134,6 @@ function createCallServer({ telemetry, callTelemetry, limits, clock }: Dispatche
     if (rejection === "auth" && isWorthRecording(call)) auditDenial(call);
     if (span !== undefined) callTelemetry.endSpan(span, call);
   };
-}
-
-/** The handlers by path. */
-function createTable({ handlers, forwardedPaths, unknown }: DispatcherRoutes) {
-  const entries = handlers.map((handler) => {
-    const rules = rulesOnNode(handler.method, forwardedPaths.has(handler.requestPath));
-    return [handler.requestPath, { handler, rules, name: handler.requestPath.slice(1) }] as const;
-  });
-  return { handlers: new Map(entries), unknown };
 }
 
 /** Refused calls could fill the recorder, and calls that read traces would clutter them. */

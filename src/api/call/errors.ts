@@ -27,10 +27,7 @@ const codeOfStatus: Readonly<Record<StatusName, Code>> = {
   DATA_LOSS: Code.DataLoss,
   INTERNAL: Code.Internal,
 };
-const statusOfCode: ReadonlyMap<Code, string> = new Map([
-  ...Object.entries(codeOfStatus).map(([name, code]) => [code, name] as const),
-  [Code.Unknown, "UNKNOWN"] as const,
-]);
+const statusOfCode = new Map(Object.entries(codeOfStatus).map(([name, code]) => [code, name]));
 
 /** gRPC name: `NOT_FOUND`. */
 export function statusNameOf(error: ConnectError): string {
@@ -58,11 +55,8 @@ const MAXIMUM_CAUSES = 8;
 /** Converts any error to a ConnectError. Returns existing ones unchanged. */
 export function toConnectError(error: unknown): ConnectError {
   if (error instanceof ConnectError) return completeConnectError(error);
-  if (error instanceof BlixardError) return fromBlixardError(explainSystemError(error) ?? error);
-  if (isNamed(error, "AbortError")) return fromBlixardError(new BlixardError("CANCELLED", "the call was cancelled"));
-  if (isNamed(error, "TimeoutError")) return fromBlixardError(new BlixardError("DEADLINE_EXCEEDED", error.message));
-  const explained = explainSystemError(error);
-  if (explained !== undefined) return fromBlixardError(explained);
+  const known = explain(error);
+  if (known !== undefined) return fromBlixardError(known);
   const hidden = new BlixardError("INTERNAL", "an error that Blixard did not expect", {
     hint: "This is a bug in Blixard. Please report it with the details from the node's log.",
   });
@@ -73,13 +67,16 @@ export function toConnectError(error: unknown): ConnectError {
 
 /** Whether details were hidden from the caller. */
 export function isUnexpected(error: unknown): boolean {
-  return (
-    !(error instanceof ConnectError) &&
-    !(error instanceof BlixardError) &&
-    !isNamed(error, "AbortError") &&
-    !isNamed(error, "TimeoutError") &&
-    explainSystemError(error) === undefined
-  );
+  return !(error instanceof ConnectError) && explain(error) === undefined;
+}
+
+function explain(error: unknown): BlixardError | undefined {
+  if (error instanceof BlixardError) return explainSystemError(error) ?? error;
+  if (!(error instanceof Error)) return undefined;
+  // These are the default reasons of an AbortSignal.
+  if (error.name === "AbortError") return new BlixardError("CANCELLED", "the call was cancelled");
+  if (error.name === "TimeoutError") return new BlixardError("DEADLINE_EXCEEDED", error.message);
+  return explainSystemError(error);
 }
 
 function fromBlixardError(error: BlixardError): ConnectError {
@@ -132,11 +129,6 @@ function describeProtocolError(error: ConnectError): BlixardError {
     DEADLINE_EXCEEDED: "Allow more time, or check the node's health.",
   };
   return new BlixardError(code, message, { hint: hints[code] });
-}
-
-/** Default reasons of AbortSignal. */
-function isNamed(error: unknown, name: string): error is Error {
-  return error instanceof Error && error.name === name;
 }
 
 function shorten(text: string): string {

@@ -75,15 +75,7 @@ function unpack(message: Buffer, maximumBytes: number): Promise<Buffer | undefin
   return gunzip(message, { maxOutputLength: maximumBytes }).catch(() => undefined);
 }
 
-interface ByteReader {
-  /** Returns this number of bytes, or fewer at the end. */
-  read(length: number): Promise<Buffer>;
-  /** Returns the next bytes. */
-  next(): Promise<Uint8Array | undefined>;
-  close(): Promise<void>;
-}
-
-function createByteReader(body: AsyncIterable<Uint8Array>): ByteReader {
+function createByteReader(body: AsyncIterable<Uint8Array>) {
   const iterator = body[Symbol.asyncIterator]();
   let left: Buffer | undefined;
 
@@ -97,7 +89,8 @@ function createByteReader(body: AsyncIterable<Uint8Array>): ByteReader {
 
   return {
     next,
-    async read(length) {
+    /** Returns this number of bytes, or fewer at the end. */
+    async read(length: number): Promise<Buffer> {
       const pieces: Buffer[] = [];
       for (let missing = length; missing > 0;) {
         const piece = await next();

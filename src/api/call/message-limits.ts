@@ -104,11 +104,8 @@ export function checkBinaryMessage(schema: DescMessage, bytes: Uint8Array): numb
 const shapesByMessage = new WeakMap<DescMessage, FieldShapes>();
 
 function shapesOf(schema: DescMessage): FieldShapes {
-  const known = shapesByMessage.get(schema);
-  if (known !== undefined) return known;
-  const shapes = new Map(schema.fields.map((field) => [field.number, shapeOf(field)]));
-  shapesByMessage.set(schema, shapes);
-  return shapes;
+  const describe = () => new Map(schema.fields.map((field) => [field.number, shapeOf(field)]));
+  return shapesByMessage.getOrInsertComputed(schema, describe);
 }
 
 function shapeOf(field: DescField): FieldShape {

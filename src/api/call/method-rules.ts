@@ -2,6 +2,7 @@
 import { getOption, type DescMethod } from "@bufbuild/protobuf";
 import { CallerRole, MethodScope, rules as rulesOption } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import type { RequiredRole, Scope } from "#model/access/principal.ts";
+import { createEnumCodec } from "#wire/enum-codec.ts";
 
 export interface CallRules {
   readonly requiredRole: RequiredRole;
@@ -18,14 +19,7 @@ export interface CallRules {
   readonly unrepeatable: boolean;
 }
 
-const requiredRoles: Readonly<Record<number, RequiredRole>> = {
-  [CallerRole.PUBLIC]: "public",
-  [CallerRole.VIEWER]: "viewer",
-  [CallerRole.OPERATOR]: "operator",
-  [CallerRole.ADMIN]: "admin",
-  [CallerRole.NODE]: "node",
-  [CallerRole.SERVER]: "server",
-};
+const roleCodec = createEnumCodec(CallerRole);
 
 const scopes: Readonly<Record<number, Scope>> = {
   [MethodScope.CLUSTER]: "cluster",
@@ -56,7 +50,7 @@ export function rulesOf(method: DescMethod): CallRules {
   const { role, scope, audited, untraced, slow, unrepeatable, openToNodes } = getOption(method, rulesOption);
   const namesProject = method.input.fields.some(({ name }) => name === "project");
   return {
-    requiredRole: requiredRoles[role] ?? "server",
+    requiredRole: roleCodec.fromWire(role) ?? "server",
     isOpenToNodes: openToNodes,
     scope: scopes[scope] ?? (namesProject ? "project" : "cluster"),
     namesProject,

@@ -3,23 +3,18 @@ import { BlixardError } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { HttpRequest } from "../transport/http-front.ts";
 import { toConnectError } from "./errors.ts";
-
-export interface ReadBodyOptions {
-  /** This aborts the call. Its reason is sent to the caller. */
-  readonly abort: AbortController;
-  /** Maximum pause, after which the call is aborted. Undefined: no limit. */
-  readonly idleTimeoutMs: number | undefined;
-  readonly onBytes: (bytes: Uint8Array) => void;
-  readonly onEnd: () => void;
-}
+import type { MessageSizer } from "./message-sizes.ts";
 
 /**
  * Throws errors that Connect can send. Does not destroy the request when the reader stops, because the response still
  * has to be sent.
+ * @param idleTimeoutMs after a longer pause, the call is aborted. Undefined: no limit
  */
 export async function* readBody(
   request: HttpRequest,
-  { abort, idleTimeoutMs, onBytes, onEnd }: ReadBodyOptions,
+  abort: AbortController,
+  idleTimeoutMs: number | undefined,
+  sizer: MessageSizer,
 ): AsyncGenerator<Uint8Array> {
   const iterator = request.iterator({ destroyOnReturn: false });
   let isWaiting = false;
@@ -35,10 +30,10 @@ export async function* readBody(
       isWaiting = false;
       if (next.done === true) break;
       const bytes = next.value as Uint8Array;
-      onBytes(bytes);
+      sizer.add(bytes);
       yield bytes;
     }
-    onEnd();
+    sizer.end();
   } catch (error) {
     if (abort.signal.aborted || error instanceof BlixardError) throw toConnectError(error);
     throw toConnectError(new BlixardError("CANCELLED", "the caller disconnected", { cause: error }));

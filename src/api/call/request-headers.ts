@@ -15,3 +15,7 @@ export function headerOf(request: HttpRequest, name: string): string | undefined
   const value = request.headers[name];
   return Array.isArray(value) ? value.join(",") : value;
 }
+
+export function hostOf(request: HttpRequest): string | undefined {
+  return "authority" in request ? request.authority : request.headers.host;
+}

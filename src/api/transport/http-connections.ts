@@ -5,6 +5,7 @@
 import type { Http2Session } from "node:http2";
 import type { Duplex } from "node:stream";
 import { holderOfAddress, itemsOfLargestHolder } from "#base/shares.ts";
+import type { CertifiedPeer } from "./tls-front.ts";
 
 export interface ConnectionLimits {
   /** Connections of nodes do not count. */
@@ -28,58 +29,38 @@ export type ConnectionHolder =
 /** Strangers may keep this part of the connections, so that a new caller has the time to show its credentials. */
 export const STRANGERS_CONNECTIONS = 1 / 8;
 
-export interface HttpConnection<Certified> {
+export interface HttpConnection {
   /** Undefined if it is not a TCP connection. */
   readonly address: string | undefined;
   holder: ConnectionHolder;
   /** The encrypted connection after a handshake. */
   socket: Duplex;
   /** Identity of the TLS client. Undefined without TLS. */
-  certified?: Certified;
+  certified?: CertifiedPeer;
   session?: Http2Session;
   isNode: boolean;
   activeCalls: number;
   timer?: NodeJS.Timeout;
 }
 
-export interface HttpConnections<Certified> {
-  /** Undefined if the connection was refused. */
-  open(socket: Duplex, address: string | undefined): HttpConnection<Certified> | undefined;
-  /** Counts a connection as one of a node. @returns false if nodes have too many */
-  admitNode(connection: HttpConnection<Certified>): boolean;
-  /** Something else uses the connection now. */
-  release(connection: HttpConnection<Certified>): void;
-  /** @returns call this when the call has ended */
-  beginCall(connection: HttpConnection<Certified>): () => void;
-  /** Closes idle connections now, and others after their last call. */
-  drain(): void;
-  readonly isDraining: boolean;
-  /** Closes all connections immediately. */
-  destroy(): void;
-  /** Resolves when there is no connection left. */
-  closed(): Promise<void>;
-}
+export type HttpConnections = ReturnType<typeof createHttpConnections>;
 
 /** @param onOverload a connection was refused or closed because of the limit */
-export function createHttpConnections<Certified>(
-  limits: ConnectionLimits,
-  onOverload: (address: string | undefined) => void,
-): HttpConnections<Certified> {
-  type Connection = HttpConnection<Certified>;
+export function createHttpConnections(limits: ConnectionLimits, onOverload: (address: string | undefined) => void) {
   /** The one that has been idle for longest comes first. */
-  const connections = new Set<Connection>();
+  const connections = new Set<HttpConnection>();
   const emptied: (() => void)[] = [];
   let nodeConnections = 0;
   let isDraining = false;
 
-  function release(connection: Connection): void {
+  function release(connection: HttpConnection): void {
     clearTimeout(connection.timer);
     if (!connections.delete(connection)) return;
     if (connection.isNode) nodeConnections--;
     if (connections.size === 0) for (const resolve of emptied.splice(0)) resolve();
   }
 
-  function refuse({ socket, address }: Pick<Connection, "socket" | "address">): void {
+  function refuse({ socket, address }: Pick<HttpConnection, "socket" | "address">): void {
     onOverload(address);
     socket.destroy();
   }
@@ -87,17 +68,15 @@ export function createHttpConnections<Certified>(
   /** Otherwise, clients that only hold connections could lock out all others. */
   function makeRoom(): boolean {
     if (connections.size - nodeConnections < limits.maximumConnections) return true;
-    const victim = chooseVictim(
-      [...connections].filter(({ isNode }) => !isNode),
-      limits.maximumConnections,
-    );
+    const others = [...connections].filter(({ isNode }) => !isNode);
+    const victim = chooseVictim(others, limits.maximumConnections);
     if (victim === undefined) return false;
     refuse(victim);
     release(victim);
     return true;
   }
 
-  function endCall(connection: Connection): void {
+  function endCall(connection: HttpConnection): void {
     connection.activeCalls--;
     if (connection.activeCalls > 0) return;
     if (connections.delete(connection)) connections.add(connection);
@@ -107,7 +86,8 @@ export function createHttpConnections<Certified>(
   }
 
   return {
-    open(socket, address) {
+    /** Undefined if the connection was refused. */
+    open(socket: Duplex, address: string | undefined): HttpConnection | undefined {
       if (isDraining) {
         socket.destroy();
         return undefined;
@@ -117,13 +97,14 @@ export function createHttpConnections<Certified>(
         return undefined;
       }
       const holder: ConnectionHolder = { kind: address === undefined ? "owner" : "stranger" };
-      const connection: Connection = { address, holder, socket, isNode: false, activeCalls: 0 };
+      const connection: HttpConnection = { address, holder, socket, isNode: false, activeCalls: 0 };
       connections.add(connection);
       socket.once("close", () => release(connection));
       closeAfter(connection, limits.headerTimeoutMs);
       return connection;
     },
-    admitNode(connection) {
+    /** Counts a connection as one of a node. @returns false if nodes have too many */
+    admitNode(connection: HttpConnection): boolean {
       if (nodeConnections >= limits.maximumNodeConnections) {
         refuse(connection);
         return false;
@@ -132,22 +113,23 @@ export function createHttpConnections<Certified>(
       nodeConnections++;
       return true;
     },
+    /** Something else uses the connection now. */
     release,
-    beginCall(connection) {
+    /** @returns call this when the call has ended */
+    beginCall(connection: HttpConnection): () => void {
       connection.activeCalls++;
       clearTimeout(connection.timer);
       return () => endCall(connection);
     },
-    drain() {
+    /** Closes idle connections now, and others after their last call. */
+    drain(): void {
       isDraining = true;
       for (const { socket, session, activeCalls } of connections) {
         if (session !== undefined) session.close();
         else if (activeCalls === 0) socket.destroy();
       }
     },
-    get isDraining() {
-      return isDraining;
-    },
+    isDraining: () => isDraining,
     destroy() {
       isDraining = true;
       for (const { socket, session } of connections) {
@@ -155,14 +137,15 @@ export function createHttpConnections<Certified>(
         socket.destroy();
       }
     },
-    closed() {
+    /** Resolves when there is no connection left. */
+    closed(): Promise<void> {
       if (connections.size === 0) return Promise.resolve();
       return new Promise((resolve) => void emptied.push(resolve));
     },
   };
 }
 
-function closeAfter(connection: HttpConnection<unknown>, timeoutMs: number): void {
+function closeAfter(connection: HttpConnection, timeoutMs: number): void {
   clearTimeout(connection.timer);
   if (connection.socket.destroyed) return;
   connection.timer = setTimeout(() => connection.socket.destroy(), timeoutMs);
@@ -173,7 +156,7 @@ function closeAfter(connection: HttpConnection<unknown>, timeoutMs: number): voi
  * A busy connection can give way too, because a caller that reads no answers stays busy for as long as it likes.
  * @param connections the one that has been idle for longest comes first
  */
-function chooseVictim<T extends HttpConnection<unknown>>(connections: readonly T[], maximum: number): T | undefined {
+function chooseVictim(connections: readonly HttpConnection[], maximum: number): HttpConnection | undefined {
   const strangers = connections.filter(({ holder }) => holder.kind === "stranger");
   const known = connections.filter(
     ({ holder, activeCalls }) => holder.kind === "user" || (holder.kind === "owner" && activeCalls === 0),

@@ -4,16 +4,18 @@ import { type ClientHttp2Session, connect as connectHttp2, constants } from "nod
 import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
 import { connect } from "node:tls";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import { createHttpFront } from "./http-front.ts";
-import { createTlsFront } from "./tls-front.ts";
+import { type CertifiedPeer, createTlsFront } from "./tls-front.ts";
 
 test("when many nodes give up their calls to a slow server at once, they keep their connections", async (t) => {
   const cluster = await createTrustedCluster("c");
   const [server, client] = [await cluster.node("node-1"), await cluster.node("node-2")];
+  const identify = (): CertifiedPeer => ({ principal: () => ({ kind: "node", nodeId: "node-2" }) });
   let overloads = 0;
-  const front = createHttpFront<string>({
+  const front = createHttpFront({
     limits: {
       maximumConnections: 20,
       maximumNodeConnections: 20,
@@ -22,8 +24,7 @@ test("when many nodes give up their calls to a slow server at once, they keep th
       headerTimeoutMs: 60_000,
       idleTimeoutMs: 60_000,
     },
-    tls: createTlsFront({ material: () => server, identify: () => "node", anonymous: "", refuse: () => "" }),
-    isNode: (certified) => certified === "node",
+    tls: createTlsFront({ material: () => server, identify }, [], createMemoryTelemetry().logger),
     // The answer begins, and never ends.
     onRequest: (_request, response) => void ("stream" in response && response.writeHead(200)),
     onOverload: () => overloads++,

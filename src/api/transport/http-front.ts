@@ -16,16 +16,15 @@ import {
 } from "node:http2";
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import type { TLSSocket } from "node:tls";
 import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import {
-  type ConnectionHolder,
   type ConnectionLimits,
   createHttpConnections,
   type HttpConnection,
   type HttpConnections,
   nameOfHolder,
 } from "./http-connections.ts";
+import { nodeIdOf, type TunnelGate } from "./node-tunnels.ts";
 import type { TlsFront } from "./tls-front.ts";
 
 export type HttpRequest = IncomingMessage | Http2ServerRequest;
@@ -37,7 +36,7 @@ export interface HttpFrontLimits extends ConnectionLimits {
   readonly maximumHeaderBytes: number;
 }
 
-export interface HttpFrontOptions<Certified> {
+export interface HttpFrontOptions {
   readonly limits: HttpFrontLimits;
   /**
    * Replaces the host in requests. On a Unix socket, the host has no meaning and may be invalid: gRPC's C core sends
@@ -45,23 +44,16 @@ export interface HttpFrontOptions<Certified> {
    */
   readonly host?: string | undefined;
   /** Absent: connections that begin with a TLS handshake are refused. */
-  readonly tls?: TlsFront<Certified> | undefined;
-  /** Whether the client is a node of the cluster. */
-  readonly isNode?: (certified: Certified) => boolean;
-  /** Must not throw. `certified`: identity of the TLS client. Undefined without TLS. Call `hold` when the caller is known. */
-  readonly onRequest: (
-    request: HttpRequest,
-    response: HttpResponse,
-    certified: Certified | undefined,
-    hold: (holder: ConnectionHolder) => void,
-  ) => void;
+  readonly tls?: TlsFront | undefined;
+  /** It must not throw, and sets the `holder` of the connection when it knows the caller. */
+  readonly onRequest: (request: HttpRequest, response: HttpResponse, connection: HttpConnection | undefined) => void;
   /** A connection was refused or closed because of the limit. */
   readonly onOverload: (address: string | undefined) => void;
-  /** Handle TLS connections by protocol (ALPN). These no longer count as connections for calls. */
-  readonly tunnels?: ReadonlyMap<string, (encrypted: TLSSocket, raw: Socket, certified: Certified) => void>;
+  /** Connections with the protocol of a tunnel no longer count as connections for calls. */
+  readonly tunnels?: TunnelGate;
 }
 
-export interface HttpFront extends Pick<HttpConnections<unknown>, "drain" | "destroy" | "closed"> {
+export interface HttpFront extends Pick<HttpConnections, "drain" | "destroy" | "closed"> {
   /** Node's HTTP servers work with any duplex stream. Only a socket can begin a TLS handshake. */
   accept(socket: Duplex): void;
 }
@@ -83,19 +75,19 @@ export const RESETS_PER_SECOND = 100;
 const RESET_BURST = 500;
 const MAXIMUM_HEADERS = 100;
 
-export function createHttpFront<Certified = never>(options: HttpFrontOptions<Certified>): HttpFront {
+export function createHttpFront(options: HttpFrontOptions): HttpFront {
   const { limits, host, onRequest, onOverload } = options;
   const { http1, http2 } = createHttpServers(limits);
-  const connections = createHttpConnections<Certified>(limits, onOverload);
-  const bySocket = new WeakMap<Duplex, HttpConnection<Certified>>();
-  const bySession = new WeakMap<Http2Session, HttpConnection<Certified>>();
+  const connections = createHttpConnections(limits, onOverload);
+  const bySocket = new WeakMap<Duplex, HttpConnection>();
+  const bySession = new WeakMap<Http2Session, HttpConnection>();
   /** Each holder has its own rate. Only administrators add users, so this stays small. */
   const resets = new Map<string, TokenBucket>();
   /** Node.js announces the session synchronously while it takes over the socket. */
-  let takenOver: HttpConnection<Certified> | undefined;
+  let takenOver: HttpConnection | undefined;
 
   /** The parser of HTTP/1.1 refuses everything that is not HTTP. */
-  function handOver(connection: HttpConnection<Certified>, protocol: Protocol): void {
+  function handOver(connection: HttpConnection, protocol: Protocol): void {
     const { socket } = connection;
     bySocket.set(socket, connection);
     takenOver = connection;
@@ -115,16 +107,6 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
     session.destroy(undefined, constants.NGHTTP2_ENHANCE_YOUR_CALM);
   }
 
-  function serve(
-    request: HttpRequest,
-    response: HttpResponse,
-    connection: HttpConnection<Certified> | undefined,
-  ): void {
-    onRequest(request, response, connection?.certified, (holder) => {
-      if (connection !== undefined) connection.holder = holder;
-    });
-  }
-
   function serveHttp2(request: Http2ServerRequest, response: Http2ServerResponse): void {
     const { stream } = request;
     const { session } = stream;
@@ -136,14 +118,14 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
     const connection = bySession.get(session);
     if (connection !== undefined) stream.once("close", connections.beginCall(connection));
     if (host !== undefined) request.headers[":authority"] = host;
-    serve(request, response, connection);
+    onRequest(request, response, connection);
   }
 
   http2.on("session", (session: Http2Session) => {
     if (takenOver === undefined) return;
     takenOver.session = session;
     bySession.set(session, takenOver);
-    if (connections.isDraining) session.close();
+    if (connections.isDraining()) session.close();
   });
   http2.on("request", serveHttp2);
   // Otherwise, Node.js would write the interim response itself, before the checks of the stream.
@@ -151,9 +133,9 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
   http1.on("request", (request, response) => {
     const connection = bySocket.get(request.socket);
     if (connection !== undefined) response.once("close", connections.beginCall(connection));
-    if (connections.isDraining) response.setHeader("Connection", "close");
+    if (connections.isDraining()) response.setHeader("Connection", "close");
     if (host !== undefined) request.headers.host = host;
-    serve(request, response, connection);
+    onRequest(request, response, connection);
   });
 
   return {
@@ -197,26 +179,22 @@ function createHttpServers(limits: HttpFrontLimits) {
 type Protocol = "http1" | "http2" | "tls";
 
 /** Finds the protocol of a connection, after its TLS handshake if it has one. Tunnels leave the front here. */
-function negotiate<Certified>(
-  { tls, tunnels, isNode }: HttpFrontOptions<Certified>,
-  connections: HttpConnections<Certified>,
-  connection: HttpConnection<Certified>,
+function negotiate(
+  { tls, tunnels }: HttpFrontOptions,
+  connections: HttpConnections,
+  connection: HttpConnection,
   decided: (protocol: Protocol) => void,
 ): void {
   const { socket } = connection;
   readPreface(socket, (protocol) => {
     if (protocol !== "tls" || tls === undefined || !(socket instanceof Socket)) return decided(protocol);
-    tls.secure(socket, (encrypted, certified) => {
-      const acceptTunnel = tunnels?.get(encrypted.alpnProtocol || "");
-      if (acceptTunnel !== undefined) {
-        connections.release(connection);
-        acceptTunnel(encrypted, socket, certified);
-        return;
-      }
+    tls(socket, (encrypted, certified) => {
+      if (tunnels?.admit(encrypted, socket, certified) === true) return connections.release(connection);
       encrypted.on("error", () => undefined);
       connection.socket = encrypted;
       connection.certified = certified;
-      if (isNode?.(certified) === true && !connections.admitNode(connection)) return;
+      // This only decides which limit of connections applies, so it need not wait for a check.
+      if (nodeIdOf(certified, true) !== undefined && !connections.admitNode(connection)) return;
       readPreface(encrypted, decided);
     });
   });

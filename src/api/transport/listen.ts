@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { chmod, lstat, mkdir, rename, rm } from "node:fs/promises";
-import { connect, createServer, type ListenOptions, type Server, type Socket } from "node:net";
+import { type AddressInfo, connect, createServer, type ListenOptions, type Server, type Socket } from "node:net";
 import { dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
@@ -13,11 +13,6 @@ import { systemCodeOf } from "#base/system-error.ts";
 export interface Listener {
   /** Accepts no more connections. Open ones continue, and are not awaited. */
   close(): Promise<void>;
-}
-
-export interface TcpListener extends Listener {
-  /** The actual port if port 0 was requested. */
-  readonly port: number;
 }
 
 const BACKLOG = 256;
@@ -65,16 +60,11 @@ export async function listenOnSocket(path: string, onConnection: (socket: Socket
   };
 }
 
-interface BoundSocket {
-  readonly server: Server;
-  readonly inode: number;
-}
-
 /**
  * The socket is created under another name and renamed, so that it appears with its permissions and replaces a dead
  * one.
  */
-async function bindSocket(path: string, onConnection: (socket: Socket) => void): Promise<BoundSocket> {
+async function bindSocket(path: string, onConnection: (socket: Socket) => void) {
   const temporary = join(dirname(path), `.${randomUUID().slice(0, 8)}`);
   const server = createServer({ noDelay: true }, onConnection);
   try {
@@ -97,7 +87,7 @@ async function bindSocket(path: string, onConnection: (socket: Socket) => void):
 export async function listenOnTcp(
   address: { readonly host: string; readonly port: number },
   onConnection: (socket: Socket) => void,
-): Promise<TcpListener> {
+): Promise<Listener & { readonly port: number }> {
   // Otherwise, the streams of a machine that has vanished would stay open, and count against its limit forever.
   const server = createServer({ noDelay: true }, (socket) => onConnection(socket.setKeepAlive(KEEP_ALIVE)));
   try {
@@ -105,9 +95,8 @@ export async function listenOnTcp(
   } catch (error) {
     throw describeListenError(error, address);
   }
-  const bound = server.address();
   return {
-    port: typeof bound === "object" && bound !== null ? bound.port : address.port,
+    port: (server.address() as AddressInfo).port,
     // Its callback would wait for all connections, also for those that tunnels have taken over.
     close: async () => void server.close(),
   };

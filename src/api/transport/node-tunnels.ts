@@ -1,5 +1,6 @@
 /** Admits the tunnels of other nodes, and resets them when their node loses access. */
 import type { Socket } from "node:net";
+import type { TLSSocket } from "node:tls";
 import type { TunnelListener } from "#peer/tunnel.ts";
 import type { CertificateHolder } from "#trust/certificate-holder.ts";
 
@@ -7,14 +8,15 @@ import type { CertificateHolder } from "#trust/certificate-holder.ts";
 export type NodeTunnels = Pick<TunnelListener, "protocol" | "accept">;
 
 export interface TunnelGate {
-  admit(tunnels: NodeTunnels, encrypted: Socket, raw: Socket, holder: CertificateHolder): void;
+  /** Returns false if the protocol of the connection (ALPN) is not that of a tunnel. */
+  admit(encrypted: TLSSocket, raw: Socket, holder: CertificateHolder): boolean;
   /** Resets tunnels that would be refused now. */
   recheck(): void;
   /** Refuses tunnels that still wait for their check. */
   stop(): void;
 }
 
-export function createTunnelGate(): TunnelGate {
+export function createTunnelGate(kinds: readonly NodeTunnels[]): TunnelGate {
   const rechecks = new Set<() => void>();
   let isStopped = false;
 
@@ -36,10 +38,13 @@ export function createTunnelGate(): TunnelGate {
   }
 
   return {
-    admit(tunnels, encrypted, raw, holder) {
+    admit(encrypted, raw, holder) {
+      const tunnels = kinds.find(({ protocol }) => protocol === encrypted.alpnProtocol);
+      if (tunnels === undefined) return false;
       encrypted.on("error", () => undefined);
       // Each tunnel opens in a turn of its own. This fixed a crash of Node.js in our tests.
       setImmediate(() => afterCheck(holder, () => open(tunnels, encrypted, raw, holder)));
+      return true;
     },
     recheck() {
       for (const recheck of rechecks) recheck();

@@ -48,15 +48,10 @@ export function refuseRequest(request: GuardedRequest, policy: GuardPolicy): Bli
 
 /** Returns why the caller's role does not allow the call, or undefined. */
 export function refuseCaller(
-  {
-    principal,
-    requiredRole,
-    scope = "cluster",
-    scheme,
-    isOpenToNodes = false,
-  }: Pick<GuardedRequest, "principal" | "requiredRole" | "scope" | "scheme" | "isOpenToNodes">,
+  request: Omit<GuardedRequest, "host" | "origin">,
   { tokenFile }: Pick<GuardPolicy, "tokenFile">,
 ): BlixardError | undefined {
+  const { principal, requiredRole, scope = "cluster", scheme, isOpenToNodes = false } = request;
   if (mayCall(principal, requiredRole, scope)) return undefined;
   if (principal.kind === "node") return isOpenToNodes ? undefined : refuseNode(principal, requiredRole);
   if (principal.kind !== "anonymous") {

@@ -6,44 +6,45 @@
 import { constants } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type TLSSocket } from "node:tls";
+import { toBlixardError } from "#base/errors.ts";
+import type { Logger } from "#telemetry/port.ts";
+import type { CertificateHolder } from "#trust/certificate-holder.ts";
 import { identityOptions } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import type { TrustedConnections } from "#trust/trusted-connections.ts";
 
-export interface TlsFrontOptions<Certified> {
+export interface TlsFrontOptions {
   /** Current certificate of this node, for new connections. Its authorities are those of the clients too. */
   readonly material: () => TrustMaterial;
   /** Gets each connection, to end it when its authority is dropped. */
   readonly watch?: TrustedConnections["watch"] | undefined;
-  /** Protocols in addition to HTTP (ALPN). */
-  readonly otherProtocols?: readonly string[];
-  /**
-   * Identifies a client by its certificate, which is currently valid and signed by an authority of the cluster.
-   * @throws Error if this client may not connect
-   */
-  readonly identify: (certificate: Buffer) => Certified;
-  /** Result for a client without a certificate. */
-  readonly anonymous: Certified;
-  /** Result for a client whose certificate is refused. */
-  readonly refuse: (reason: unknown, address: string | undefined) => Certified;
+  /** Returns the owner of a client certificate. @throws BlixardError CERTIFICATE_INVALID */
+  readonly identify: (certificate: Buffer) => CertificateHolder;
   /** Lifetime of a connection whose certificate was refused. Default 10 s. */
   readonly refusedLifetimeMs?: number;
 }
 
 const REFUSED_LIFETIME_MS = 10_000;
 
-export interface TlsFront<Certified> {
-  /** Calls back after the handshake. A connection whose handshake fails is destroyed. */
-  secure(socket: Socket, onSecured: (encrypted: TLSSocket, certified: Certified) => void): void;
+/** The client of a TLS connection. */
+export interface CertifiedPeer extends CertificateHolder {
+  /** The certificate is in DER. It is absent if the client has none, or a refused one. */
+  readonly certificate?: Buffer;
 }
 
-export function createTlsFront<Certified>(options: TlsFrontOptions<Certified>): TlsFront<Certified> {
+/** Calls back after the handshake. A connection whose handshake fails is destroyed. */
+export type TlsFront = (socket: Socket, onSecured: (encrypted: TLSSocket, certified: CertifiedPeer) => void) => void;
+
+export const ANONYMOUS: CertifiedPeer = { principal: () => ({ kind: "anonymous" }) };
+
+/** @param otherProtocols in addition to HTTP (ALPN) */
+export function createTlsFront(options: TlsFrontOptions, otherProtocols: readonly string[], logger: Logger): TlsFront {
   /** The key is the client's address and port, which are unique among open connections. */
   const handshakes = new Map<string, (encrypted: TLSSocket) => void>();
   let material = options.material();
   const server = createServer({
     ...contextOf(material),
-    ALPNProtocols: ["h2", "http/1.1", ...(options.otherProtocols ?? [])],
+    ALPNProtocols: ["h2", "http/1.1", ...otherProtocols],
     requestCert: true,
     // The certificate is checked below, so that the reason for a refusal is known.
     rejectUnauthorized: false,
@@ -63,36 +64,40 @@ export function createTlsFront<Certified>(options: TlsFrontOptions<Certified>): 
     server.setSecureContext(contextOf(material));
   }
 
-  function refuse(encrypted: TLSSocket, reason: unknown): Certified {
+  function refuse(encrypted: TLSSocket, reason: unknown): CertifiedPeer {
     const timer = setTimeout(() => encrypted.destroy(), options.refusedLifetimeMs ?? REFUSED_LIFETIME_MS);
     encrypted.once("close", () => clearTimeout(timer));
-    return options.refuse(reason, encrypted.remoteAddress);
+    logger.warn("a client certificate was refused", { "network.peer.address": encrypted.remoteAddress }, reason);
+    const error = toBlixardError(reason, "CERTIFICATE_INVALID");
+    return {
+      principal() {
+        throw error;
+      },
+    };
   }
 
-  function certify(encrypted: TLSSocket): Certified {
+  function certify(encrypted: TLSSocket): CertifiedPeer {
     const certificate = encrypted.getPeerX509Certificate();
-    if (certificate === undefined) return options.anonymous;
+    if (certificate === undefined) return ANONYMOUS;
     try {
       // This error has a better reason.
-      const certified = options.identify(certificate.raw);
+      const certified = { certificate: certificate.raw, ...options.identify(certificate.raw) };
       return encrypted.authorized ? certified : refuse(encrypted, encrypted.authorizationError);
     } catch (reason) {
       return refuse(encrypted, reason);
     }
   }
 
-  return {
-    secure(socket, onSecured) {
-      useCurrentCertificate();
-      const key = keyOf(socket);
-      handshakes.set(key, (encrypted) => {
-        handshakes.delete(key);
-        options.watch?.(encrypted, socket);
-        onSecured(encrypted, certify(encrypted));
-      });
-      socket.once("close", () => handshakes.delete(key));
-      server.emit("connection", socket);
-    },
+  return (socket, onSecured) => {
+    useCurrentCertificate();
+    const key = keyOf(socket);
+    handshakes.set(key, (encrypted) => {
+      handshakes.delete(key);
+      options.watch?.(encrypted, socket);
+      onSecured(encrypted, certify(encrypted));
+    });
+    socket.once("close", () => handshakes.delete(key));
+    server.emit("connection", socket);
   };
 }
 

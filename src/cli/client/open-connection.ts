@@ -9,7 +9,7 @@ import { Code, ConnectError, type Interceptor, type Transport } from "@connectrp
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { BlixardError, messageOf } from "#base/errors.ts";
 import { NOT_NEEDED, succeeds } from "#base/waiting.ts";
-import { formatServerAddress } from "#trust/invitation.ts";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import { fillProject } from "#view/project-field.ts";
 import { readDataTime } from "#wire/data-time.ts";
 import { readRefusedKeysHeader, readServersHeader } from "#wire/servers-header.ts";
@@ -53,7 +53,7 @@ export async function openConnection(
     const present = readServersHeader(header);
     const keys = readRefusedKeysHeader(header);
     if (address.kind !== "cluster" || address.saveServers === undefined || present.length === 0) return;
-    const answering = formatServerAddress({ host: called.address, port: called.port ?? 0 });
+    const answering = formatSocketAddress({ host: called.address, port: called.port ?? 0 });
     const list = [...new Set([answering, ...present.toSorted()])];
     if ([list, keys].join() === followed) return;
     followed = [list, keys].join();

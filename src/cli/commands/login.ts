@@ -1,9 +1,10 @@
 /** `blixard login` */
 import { hostname, userInfo } from "node:os";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { unlessThrown } from "#base/errors.ts";
 import { requestCertificate } from "#trust/certificate-renewer.ts";
-import { formatServerAddress, parseInvitation } from "#trust/invitation.ts";
+import { parseInvitation } from "#trust/invitation.ts";
 import { recogniseCluster } from "#trust/recognise-cluster.ts";
 import { checkContextName, chooseContextName, toPlainName } from "../client/context-name.ts";
 import { describeTarget, openContextFiles, parseContextName } from "../client/contexts.ts";
@@ -33,7 +34,7 @@ export const login = defineCommand({
   run: async ({ io, printer, trace, signal }, { token: argument }, { context: wantedName }) => {
     const invitation = await readInvitation(argument, io.workingDirectory);
     const { text: token, address, authorityFingerprint } = parseInvitation(invitation);
-    const server = formatServerAddress(address);
+    const server = formatSocketAddress(address);
     const cluster = await recogniseCluster(address, authorityFingerprint);
     const files = openContextFiles(io.environment);
     const contexts = await files.list();

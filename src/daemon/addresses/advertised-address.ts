@@ -117,7 +117,7 @@ export function isSameMachine(left: string, right: string): boolean {
 }
 
 /** `host:port` of the API for other machines. @param listening the actual address; undefined: the configured one */
-export async function planApiAddress({ node }: Config, listening: string | undefined): Promise<string> {
+export async function planApiAddress({ node }: Config, listening?: string): Promise<string> {
   const port = Number(listening?.slice(listening.lastIndexOf(":") + 1) ?? node.bind.port);
   return planAdvertisedAddress(undefined, { host: node.bind.host, port }, await readMachineAddresses());
 }

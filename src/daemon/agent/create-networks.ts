@@ -1,24 +1,21 @@
 /** Creates the data plane of private networks that fits the node's runtime. */
 import { isIPv4 } from "node:net";
 import { resolve } from "node:path";
-import { currentUserId } from "#config/paths.ts";
 import { tunnelPortsOf } from "#config/schema.ts";
 import { createNetworkPlane } from "#network/create-network-plane.ts";
 import { createEdge } from "#network/edge/edge.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { NetworkPlane } from "#network/network-plane.ts";
 import { createSimulatedPlane } from "#network/simulated-plane.ts";
-import type { Telemetry } from "#telemetry/port.ts";
 import { advertisedHostOf, readMachineAddresses } from "../addresses/advertised-address.ts";
 import { planOwnPorts } from "../addresses/own-ports.ts";
-import type { NodeEnvironment } from "../node-environment.ts";
+import type { StartEnvironment } from "../node-environment.ts";
 
 export async function createNetworks(
-  environment: NodeEnvironment & { readonly telemetry: Telemetry },
+  environment: StartEnvironment,
   egressGuard: EgressGuard | undefined,
 ): Promise<NetworkPlane> {
-  const { config, identity, tools, clock, random, telemetry } = environment;
-  const { nodeId } = identity;
+  const { config, nodeId } = environment;
   const ofApi = advertisedHostOf(undefined, config.node.bind.host, await readMachineAddresses());
   const host = config.network.tunnelAddress ?? (ofApi === "localhost" ? "127.0.0.1" : ofApi);
   const tunnel = { ...tunnelPortsOf(config), address: isIPv4(host) ? host : undefined };
@@ -29,30 +26,8 @@ export async function createNetworks(
       wireGuard: undefined,
     });
   }
-  const directories = { dataDir: resolve(config.node.dataDir), runDir: resolve(environment.runDirectory) };
+  const common = { ...environment, dataDir: resolve(config.node.dataDir), runDir: resolve(environment.runDirectory) };
   const { qemuBinary } = config.runtime;
-  const ownPorts = planOwnPorts(config);
-  const edge = createEdge({
-    runDir: directories.runDir,
-    nodeId,
-    tools,
-    qemuBinary,
-    egressGuard,
-    ownPorts,
-    clock,
-    telemetry,
-  });
-  const isRoot = currentUserId() === 0;
-  return createNetworkPlane({
-    ...directories,
-    nodeId,
-    tunnel,
-    limits: config.network,
-    edge,
-    tools,
-    isRoot,
-    clock,
-    random,
-    telemetry,
-  });
+  const edge = createEdge({ ...common, qemuBinary, egressGuard, ownPorts: planOwnPorts(config) });
+  return createNetworkPlane({ ...common, tunnel, limits: config.network, edge });
 }

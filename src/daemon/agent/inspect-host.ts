@@ -18,7 +18,7 @@ export async function inspectHost(environment: StartEnvironment): Promise<NodeHo
     resources: await measureResources(environment),
     addresses: await readHostAddresses(),
     // A port that changes with every start is useless for other nodes.
-    apiAddress: config.node.bind.port === 0 ? undefined : await planApiAddress(config, undefined),
+    apiAddress: config.node.bind.port === 0 ? undefined : await planApiAddress(config),
     location: `${readBootId()} ${readDirectoryIdentity(config.node.dataDir) ?? ""}`,
     earlierUsage: await readEarlierUsage(environment),
     readInterfaces: networkInterfaces,

@@ -33,11 +33,10 @@ export async function readEarlierUsage({ config }: StartEnvironment): Promise<Us
 
 /** Saves them when the daemon stops, and now and then in case it crashes. */
 export function keepUsage(
-  { config, clock, telemetry }: StartEnvironment,
+  { config, clock, tasks }: StartEnvironment,
   histories: UsageHistories,
   lifecycle: Lifecycle,
 ): void {
-  const { tasks } = telemetry;
   const task = { name: "usage", warning: "could not save the history of usage" } as const;
   const save = (): Promise<void> => replaceVolatileFile(join(config.node.dataDir, FILE), encode(histories));
   const saving = tasks.repeat({ ...task, clock, backoff: SAVE_INTERVAL_MS }, () => save().then(() => SAVE_INTERVAL_MS));
@@ -46,7 +45,7 @@ export function keepUsage(
     await saving.stop();
     await tasks.run(task, save).ended;
   }
-  lifecycle.started({ name: "history of usage", stop, stopTimeoutMs: 2_000 });
+  lifecycle.started("history of usage", stop);
 }
 
 function encode({ node, vms }: UsageHistories): string {

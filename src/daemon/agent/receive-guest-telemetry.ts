@@ -27,8 +27,7 @@ export function receiveGuestTelemetry(
     }
     return "done";
   });
-  following.start();
-  lifecycle.started({ name: "destinations of projects", stop: following.stop, stopTimeoutMs: 2_000 });
+  lifecycle.start("destinations of projects", following);
 
   return (source) => {
     const inlet = guests.open(source);

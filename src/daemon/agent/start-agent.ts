@@ -20,7 +20,6 @@ import { serviceKind } from "#kinds/service.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { recentUsage } from "#model/usage.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
-import type { RuntimeCapabilities } from "#runtime/runtime.ts";
 import { peerUrlOf } from "#store/etcd/member/peer-listener.ts";
 import { planNodeAddresses } from "../addresses/advertised-address.ts";
 import { planOwnPorts } from "../addresses/own-ports.ts";
@@ -63,11 +62,12 @@ export async function startAgent(
   signal: AbortSignal,
 ): Promise<StartedAgent> {
   const { clock, telemetry } = environment;
+  const startTimeMs = clock.now();
   const { runtime, capabilities, networks, link, host, images } = parts;
   const { services, objects } = followDelivered(environment, link, parts, lifecycle);
   const agent = createAgent({
-    registration: registrationOf(environment, parts, objects),
-    instanceId: environment.instanceId,
+    ...environment,
+    registration: () => ({ ...registrationOf(environment, parts, objects), startTimeMs }),
     capabilities,
     runtime,
     images,
@@ -79,21 +79,13 @@ export async function startAgent(
     peerNodes: createPeerNodes(link.peers),
     scrubIntervalMs: environment.config.runtime.scrubIntervalMs,
     freePorts: parts.freePorts,
-    clock,
     readUptimeMs: host.readUptimeMs,
     readHostTotals: host.readTotals,
-    random: environment.random,
     newInstanceId: environment.newId,
-    telemetry,
   });
-  lifecycle.started({
-    name: "agent",
-    stop: () => agent.stop({ timeoutMs: AGENT_STOP_TIMEOUT_MS }),
-    stopTimeoutMs: AGENT_STOP_TIMEOUT_MS + 1_000,
-  });
+  lifecycle.started("agent", () => agent.stop({ timeoutMs: AGENT_STOP_TIMEOUT_MS }), AGENT_STOP_TIMEOUT_MS + 1_000);
   await agent.start(signal);
-  const node = { agent, resources: host.resources, capabilities, link };
-  telemetry.tracing.run(undefined, () => observe(environment, node, lifecycle));
+  telemetry.tracing.run(undefined, () => observe(environment, parts, agent, lifecycle));
   // Finding leftovers of a crash takes a while, so nothing waits for it.
   telemetry.tasks.run({ name: "image_cleanup" }, () => images.collectGarbage());
   telemetry.followProjects(
@@ -105,24 +97,21 @@ export async function startAgent(
 
 /** Starts the part of backups that needs this node's disks. */
 function startNodeBackups(
-  { identity, clock, telemetry }: StartEnvironment,
+  environment: StartEnvironment,
   parts: AgentParts & { readonly agent: Agent; readonly objects: NodeObjects },
   lifecycle: Lifecycle,
 ): NodeBackups {
   const { agent, runtime, images, archive, link, objects } = parts;
   const addresses = () => (objects.list(nodeAddressesKind).size === 0 ? undefined : deliveredAddresses(objects));
   const backups = createNodeBackups({
-    ...identity,
+    ...environment,
     archive: withCluster(archive, addresses),
     runtime,
     images,
     resolveImage: (name) => link.controlPlane.resolveImage(name),
     findVm: (vmId) => agent.vms.find((vm) => vm.vmId === vmId),
-    clock,
-    tasks: telemetry.tasks,
-    telemetry,
   });
-  lifecycle.started({ name: "backups", stop: () => backups.stop(), stopTimeoutMs: 5_000 });
+  lifecycle.started("backups", () => backups.stop(), 5_000);
   return backups;
 }
 
@@ -130,76 +119,48 @@ function registrationOf(
   environment: StartEnvironment,
   { capabilities, networkSupport, host, link }: AgentParts,
   objects: NodeObjects,
-): AgentRegistration {
-  const { config, peers } = environment;
+): Omit<AgentRegistration, "startTimeMs"> {
+  const { config, peerListener } = environment;
   // It may be an address that a router translates.
   const tunnelAddresses = networkSupport.kind === "supported" ? [networkSupport.endpoint.address] : [];
+  const floating = Array.from(objects.list(serviceKind).values(), ({ spec }) => spec.address);
   return {
-    id: environment.identity.nodeId,
+    id: environment.nodeId,
     capacity: host.resources.capacity,
     version: environment.version,
     driver: capabilities.driver,
-    get accelerator() {
-      return capabilities.accelerator;
-    },
-    get acceleratorReason() {
-      return capabilities.acceleratorReason;
-    },
-    get lacksKvm() {
-      return capabilities.lacksKvm;
-    },
-    get missingLimits() {
-      return capabilities.missingLimits;
-    },
-    get hypervisorVersion() {
-      return capabilities.hypervisorVersion;
-    },
-    get processor() {
-      return capabilities.processor;
-    },
-    get tscKhz() {
-      return capabilities.tscKhz;
-    },
-    startTimeMs: environment.clock.now(),
-    get server() {
-      return link.server !== undefined;
-    },
+    accelerator: capabilities.accelerator,
+    acceleratorReason: capabilities.acceleratorReason,
+    lacksKvm: capabilities.lacksKvm,
+    missingLimits: capabilities.missingLimits,
+    hypervisorVersion: capabilities.hypervisorVersion,
+    processor: capabilities.processor,
+    tscKhz: capabilities.tscKhz,
+    server: link.server !== undefined,
     labels: config.node.labels,
     ...(networkSupport.kind === "supported"
       ? { tunnel: networkSupport.endpoint }
       : { noTunnelReason: networkSupport.reason }),
     hostAddresses: host.addresses,
-    get addresses() {
-      const floating = objects
-        .list(serviceKind)
-        .values()
-        .map(({ spec }) => spec.address);
-      return planNodeAddresses(tunnelAddresses, host.readInterfaces(), new Set(floating));
-    },
+    addresses: planNodeAddresses(tunnelAddresses, host.readInterfaces(), new Set(floating)),
     ownPorts: planOwnPorts(config),
     isEgressUnguarded: config.runtime.unguardedEgress,
     apiAddress: host.apiAddress,
     metrics: environment.metricsEndpoint,
-    peerUrl: peers === undefined ? undefined : peerUrlOf(peers),
+    peerUrl: peerListener && peerUrlOf(peerListener),
     location: host.location,
   };
 }
 
-interface ObservedNode {
-  readonly agent: Agent;
-  readonly resources: MeasuredResources;
-  readonly capabilities: RuntimeCapabilities;
-  readonly link: ServerLink;
-}
-
 function observe(
-  { clock, telemetry, identity, config }: StartEnvironment,
-  { agent, resources, capabilities, link }: ObservedNode,
+  { clock, telemetry, nodeId, config }: StartEnvironment,
+  { host: { resources }, capabilities, link }: AgentParts,
+  agent: Agent,
   lifecycle: Lifecycle,
 ): void {
   const groups = new DisposableStack();
   const vms = (): Agent["vms"] => agent.vms;
-  groups.use(observePeers(telemetry, identity.nodeId, link.mesh));
+  groups.use(observePeers(telemetry, nodeId, link.mesh));
   groups.use(observeVmUsage({ vms, recorder: agent.usage, clock, telemetry }));
   // Usually the collection of these metrics measures the usage.
   if (!config.observability.metrics.enabled) {
@@ -216,12 +177,12 @@ function observe(
       vms,
       lastHeartbeat: () => agent.lastHeartbeat,
       schedulable() {
-        const node = link.server?.view().node(identity.nodeId);
+        const node = link.server?.view().node(nodeId);
         return node && !node.cordoned;
       },
       clock,
       telemetry,
     }),
   );
-  lifecycle.started({ name: "node metrics", stop: () => groups.dispose(), stopTimeoutMs: 1_000 });
+  lifecycle.started("node metrics", () => groups.dispose());
 }

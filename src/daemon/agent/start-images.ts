@@ -1,6 +1,5 @@
 /** The images on this node, and where it gets those that it lacks. */
 import { join } from "node:path";
-import { currentUserId } from "#config/paths.ts";
 import { createImageStore, type ImageStore } from "#image/image-store.ts";
 import { createChunkFetcher } from "#peer/chunk-fetcher.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -9,29 +8,26 @@ import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 
 export async function startImages(
-  { config, identity, telemetry, clock, tools }: StartEnvironment,
+  environment: StartEnvironment,
   link: ServerLink,
   lifecycle: Lifecycle,
 ): Promise<ImageStore> {
+  const { config, nodeId } = environment;
   const { controlPlane, peers } = link;
   const images = createImageStore({
+    ...environment,
     directory: join(config.node.dataDir, "images"),
     listManifests: () => controlPlane.listImages(),
     listDeletions: () => controlPlane.listImageDeletions(),
     fetchChunk: createChunkFetcher({
+      ...environment,
       peers,
       holders: () => link.otherServers(),
-      formerHolders: () => (link.server === undefined ? [] : formerServers(link.server.view(), identity.nodeId)),
-      clock,
-      telemetry,
+      formerHolders: () => (link.server === undefined ? [] : formerServers(link.server.view(), nodeId)),
     }),
-    tools,
-    isRoot: currentUserId() === 0,
-    telemetry,
-    clock,
   });
   await images.start();
-  lifecycle.started({ name: "images", stop: () => images.stop(), stopTimeoutMs: 5_000 });
+  lifecycle.started("images", () => images.stop(), 5_000);
   return images;
 }
 

@@ -1,7 +1,6 @@
 /** Starts the configured runtime: connects to the guardian or starts it, and tests the host. */
 import { copyPortsOf } from "#config/schema.ts";
 import { join, resolve } from "node:path";
-import { currentUserId } from "#config/paths.ts";
 import { createEgressGuard, type EgressGuard } from "#network/egress/egress-guard.ts";
 import type { NetworkPlane, NetworkSupport } from "#network/network-plane.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
@@ -10,11 +9,10 @@ import { withPreparedGuests } from "#runtime/qemu/prepared-guests.ts";
 import { createQemuRuntime } from "#runtime/qemu/qemu-runtime.ts";
 import type { Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import { createSimulatedHost } from "#runtime/simulated/create-simulated-host.ts";
-import type { Telemetry } from "#telemetry/port.ts";
 import { planOwnPorts } from "../addresses/own-ports.ts";
 import { guardianEntry } from "../guardian-program.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { NodeEnvironment } from "../node-environment.ts";
+import type { StartEnvironment } from "../node-environment.ts";
 import { createNetworks } from "./create-networks.ts";
 
 export interface NodeRuntime {
@@ -27,20 +25,20 @@ export interface NodeRuntime {
   readonly egressGuard: EgressGuard | undefined;
 }
 
-type RuntimeEnvironment = NodeEnvironment & { readonly telemetry: Telemetry };
-
 const STOP_TIMEOUT_MS = 5_000;
 
 /** @throws BlixardError TOOL_MISSING, GUARDIAN_UNAVAILABLE, HYPERVISOR_FAILED, CONFIG_INVALID */
-export async function startRuntime(environment: RuntimeEnvironment, lifecycle: Lifecycle): Promise<NodeRuntime> {
-  const egressGuard = createGuard(environment);
-  lifecycle.started({ name: "egress guard", stop: () => egressGuard?.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
+export async function startRuntime(environment: StartEnvironment, lifecycle: Lifecycle): Promise<NodeRuntime> {
+  const { config, runDirectory } = environment;
+  const runDir = resolve(runDirectory);
+  const egressGuard = config.runtime.unguardedEgress ? undefined : createEgressGuard({ ...environment, runDir });
+  lifecycle.started("egress guard", () => egressGuard?.stop(), STOP_TIMEOUT_MS);
   keepResolverCopy(environment, lifecycle);
   const networks = await createNetworks(environment, egressGuard);
   const runtime = createRuntime(environment, networks, egressGuard);
-  lifecycle.started({ name: "private networks", stop: () => networks.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
+  lifecycle.started("private networks", () => networks.stop(), STOP_TIMEOUT_MS);
   // The runtime is registered first, because a failed start may have created a guardian.
-  lifecycle.started({ name: "runtime", stop: () => runtime.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
+  lifecycle.started("runtime", () => runtime.stop(), STOP_TIMEOUT_MS);
   // Both must have ended before an error is reported, so that they can be stopped.
   const starts = [runtime.start(), networks.start()] as const;
   await Promise.allSettled(starts);
@@ -49,39 +47,32 @@ export async function startRuntime(environment: RuntimeEnvironment, lifecycle: L
 }
 
 /** Programs in the jail outlive the daemon, and look up names as the host does. */
-function keepResolverCopy({ clock, runDirectory, telemetry }: RuntimeEnvironment, lifecycle: Lifecycle): void {
+function keepResolverCopy({ clock, runDirectory, telemetry }: StartEnvironment, lifecycle: Lifecycle): void {
   const warning = "guests may not follow a change of the host's name servers";
   const copies = telemetry.tasks.repeat({ name: "resolver", warning, clock }, async () => {
     copyResolver(resolve(runDirectory));
     return RESOLVER_REFRESH_MS;
   });
-  copies.start();
-  lifecycle.started({ name: "copy of the resolver", stop: () => copies.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
-}
-
-function createGuard({ config, tools, clock, runDirectory, telemetry }: RuntimeEnvironment): EgressGuard | undefined {
-  if (config.runtime.unguardedEgress) return undefined;
-  const { logger, tasks } = telemetry;
-  const isRoot = currentUserId() === 0;
-  return createEgressGuard({ tools, isRoot, runDir: resolve(runDirectory), clock, logger, tasks });
+  lifecycle.start("copy of the resolver", copies);
 }
 
 function createRuntime(
-  { config, clock, telemetry, tools, runDirectory }: RuntimeEnvironment,
+  environment: StartEnvironment,
   networks: NetworkPlane,
   egressGuard: EgressGuard | undefined,
 ): Runtime {
+  const { config, clock, runDirectory } = environment;
   const { driver, qemuBinary, accelerator, machine, guardian, warmStart } = config.runtime;
   if (driver === "simulated") {
     const readUptimeMs = (): number => readUptimeSeconds() * 1000;
     return createSimulatedHost({ clock, readUptimeMs, endsWithDaemon: true }).createRuntime(clock);
   }
   const runtime = createQemuRuntime({
+    ...environment,
     dataDir: config.node.dataDir,
     runDir: runDirectory,
     guardianProgram: guardian === "service" ? undefined : { entryPath: guardianEntry() },
     qemuBinary,
-    tools,
     accelerator,
     machine,
     egressGuard,
@@ -89,15 +80,11 @@ function createRuntime(
     copyPorts: copyPortsOf(config),
     reservedMemoryBytes: config.node.reserved.memoryBytes,
     privateNetworks: networks.guests,
-    isRoot: currentUserId() === 0,
-    clock,
-    telemetry,
   });
   return withPreparedGuests(runtime, {
+    ...environment,
     directory: join(resolve(config.node.dataDir), "prepared"),
     warmStart,
     availableMemoryBytes: () => process.availableMemory(),
-    clock,
-    telemetry,
   });
 }

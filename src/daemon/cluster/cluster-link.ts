@@ -36,8 +36,7 @@ const STOP_TIMEOUT_MS = 3_000;
 
 /** @throws BlixardError DATA_DIRECTORY_CORRUPT */
 export async function linkToCluster(environment: StartEnvironment, lifecycle: Lifecycle): Promise<ClusterLink> {
-  const { config, identity, telemetry, clock } = environment;
-  const { clusterId } = identity;
+  const { config, clusterId, telemetry, clock, tasks } = environment;
   const { dataDir } = config.node;
   let renewer: CertificateRenewer | undefined;
   let saving = Promise.resolve();
@@ -46,12 +45,20 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   const peers = createPeerConnections({ clusterId, trust: certificate, watch, now: () => clock.now(), telemetry });
   const link = createServerLink(environment, {
     peers,
-    ownAddress: await planApiAddress(config, undefined),
+    ownAddress: await planApiAddress(config),
     savedServers: await readServers(dataDir),
     // The lists are written in order, so that the newest one remains.
     saveServers: (addresses) => void (saving = saving.then(() => saveServers(environment, addresses))),
   });
-  const callers = checkCallers(environment, link, certificate);
+  const callers = createCheckedKeys({
+    ...environment,
+    authoritiesPem: () => certificate().authoritiesPem,
+    lookUp(key) {
+      const view = link.server?.view();
+      return view && { role: roleOfKey(view, key, clock.now()), accessRevision: view.accessRevision };
+    },
+    ask: (keys, signal) => checkKeys({ peers, servers: link.servers, clock }, keys, signal),
+  });
   callers.start();
   const trustFollower = createTrustFollower({
     renewer: () => renewer,
@@ -59,10 +66,10 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
       link.server?.reportTrust(trust, signal) ??
       peers.client(MembershipService, link.servers.current).reportTrust({ trust }, { signal }),
     clock,
-    tasks: telemetry.tasks,
+    tasks,
   });
   trustFollower.start();
-  lifecycle.started({ name: "link to the cluster", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
+  lifecycle.started("link to the cluster", stop, STOP_TIMEOUT_MS);
 
   function certificate(): TrustMaterial {
     if (renewer === undefined) throw new BlixardError("CERTIFICATE_INVALID", "this node has no certificate yet");
@@ -75,9 +82,6 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     const issued = await peers.client(MembershipService, link.servers.current).renew(request, { signal });
     return { certificatePem: issued.certificate, authoritiesPem: issued.authorities };
   };
-
-  /** Renewals start only when the role is known, because it decides who renews the certificate. */
-  const startRenewals = (): void => renewer?.start();
 
   async function stop(): Promise<void> {
     await Promise.all([callers.stop(), trustFollower.stop(), renewer?.stop()]);
@@ -94,7 +98,8 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     },
     setServer(next) {
       const callsEnded = link.setServer(next);
-      startRenewals();
+      // Renewals start only when the role is known, because it decides who renews the certificate.
+      renewer?.start();
       return callsEnded;
     },
     follow(grant) {
@@ -114,27 +119,9 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
         const material = await readCertificate(join(dataDir, "trust"));
         renewer ??= createRenewer(environment, { name: "node", material, renew, onChanged });
       }
-      startRenewals();
+      renewer?.start();
     },
   };
-}
-
-function checkCallers(
-  { identity, clock, telemetry }: StartEnvironment,
-  link: ServerLink,
-  certificate: () => TrustMaterial,
-): CheckedKeys {
-  return createCheckedKeys({
-    clusterId: identity.clusterId,
-    authoritiesPem: () => certificate().authoritiesPem,
-    clock,
-    tasks: telemetry.tasks,
-    lookUp(key) {
-      const view = link.server?.view();
-      return view && { role: roleOfKey(view, key, clock.now()), accessRevision: view.accessRevision };
-    },
-    ask: (keys, signal) => checkKeys({ peers: link.peers, servers: link.servers, clock }, keys, signal),
-  });
 }
 
 function saveServers({ config, telemetry }: StartEnvironment, addresses: readonly string[]): Promise<void> {

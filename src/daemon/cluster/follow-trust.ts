@@ -1,6 +1,6 @@
 /** Keeps this node's certificate and its trusted authorities as the heartbeats demand. */
 import type { Clock } from "#base/clock.ts";
-import type { Repetition, Tasks } from "#base/tasks.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import { fulfils, type HeldTrust } from "#model/cluster/held-trust.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
@@ -15,14 +15,10 @@ export interface TrustFollowerOptions {
   readonly tasks: Tasks;
 }
 
-export interface TrustFollower extends Pick<Repetition, "start" | "stop"> {
-  follow(grant: LeaseGrant): void;
-}
-
 /** The next heartbeat ends the delay. */
 const RETRY_MS = 60_000;
 
-export function createTrustFollower({ renewer, report, clock, tasks }: TrustFollowerOptions): TrustFollower {
+export function createTrustFollower({ renewer, report, clock, tasks }: TrustFollowerOptions) {
   const wake = createWakeSignal(clock);
   const helds = new WeakMap<TrustMaterial, HeldTrust>();
   let last: LeaseGrant | undefined;
@@ -40,7 +36,7 @@ export function createTrustFollower({ renewer, report, clock, tasks }: TrustFoll
   return {
     start,
     stop,
-    follow(grant) {
+    follow(grant: LeaseGrant): void {
       last = grant;
       wake.wake();
     },

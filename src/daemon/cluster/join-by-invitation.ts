@@ -8,13 +8,15 @@ import { join } from "node:path";
 import type { Config } from "#config/config.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { formatSocketAddress } from "#base/url-parts.ts";
 import { atMost } from "#base/waiting.ts";
+import { expireTimeOf } from "#trust/certificate-renewer.ts";
 import { isRefused, joinCluster, type JoinOptions } from "#peer/join-cluster.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { giveUpMember } from "#store/etcd/member/membership.ts";
 import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
 import { isIssuedBy, splitCertificates } from "#trust/identify-peer.ts";
-import { parseInvitation, formatServerAddress } from "#trust/invitation.ts";
+import { parseInvitation } from "#trust/invitation.ts";
 import { recogniseCluster } from "#trust/recognise-cluster.ts";
 import {
   ensureRequestedKey,
@@ -22,7 +24,7 @@ import {
   type TrustMaterial,
   writeTrustMaterial,
 } from "#trust/trust-material.ts";
-import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
+import { translateRpcErrors } from "#wire/rpc-error.ts";
 import { JOINED_FILE, readServers, writeServers } from "../files/cluster-place.ts";
 import { ownAddresses } from "../addresses/advertised-address.ts";
 import { ownTrustFiles } from "../files/tls-files.ts";
@@ -49,29 +51,20 @@ export async function joinByInvitation(
   const { dataDir } = config.node;
   const { address } = parseInvitation(invitation);
   const files = ownTrustFiles(dataDir, "node");
-  try {
-    const request = {
-      invitation,
-      nodeId,
-      version,
-      addresses: await ownAddresses(config),
-      now: () => clock.now(),
-      key: await ensureRequestedKey(files),
-    };
-    const joined = await outlastStoreTrouble({ clock, limitMs: STORE_PATIENCE_MS }, () =>
-      translateRpcErrors(() => joinCluster(request)),
-    );
-    if (clusterId !== undefined && clusterId !== joined.clusterId) throw forAnotherCluster(dataDir);
-    // Its member would wait for peers of the old authority, and a thief with that key could give it any records.
-    if (hasMissedReplacement(await readIntactTrustMaterial(files), joined)) await giveUpMember(dataDir);
-    await writeTrustMaterial(files, joined);
-    await replaceDurableFile(join(dataDir, JOINED_FILE), `${formatServerAddress(address)}\n`);
-    await writeServers(dataDir, [...new Set([formatServerAddress(address), ...joined.servers])]);
-    await rm(files.requestedKeyFile, { force: true });
-    return joined.clusterId;
-  } catch (error) {
-    throw fromRpcError(error);
-  }
+  const addresses = await ownAddresses(config);
+  const key = await ensureRequestedKey(files);
+  const request = { invitation, nodeId, version, addresses, key, now: () => clock.now() };
+  const joined = await outlastStoreTrouble({ clock, limitMs: STORE_PATIENCE_MS }, () =>
+    translateRpcErrors(() => joinCluster(request)),
+  );
+  if (clusterId !== undefined && clusterId !== joined.clusterId) throw forAnotherCluster(dataDir);
+  // Its member would wait for peers of the old authority, and a thief with that key could give it any records.
+  if (hasMissedReplacement(await readIntactTrustMaterial(files), joined)) await giveUpMember(dataDir);
+  await writeTrustMaterial(files, joined);
+  await replaceDurableFile(join(dataDir, JOINED_FILE), `${formatSocketAddress(address)}\n`);
+  await writeServers(dataDir, [...new Set([formatSocketAddress(address), ...joined.servers])]);
+  await rm(files.requestedKeyFile, { force: true });
+  return joined.clusterId;
 }
 
 /**
@@ -83,7 +76,7 @@ export async function joinAgain(config: Config, request: Required<JoinRequest>, 
   // Without other servers, this node signs its certificate itself.
   if ((await readServers(dataDir)).length === 0) return;
   const material = await readIntactTrustMaterial(ownTrustFiles(dataDir, "node"));
-  if (material !== undefined && isValidNow(material, clock)) {
+  if (material !== undefined && clock.now() < expireTimeOf(material)) {
     const refused = isRefused({ ...request, material, now: () => clock.now() });
     if ((await atMost(clock, ANSWER_TIMEOUT_MS, refused)) !== true) return;
   }
@@ -100,17 +93,13 @@ export async function requireOwnCluster({ node }: Config, invitation: string, cl
 /** False if the node was off for months, or has lost its certificate. @throws BlixardError DATA_DIRECTORY_UNUSABLE */
 export async function hasValidCertificate({ node }: Config, clock: Clock): Promise<boolean> {
   const material = await readIntactTrustMaterial(ownTrustFiles(node.dataDir, "node"));
-  return material !== undefined && isValidNow(material, clock);
+  return material !== undefined && clock.now() < expireTimeOf(material);
 }
 
 function hasMissedReplacement(earlier: TrustMaterial | undefined, { authoritiesPem }: TrustMaterial): boolean {
   if (earlier === undefined) return false;
   const certificate = new X509Certificate(earlier.certificatePem);
   return !splitCertificates(authoritiesPem).some((authority) => isIssuedBy(certificate, authority));
-}
-
-function isValidNow({ certificatePem }: TrustMaterial, clock: Clock): boolean {
-  return clock.now() < new X509Certificate(certificatePem).validToDate.getTime();
 }
 
 function forAnotherCluster(dataDir: string): BlixardError {

@@ -11,6 +11,7 @@ import { connect } from "node:tls";
 import type { Clock } from "#base/clock.ts";
 import { succeeds, withDeadline } from "#base/waiting.ts";
 import { nodeRunsElsewhere } from "#store/repositories/node-repository.ts";
+import type { ServerAddress } from "#trust/invitation.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import { readIntactTrustMaterial, type TrustMaterial } from "#trust/trust-material.ts";
 import type { NodeIdentity } from "../files/data-directory.ts";
@@ -21,11 +22,8 @@ import type { NodeEnvironment } from "../node-environment.ts";
 const ANSWER_TIMEOUT_MS = 1_000;
 
 /** @throws BlixardError NODE_ID_TAKEN */
-export async function refuseCopy({
-  config,
-  identity,
-  clock,
-}: Pick<NodeEnvironment, "config" | "identity" | "clock">): Promise<void> {
+export async function refuseCopy(node: NodeIdentity & Pick<NodeEnvironment, "config" | "clock">): Promise<void> {
+  const { config, clock, nodeId, clusterId } = node;
   const { dataDir, bind } = config.node;
   const material = await readIntactTrustMaterial(ownTrustFiles(dataDir, "node"));
   const [ownAddress = ""] = await ownAddresses(config);
@@ -34,13 +32,13 @@ export async function refuseCopy({
   const earlier = [...(certificate.subjectAltName ?? "").matchAll(/IP Address:([^,\s]+)/g)].map(
     ([, host = ""]) => host,
   );
-  const answers = earlier.map((host) => isNodeAt({ host, port: bind.port }, material, identity, clock));
-  if ((await Promise.all(answers)).includes(true)) throw nodeRunsElsewhere(identity.nodeId);
+  const answers = earlier.map((host) => isNodeAt({ host, port: bind.port }, material, { nodeId, clusterId }, clock));
+  if ((await Promise.all(answers)).includes(true)) throw nodeRunsElsewhere(nodeId);
 }
 
 /** Whether a node of the cluster listens there: this one, or any if `nodeId` is undefined. */
 export async function isNodeAt(
-  address: { readonly host: string; readonly port: number },
+  address: ServerAddress,
   material: TrustMaterial,
   expected: Pick<NodeIdentity, "clusterId"> & Partial<Pick<NodeIdentity, "nodeId">>,
   clock: Clock,

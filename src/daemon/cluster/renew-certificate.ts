@@ -1,5 +1,4 @@
 /** Keeps one of this node's certificates valid while the node runs, and shows when it expires. */
-import type { Telemetry } from "#telemetry/port.ts";
 import {
   type CertificateRenewer,
   type CertificateRenewerOptions,
@@ -7,8 +6,8 @@ import {
 } from "#trust/certificate-renewer.ts";
 import { type TrustMaterial, writeTrustMaterial } from "#trust/trust-material.ts";
 import { ownTrustFiles } from "../files/tls-files.ts";
+import type { StartEnvironment } from "../node-environment.ts";
 import { reportCertificates } from "../telemetry/certificate-expirations.ts";
-import type { NodeEnvironment } from "../node-environment.ts";
 
 export interface OwnCertificate extends Pick<CertificateRenewerOptions, "renew" | "onChanged"> {
   /** `node` for the API port, `peer` for etcd. */
@@ -19,28 +18,23 @@ export interface OwnCertificate extends Pick<CertificateRenewerOptions, "renew" 
 
 /** The caller starts and stops it. */
 export function createRenewer(
-  { config, clock, random, telemetry }: NodeEnvironment & { readonly telemetry: Telemetry },
-  { name, material, renew, onChanged }: OwnCertificate,
+  environment: StartEnvironment,
+  { name, ...certificate }: OwnCertificate,
 ): CertificateRenewer {
+  const { config, telemetry, logger } = environment;
   const report = ({ certificatePem }: TrustMaterial): void =>
     reportCertificates(telemetry.metrics, name, [certificatePem]);
-  report(material);
+  report(certificate.material);
   return createCertificateRenewer({
-    material,
-    clock,
-    tasks: telemetry.tasks,
-    random,
-    renew,
-    onChanged,
+    ...environment,
+    ...certificate,
     async save(next) {
       await writeTrustMaterial(ownTrustFiles(config.node.dataDir, name), next);
       report(next);
     },
-    onFailure: (error, expireTimeMs) =>
-      telemetry.logger.warn(
-        `the ${name} certificate could not be renewed; it expires at ${new Date(expireTimeMs).toISOString()}`,
-        {},
-        error,
-      ),
+    onFailure(error, expireTimeMs) {
+      const expiry = new Date(expireTimeMs).toISOString();
+      logger.warn(`the ${name} certificate could not be renewed; it expires at ${expiry}`, {}, error);
+    },
   });
 }

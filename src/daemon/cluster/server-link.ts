@@ -17,7 +17,7 @@ import { createFailoverControlPlane } from "#peer/failover-control-plane.ts";
 import { createMeshHealth, type MeshHealth } from "#peer/mesh-health.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
-import { createServerList, type ServerList } from "#peer/server-list.ts";
+import { ServerList } from "#peer/server-list.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Doctor } from "#telemetry/doctor/doctor.ts";
 import type { CertificateRenewerOptions } from "#trust/certificate-renewer.ts";
@@ -81,14 +81,14 @@ const ASK_TIMEOUT_MS = 1_000;
 const MAXIMUM_KNOWN_SERVERS = 32;
 
 export function createServerLink(
-  { identity, instanceId, telemetry, clock }: StartEnvironment,
+  { nodeId, instanceId, telemetry, clock }: StartEnvironment,
   { peers, ownAddress, savedServers, saveServers }: ServerLinkOptions,
 ): ServerLink {
   let others = savedServers;
   let isSaved = others.length > 0;
   let server: OwnServer | undefined;
   let onServerChanged = (): Promise<void> => Promise.resolve();
-  const servers = createServerList(listServers());
+  const servers = new ServerList(listServers());
   /** Each of them keeps calls to its server open, for heartbeats and reports. */
   const remoteControlPlanes = new Map<string, ControlPlane>();
 
@@ -133,7 +133,7 @@ export function createServerLink(
     mesh: createMeshHealth({
       peers,
       clock,
-      addresses: () => (server === undefined ? others : otherNodes(server.view(), identity.nodeId)),
+      addresses: () => (server === undefined ? others : otherNodes(server.view(), nodeId)),
     }),
     get server() {
       return server;

@@ -4,6 +4,7 @@
  */
 import { approximateSize } from "#base/quantity.ts";
 import { controllers } from "#guardian/protocol.ts";
+import type { DiskAccess } from "#runtime/qemu/host/host-io.ts";
 import { describeMissingLimits } from "#runtime/qemu/plan/group-limits.ts";
 import { isSlowDisk, percentile90 } from "#store/etcd/member/disk-probe.ts";
 import { type Check, ok, skipped } from "#telemetry/doctor/check.ts";
@@ -12,23 +13,14 @@ import type { DeviceState, HostFacts, KernelFeatureFact, PortFact, ToolFact } fr
 type Verdict = Omit<Check, "target" | "step" | "durationMs">;
 type Verdicts = readonly (readonly [step: string, verdict: Verdict])[];
 
-const warning = (finding: string, message: string, fix: string): Verdict => ({
-  outcome: "warning",
-  finding,
-  message,
-  fix,
-});
-const failed = (finding: string, message: string, fix: string): Verdict => ({
-  outcome: "failed",
-  finding,
-  message,
-  fix,
-});
+const warning = problemOf("warning");
+const failed = problemOf("failed");
 
 const AS_ROOT =
   "Run the node as root, as the package does. `sudo blixard node doctor` checks the host for such a node.";
 const IN_USER_NAMESPACE =
   "In a user namespace, the node cannot make device nodes. Pass the device in with a group other than root's that may read and write it.";
+const ON_SSD = "Put node.data_dir on a local SSD.";
 /** Other sources need a system call and a slow device for each reading. */
 const SLOW_CLOCK_SOURCES = ["hpet", "acpi_pm", "jiffies", "refined-jiffies"];
 /** This is enough for a few images and their VMs. */
@@ -115,15 +107,14 @@ function judgeKvm({ kvm: { configured, module, verdict }, isRoot }: HostFacts): 
       "If this host is a VM, turn on nested virtualisation for it, or use a physical host. `dmesg` may show more.",
     );
   }
-  return module === undefined
-    ? found(
-        "virtualisation_off",
-        "Turn on VT-x or AMD-V in the firmware. If this host is a VM, turn on nested virtualisation for it.",
-      )
-    : found(
-        "kvm_module_missing",
-        `Load the module with \`modprobe ${module}\`. In a container, pass the device with \`--device /dev/kvm\`.`,
-      );
+  if (module === undefined) {
+    const fix = "Turn on VT-x or AMD-V in the firmware. If this host is a VM, turn on nested virtualisation for it.";
+    return found("virtualisation_off", fix);
+  }
+  return found(
+    "kvm_module_missing",
+    `Load the module with \`modprobe ${module}\`. In a container, pass the device with \`--device /dev/kvm\`.`,
+  );
 }
 
 function judgeTun(state: DeviceState): Verdict {
@@ -227,54 +218,39 @@ function judgePort({ key, address, error }: PortFact, { runningNode }: HostFacts
   );
 }
 
-function judgeDisk({ disk: { directory, reservedBytes, measured } }: HostFacts): Verdicts {
+function judgeDisk({ disk }: HostFacts): Verdicts {
+  const { measured } = disk;
   if ("message" in measured) {
-    return [
-      [
-        "disk_space",
-        failed(
-          "data_dir_unusable",
-          measured.message,
-          "Set node.data_dir to a directory that the node's user may write to.",
-        ),
-      ],
-    ];
+    const fix = "Set node.data_dir to a directory that the node's user may write to.";
+    return [["disk_space", failed("data_dir_unusable", measured.message, fix)]];
   }
-  const { freeBytes, fdatasyncMs, access } = measured;
-  const space = `${approximateSize(freeBytes)} are free for ${directory}`;
-  const lack = freeBytes > reservedBytes ? warning : failed;
-  const speed = `9 of 10 writes are on the disk within ${percentile90(fdatasyncMs).toFixed(1)} ms`;
-  const move = "Put node.data_dir on a local SSD.";
   return [
-    [
-      "disk_space",
-      freeBytes > reservedBytes + LOW_SPACE_BYTES
-        ? ok(space)
-        : lack(
-            "disk_space_low",
-            `${space}, and the node keeps ${approximateSize(reservedBytes)} free`,
-            "Free some space, or put node.data_dir on a larger disk.",
-          ),
-    ],
-    [
-      "disk_speed",
-      isSlowDisk(fdatasyncMs) ? warning("disk_slow", `${speed}; etcd needs less than 10 ms`, move) : ok(speed),
-    ],
-    [
-      "disk_access",
-      access.isInMemory
-        ? warning(
-            "data_dir_in_memory",
-            "the data directory is in memory, so a reboot loses all VMs, and guests have no memory limit",
-            move,
-          )
-        : ok(
-            access.isDirect
-              ? `past the host's page cache, with ${access.aio}`
-              : "through the host's page cache, as this file system needs",
-          ),
-    ],
+    ["disk_space", judgeSpace(disk, measured.freeBytes)],
+    ["disk_speed", judgeSpeed(measured.fdatasyncMs)],
+    ["disk_access", judgeAccess(measured.access)],
   ];
+}
+
+function judgeSpace({ directory, reservedBytes }: HostFacts["disk"], freeBytes: number): Verdict {
+  const space = `${approximateSize(freeBytes)} are free for ${directory}`;
+  if (freeBytes > reservedBytes + LOW_SPACE_BYTES) return ok(space);
+  const lack = freeBytes > reservedBytes ? warning : failed;
+  const message = `${space}, and the node keeps ${approximateSize(reservedBytes)} free`;
+  return lack("disk_space_low", message, "Free some space, or put node.data_dir on a larger disk.");
+}
+
+function judgeSpeed(fdatasyncMs: readonly number[]): Verdict {
+  const speed = `9 of 10 writes are on the disk within ${percentile90(fdatasyncMs).toFixed(1)} ms`;
+  return isSlowDisk(fdatasyncMs) ? warning("disk_slow", `${speed}; etcd needs less than 10 ms`, ON_SSD) : ok(speed);
+}
+
+function judgeAccess({ isInMemory, isDirect, aio }: DiskAccess): Verdict {
+  if (isInMemory) {
+    const message = "the data directory is in memory, so a reboot loses all VMs, and guests have no memory limit";
+    return warning("data_dir_in_memory", message, ON_SSD);
+  }
+  if (isDirect) return ok(`past the host's page cache, with ${aio}`);
+  return ok("through the host's page cache, as this file system needs");
 }
 
 function judgeRoot({ isRoot }: HostFacts): Verdict {
@@ -306,4 +282,8 @@ function judgeKernelFeature({ name, result }: KernelFeatureFact): Verdict {
     ? "Give the node's container the capabilities NET_ADMIN and SYS_ADMIN."
     : `Load the module with \`modprobe ${modules[name]}\`, or install a kernel that has it.`;
   return warning(`${name}_missing`, `${effect}: ${result.message}`, fix);
+}
+
+function problemOf(outcome: Verdict["outcome"]) {
+  return (finding: string, message: string, fix: string): Verdict => ({ outcome, finding, message, fix });
 }

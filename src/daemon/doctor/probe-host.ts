@@ -121,39 +121,29 @@ const optionalTools = {
   xz: "images that are compressed with xz",
 } as const;
 
-async function probeTools({
-  config: { runtime, store },
-  tools,
-  isRoot,
-  signal,
-}: ProbeHostOptions): Promise<ToolFact[]> {
-  const probe = async (
-    name: string,
-    neededFor: string | undefined,
-    find: () => ToolFact["found"] | Promise<ToolFact["found"]>,
-  ) => ({
-    name,
-    neededFor,
-    found: await Promise.try(find).catch(toProblem),
-  });
-  const withVersion = async (name: string, read: (path: string) => Promise<string>) => {
+function probeTools({ config, tools, isRoot, signal }: ProbeHostOptions): Promise<ToolFact[]> {
+  const { runtime, store } = config;
+  const findPath = async (name: string) => ({ path: findTool(name, tools) });
+  const findFirmware = async () => ({ path: findUefiFirmware(tools).codePath });
+  const qemuVersion = (path: string): Promise<string> => createVersionReader(path)();
+  const etcdVersion = async (path: string): Promise<string> => formatEtcdVersion(await readEtcdVersion(path, signal));
+
+  async function withVersion(name: string, read: (path: string) => Promise<string>) {
     const path = findTool(name, tools);
     return { path, version: await read(path) };
-  };
-  const etcdVersion = async (path: string): Promise<string> => formatEtcdVersion(await readEtcdVersion(path, signal));
+  }
+
   return Promise.all([
-    probe("qemu", undefined, () => withVersion(runtime.qemuBinary, (path) => createVersionReader(path)())),
-    ...(store.endpoints === undefined
-      ? [probe("etcd", undefined, () => withVersion(store.etcdBinary, etcdVersion))]
-      : []),
-    ...(isRoot ? JAIL_TOOLS : ["setpriv"]).map((name) =>
-      probe(name, undefined, () => ({ path: findTool(name, tools) })),
-    ),
-    ...Object.entries(optionalTools).map(([name, neededFor]) =>
-      probe(name, neededFor, () => ({ path: findTool(name, tools) })),
-    ),
-    probe("ovmf", "images that boot by UEFI", () => ({ path: findUefiFirmware(tools).codePath })),
+    toolFact("qemu", withVersion(runtime.qemuBinary, qemuVersion)),
+    ...(store.endpoints === undefined ? [toolFact("etcd", withVersion(store.etcdBinary, etcdVersion))] : []),
+    ...(isRoot ? JAIL_TOOLS : ["setpriv"]).map((name) => toolFact(name, findPath(name))),
+    ...Object.entries(optionalTools).map(([name, neededFor]) => toolFact(name, findPath(name), neededFor)),
+    toolFact("ovmf", findFirmware(), "images that boot by UEFI"),
   ]);
+}
+
+async function toolFact(name: string, finding: Promise<ToolFact["found"]>, neededFor?: string): Promise<ToolFact> {
+  return { name, neededFor, found: await finding.catch(toProblem) };
 }
 
 function findConfinedQemu({ config: { runtime }, tools, isRoot }: ProbeHostOptions): JailedProgram | undefined {

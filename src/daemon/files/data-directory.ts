@@ -1,14 +1,14 @@
 /** Creates and checks the data directory. `node.json` permanently connects it to one node of one cluster. */
 import { randomUUID, X509Certificate } from "node:crypto";
-import { access, chmod, open, readFile, statfs } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { chmod, open, readFile, statfs } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
 import { makeDirectories } from "#config/make-directories.ts";
 import { BlixardError } from "#base/errors.ts";
-import { systemCodeOf } from "#base/system-error.ts";
-import { succeeds } from "#base/waiting.ts";
+import { unlessMissing } from "#base/system-error.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { readIdentity } from "#process/identity.ts";
 import { acquireLock, type DirectoryLock } from "#process/lock-file.ts";
@@ -71,16 +71,16 @@ export async function ensureNodeIdentity(
   newClusterId: (nodeId: string) => Promise<string> = async () => randomUUID(),
 ): Promise<NodeIdentity> {
   const path = join(directory, "node.json");
-  const text = await readFile(path, "utf8").catch((error: unknown) => {
-    if (systemCodeOf(error) === "ENOENT") return undefined;
+  const text = await unlessMissing(readFile(path, "utf8")).catch((error: unknown) => {
     throw toStorageError(error, directory);
   });
   const save = async (identity: NodeIdentity): Promise<NodeIdentity> => {
     await replaceDurableFile(path, `${JSON.stringify({ schemaVersion: 1, ...identity }, null, 2)}\n`);
     return identity;
   };
-  const isNew = text === undefined && !(await belongsToCluster(directory));
-  if (isNew) {
+  // The store and the addresses of the cluster's servers are both written after `node.json`.
+  const belongsToCluster = ["etcd/member.json", "servers.json"].some((file) => existsSync(join(directory, file)));
+  if (text === undefined && !belongsToCluster) {
     const nodeId = configuredId ?? generateNodeId(hostname());
     return save({ nodeId, clusterId: await newClusterId(nodeId) });
   }
@@ -98,13 +98,6 @@ export async function ensureNodeIdentity(
     });
   }
   return known ?? save(identity);
-}
-
-/** Whether the directory has a store, or the addresses of the cluster's servers. Both are written after `node.json`. */
-async function belongsToCluster(directory: string): Promise<boolean> {
-  const files = [join(directory, "etcd", "member.json"), join(directory, "servers.json")];
-  const found = await Promise.all(files.map((file) => succeeds(access(file))));
-  return found.includes(true);
 }
 
 /** The node's certificate contains the same IDs. */

@@ -5,14 +5,10 @@ import { join } from "node:path";
 import { ENDPOINTS_FILE, type Endpoints } from "#config/paths.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 
-export interface EndpointsFile {
-  remove(): Promise<void>;
-}
-
 const CHECK_MS = 1_000;
 
 /** Writes the file again if something has deleted it, such as a cleaner of temporary files. */
-export async function writeEndpointsFile(runDirectory: string, endpoints: Endpoints): Promise<EndpointsFile> {
+export async function writeEndpointsFile(runDirectory: string, endpoints: Endpoints) {
   const path = join(runDirectory, ENDPOINTS_FILE);
   let writing = write();
   await writing;

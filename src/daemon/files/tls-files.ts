@@ -19,11 +19,9 @@ export interface ClientTlsFiles {
 
 /** Undefined if neither authorities nor a certificate are configured. @throws BlixardError CONFIG_UNREADABLE */
 export async function readClientTls(files: ClientTlsFiles): Promise<ClientTls | undefined> {
-  const [authorities, certificate, key] = await Promise.all([
-    readPem(files.caFile),
-    readPem(files.certificateFile),
-    readPem(files.keyFile),
-  ]);
+  const authorities = await readPem(files.caFile);
+  const certificate = await readPem(files.certificateFile);
+  const key = await readPem(files.keyFile);
   if (authorities === undefined && certificate === undefined) return undefined;
   return {
     certificateAuthorities: authorities,

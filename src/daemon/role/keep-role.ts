@@ -9,19 +9,24 @@
  */
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { atMost, pause, unlessAborted } from "#base/waiting.ts";
+import type { Config } from "#config/schema.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { MemberInvitation } from "#model/cluster/consensus.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
-import { readOwnMemberId, readRetiredMemberId } from "#store/etcd/member/membership.ts";
+import { acceptInvitation, readOwnMemberId, readRetiredMemberId } from "#store/etcd/member/membership.ts";
 import { finishRecovery } from "#store/etcd/member/recover-member.ts";
+import { requestCertificate } from "#trust/certificate-renewer.ts";
+import { writeTrustMaterial } from "#trust/trust-material.ts";
+import { ownAddresses } from "../addresses/advertised-address.ts";
+import { certifyMember } from "../cluster/certify-member.ts";
 import type { ClusterLink } from "../cluster/cluster-link.ts";
 import { hasValidCertificate } from "../cluster/join-by-invitation.ts";
 import { refuseCopy } from "../cluster/refuse-copy.ts";
 import { readClusterPlace } from "../files/cluster-place.ts";
+import { ownTrustFiles } from "../files/tls-files.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { runServer } from "../server/run-server.ts";
-import { joinConsensus } from "./join-consensus.ts";
 
 export interface Role {
   /** Call this with each confirmed heartbeat, which says whether the cluster has a member for this node. */
@@ -59,8 +64,7 @@ export async function keepRole(
   lifecycle: Lifecycle,
   signal: AbortSignal,
 ): Promise<Role> {
-  const { config, clock, telemetry } = environment;
-  const { logger } = telemetry;
+  const { config, clock, telemetry, logger } = environment;
   const { dataDir } = config.node;
   const { kind, needsOwnStore } = await readFirstRole(environment);
 
@@ -96,7 +100,9 @@ export async function keepRole(
       const place = await readClusterPlace(config, clock.now());
       const current = invitation;
       if (current !== undefined && current.memberId !== (await readRetiredMemberId(dataDir))) {
-        return joinConsensus(environment, link, current, stopping.signal);
+        await certifyNewMember(config, link, stopping.signal);
+        await acceptInvitation(dataDir, current, clock.now());
+        return;
       }
       if (place.kind === "server") return;
       await unlessAborted(invited.promise, stopping.signal);
@@ -129,7 +135,7 @@ export async function keepRole(
     stopping.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
     return running;
   };
-  lifecycle.started({ name: "server parts", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
+  lifecycle.started("server parts", stop, STOP_TIMEOUT_MS);
 
   const serving = unlessAborted(Promise.race([firstServing.promise, first]), signal);
   if (needsOwnStore) await serving;
@@ -150,6 +156,15 @@ export async function keepRole(
   };
 }
 
+/** Gets and stores the certificate for the member that the cluster has added. It can be repeated. */
+async function certifyNewMember(config: Config, { peers, servers }: ClusterLink, signal: AbortSignal): Promise<void> {
+  const addresses = [...(await ownAddresses(config))];
+  const material = await requestCertificate((certificateRequest) =>
+    certifyMember(peers, [servers.current, ...servers.all], { certificateRequest, addresses }, signal),
+  );
+  await writeTrustMaterial(ownTrustFiles(config.node.dataDir, "peer"), material);
+}
+
 /** Reads the role in which the node starts, and whether it has no other server to work through. */
 async function readFirstRole(environment: StartEnvironment) {
   const { config, clock, telemetry } = environment;
@@ -167,8 +182,7 @@ async function readFirstRole(environment: StartEnvironment) {
  * A server that knows others need not wait long for its member.
  * @throws errors of `serving` that will not pass by themselves
  */
-async function waitBriefly({ config, clock, telemetry }: StartEnvironment, serving: Promise<void>): Promise<void> {
-  const { logger } = telemetry;
+async function waitBriefly({ config, clock, logger }: StartEnvironment, serving: Promise<void>): Promise<void> {
   const isOver = serving.then(
     () => true,
     (error: unknown) => {

@@ -88,18 +88,13 @@ export function createConsensusReader(options: ConsensusReaderOptions): Consensu
       return known.map((member): ConsensusMember => {
         const report = member.own ? { ...status, timeMs: clock.now() } : reportOf(view(), member.nodeId, member.id);
         return {
+          ...report,
           memberId: member.id,
           nodeId: member.nodeId,
           name: member.name,
           leader: member.leader,
           learner: member.learner,
           healthy: hasLeader && member.connected && report.alarms.length === 0,
-          version: report.version,
-          raftTerm: report.raftTerm,
-          raftIndex: report.raftIndex,
-          raftAppliedIndex: report.raftAppliedIndex,
-          databaseSizeBytes: report.databaseSizeBytes,
-          alarms: report.alarms,
           reportTimeMs: report.timeMs,
         };
       });

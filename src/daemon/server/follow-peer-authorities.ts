@@ -1,40 +1,38 @@
 /** Keeps this server's member on the authorities for peers that the store names, and reports that during a replacement. */
-import type { Clock } from "#base/clock.ts";
-import type { Repetition, Tasks } from "#base/tasks.ts";
+import type { Repetition } from "#base/tasks.ts";
 import type { WakeSignal } from "#base/wake-signal.ts";
-import type { AuthorityReplacer } from "#control/access/authority-replacer.ts";
-import type { AuthorityState } from "#model/access/authority.ts";
-import { fulfils, type HeldTrust } from "#model/cluster/held-trust.ts";
+import { fulfils } from "#model/cluster/held-trust.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ReloadAuthorities } from "#store/etcd/member/authority-reloader.ts";
 import { heldTrust, wantedTrust } from "#trust/authority-replacement.ts";
 import { bundleAuthorities } from "#trust/authority-rotation.ts";
 import type { CertificateRenewer } from "#trust/certificate-renewer.ts";
 import { fingerprintOfAuthority } from "#trust/join-token.ts";
+import type { StartEnvironment } from "../node-environment.ts";
+import type { ServerAccess } from "./server-access.ts";
 
-export interface PeerAuthoritiesOptions {
+export interface PeerAuthoritiesOptions extends ServerAccess {
   /** This renews the member's certificate. */
   readonly renewer: CertificateRenewer;
-  readonly replacer: Pick<AuthorityReplacer, "tendKey">;
-  readonly cached: () => { readonly authorities: AuthorityState; readonly reported: HeldTrust | undefined };
-  readonly readAuthorities: (signal: AbortSignal) => Promise<AuthorityState>;
+  readonly cache: WatchCache;
   /** Undefined for an external store, which does not use these authorities. */
   readonly reload: ReloadAuthorities | undefined;
-  readonly report: (held: HeldTrust, signal: AbortSignal) => Promise<void>;
   /** Woken when the authorities may have changed. */
   readonly wake: WakeSignal;
-  readonly clock: Clock;
-  readonly tasks: Tasks;
 }
 
 const INTERVAL_MS = 60_000;
 const BUSY_INTERVAL_MS = 1_000;
 
-export function followPeerAuthorities(options: PeerAuthoritiesOptions): Repetition {
-  const { renewer, replacer, cached, reload, wake, clock, tasks } = options;
+export function followPeerAuthorities(
+  { nodeId, clock, tasks }: StartEnvironment,
+  options: PeerAuthoritiesOptions,
+): Repetition {
+  const { renewer, replacer, membership, cache, reload, wake } = options;
 
   /** It reads the store, because a cache that lags behind could bring a dropped authority back. */
   async function updateFiles(signal: AbortSignal): Promise<void> {
-    const state = await options.readAuthorities(signal);
+    const state = await options.issuer.authorities({ signal });
     const { issuer } = heldTrust(renewer.material);
     const isIssuerGood =
       ["", issuer].includes(wantedTrust(state, "peers").issuer) &&
@@ -48,7 +46,8 @@ export function followPeerAuthorities(options: PeerAuthoritiesOptions): Repetiti
   const warning = "the consensus member could not take over the cluster's certificate authorities";
   const backoff = { initialMs: BUSY_INTERVAL_MS, maximumMs: 10 * BUSY_INTERVAL_MS };
   return tasks.repeat({ name: "member_authorities", warning, clock, backoff, wake }, async (signal) => {
-    const { authorities, reported } = cached();
+    const { authorities, nodeKeys } = cache.snapshot();
+    const reported = nodeKeys.get(nodeId)?.memberTrust;
     const { replacement } = authorities;
     if (authorities.peers.length === 0) return BUSY_INTERVAL_MS;
     await replacer.tendKey(authorities, { signal });
@@ -58,7 +57,7 @@ export function followPeerAuthorities(options: PeerAuthoritiesOptions): Repetiti
     // Without a key that they trust, a new member cannot finish joining before the others have restarted.
     const isInUse = await reload(signal, replacement?.hasLostKey);
     if (replacement === undefined) return INTERVAL_MS;
-    if (isInUse && !fulfils(reported, held)) await options.report(held, signal);
+    if (isInUse && !fulfils(reported, held)) await membership.reportTrust(nodeId, "memberTrust", held, { signal });
     return BUSY_INTERVAL_MS;
   });
 }

@@ -29,7 +29,7 @@ test("the recorder gets the rules in the store, and a name refers to a VM only w
   await cache.start();
   const stopping = new AbortController();
   let current: readonly VmTraceRule[] | undefined;
-  const following = followTraceRules({ cache, recorder: { setRules: (rules) => (current = rules) } }, stopping.signal);
+  const following = followTraceRules(cache, { setRules: (rules) => (current = rules) }, stopping.signal);
   await createImageRepository(store).create(anImage());
   const vms = createTestVms(store);
   const { vm } = await vms.create(aCreateVm({ name: "web" }));

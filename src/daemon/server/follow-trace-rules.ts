@@ -6,14 +6,10 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { SpanRecorder } from "#telemetry/recorder/recorder.ts";
 import type { VmTraceRule } from "#telemetry/recorder/vm-rules.ts";
 
-export interface FollowTraceRulesOptions {
-  readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
-  readonly recorder: Pick<SpanRecorder, "setRules">;
-}
-
 /** Ends when the signal is aborted or the cache stops. The recorder itself handles the end time of rules. */
 export async function followTraceRules(
-  { cache, recorder }: FollowTraceRulesOptions,
+  cache: WatchCache,
+  recorder: Pick<SpanRecorder, "setRules">,
   signal: AbortSignal,
 ): Promise<void> {
   for await (const change of cache.subscribe(signal)) {

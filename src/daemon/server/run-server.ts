@@ -51,12 +51,11 @@ const LOOK_AGAIN_MS = 1_000;
  * @throws AggregateError if they did not stop cleanly with the node
  */
 export async function runServer(environment: StartEnvironment, options: RunServerOptions): Promise<void> {
-  const { config, clock, telemetry } = environment;
+  const { config, clock, telemetry, logger } = environment;
   const { link, stopping } = options;
-  const { logger } = telemetry;
-  const member = new Lifecycle({ clock });
-  const clients = new Lifecycle({ clock });
-  const duties = new Lifecycle({ clock });
+  const member = new Lifecycle(clock);
+  const clients = new Lifecycle(clock);
+  const duties = new Lifecycle(clock);
   const memberEnded = new AbortController();
   const signal = AbortSignal.any([stopping, options.cancelStart, memberEnded.signal]);
   const supervisor = config.store.endpoints === undefined ? superviseMember(environment, memberEnded) : undefined;
@@ -64,7 +63,7 @@ export async function runServer(environment: StartEnvironment, options: RunServe
   async function serve(): Promise<void> {
     if (supervisor !== undefined) {
       await supervisor.start(signal);
-      member.started({ name: "etcd", stop: () => supervisor.stop(), stopTimeoutMs: MEMBER_STOP_TIMEOUT_MS });
+      member.started("etcd", () => supervisor.stop(), MEMBER_STOP_TIMEOUT_MS);
     }
     const onTrouble = async (error: BlixardError): Promise<void> => {
       logger.warn("the store is slow or does not answer; the node waits for it", {}, error);
@@ -130,7 +129,7 @@ async function startParts(
 }
 
 function withMembers(
-  { identity: { nodeId }, clock, runDirectory }: StartEnvironment,
+  { nodeId, clock, runDirectory }: StartEnvironment,
   nodeStore: NodeStore,
   { peers }: ClusterLink,
 ): ServerStore {
@@ -145,16 +144,13 @@ function withMembers(
 
 /** @param ended aborted with the reason when the member will not run again */
 function superviseMember(environment: StartEnvironment, ended: AbortController): EtcdSupervisor {
-  const { config, clock, random, runDirectory, telemetry, identity, peers } = environment;
-  const reportExit = createMemberExitReporter(telemetry, identity.nodeId);
+  const { config, runDirectory, telemetry, nodeId, peerListener: peers } = environment;
+  const reportExit = createMemberExitReporter(telemetry, nodeId);
   return createEtcdSupervisor({
+    ...environment,
     etcdPath: findTool(config.store.etcdBinary, environment.tools),
-    tools: environment.tools,
     dataDir: config.node.dataDir,
     runDir: runDirectory,
-    clock,
-    random,
-    logger: telemetry.logger,
     ...(peers === undefined ? {} : { peers }),
     onExit(exit) {
       reportExit(exit);

@@ -22,24 +22,17 @@ export interface OwnFingerprints {
 }
 
 export function createServerAccess(
-  { identity, clock, telemetry, newId: newOperationId }: StartEnvironment,
+  { clusterId, nodeId, clock, logger, newId: newOperationId }: StartEnvironment,
   { store, cache }: Pick<NodeStore, "store" | "cache">,
   fingerprints: OwnFingerprints,
 ): ServerAccess {
-  const { clusterId, nodeId } = identity;
   const repository = createAccessRepository(store);
   const isAlone = (): boolean => {
     const { users, nodeKeys } = cache.snapshot();
     return nodeKeys.keys().every((id) => id === nodeId) && users.values().every(({ keys }) => keys.length === 0);
   };
-  const replacer = createAuthorityReplacer({
-    repository: createReplacementRepository(store),
-    clusterId,
-    nodeId,
-    clock,
-    logger: telemetry.logger,
-    newOperationId,
-  });
+  const common = { clusterId, nodeId, clock, logger, newOperationId };
+  const replacer = createAuthorityReplacer({ ...common, repository: createReplacementRepository(store) });
   const { unsavedAuthority } = replacer;
   const issuer = createCertificateIssuer({ repository, clusterId, clock, isAlone, unsavedAuthority });
   return {

@@ -40,15 +40,14 @@ export interface BackupParts {
 }
 
 export function startBackups(
-  { identity, clock, telemetry, newId: newOperationId }: StartEnvironment,
+  { clusterId, nodeId, clock, telemetry, newId: newOperationId }: StartEnvironment,
   { store, cache, withinQuota, peers, downloadParts, ...parts }: BackupParts,
   lifecycle: Lifecycle,
 ): ServerBackups {
-  const { clusterId, nodeId } = identity;
   let later: { readonly local: NodeBackups; readonly jobs: JobEnvironment } | undefined;
   const stopping = new AbortController();
   const stop = (): void => stopping.abort(new BlixardError("SHUTTING_DOWN", "the server is stopping"));
-  lifecycle.started({ name: "lists of backups", stop, stopTimeoutMs: 1_000 });
+  lifecycle.started("lists of backups", stop);
 
   function nodes(id: string): NodeBackups {
     if (id === nodeId && later !== undefined) return later.local;

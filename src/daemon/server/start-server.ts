@@ -59,7 +59,7 @@ import type { Lifecycle } from "../lifecycle.ts";
 import { observeCluster } from "./observe-cluster.ts";
 import { replicateImages } from "./replicate-images.ts";
 import { type BackupParts, type ServerBackups, startBackups } from "./start-backups.ts";
-import { type Follower, startFollower } from "./start-follower.ts";
+import { startFollower } from "./start-follower.ts";
 import type { ServerAccess } from "./server-access.ts";
 import type { NodeStore } from "./start-store.ts";
 
@@ -88,10 +88,8 @@ export async function startServer(
   options: ServerOptions,
   duties: Lifecycle,
 ): Promise<OwnServer> {
-  const { identity, instanceId, telemetry, clock, newId: newOperationId } = environment;
+  const { nodeId, instanceId, telemetry, logger, clock, newId: newOperationId } = environment;
   const { link, images, nodeStore, trust } = options;
-  const { nodeId } = identity;
-  const { logger } = telemetry;
   const { store, cache } = nodeStore;
   const repository = createImageRepository(store);
   await restoreImages({ kept: await images.keptManifests(), repository, newOperationId, logger });
@@ -105,26 +103,14 @@ export async function startServer(
   const withinQuota = createQuotaGate({ store: requestStore, cache, clock, tracing: telemetry.tracing });
   const backups = startBackups(environment, { ...options, store, cache, withinQuota, peers: link.peers }, duties);
   const controlLoops = startControl(environment, nodeStore, [backups.reconciler, trust.replacer.reconciler], duties);
-  const silence = watchSilentServers({
-    nodeId,
-    nodes: createNodeRepository(store),
-    view,
-    clock,
-    tasks: telemetry.tasks,
-    logger,
-  });
-  silence.start();
-  duties.started({ name: "silent servers", stop: () => silence.stop(), stopTimeoutMs: 1_000 });
+  duties.start("silent servers", watchSilentServers({ ...environment, nodes: createNodeRepository(store), view }));
   const figures = telemetry.tracing.run(undefined, () => observeCluster(cache, telemetry));
-  duties.started({ name: "cluster metrics", stop: () => figures[Symbol.dispose](), stopTimeoutMs: 1_000 });
-  const followers: readonly Follower[] = [
-    { name: "servers", follow: (until) => followServers(cache, nodeId, link, until) },
-    { name: "trace rules", follow: (until) => followTraceRules({ cache, recorder: telemetry.recorder }, until) },
-    { name: "published ports", follow: (until) => portRoutes.follow(until) },
-    { name: "objects", follow: (until) => objects.follow(until) },
-    { name: "images", follow: (until) => replicateImages({ cache, images, clock, tasks: telemetry.tasks }, until) },
-  ];
-  for (const follower of followers) startFollower(environment, duties, follower);
+  duties.started("cluster metrics", () => figures[Symbol.dispose]());
+  startFollower(environment, duties, "servers", (until) => followServers(cache, nodeId, link, until));
+  startFollower(environment, duties, "trace rules", (until) => followTraceRules(cache, telemetry.recorder, until));
+  startFollower(environment, duties, "published ports", (until) => portRoutes.follow(until));
+  startFollower(environment, duties, "objects", (until) => objects.follow(until));
+  startFollower(environment, duties, "images", (until) => replicateImages({ ...environment, cache, images }, until));
 
   const parts = { ...options, requestStore, withinQuota, view, controlPlaneFor, controlLoops, backups };
   return {
@@ -177,14 +163,13 @@ interface ServerParts extends ServerOptions {
 }
 
 function createServices(
-  { config, identity, telemetry, clock, version, newId }: StartEnvironment,
+  { config, nodeId, clusterId, telemetry, clock, version, newId }: StartEnvironment,
   { nodeStore, requestStore, withinQuota, ...parts }: ServerParts,
   local: NodePorts,
   ownAddress: () => string,
 ): ReturnType<typeof createApiServices> {
   const { trust, link, images, view, controlPlaneFor, controlLoops, backups } = parts;
   const { store, cache } = nodeStore;
-  const { nodeId, clusterId } = identity;
   const writing = { cache, clock, telemetry, newOperationId: newId };
   const writeVm = createVmWriter({ store, cache, clock, withinQuota });
   const clusterName = (): string => view().cluster?.name ?? config.cluster.name;
@@ -280,8 +265,7 @@ function startControl(
   others: readonly Reconciler[],
   lifecycle: Lifecycle,
 ): () => readonly LoopPass[] {
-  const { clock, random, telemetry, config, identity, instanceId, newId } = environment;
-  const { nodeId } = identity;
+  const { clock, telemetry, config, newId } = environment;
   const withinQuota = createQuotaGate({ store, cache, clock, tracing: telemetry.tracing });
   const admission = createVmAdmission({
     cache,
@@ -304,17 +288,9 @@ function startControl(
         : [createVotersReconciler({ ...own, servers: createServerRepository(store), clock, telemetry })]),
     ],
   });
-  const leadership = createLeadership({
-    store: electionStore,
-    clock,
-    tasks: telemetry.tasks,
-    random,
-    logger: telemetry.logger,
-    nodeId,
-    instanceId,
-  });
+  const leadership = createLeadership({ ...environment, store: electionStore });
   // Loops outlive the start, so they do not belong to its trace.
   leadership.start((term) => loop.act(term));
-  lifecycle.started({ name: "control loops", stop: () => leadership.stop(), stopTimeoutMs: 5_000 });
+  lifecycle.started("control loops", () => leadership.stop(), 5_000);
   return () => loop.passes();
 }

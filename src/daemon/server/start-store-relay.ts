@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import type { PeerConnections } from "#peer/peer-connections.ts";
-import { startStoreRelay } from "#peer/store-tunnel.ts";
+import { type OtherServer, startStoreRelay } from "#peer/store-tunnel.ts";
 import { createEtcdConnection } from "#store/etcd/client/connection.ts";
 import { endpointAddress, unixEndpoint } from "#store/etcd/client/endpoint.ts";
 import { createEtcdMaintenance } from "#store/etcd/client/etcd-maintenance.ts";
@@ -48,7 +48,7 @@ export async function takeLeadership(
 
 /** Does nothing for an external store, which has endpoints of its own. */
 export async function useOtherMembers(
-  { identity, clock, telemetry }: StartEnvironment,
+  environment: StartEnvironment,
   { choice, cache, maintenance }: Pick<NodeStore, "choice" | "cache" | "maintenance">,
   peers: PeerConnections,
   lifecycle: Lifecycle,
@@ -58,10 +58,11 @@ export async function useOtherMembers(
   const relay = await startStoreRelay({
     socketPath: endpointAddress(other),
     peers,
-    servers: () => otherServers(cache.snapshot(), identity.nodeId),
+    servers: () => otherServers(cache.snapshot(), environment.nodeId),
   });
   const probe = createEtcdConnection({ endpoints: [other] });
   const choosing = createMemberChoice({
+    ...environment,
     connection,
     own: { endpoint: own, maintenance, isRemoved: isOwnRemoved },
     other: {
@@ -70,9 +71,6 @@ export async function useOtherMembers(
       nodeId: () => relay.server?.id,
       turn: () => relay.turn(),
     },
-    clock,
-    tasks: telemetry.tasks,
-    logger: telemetry.logger,
   });
   choosing.start();
   const stop = async (): Promise<void> => {
@@ -80,21 +78,13 @@ export async function useOtherMembers(
     probe.close();
     await relay.stop();
   };
-  lifecycle.started({ name: "members of other servers", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
+  lifecycle.started("members of other servers", stop, STOP_TIMEOUT_MS);
 }
 
-function otherServers(
-  view: StoreView,
-  ownNodeId: string,
-): readonly { readonly id: string; readonly address: string }[] {
-  return view
-    .nodes()
-    .flatMap(({ id, apiAddress: address }) =>
-      id === ownNodeId || address === undefined || !hasMember(view, id) ? [] : [{ id, address }],
-    );
-}
-
-/** The leader's decision counts. What a node says about itself does not count. */
-function hasMember({ serverParts }: Pick<StoreView, "serverParts">, nodeId: string): boolean {
-  return serverParts.get(nodeId)?.value.invitation !== undefined;
+function otherServers(view: StoreView, ownNodeId: string): readonly OtherServer[] {
+  return view.nodes().flatMap(({ id, apiAddress: address }) => {
+    // The leader's decision counts. What a node says about itself does not count.
+    const hasMember = view.serverParts.get(id)?.value.invitation !== undefined;
+    return id === ownNodeId || address === undefined || !hasMember ? [] : [{ id, address }];
+  });
 }

@@ -2,20 +2,21 @@
  * Connects this node to its store: its own etcd on Unix sockets, or an existing one. Creates the client, the
  * repositories and the cache.
  */
+import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import type { Config } from "#config/config.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Consensus } from "#store/kv/consensus.ts";
 import { createAuthorityReloader, type ReloadAuthorities } from "#store/etcd/member/authority-reloader.ts";
-import { createMemberTurns, RESTART_ROLE, type TakeTurn } from "#store/etcd/member/member-turn.ts";
+import { createMemberTurns, RESTART_ROLE } from "#store/etcd/member/member-turn.ts";
 import { createEtcdConnection, type EtcdConnection } from "#store/etcd/client/connection.ts";
 import { endpointAddress, type EtcdEndpoint, parseEtcdEndpoint, unixEndpoint } from "#store/etcd/client/endpoint.ts";
-import { createEtcdConsensus, type EtcdConsensus } from "#store/etcd/member/etcd-consensus.ts";
+import { createEtcdConsensus } from "#store/etcd/member/etcd-consensus.ts";
 import { createEtcdKeyValueStore } from "#store/etcd/client/etcd-key-value-store.ts";
 import { createEtcdMaintenance, type EtcdMaintenance } from "#store/etcd/client/etcd-maintenance.ts";
 import { createEtcdMembers, type EtcdMembers } from "#store/etcd/client/etcd-members.ts";
-import { type RaftMetricsSource, registerRaftMetrics } from "#store/etcd/member/member-facts.ts";
+import { registerRaftMetrics } from "#store/etcd/member/member-facts.ts";
 import { DEFAULT_QUOTA_BYTES } from "#store/etcd/member/prepare-member.ts";
 import { createSpaceKeeper } from "#store/etcd/member/space-keeper.ts";
 import type { EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
@@ -29,11 +30,10 @@ import { ensureCluster } from "#store/repositories/cluster-repository.ts";
 import { createLeadership } from "#store/writes/leadership.ts";
 import { createMemberReporter } from "#store/repositories/member-reporter.ts";
 import { nodeIdOfMember } from "#store/cache/node-members.ts";
-import { createServerRepository, type ServerRepository } from "#store/repositories/server-repository.ts";
+import { createServerRepository } from "#store/repositories/server-repository.ts";
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
-import type { Telemetry } from "#telemetry/port.ts";
 import { reportCertificates } from "../telemetry/certificate-expirations.ts";
-import type { NodeEnvironment } from "../node-environment.ts";
+import type { NodeEnvironment, StartEnvironment } from "../node-environment.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { readClientTls } from "../files/tls-files.ts";
 
@@ -77,9 +77,6 @@ export interface ServerLifecycles {
   readonly duties: Lifecycle;
 }
 
-type StoreEnvironment = NodeEnvironment & { readonly telemetry: Telemetry };
-
-const CLIENT_STOP_TIMEOUT_MS = 2_000;
 /** At a first start, a wrong address is more likely than a slow store. */
 const FIRST_CONTACT_MS = 15_000;
 
@@ -90,7 +87,7 @@ let relays = 0;
  * @throws BlixardError STORE_UNAVAILABLE, CONFIG_INVALID, CANCELLED
  */
 export async function startStore(
-  environment: StoreEnvironment,
+  environment: StartEnvironment,
   supervisor: EtcdSupervisor | undefined,
   { clients, duties }: ServerLifecycles,
   signal: AbortSignal,
@@ -116,16 +113,12 @@ export async function startStore(
     clock,
     endpoint: () => connection.endpoint,
   });
-  clients.started({
-    name: "store client",
-    stop: () => store.close(),
-    stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS,
-  });
-  const proposed = { id: environment.identity.clusterId, name: config.cluster.name, createTimeMs: clock.now() };
+  clients.started("store client", () => store.close());
+  const proposed = { id: environment.clusterId, name: config.cluster.name, createTimeMs: clock.now() };
   const cluster = await ensureCluster(store, proposed, { signal });
   checkCluster(cluster.id, environment);
-  const cache = createWatchCache({ store, clock, tasks: telemetry.tasks, random, logger: telemetry.logger });
-  clients.started({ name: "watch cache", stop: () => cache.stop(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
+  const cache = createWatchCache({ ...environment, store });
+  clients.started("watch cache", () => cache.stop());
   // It follows the store for as long as the node runs, so it does not belong to the trace of the start.
   await cache.start(signal);
   if (external) {
@@ -136,7 +129,7 @@ export async function startStore(
   }
   const ownConnection = createEtcdConnection({ ...common, endpoints: [supervisor.endpoint] });
   const electionStore = createEtcdKeyValueStore({ connection: ownConnection, clock, random });
-  clients.started({ name: "own member", stop: () => electionStore.close(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
+  clients.started("own member", () => electionStore.close());
   const endpoint = (): EtcdEndpoint => supervisor.endpoint;
   const heartbeatStore = createInstrumentedKeyValueStore(electionStore, { telemetry, clock, endpoint });
   const maintenance = createEtcdMaintenance(ownConnection);
@@ -144,18 +137,21 @@ export async function startStore(
   const socketPath = endpointAddress(supervisor.endpoint);
   const nodeIdOf = (memberId: string): string | undefined => nodeIdOfMember(cache.snapshot(), memberId);
   const servers = createServerRepository(store);
-  const peerTls = environment.peers?.tls;
+  const peerTls = environment.peerListener?.tls;
   const consensus = createEtcdConsensus({ maintenance, members, supervisor, socketPath, peerTls });
-  const holder = { nodeId: environment.identity.nodeId, instanceId: environment.instanceId, role: RESTART_ROLE };
-  const createLock = () =>
-    createLeadership({ ...holder, store, clock, tasks: telemetry.tasks, random, logger: telemetry.logger });
+  const createLock = () => createLeadership({ ...environment, store, role: RESTART_ROLE });
   const takeTurn = createMemberTurns({ consensus, createLock, clock });
   const reloadAuthorities = createAuthorityReloader({ supervisor, takeTurn, clock, logger: telemetry.logger });
-  watchMember(
-    environment,
-    { maintenance, members, socketPath, peerTls, nodeIdOf, servers, consensus, takeTurn },
-    duties,
+  const member = { ...environment, maintenance, members, socketPath, peerTls, nodeIdOf, servers, takeTurn };
+  // The node monitors its own member, reports its status, and frees space when it is full.
+  const handOverLeadership = (until: AbortSignal) => consensus.handOverLeadership(until);
+  duties.start(
+    "space of the member",
+    createSpaceKeeper({ ...member, handOverLeadership, limitBytes: DEFAULT_QUOTA_BYTES }),
   );
+  duties.start("reports of the member", createMemberReporter(member));
+  const metrics = telemetry.tracing.run(undefined, () => registerRaftMetrics(telemetry, member));
+  duties.started("member metrics", () => metrics[Symbol.dispose]());
   // It is stopped after its removal, while the last calls still end.
   const isOwnRemoved = (): boolean => supervisor.state.kind === "removed" || supervisor.state.kind === "stopped";
   const choice = { connection, own: supervisor.endpoint, isOwnRemoved, other };
@@ -167,50 +163,13 @@ export async function startStore(
   return { ...stores, cache, maintenance, members, consensus, choice, memberFailure, reloadAuthorities };
 }
 
-interface OwnMember extends Omit<RaftMetricsSource, "nodeId"> {
-  readonly servers: ServerRepository;
-  readonly consensus: Pick<EtcdConsensus, "handOverLeadership">;
-  readonly takeTurn: TakeTurn;
-}
-
-/** The node monitors its own member, reports its status, and frees space when it is full. */
-function watchMember({ clock, telemetry, identity }: StoreEnvironment, member: OwnMember, lifecycle: Lifecycle): void {
-  const { nodeId } = identity;
-  const { maintenance, servers } = member;
-  const keeper = createSpaceKeeper({
-    maintenance,
-    handOverLeadership: (signal) => member.consensus.handOverLeadership(signal),
-    takeTurn: member.takeTurn,
-    limitBytes: DEFAULT_QUOTA_BYTES,
-    clock,
-    tasks: telemetry.tasks,
-    logger: telemetry.logger,
-  });
-  const reporter = createMemberReporter({ nodeId, maintenance, servers, clock, tasks: telemetry.tasks });
-  const metrics = telemetry.tracing.run(undefined, () => {
-    keeper.start();
-    reporter.start();
-    return registerRaftMetrics(telemetry, { nodeId, ...member });
-  });
-  const stop = async (): Promise<void> => {
-    metrics[Symbol.dispose]();
-    await Promise.all([keeper.stop(), reporter.stop()]);
-  };
-  lifecycle.started({ name: "member metrics", stop, stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
-}
-
 /** ID of the cluster behind `[store] endpoints`. Read before telemetry starts, because every signal contains it. */
-export async function learnClusterId(
-  config: Config,
-  proposed: string,
-  clock: Clock,
-  random: () => number,
-): Promise<string> {
+export async function learnClusterId(config: Config, clock: Clock): Promise<string> {
   const tls = await readClientTls(config.store);
   const connection = createEtcdConnection({ endpoints: externalEndpoints(config), tls });
-  const store = createEtcdKeyValueStore({ connection, clock, random });
+  const store = createEtcdKeyValueStore({ connection, clock, random: Math.random });
   try {
-    const cluster = { id: proposed, name: config.cluster.name, createTimeMs: clock.now() };
+    const cluster = { id: randomUUID(), name: config.cluster.name, createTimeMs: clock.now() };
     return (await outlastStoreTrouble({ clock, limitMs: FIRST_CONTACT_MS }, () => ensureCluster(store, cluster))).id;
   } finally {
     await store.close();
@@ -221,13 +180,10 @@ function externalEndpoints(config: Config): EtcdEndpoint[] {
   return (config.store.endpoints ?? []).map(parseEtcdEndpoint);
 }
 
-function checkCluster(clusterId: string, { identity, config }: NodeEnvironment): void {
-  if (clusterId === identity.clusterId) return;
-  throw new BlixardError(
-    "CONFIG_INVALID",
-    `${config.node.dataDir} belongs to cluster ${identity.clusterId}, the store to ${clusterId}`,
-    {
-      hint: "Use the data directory with its own store, or start this node with an empty one.",
-    },
-  );
+function checkCluster(ofStore: string, { clusterId, config }: NodeEnvironment): void {
+  if (ofStore === clusterId) return;
+  const message = `${config.node.dataDir} belongs to cluster ${clusterId}, the store to ${ofStore}`;
+  throw new BlixardError("CONFIG_INVALID", message, {
+    hint: "Use the data directory with its own store, or start this node with an empty one.",
+  });
 }

@@ -31,24 +31,19 @@ import type { NodeStore } from "./start-store.ts";
 
 type Renew = (requestPem: string, signal?: AbortSignal) => Promise<IssuedCertificate>;
 
-const STOP_TIMEOUT_MS = 2_000;
-
 export async function startTrust(
   environment: StartEnvironment,
-  { store, cache, reloadAuthorities }: Pick<NodeStore, "store" | "cache" | "reloadAuthorities">,
+  nodeStore: NodeStore,
   link: Pick<ClusterLink, "certificate" | "setCertificate" | "peers" | "callers">,
   lifecycle: Lifecycle,
 ): Promise<ServerTrust> {
-  const { clock, config, telemetry } = environment;
-  const { nodeId } = environment.identity;
-  const { access, membership, issuer, replacer } = createServerAccess(
-    environment,
-    { store, cache },
-    {
-      authorityFingerprint: () => issuerFingerprintOf(link.certificate().certificatePem),
-      serverFingerprint: () => fingerprintOf(new X509Certificate(link.certificate().certificatePem).publicKey),
-    },
-  );
+  const { clock, config, nodeId } = environment;
+  const { cache, reloadAuthorities } = nodeStore;
+  const parts = createServerAccess(environment, nodeStore, {
+    authorityFingerprint: () => issuerFingerprintOf(link.certificate().certificatePem),
+    serverFingerprint: () => fingerprintOf(new X509Certificate(link.certificate().certificatePem).publicKey),
+  });
+  const { access, membership, issuer, replacer } = parts;
   const node = { nodeId, addresses: await ownAddresses(config) };
 
   const authorities = await issuer.authorities();
@@ -79,35 +74,19 @@ export async function startTrust(
   });
   const renewer = createRenewer(environment, { name: "peer", material, renew });
   const wake = createWakeSignal(clock);
-  const following = followPeerAuthorities({
-    renewer,
-    replacer,
-    cached: () => ({
-      authorities: cache.snapshot().authorities,
-      reported: cache.snapshot().nodeKeys.get(nodeId)?.memberTrust,
-    }),
-    readAuthorities: (signal) => issuer.authorities({ signal }),
-    reload: reloadAuthorities,
-    report: (held, signal) => membership.reportTrust(nodeId, "memberTrust", held, { signal }),
-    wake,
-    clock,
-    tasks: telemetry.tasks,
-  });
+  const following = followPeerAuthorities(environment, { ...parts, renewer, cache, reload: reloadAuthorities, wake });
   const stop = async (): Promise<void> => {
     await Promise.all([renewer.stop(), following.stop()]);
     forgetCertificates(environment.telemetry.metrics, "peer");
   };
-  lifecycle.started({ name: "peer certificate", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
+  lifecycle.started("peer certificate", stop);
   renewer.start();
   following.start();
   function onAccessChanged(): void {
     wake.wake();
     link.callers.announceChange();
   }
-  startFollower(environment, lifecycle, {
-    name: "access",
-    follow: (until) => followAccess(cache, onAccessChanged, until),
-  });
+  startFollower(environment, lifecycle, "access", (until) => followAccess(cache, onAccessChanged, until));
   const reportTrust: ServerTrust["reportTrust"] = (held, signal) =>
     membership.reportTrust(nodeId, "trust", held, { signal });
   return { access, membership, replacer, renewCertificate, reportTrust };
@@ -115,7 +94,7 @@ export async function startTrust(
 
 /** Returns a function that reads a stored certificate, or gets and stores a new one. */
 function createCertificateLoader(
-  { identity: { clusterId, nodeId }, config, clock }: StartEnvironment,
+  { clusterId, nodeId, config, clock }: StartEnvironment,
   cache: NodeStore["cache"],
   node: NodeSubject,
   authorities: ClusterAuthorities,

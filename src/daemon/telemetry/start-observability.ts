@@ -23,18 +23,17 @@ export interface Observability {
 }
 
 const FLUSH_TIMEOUT_MS = 5_000;
-const SERVER_STOP_TIMEOUT_MS = 2_000;
 
 /** @throws BlixardError PORT_TAKEN, CONFIG_INVALID, CONFIG_UNREADABLE */
 export async function startObservability(
   options: NodeEnvironment & Pick<MetricsListenerOptions, "readiness" | "knownNodes">,
   lifecycle: Lifecycle,
 ): Promise<Observability> {
-  const { config, identity } = options;
+  const { config, nodeId, clusterId } = options;
   const resource = {
     serviceVersion: options.version,
-    clusterId: identity.clusterId,
-    nodeId: identity.nodeId,
+    clusterId,
+    nodeId,
     environment: process.env,
   };
   const log = {
@@ -44,17 +43,13 @@ export async function startObservability(
   const telemetryOptions = await telemetryOptionsOf(config, resource, log);
   const telemetry = createTelemetry({ ...telemetryOptions, clock: options.clock });
   telemetry.metrics.bind(nodeBuildInfo, {
-    "blixard.node.id": identity.nodeId,
+    "blixard.node.id": nodeId,
     "service.version": options.version,
     "process.runtime.name": "nodejs",
     "process.runtime.version": process.versions.node,
   });
   reportOtlpCertificates(telemetry, telemetryOptions);
-  lifecycle.started({
-    name: "telemetry",
-    stop: () => telemetry.shutdown(FLUSH_TIMEOUT_MS),
-    stopTimeoutMs: FLUSH_TIMEOUT_MS + 1_000,
-  });
+  lifecycle.started("telemetry", () => telemetry.shutdown(FLUSH_TIMEOUT_MS), FLUSH_TIMEOUT_MS + 1_000);
   const { enabled, metrics } = config.observability;
   const observed = (listener?: MetricsListener): Observability => ({
     telemetry,
@@ -72,7 +67,7 @@ export async function startObservability(
     readiness: options.readiness,
     knownNodes: options.knownNodes,
   });
-  lifecycle.started({ name: "metrics listener", stop: () => listener.close(), stopTimeoutMs: SERVER_STOP_TIMEOUT_MS });
+  lifecycle.started("metrics listener", () => listener.close());
   return observed(listener);
 }
 

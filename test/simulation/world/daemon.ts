@@ -90,7 +90,7 @@ export async function startDaemon(
   const { random, targets } = surroundings;
   const environment = createEnvironment(surroundings, machine.id, process);
   const { clock, telemetry } = environment;
-  const lifecycle = new Lifecycle({ clock });
+  const lifecycle = new Lifecycle(clock);
   const ownAddress = `${machine.id}:${API_PORT}`;
   const link = createServerLink(environment, {
     peers: createSimulatedPeers({ ...surroundings, from: process }, telemetry.tracing),
@@ -148,15 +148,19 @@ function createEnvironment(surroundings: Surroundings, nodeId: string, { clock }
       observability: { ...config.observability, metrics: { ...config.observability.metrics, enabled: false } },
     },
     version: resource.serviceVersion,
-    identity: { nodeId, clusterId: CLUSTER.id },
+    nodeId,
+    clusterId: CLUSTER.id,
     instanceId: randomUuid(random),
     runDirectory: "/run",
-    peers: undefined,
+    peerListener: undefined,
+    isRoot: true,
     tools: { path: "", cacheDir: "" },
     clock,
     random: random.next,
     newId: () => randomUuid(random),
     telemetry,
+    tasks,
+    logger,
     metricsEndpoint: undefined,
   };
 }

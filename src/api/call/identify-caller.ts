@@ -2,60 +2,44 @@
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Principal } from "#model/access/principal.ts";
 import type { Secret } from "#base/secret.ts";
-import type { CertificateHolder } from "#trust/certificate-holder.ts";
-import type { ListenerView } from "./dispatcher.ts";
 import { isAuthorized } from "../transport/bearer-token.ts";
 import type { HttpRequest } from "../transport/http-front.ts";
-import type { Caller } from "./call.ts";
+import type { Call, Caller } from "./call.ts";
 import { CALLER_HEADER, type ForwardedCaller, type ForwardingPolicy, readForwardedCaller } from "./forwarded-caller.ts";
 import { refuseCaller, refuseRequest, type GuardPolicy } from "../transport/request-guard.ts";
+import type { CertifiedPeer } from "../transport/tls-front.ts";
+import type { CallRules } from "./method-rules.ts";
+import { hostOf } from "./request-headers.ts";
+
+export type IdentifyCaller = (request: HttpRequest, rules: CallRules) => Pick<Call, "caller" | "refusal">;
 
 /** Anyone who can open the socket owns the node. Only a server's owner is an admin of the cluster. */
-export function createSocketView(): ListenerView {
+export const identifyOnSocket: IdentifyCaller = (_request, { requiredRole }) => {
   const principal: Principal = { kind: "owner" };
-  return {
-    identify(_request, { requiredRole }) {
-      const error = refuseCaller({ principal, requiredRole, scheme: "http" }, { tokenFile: "" });
-      return { caller: { listener: "unix", principal }, refusal: asRefusal(error) };
-    },
-  };
-}
+  const error = refuseCaller({ principal, requiredRole, scheme: "http" }, { tokenFile: "" });
+  return { caller: { listener: "unix", principal }, refusal: error && { reason: "auth", error } };
+};
 
 export interface TcpPolicy extends GuardPolicy, ForwardingPolicy {
   /** Whether calls without TLS are accepted from other machines. */
   readonly plainFromAnywhere: boolean;
 }
 
-/** The client of a TLS connection. */
-export interface CertifiedPeer extends CertificateHolder {
-  /** Certificate in DER. Undefined if it has none. */
-  readonly certificate: Buffer | undefined;
-}
-
-/** A view is for one call. @param certified undefined without TLS */
-export function createTcpView(token: Secret, policy: TcpPolicy, certified: CertifiedPeer | undefined): ListenerView {
+/** The result is for one call. @param certified undefined without TLS */
+export function identifyOnTcp(token: Secret, policy: TcpPolicy, certified: CertifiedPeer | undefined): IdentifyCaller {
   const readCaller = createCallerReader(certified, policy);
-  return {
-    identify(request, { requiredRole, scope, isOpenToNodes }) {
-      const scheme = certified === undefined ? "http" : "https";
-      const hasToken = isAuthorized(request.headers.authorization, token);
-      const isPlainFromAfar =
-        certified === undefined && !policy.plainFromAnywhere && !isLoopback(request.socket.remoteAddress);
-      const { invalid, ...caller }: ReadCaller =
-        hasToken && !isPlainFromAfar ? { principal: { kind: "owner" } } : readCaller(request);
-      const { principal } = caller;
-      const { origin } = request.headers;
-      const error = refuseRequest(
-        { host: hostOf(request), origin, scheme, principal, requiredRole, scope, isOpenToNodes },
-        policy,
-      );
-      return {
-        caller: { listener: "tcp", ...caller },
-        refusal: asRefusal(
-          error?.code !== "UNAUTHENTICATED" ? error : isPlainFromAfar ? refusePlain() : (invalid ?? error),
-        ),
-      };
-    },
+  return (request, rules) => {
+    const scheme = certified === undefined ? "http" : "https";
+    const hasToken = isAuthorized(request.headers.authorization, token);
+    const isPlainFromAfar =
+      certified === undefined && !policy.plainFromAnywhere && !isLoopback(request.socket.remoteAddress);
+    const { invalid, ...caller }: ReadCaller =
+      hasToken && !isPlainFromAfar ? { principal: { kind: "owner" } } : readCaller(request);
+    const { principal } = caller;
+    const { origin } = request.headers;
+    let error = refuseRequest({ ...rules, host: hostOf(request), origin, scheme, principal }, policy);
+    if (error?.code === "UNAUTHENTICATED") error = isPlainFromAfar ? refusePlain() : (invalid ?? error);
+    return { caller: { listener: "tcp", ...caller }, refusal: error && { reason: "auth", error } };
   };
 }
 
@@ -97,14 +81,6 @@ function refusePlain(): BlixardError {
   return new BlixardError("UNAUTHENTICATED", "calls from other machines to this address must use TLS", {
     hint: "Use the CLI after `blixard login TOKEN@HOST:PORT`, or allow calls without encryption with [node] allow_insecure_bind.",
   });
-}
-
-function asRefusal(error: BlixardError | undefined): ReturnType<ListenerView["identify"]>["refusal"] {
-  return error === undefined ? undefined : { reason: "auth", error };
-}
-
-function hostOf(request: HttpRequest): string | undefined {
-  return "authority" in request ? request.authority : request.headers.host;
 }
 
 function isLoopback(address: string | undefined): boolean {
