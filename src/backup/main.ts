@@ -53,13 +53,10 @@ function perform(
   call: ArchiveCall,
 ): Promise<unknown> {
   if (version !== PROTOCOL_VERSION) {
-    throw new BlixardError(
-      "VERSION_UNSUPPORTED",
-      "Blixard was upgraded on this node, but the node runs the earlier release",
-      {
-        hint: "Restart the node. Its guests keep running.",
-      },
-    );
+    const message = "Blixard was upgraded on this node, but the node runs the earlier release";
+    throw new BlixardError("VERSION_UNSUPPORTED", message, {
+      hint: "Restart the node. Its guests keep running.",
+    });
   }
   const archive = createDirectArchive({ clock: createSystemClock(), tasks: createStderrTasks(), host: hostOf(grant) });
   switch (task.method) {

@@ -182,13 +182,10 @@ async function perform(request: Exclude<GuardianRequest, { op: `open-${string}` 
       return guests.list();
     case "spawn":
       if (request.guest.fenced && fence.isPast) {
-        throw new BlixardError(
-          "LEASE_LOST",
-          "the node has lost contact with the cluster, and the VM may run on another node",
-          {
-            hint: "It starts when the node can reach the cluster again.",
-          },
-        );
+        const message = "the node has lost contact with the cluster, and the VM may run on another node";
+        throw new BlixardError("LEASE_LOST", message, {
+          hint: "It starts when the node can reach the cluster again.",
+        });
       }
       return guests.spawn(request.guest);
     case "kill":

@@ -35,12 +35,9 @@ export async function notifyServiceManager(state: ServiceState, options: NotifyO
     timeoutMs: TIMEOUT_MS,
   });
   if (code !== 0) {
-    throw new BlixardError(
-      "TOOL_FAILED",
-      `cannot send ${assignments[state]} to the service manager: ${stderr.trim()}`,
-      {
-        hint: "If the service does not run as root, set NotifyAccess=all in its unit.",
-      },
-    );
+    const message = `cannot send ${assignments[state]} to the service manager: ${stderr.trim()}`;
+    throw new BlixardError("TOOL_FAILED", message, {
+      hint: "If the service does not run as root, set NotifyAccess=all in its unit.",
+    });
   }
 }

@@ -62,13 +62,10 @@ async function* readArchivedDisk(archive: ByteReader, signal: AbortSignal): Asyn
     yield* fillHoles(entry, signal);
   }
   if (found === undefined) {
-    throw new BlixardError(
-      "IMAGE_INVALID",
-      "the disk seems to be a tar archive, and no file in it is named as a disk",
-      {
-        hint: "Save a container image with `docker save` or `skopeo copy`, which keep its settings. Of another archive, import the disk inside.",
-      },
-    );
+    const message = "the disk seems to be a tar archive, and no file in it is named as a disk";
+    throw new BlixardError("IMAGE_INVALID", message, {
+      hint: "Save a container image with `docker save` or `skopeo copy`, which keep its settings. Of another archive, import the disk inside.",
+    });
   }
 }
 

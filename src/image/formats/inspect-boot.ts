@@ -71,13 +71,10 @@ function needsKernel(what: string): BlixardError {
 
 /** Installers store the path of their boot program in the machine's firmware, and a new VM does not have it. */
 function needsBootEntry(): BlixardError {
-  return new BlixardError(
-    "IMAGE_INVALID",
-    "the disk has no boot program at EFI/BOOT/BOOTX64.EFI, where a new VM looks",
-    {
-      hint: "Start it where it was installed, run `grub-install --force-extra-removable` or copy its boot program there, and import it again.",
-    },
-  );
+  const message = "the disk has no boot program at EFI/BOOT/BOOTX64.EFI, where a new VM looks";
+  return new BlixardError("IMAGE_INVALID", message, {
+    hint: "Start it where it was installed, run `grub-install --force-extra-removable` or copy its boot program there, and import it again.",
+  });
 }
 
 function readerOf(read: ReadFileAt, { offset, sizeBytes }: Partition): ReadFileAt {

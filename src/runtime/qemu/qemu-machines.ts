@@ -5,13 +5,11 @@
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestExit, GuestReport } from "#guardian/protocol.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { readIdentity } from "#process/identity.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import type { Clock } from "#base/clock.ts";
 import type { LaunchRequest, RecoveredMachine } from "../runtime.ts";
+import type { MachineEnvironment } from "./machine/machine-effects.ts";
 import type { BridgedGuest } from "./network/bridge-watch.ts";
-import type { VmFiles } from "./disks/confined-qemu-img.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { EndedGuests } from "./machine/ended-guests.ts";
 import { findComplaints, planVmExit } from "./machine/exit-cause.ts";
@@ -21,16 +19,10 @@ import { connectAgain } from "./monitor/stay-connected.ts";
 import { invalidateResumeSource } from "./saved/resume-source.ts";
 import { vmDirectoryOf } from "./host/vm-directory.ts";
 
-export interface QemuMachinesOptions {
+export interface QemuMachinesOptions extends MachineEnvironment {
   readonly vmsDir: string;
   readonly ended: EndedGuests;
   readonly egressGuard: EgressGuard | undefined;
-  readonly privateNetworks?: GuestInterfaces | undefined;
-  readonly host: VmFiles["host"];
-  /** Resolves when there is a guardian. */
-  readonly client: () => Promise<GuardianClient>;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
 }
 
 export interface QemuMachines {
@@ -53,7 +45,7 @@ export interface QemuMachines {
 }
 
 export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
-  const { vmsDir, ended, egressGuard, host, client: currentClient, clock, telemetry } = options;
+  const { vmsDir, ended, egressGuard, client: currentClient, clock, telemetry } = options;
   const machines = new Map<string, QemuMachine>();
   const launching = new Set<string>();
   /** Keeps each VM's last exit while its guest has no machine here (yet). */
@@ -66,19 +58,8 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
 
   function add(report: GuestReport, note: InstanceNote): QemuMachine {
     const directory = vmDirectoryOf(vmsDir, report.vmId);
-    const machine = createQemuMachine({
-      report,
-      note,
-      directory,
-      user: host.confinement.userOf(report.vmId),
-      host,
-      beforeRunning: () => invalidateResumeSource(directory, note),
-      privateNetworks: options.privateNetworks,
-      client: currentClient,
-      session,
-      clock,
-      telemetry,
-    });
+    const beforeRunning = (): Promise<void> => invalidateResumeSource(directory, note);
+    const machine = createQemuMachine({ ...options, report, note, directory, beforeRunning, session });
     machines.set(report.instanceId, machine);
     onStderr(report);
     const early = earlyEnds.get(report.vmId);
@@ -96,7 +77,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
     if (machine === undefined) return;
     machines.delete(instanceId);
     egressGuard?.release(machine.vmId);
-    ended.add({ ...machine.note, vmId: machine.vmId, instanceId });
+    ended.add(machine, machine.note);
     machine.end(exit);
   }
 
@@ -132,9 +113,8 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
 
   function recoverEnd(report: GuestReport, exit: GuestExit): RecoveredMachine {
     const { vmId, instanceId } = report;
-    const { tapName, isInPrivateNetwork, readyPort } = noteOf(report);
-    ended.add({ vmId, instanceId, tapName, isInPrivateNetwork });
-    return { kind: "exited", vmId, instanceId, exit: planVmExit(exit, readyPort) };
+    ended.add(report, noteOf(report));
+    return { kind: "exited", vmId, instanceId, exit: planVmExit(exit, noteOf(report).readyPort) };
   }
 
   return {

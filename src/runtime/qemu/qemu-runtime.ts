@@ -204,16 +204,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
   const ended = createEndedGuests(tools, telemetry, privateNetworks);
   // The machines call the guardian, and follow its reports.
   const client = (): Promise<GuardianClient> => link.client();
-  const machines = createQemuMachines({
-    vmsDir,
-    ended,
-    egressGuard,
-    privateNetworks,
-    host: prepared,
-    client,
-    clock,
-    telemetry,
-  });
+  const machines = createQemuMachines({ ...options, ended, host: prepared, client });
   const guardian = { stateDir: join(dataDir, "guardian"), socketPath: join(runDir, "guardian.sock") };
   const probes = createGuardianProbes({ runDir, client, clock, tasks: telemetry.tasks });
   const link = createGuardianLink({

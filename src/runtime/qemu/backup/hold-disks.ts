@@ -57,18 +57,12 @@ export async function prepareDisks(execute: Execute, disks: readonly HeldDisk[],
   for (const { node } of disks) {
     // The guest's flushes need not wait for it, because it is worthless after a crash.
     const file = { ...scratch.driverOf(node), cache: { "no-flush": true } };
-    await execute("blockdev-add", { ...file, "node-name": scratchNode(node), discard: "unmap" });
+    await addNode(execute, scratchNode(node), { ...file, discard: "unmap" });
     // A mirror may have ended since the disk was found.
     const top = (await query(execute, "query-blockstats")).find((each) => contains(each, node));
-    await execute("blockdev-add", {
-      driver: "raw",
-      "node-name": sourceNode(node),
-      file: top?.["node-name"],
-      discard: "unmap",
-    });
-    await execute("blockdev-add", {
+    await addNode(execute, sourceNode(node), { driver: "raw", file: top?.["node-name"], discard: "unmap" });
+    await addNode(execute, backupFilterNode(node), {
       driver: "copy-before-write",
-      "node-name": backupFilterNode(node),
       file: sourceNode(node),
       target: scratchNode(node),
       discard: "unmap",
@@ -76,6 +70,10 @@ export async function prepareDisks(execute: Execute, disks: readonly HeldDisk[],
       "cbw-timeout": COPY_TIMEOUT_SECONDS,
     });
   }
+}
+
+async function addNode(execute: Execute, name: string, options: object): Promise<void> {
+  await execute("blockdev-add", { "node-name": name, ...options });
 }
 
 function contains(tree: BlockTree | undefined, node: string): boolean {
@@ -96,25 +94,12 @@ export async function exportDisk(
   name: string,
   bitmap: string | undefined,
 ): Promise<Omit<NbdSource, "socketPath">> {
-  await execute("blockdev-add", {
-    driver: "snapshot-access",
-    "node-name": viewNode(node),
-    file: backupFilterNode(node),
-  });
-  await execute("block-export-add", {
-    type: "nbd",
-    id: viewNode(node),
-    "node-name": viewNode(node),
-    name,
-    ...(bitmap === undefined ? {} : { bitmaps: [{ node, name: bitmap }] }),
-  });
+  const exportNode = (id: string, options: object) =>
+    execute("block-export-add", { type: "nbd", id, "node-name": id, ...options });
+  await addNode(execute, viewNode(node), { driver: "snapshot-access", file: backupFilterNode(node) });
+  await exportNode(viewNode(node), { name, ...(bitmap === undefined ? {} : { bitmaps: [{ node, name: bitmap }] }) });
   const overwrittenExportName = `${name}/overwritten`;
-  await execute("block-export-add", {
-    type: "nbd",
-    id: scratchNode(node),
-    "node-name": scratchNode(node),
-    name: overwrittenExportName,
-  });
+  await exportNode(scratchNode(node), { name: overwrittenExportName });
   return { exportName: name, bitmap, overwrittenExportName };
 }
 

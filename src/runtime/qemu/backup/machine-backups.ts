@@ -6,11 +6,11 @@ import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { createQueue } from "#base/slots.ts";
 import type { RunningTask, Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { PartSource } from "#model/backup/archive.ts";
 import type { ReadRequest } from "../../disk-backups.ts";
-import { createVmQueues } from "../../vm-queues.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { exists } from "../disks/vm-disks.ts";
 import { ensureNbdServer } from "../monitor/nbd-server.ts";
@@ -61,8 +61,7 @@ const RETRY_MS = 1_000;
 export function createMachineBackups(options: MachineBackupsOptions): MachineBackups {
   const { place, execute, clock, tasks, lifetime } = options;
   const { vmId } = options.files;
-  const queue = createVmQueues();
-  const inOrder = <T>(work: () => Promise<T>): Promise<T> => queue("", work);
+  const inOrder = createQueue();
   const reasons: string[] = [];
   /** The reading that has the disks. */
   let current: { lost?: BlixardError } | undefined;

@@ -63,11 +63,8 @@ async function findBase(
   if (await exists(directory.base)) return { path: directory.base, format: "raw" };
   // Over another image, the disk would be corrupt.
   if (imageDigest === image.digest && image.disk !== undefined) return image.disk;
-  throw new BlixardError(
-    "VM_STATE_CONFLICT",
-    `the root disk of VM ${vmName} was made from another image than it has now`,
-    {
-      hint: "Start the VM once, which gives it its new root disk.",
-    },
-  );
+  const message = `the root disk of VM ${vmName} was made from another image than it has now`;
+  throw new BlixardError("VM_STATE_CONFLICT", message, {
+    hint: "Start the VM once, which gives it its new root disk.",
+  });
 }

@@ -65,13 +65,9 @@ export async function serveDisks({ vmId, directory, host }: VmFiles, disks: Expo
 function planExport(disks: ExportedFiles, name: string, node: string, exportName: string): string[] {
   const { isWritable, areRaw = false } = disks;
   const driver = areRaw ? { driver: "file", filename: name, discard: "unmap" } : planQcow2(disks, name);
-  return [
-    ...["--blockdev", JSON.stringify({ ...driver, "node-name": node, "read-only": !isWritable })],
-    ...[
-      "--export",
-      JSON.stringify({ type: "nbd", id: node, "node-name": node, name: exportName, writable: isWritable }),
-    ],
-  ];
+  const blockdev = { ...driver, "node-name": node, "read-only": !isWritable };
+  const exported = { type: "nbd", id: node, "node-name": node, name: exportName, writable: isWritable };
+  return ["--blockdev", JSON.stringify(blockdev), "--export", JSON.stringify(exported)];
 }
 
 function planQcow2({ base }: ExportedFiles, name: string): object {

@@ -10,7 +10,7 @@
 import { randomBytes } from "node:crypto";
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
 import { AgentStream } from "./agent-stream.ts";
 import { interrupted, type Subjects, unavailable } from "./channel-errors.ts";
@@ -193,6 +193,7 @@ class Session implements AgentSession {
   readonly #connection: PortConnection;
   readonly #options: SessionOptions;
   readonly #ended = new AbortController();
+  readonly signal = this.#ended.signal;
   readonly #streams = new Map<number, AgentStream>();
   readonly #counts = { process: 0, connection: 0, request: 0 };
   #lastId = 0;
@@ -203,10 +204,6 @@ class Session implements AgentSession {
     this.expectedTrailer = this.#nextTrailer = firstTrailer;
     this.#connection = connection;
     this.#options = options;
-  }
-
-  get signal(): AbortSignal {
-    return this.#ended.signal;
   }
 
   open({ kind, words, subjects = {} }: StreamRequest): AgentStream {
@@ -264,17 +261,10 @@ class Session implements AgentSession {
       silentMs = this.#wasHeard || isBusy() ? 0 : silentMs + PING_AFTER_MS;
       this.#wasHeard = false;
       if (silentMs >= MAXIMUM_SILENCE_MS) return onSilence();
-      if (silentMs === PING_AFTER_MS) this.#ping();
+      // If the request is refused, the agent has enough to answer already.
+      if (silentMs === PING_AFTER_MS) unlessThrown(() => this.open({ kind: "request", words: ["status"] }));
     }
     this.#isWatched = false;
-  }
-
-  #ping(): void {
-    try {
-      this.open({ kind: "request", words: ["status"] });
-    } catch {
-      // It has enough to answer already.
-    }
   }
 }
 

@@ -23,11 +23,17 @@ const LEAST_PIECE_BYTES = 4096;
 /** The streams emit no errors. After a failure, the outputs end early, the input is dropped, and `result` rejects. */
 export class AgentStream {
   readonly input: Writable;
-  readonly #outputs: readonly [OutputLane, OutputLane];
   readonly #carrier: StreamCarrier;
   readonly #subjects: Subjects;
   readonly #started = Promise.withResolvers<void>();
   readonly #result = Promise.withResolvers<readonly string[]>();
+  readonly #outputs = [this.#createLane(1), this.#createLane(2)] as const;
+  readonly output: Readable = this.#outputs[0];
+  readonly errorOutput: Readable = this.#outputs[1];
+  /** Resolves when the guest has begun its work. */
+  readonly started = this.#started.promise;
+  /** The words after "done". All output has arrived then. */
+  readonly result = this.#result.promise;
   #credit = WINDOW_BYTES;
   #unsent: { data: Buffer; readonly done: () => void } | undefined;
   #hasEnded = false;
@@ -36,9 +42,6 @@ export class AgentStream {
   constructor(carrier: StreamCarrier, subjects: Subjects) {
     this.#carrier = carrier;
     this.#subjects = subjects;
-    const laneOf = (lane: number): OutputLane =>
-      new OutputLane((bytes) => this.#send("credit", lane, encodeNumber(bytes)));
-    this.#outputs = [laneOf(1), laneOf(2)];
     this.input = new Writable({
       write: (data: Buffer, _, done) => {
         this.#unsent = { data, done };
@@ -51,24 +54,6 @@ export class AgentStream {
     }).on("error", () => {});
     // Not every caller waits for both.
     for (const { promise } of [this.#started, this.#result]) promise.catch(() => {});
-  }
-
-  get output(): Readable {
-    return this.#outputs[0];
-  }
-
-  get errorOutput(): Readable {
-    return this.#outputs[1];
-  }
-
-  /** Resolves when the guest has begun its work. */
-  get started(): Promise<void> {
-    return this.#started.promise;
-  }
-
-  /** The words after "done". All output has arrived then. */
-  get result(): Promise<readonly string[]> {
-    return this.#result.promise;
   }
 
   /** The error with which `result` rejects, or undefined. */
@@ -123,6 +108,10 @@ export class AgentStream {
     }
     this.#unsent = undefined;
     unsent.done();
+  }
+
+  #createLane(lane: number): OutputLane {
+    return new OutputLane((bytes) => this.#send("credit", lane, encodeNumber(bytes)));
   }
 
   #send(type: Frame["type"], lane: number, payload: Buffer): void {

@@ -36,17 +36,13 @@ export function createGuestFiles(open: OpenStream, user = ""): GuestFiles {
     read: (path, signal) => read("read", path, signal),
     async write(path, content, { mode, modifiedTimeMs }, signal) {
       const time = modifiedTimeMs === undefined ? [] : [String(Math.max(0, Math.floor(modifiedTimeMs)))];
-      const stream = await begin(
-        "write",
-        path,
-        [mode === undefined ? "" : String(mode & PERMISSIONS), ...time],
-        signal,
-      );
+      const permissions = mode === undefined ? "" : String(mode & PERMISSIONS);
+      const stream = await begin("write", path, [permissions, ...time], signal);
       sendContent(stream, content).catch((error: unknown) => stream.close(error));
       await finish(stream);
     },
     async stat(path, signal) {
-      for await (const entry of parseEntries(read("stat", path, signal))) return toInfo(entry);
+      for await (const { name: _, ...info } of parseEntries(read("stat", path, signal))) return info;
       throw malformed();
     },
     list: (path, signal) => parseEntries(read("list", path, signal)),
@@ -101,10 +97,6 @@ function parseEntry([name = "", mode = "", size = "", modified = "", target = ""
     modifiedTimeMs: Math.min(Number(modified), Date.UTC(9999, 11, 31)),
     target: kind === "link" ? target : undefined,
   };
-}
-
-function toInfo({ kind, mode, sizeBytes, modifiedTimeMs, target }: Entry): GuestFileInfo {
-  return { kind, mode, sizeBytes, modifiedTimeMs, target };
 }
 
 function malformed(): BlixardError {

@@ -6,6 +6,7 @@
  *
  * Then it accepts connections for telemetry. The programs of a guest from a template only run after the renewal.
  */
+import { randomUUID } from "node:crypto";
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
@@ -24,7 +25,7 @@ import { connectSsh } from "../channel/guest-ssh.ts";
 import type { InstanceMachine, InstanceNote } from "../plan/instance-note.ts";
 import { GuestAgent } from "./guest-agent.ts";
 import { createGuestClock, type GuestClock } from "./guest-clock.ts";
-import { createGuestIdentity, describeContinuation, renewalRequest } from "./guest-identity.ts";
+import { describeContinuation, renewalRequest } from "./guest-identity.ts";
 
 export interface AgentLinkOptions {
   readonly vmId: string;
@@ -63,16 +64,16 @@ const FIRST_FIGURES_SECONDS = 10;
 const EXACT_RENEWAL_MS = 100;
 
 export class AgentLink implements GuestChannel {
+  bootId: string | undefined;
+  hasSentTelemetry = false;
   readonly #options: AgentLinkOptions;
   readonly #agent: GuestAgent;
   readonly #clock: GuestClock;
   readonly #renewed = Promise.withResolvers<void>();
-  #bootId: string | undefined;
   #listener: ((connection: Duplex) => void) | undefined;
   /** The session in which the guest's identity is known. */
   #identified: AgentSession | undefined;
   #isGreeted = false;
-  #hasSentTelemetry = false;
   /** Its programs are frozen, and the agent may be blocked. */
   #isFrozen = false;
 
@@ -169,16 +170,8 @@ export class AgentLink implements GuestChannel {
 
   // --- GuestChannel
 
-  get bootId(): string | undefined {
-    return this.#bootId;
-  }
-
   get clockOffsetMs(): number {
     return this.#clock.offsetMs;
-  }
-
-  get hasSentTelemetry(): boolean {
-    return this.#hasSentTelemetry;
   }
 
   readonly run: GuestChannel["run"] = (command, signal) => runCommand(this.#open, command, signal);
@@ -260,7 +253,7 @@ export class AgentLink implements GuestChannel {
     if (!this.#isFrozen) this.#inBackground(() => ask(session, "thaw"), session.signal);
     this.correctClock();
     const { bootId, hasSentTelemetry } = parseStatus(await ask(session, "status"));
-    this.#hasSentTelemetry ||= hasSentTelemetry;
+    this.hasSentTelemetry ||= hasSentTelemetry;
     this.#setIdentity(session, bootId);
   }
 
@@ -273,19 +266,19 @@ export class AgentLink implements GuestChannel {
   }
 
   async #renew(session: AgentSession, machine: InstanceMachine): Promise<void> {
-    const { vmId, clock, onReport } = this.#options;
-    const identity = createGuestIdentity(vmId, machine.plan);
+    const { clock, onReport } = this.#options;
+    const newBootId = randomUUID();
     const askedMs = clock.monotonicMs();
     this.#isFrozen = true;
-    const [bootId] = await ask(session, ...renewalRequest(identity, clock.now())).finally(() => {
+    const [bootId] = await ask(session, ...renewalRequest(machine.plan, newBootId, clock.now())).finally(() => {
       this.#isFrozen = false;
       this.#renewed.resolve();
     });
     // A guest that an earlier daemon has renewed says which ID it got then.
-    this.#setIdentity(session, bootId === undefined ? identity.bootId : parseStatus([bootId, "0"]).bootId);
+    this.#setIdentity(session, bootId === undefined ? newBootId : parseStatus([bootId, "0"]).bootId);
     if (clock.monotonicMs() - askedMs > EXACT_RENEWAL_MS) this.correctClock();
     await this.#runRenewCommand(session);
-    onReport(describeContinuation(this.#bootId ?? identity.bootId, machine, this.#bootTimes()));
+    onReport(describeContinuation(this.bootId ?? newBootId, machine, this.#bootTimes()));
   }
 
   /** The guest works even if the command fails, so that is only a warning. The boot timeout limits its time. */
@@ -304,7 +297,7 @@ export class AgentLink implements GuestChannel {
   }
 
   #setIdentity(session: AgentSession, bootId: string): void {
-    this.#bootId = bootId;
+    this.bootId = bootId;
     this.#identified = session;
     this.#accept();
   }
@@ -312,7 +305,7 @@ export class AgentLink implements GuestChannel {
   #accept(): void {
     if (this.#identified === undefined || this.#listener === undefined) return;
     const accept = (connection: Duplex): void => {
-      this.#hasSentTelemetry = true;
+      this.hasSentTelemetry = true;
       this.#listener?.(connection);
     };
     const session = this.#identified;

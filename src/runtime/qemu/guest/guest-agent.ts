@@ -22,8 +22,9 @@ const UNEXPECTED_SESSION_TIMEOUT_MS = 5_000;
 const THAW_TIMEOUT_MS = 10_000;
 
 export class GuestAgent {
+  /** The port of the latest connection. */
+  port: AgentPort | undefined;
   readonly #options: GuestAgentOptions;
-  #port: AgentPort | undefined;
   #hasAnswered = false;
   /** Called when the agent answers a hello. */
   readonly #waiting = new Set<() => void>();
@@ -32,13 +33,8 @@ export class GuestAgent {
     this.#options = options;
   }
 
-  /** The port of the latest connection. */
-  get port(): AgentPort | undefined {
-    return this.#port;
-  }
-
   connect(stream: Duplex): void {
-    this.#port = new AgentPort({
+    this.port = new AgentPort({
       ...this.#options,
       stream,
       onSession: (session) => {
@@ -88,7 +84,7 @@ export class GuestAgent {
   }
 
   async #awaitSession(signal: AbortSignal): Promise<AgentSession> {
-    if (this.#port?.session === undefined) {
+    if (this.port?.session === undefined) {
       const { promise, resolve } = Promise.withResolvers<void>();
       const timeoutMs = this.#hasAgent() ? SESSION_TIMEOUT_MS : UNEXPECTED_SESSION_TIMEOUT_MS;
       this.#waiting.add(resolve);
@@ -96,7 +92,7 @@ export class GuestAgent {
         this.#waiting.delete(resolve),
       );
     }
-    const session = this.#port?.session;
+    const session = this.port?.session;
     if (session === undefined) throw this.#explainSilence();
     return session;
   }

@@ -3,7 +3,7 @@
  * halted. The node measures the difference and sends that, because a time would be old when a busy guest reads it.
  */
 import type { Clock } from "#base/clock.ts";
-import { succeeds } from "#base/waiting.ts";
+import { createQueue } from "#base/slots.ts";
 import { parseStatus } from "../channel/guest-reports.ts";
 
 export interface GuestClock {
@@ -23,7 +23,7 @@ const ROUNDING_MS = 2;
 
 export function createGuestClock(ask: (...words: string[]) => Promise<readonly string[]>, clock: Clock): GuestClock {
   let offsetMs = 0;
-  let last: Promise<unknown> = Promise.resolve();
+  const inOrder = createQueue();
 
   function measure(guestTimeMs: number, askedMs: number): void {
     const halfMs = (clock.monotonicMs() - askedMs) / 2;
@@ -47,10 +47,6 @@ export function createGuestClock(ask: (...words: string[]) => Promise<readonly s
       return offsetMs;
     },
     measure,
-    correct() {
-      const corrected = last.then(correct);
-      last = succeeds(corrected);
-      return corrected;
-    },
+    correct: () => inOrder(correct),
   };
 }

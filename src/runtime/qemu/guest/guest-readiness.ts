@@ -18,17 +18,12 @@ export function decideReadiness(rule: ReadinessRule, seen: ReadonlySet<Readiness
   return expectedSources(rule).find((source) => seen.has(source));
 }
 
-function expectedSources({
-  readyPort,
-  expectsAgent,
-  expectsSsh,
-  mayReport,
-}: ReadinessRule): readonly ReadinessSource[] {
-  if (readyPort !== undefined) return ["port"];
-  if (expectsAgent) return ["guest"];
+function expectedSources(rule: ReadinessRule): readonly ReadinessSource[] {
+  if (rule.readyPort !== undefined) return ["port"];
+  if (rule.expectsAgent) return ["guest"];
   // The QEMU guest agent answers before users can log in.
-  if (expectsSsh) return ["ssh"];
-  return mayReport ? ["guest", "ssh", "qemu_agent"] : ["hypervisor"];
+  if (rule.expectsSsh) return ["ssh"];
+  return rule.mayReport ? ["guest", "ssh", "qemu_agent"] : ["hypervisor"];
 }
 
 /** The most reliable known source, for a guest whose expected source did not report. */

@@ -7,15 +7,17 @@
 import { connect } from "node:net";
 import type { Clock } from "#base/clock.ts";
 import { ANY_ADDRESS, type PublishedPort } from "#model/vm/vm-network.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
+import { query } from "../monitor/qmp-query.ts";
 import { userNetworkAddresses } from "../network/vm-network.ts";
 
 export interface PortWatchOptions {
   readonly port: PublishedPort;
   readonly clock: Clock;
-  /** `info usernet` of QEMU's monitor. */
-  readonly describeNetwork: () => Promise<string>;
+  readonly execute: Execute;
 }
 
+const DESCRIBE_NETWORK = { "command-line": "info usernet" };
 const RETRY_MS = 250;
 const LOOK_INTERVAL_MS = 50;
 // A guest that boots drops packets. A new connection reaches it sooner than QEMU's repetitions.
@@ -27,7 +29,7 @@ export async function waitForPort(options: PortWatchOptions, signal: AbortSignal
 }
 
 async function isAccepted(options: PortWatchOptions, signal: AbortSignal): Promise<boolean> {
-  const { port, clock, describeNetwork } = options;
+  const { port, clock, execute } = options;
   signal.throwIfAborted();
   const host = port.hostAddress === ANY_ADDRESS ? "127.0.0.1" : port.hostAddress;
   const socket = connect({ host, port: port.hostPort });
@@ -38,7 +40,7 @@ async function isAccepted(options: PortWatchOptions, signal: AbortSignal): Promi
   const startMs = clock.monotonicMs();
   try {
     for (;;) {
-      const network = await describeNetwork().catch(() => undefined);
+      const network = await query(execute, "human-monitor-command", DESCRIBE_NETWORK).catch(() => undefined);
       if (network === undefined) return false;
       if (hasData || isConnected(network, port.guestPort)) return true;
       if (socket.closed || clock.monotonicMs() - startMs >= QEMU_ATTEMPT_MS) return false;

@@ -6,11 +6,12 @@ import type { Duplex } from "node:stream";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
 import { matchJson } from "#base/json.ts";
-import { atMost } from "#base/waiting.ts";
-import { createLineSplitter } from "#process/line-splitter.ts";
+import { atMost, pause } from "#base/waiting.ts";
+import { readLines } from "#process/line-splitter.ts";
+import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";
 
 export interface QemuGuestAgentOptions {
-  readonly openChannel: () => Promise<Duplex>;
+  readonly openChannel: (name: string) => Promise<Duplex>;
   readonly clock: Clock;
 }
 
@@ -54,7 +55,7 @@ export async function whileFileSystemsFrozen(
 /** Repeats the request until the agent answers, because a guest with frozen file systems hangs. */
 export async function thawFileSystems(options: QemuGuestAgentOptions, signal: AbortSignal): Promise<void> {
   while (!signal.aborted && !(await ask(options, "guest-fsfreeze-thaw")).hasAnswered) {
-    await options.clock.delay(RETRY_MS, signal).catch(() => undefined);
+    await pause(options.clock, RETRY_MS, signal);
   }
 }
 
@@ -66,12 +67,9 @@ interface Answer {
   readonly value: unknown;
 }
 
-async function ask(
-  { openChannel, clock }: QemuGuestAgentOptions,
-  command: string,
-  timeoutMs = ANSWER_TIMEOUT_MS,
-): Promise<Answer> {
-  const stream = await openChannel().catch(() => undefined);
+async function ask(options: QemuGuestAgentOptions, command: string, timeoutMs = ANSWER_TIMEOUT_MS): Promise<Answer> {
+  const { openChannel, clock } = options;
+  const stream = await openChannel(QEMU_AGENT_CHANNEL).catch(() => undefined);
   if (stream === undefined) return { isAsked: false, hasAnswered: false, value: undefined };
   const synchronized = Promise.withResolvers<boolean>();
   const answered = Promise.withResolvers<Answer | undefined>();
@@ -80,18 +78,14 @@ async function ask(
   // Earlier clients, whose answers may still arrive, had another one.
   const id = Math.floor(clock.now());
   let isInSync = false;
-  const splitter = createLineSplitter({
-    maximumBytes: MAXIMUM_LINE_BYTES,
-    onLine(line) {
-      const value = returnValue(line);
-      if (isInSync) return answered.resolve({ isAsked: true, hasAnswered: true, value });
-      if (value !== id) return;
-      isInSync = true;
-      request(command);
-      synchronized.resolve(true);
-    },
+  readLines(stream, MAXIMUM_LINE_BYTES, (line) => {
+    const value = returnValue(line);
+    if (isInSync) return answered.resolve({ isAsked: true, hasAnswered: true, value });
+    if (value !== id) return;
+    isInSync = true;
+    request(command);
+    synchronized.resolve(true);
   });
-  stream.on("data", (chunk: Buffer) => splitter.push(chunk));
   stream.on("error", () => undefined);
   stream.once("close", () => {
     synchronized.resolve(false);

@@ -5,7 +5,7 @@
  * hang, crash, or run a thousand times too slowly. So a ROM of half a KiB (`images/kvm-probe`) does what a kernel does,
  * and KVM is only used if it succeeds. `choose-accelerator.ts` decides when it runs. An image may still fail to boot.
  */
-import { chmod, mkdtemp, open, rm, writeFile } from "node:fs/promises";
+import { chmod, mkdtempDisposable, open, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { runCommand } from "#process/run.ts";
@@ -96,11 +96,16 @@ export function judgeProbe({ letters, timedOut, exitCode, stderr, durationMs }: 
  */
 export async function runProbeGuest(accelerator: "kvm" | "tcg", options: ProbeGuestOptions): Promise<ProbeRun> {
   const { clock, jail, run, timeoutMs = TIMEOUT_MS, signal } = options;
-  await using rom = await writeRom(options.directory);
-  await using file = await open(rom.path);
+  const refuse = (cause: unknown) => Promise.reject(toStorageError(cause, options.directory));
+  await using folder = await mkdtempDisposable(join(options.directory, "kvm-probe-")).catch(refuse);
+  const romPath = join(folder.path, "rom");
+  await writeFile(romPath, createProbeRom()).catch(refuse);
+  // The mode is independent of the umask, because QEMU may run as another user.
+  await chmod(romPath, 0o644);
+  await using file = await open(romPath);
   const program = { command: options.qemuPath, args: probeArgs(accelerator), jail, timeoutMs, signal };
   const startMs = clock.monotonicMs();
-  const result = await (run?.({ ...program, files: [rom.path] }) ?? runCommand({ ...program, extra: [file.fd] }));
+  const result = await (run?.({ ...program, files: [romPath] }) ?? runCommand({ ...program, extra: [file.fd] }));
   return {
     exitCode: result.code,
     letters: result.stdout,
@@ -127,22 +132,4 @@ export function createProbeRom(): Uint8Array {
   rom.set(Buffer.from(kvmProbeCode, "base64"));
   rom.set([0xea, 0x00, 0x00, 0x00, 0xf0], RESET_VECTOR);
   return rom;
-}
-
-async function writeRom(parent: string): Promise<AsyncDisposable & { readonly path: string }> {
-  let directory: string | undefined;
-  const remove = async (): Promise<void> => {
-    if (directory !== undefined) await rm(directory, { recursive: true, force: true });
-  };
-  try {
-    directory = await mkdtemp(join(parent, "kvm-probe-"));
-    const path = join(directory, "rom");
-    await writeFile(path, createProbeRom());
-    // The mode is independent of the umask, because QEMU may run as another user.
-    await chmod(path, 0o644);
-    return { path, [Symbol.asyncDispose]: remove };
-  } catch (cause) {
-    await remove();
-    throw toStorageError(cause, parent);
-  }
 }

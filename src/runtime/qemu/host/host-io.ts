@@ -1,6 +1,7 @@
 /** Finds out how QEMU can reach disks on this host. docs/decisions.md has the reasons. */
 import { constants, open, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
+import { succeeds } from "#base/waiting.ts";
 import type { JailedProgram } from "#process/jail/jail.ts";
 import { runCommand } from "#process/run.ts";
 
@@ -36,14 +37,10 @@ export async function probeDiskAccess(directory: string, qemu: JailedProgram | u
 
 async function opensDirectly(directory: string): Promise<boolean> {
   const path = join(directory, `.direct-${process.pid}`);
-  try {
-    await (await open(path, constants.O_CREAT | constants.O_RDWR | constants.O_DIRECT, 0o600)).close();
-    return true;
-  } catch {
-    return false;
-  } finally {
-    await rm(path, { force: true }).catch(() => undefined);
-  }
+  const opening = open(path, constants.O_CREAT | constants.O_RDWR | constants.O_DIRECT, 0o600);
+  const opens = await succeeds(opening.then((file) => file.close()));
+  await succeeds(rm(path));
+  return opens;
 }
 
 /** QEMU's build, the kernel, its settings and a container's system call filter can each rule it out. */

@@ -11,7 +11,7 @@
  * corrects the measurement with the ACPI timer.
  */
 import { closeSync, constants, openSync, readSync } from "node:fs";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import type { Accelerator } from "#model/vm/vm.ts";
 
@@ -69,12 +69,8 @@ export function requireTscFrequency(tscKhz: number | undefined, commandLine: str
  * waiting.
  */
 export function readHostTscKhz(kernelLogPath = "/dev/kmsg"): number | undefined {
-  let descriptor: number;
-  try {
-    descriptor = openSync(kernelLogPath, constants.O_RDONLY | constants.O_NONBLOCK);
-  } catch {
-    return undefined;
-  }
+  const descriptor = unlessThrown(() => openSync(kernelLogPath, constants.O_RDONLY | constants.O_NONBLOCK));
+  if (descriptor === undefined) return undefined;
   try {
     return parseTscKhz(readRecords(descriptor));
   } finally {

@@ -31,13 +31,10 @@ async function readQemuVersion(qemuPath: string): Promise<string> {
 export function parseQemuVersion(text: string): string {
   const match = /version (\d+)\.(\d+)(\.\d+)?/.exec(text);
   if (match === null) {
-    throw new BlixardError(
-      "TOOL_MISSING",
-      `the program for QEMU does not report a version: ${text.trim().slice(0, 100)}`,
-      {
-        hint: "Install the Debian package qemu-system-x86, or correct runtime.qemu_binary.",
-      },
-    );
+    const message = `the program for QEMU does not report a version: ${text.trim().slice(0, 100)}`;
+    throw new BlixardError("TOOL_MISSING", message, {
+      hint: "Install the Debian package qemu-system-x86, or correct runtime.qemu_binary.",
+    });
   }
   const [, major = "0", minor = "0", patch = ""] = match;
   const version = `${major}.${minor}${patch}`;

@@ -2,43 +2,7 @@
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 
-export interface VmDirectory {
-  /** All data of the VM. Only the node has access. */
-  readonly root: string;
-  /** Working directory of the hypervisor. It contains only disks. The hypervisor has access but cannot create files. */
-  readonly guest: string;
-  readonly readiness: string;
-  readonly baggage: string;
-  /** Shell command that says whether the guest is ready. */
-  readonly readyCommand: string;
-  /** Environment, command and user for the program of a container image. They may contain secrets. */
-  readonly container: string;
-  /** Data for cloud-init. It may contain secrets. */
-  readonly seed: string;
-  /** Exists after the guest has continued from its template once. Its disks have changed since then, so it boots. */
-  readonly continued: string;
-  /** Disk of the prepared guest that the VM continued from. Its own disk is an overlay over this one. */
-  readonly base: string;
-  /** Root disks that were replaced. They are kept until the guest is ready with the new one. */
-  readonly previousRoots: string;
-  /** Exists while the guest is suspended. `memory` is then its state. */
-  readonly suspension: string;
-  readonly memory: string;
-  /** Files that are being saved for a template. */
-  readonly save: string;
-  /** Disks that are being restored from a backup. */
-  readonly restore: string;
-  /** Which snapshots the disks contain, and what is left to do to them. */
-  readonly snapshots: string;
-  /** Describes the owner of the disks. */
-  readonly description: string;
-  /** The same for the copy of disks whose VM is on another node. Without the store, such a copy is not a VM. */
-  readonly copyDescription: string;
-  /** Which files the copy consists of. */
-  readonly copyFiles: string;
-  /** It is beside `root`, and has a directory for each idle disk set of the VM. */
-  readonly older: string;
-}
+export type VmDirectory = Readonly<ReturnType<typeof vmDirectoryOf>>;
 
 /** This file in `root` says which disk set the directory contains. */
 export const LABEL_FILE = "disk-set.json";
@@ -50,28 +14,44 @@ export function isVmId(text: string): boolean {
   return VM_ID.test(text);
 }
 
-export function vmDirectoryOf(vmsDir: string, vmId: string): VmDirectory {
+export function vmDirectoryOf(vmsDir: string, vmId: string) {
   if (!isVmId(vmId)) throw new BlixardError("INVALID_ARGUMENT", `${JSON.stringify(vmId)} is not a VM's id`);
   const root = join(vmsDir, vmId);
   return {
+    /** All data of the VM. Only the node has access. */
     root,
+    /** Working directory of the hypervisor. It contains only disks. The hypervisor has access but cannot create files. */
     guest: join(root, "guest"),
     readiness: join(root, "ready.json"),
     baggage: join(root, "baggage"),
+    /** Shell command that says whether the guest is ready. */
     readyCommand: join(root, "ready-command"),
+    /** Environment, command and user for the program of a container image. They may contain secrets. */
     container: join(root, "container"),
+    /** Data for cloud-init. It may contain secrets. */
     seed: join(root, "seed.iso"),
+    /** Exists after the guest has continued from its template once. Its disks have changed since then, so it boots. */
     continued: join(root, "continued"),
+    /** Disk of the prepared guest that the VM continued from. Its own disk is an overlay over this one. */
     base: join(root, "base"),
+    /** Root disks that were replaced. They are kept until the guest is ready with the new one. */
     previousRoots: join(root, "previous-roots"),
+    /** Exists while the guest is suspended. `memory` is then its state. */
     suspension: join(root, "suspended.json"),
     memory: join(root, "memory"),
+    /** Files that are being saved for a template. */
     save: join(root, "save"),
+    /** Disks that are being restored from a backup. */
     restore: join(root, "restore"),
+    /** Which snapshots the disks contain, and what is left to do to them. */
     snapshots: join(root, "snapshots.json"),
+    /** Describes the owner of the disks. */
     description: join(root, "vm.json"),
+    /** The same for the copy of disks whose VM is on another node. Without the store, such a copy is not a VM. */
     copyDescription: join(root, "copy.json"),
+    /** Which files the copy consists of. */
     copyFiles: join(root, "copy-files.json"),
+    /** It is beside `root`, and has a directory for each idle disk set of the VM. */
     older: `${root}${OLDER_SUFFIX}`,
   };
 }

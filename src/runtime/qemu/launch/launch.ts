@@ -6,7 +6,7 @@ import { vmPhaseDuration } from "#gen/telemetry/metrics.ts";
 import { guardianSpawn, qemuSpawn, vmDisks, vmFiles, vmNetwork, vmWait } from "#gen/telemetry/spans.ts";
 import { toBlixardError, withContext } from "#base/errors.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
-import { unlessAborted } from "#base/waiting.ts";
+import { atMost, unlessAborted } from "#base/waiting.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
@@ -22,7 +22,7 @@ import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { descriptionOf, readLastDescription, writeVmDescription } from "../disks/vm-description.ts";
 import { onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
-import { hasEgress, hostnameOf, type Launch, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
+import { hasEgress, type Launch, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
 import { findResumeSource } from "../saved/resume-source.ts";
 import { planStartError } from "./start-error.ts";
@@ -182,24 +182,15 @@ async function makeNetwork(
 ): Promise<VmNetworkPlan> {
   const { vmId, spec } = request;
   const { confinement, egressGuard } = host;
+  const user = confinement.userOf(vmId);
+  const isArriving = request.arriving !== undefined;
   const ensure = async (): Promise<VmNetworkPlan> => {
     if (hasEgress(request) && egressGuard !== undefined) {
       const { networkNamespace } = (await host.client()).hello;
       const ranges = egressRangesOf(spec.network);
       await egressGuard.close({ owner: vmId, groupId: confinement.egressGroupOf(vmId), ranges, networkNamespace });
     }
-    return ensureNetwork({
-      vmId,
-      spec: spec.network,
-      ...guest,
-      isArriving: request.arriving !== undefined,
-      ownPorts: host.ownPorts,
-      tools: host.tools,
-      isRoot: host.isRoot,
-      user: confinement.userOf(vmId),
-      privateNetworks: host.privateNetworks,
-      signal,
-    });
+    return ensureNetwork({ ...host, ...guest, vmId, spec: spec.network, isArriving, user, signal });
   };
   if (spec.network.kind === "none") return ensure();
   const attributes = { ...vmAttributes(request), "blixard.vm.network_kind": spec.network.kind };
@@ -221,7 +212,7 @@ async function startMachine(launch: Launch, made: MadeParts): Promise<QemuMachin
   const isBeyondTemplate = saved === undefined ? request.image.guest !== undefined : saved.memory === "arriving";
   if (isBeyondTemplate) await replaceDurableFile(directory.continued, "");
   const { plan, note, command } = planLaunch({ ...launch, ...made, hasVhost: await hasVhost(host) });
-  await tracing.span(vmFiles, { attributes: vmAttributes(request) }, () => writeGuestFiles(launch, made, plan));
+  await tracing.span(vmFiles, { attributes: vmAttributes(request) }, () => writeGuestFiles(launch, plan));
   if (request.arriving !== undefined) {
     await makeArrivalDirectory(directory.guest, host.confinement.userOf(request.vmId));
   }
@@ -233,7 +224,7 @@ async function startMachine(launch: Launch, made: MadeParts): Promise<QemuMachin
   const machine = host.addMachine(report, note);
   try {
     const attributes = { ...vmAttributes(request), ...describe(request, host, plan), "process.pid": machine.pid };
-    await tracing.span(qemuSpawn, { attributes }, () => connectOrFail(machine, client, signal));
+    await tracing.span(qemuSpawn, { attributes }, () => connectOrFail(launch, machine, client));
     if (saved?.memory === "private") await beginInTurn(launch, machine);
     else if (request.arriving === undefined) await machine.begin();
     return machine;
@@ -264,13 +255,14 @@ async function hasVhost({ capabilities, client }: OfferingHost): Promise<boolean
 }
 
 /** Files for the guest, which only the user of its hypervisor may read. */
-async function writeGuestFiles({ request, directory, host }: Launch, made: MadeParts, plan: QemuPlan): Promise<void> {
+async function writeGuestFiles({ request, directory, host }: Launch, plan: QemuPlan): Promise<void> {
   const { vmId, spec, trace } = request;
+  const hasTelemetry = plan.keepsOtlpPorts !== true;
   const files = [
     [directory.baggage, plan.hasBaggage ? (trace?.baggage ?? "") : undefined],
     [directory.readyCommand, plan.hasReadyCommand ? spec.readyCommand : undefined],
     [directory.container, containerSettings(spec)],
-    [directory.seed, plan.hasSeed ? buildSeed(request, made, plan) : undefined],
+    [directory.seed, plan.hasSeed ? buildCloudInitSeed({ ...spec, ...plan, hasTelemetry }) : undefined],
   ] as const;
   const user = host.confinement.userOf(vmId);
   await withStorageErrors(async () => {
@@ -279,19 +271,6 @@ async function writeGuestFiles({ request, directory, host }: Launch, made: MadeP
       await writeFile(path, content, { mode: 0o600 });
       if (user !== undefined) await chown(path, user.uid, user.gid);
     }
-  });
-}
-
-function buildSeed(request: LaunchRequest, { network: { network } }: MadeParts, plan: QemuPlan): Buffer {
-  const { vmId, spec } = request;
-  const { sshKeys, userData } = spec;
-  return buildCloudInitSeed({
-    vmId,
-    hostname: hostnameOf(request),
-    sshKeys,
-    userData,
-    network,
-    hasTelemetry: plan.keepsOtlpPorts !== true,
   });
 }
 
@@ -309,26 +288,17 @@ async function spawnOrEnd(client: GuardianClient, command: GuestCommand, host: O
 }
 
 /** Resolves when QEMU's monitor answers. If QEMU ends first, its last output contains the reason. */
-async function connectOrFail(machine: QemuMachine, client: GuardianClient, signal: AbortSignal): Promise<void> {
+async function connectOrFail({ host, signal }: Launch, machine: QemuMachine, client: GuardianClient): Promise<void> {
   const failed = machine.ended.then((exit) => {
     throw planStartError(exit, machine.publishedPorts);
   });
-  await unlessAborted(Promise.race([failed, connectOrAwaitEnd(machine, client, failed)]), signal);
-}
-
-/** A closed channel means that QEMU is ending. The report of its exit contains more information. */
-async function connectOrAwaitEnd(machine: QemuMachine, client: GuardianClient, failed: Promise<never>): Promise<void> {
   try {
-    await machine.connect(client);
-    await machine.assemble();
+    await unlessAborted(Promise.race([failed, machine.connect(client).then(machine.assemble)]), signal);
   } catch (error) {
-    const code = toBlixardError(error).code;
-    const isEnding = code === "GUEST_CHANNEL_UNAVAILABLE" || code === "HYPERVISOR_UNRESPONSIVE";
-    if (!isEnding) throw error;
-    const late = new Promise<never>((_, reject) =>
-      setTimeout(() => reject(toBlixardError(error)), END_WAIT_MS).unref(),
-    );
-    await Promise.race([failed, late]);
+    // A closed channel means that QEMU is ending. The report of its exit contains more information.
+    const isEnding = ["GUEST_CHANNEL_UNAVAILABLE", "HYPERVISOR_UNRESPONSIVE"].includes(toBlixardError(error).code);
+    if (isEnding) await atMost(host.clock, END_WAIT_MS, unlessAborted(failed, signal));
+    throw error;
   }
 }
 

@@ -16,7 +16,7 @@ import type { InstanceNote } from "../plan/instance-note.ts";
 import { planKernelCommandLine } from "../plan/kernel-command-line.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { guestDiskWord, slotsOf } from "../plan/disk-arguments.ts";
-import { machineTypeFor, planQemuArguments } from "../plan/qemu-arguments.ts";
+import { planQemuArguments } from "../plan/qemu-arguments.ts";
 import {
   AGENT_CHANNEL,
   planChannels,
@@ -79,7 +79,8 @@ function planHardware(request: LaunchRequest, host: OfferingHost, saved: SavedMa
   if (saved !== undefined) return planContinuedMachine(host, saved);
   const { spec, image, trace, commonCpu } = request;
   const { accelerator, machineType: usual, tscKhz } = host.capabilities;
-  const machineType = machineTypeFor(spec.machine ?? usual, { hasKernel: image.kernelPath !== undefined });
+  // A microvm has no firmware that boots a disk.
+  const machineType = image.kernelPath === undefined ? "q35" : (spec.machine ?? usual);
   if (machineType === "microvm" && accelerator === "tcg") {
     requireTscFrequency(tscKhz, `${image.commandLine} ${spec.commandLine}`);
   }
@@ -96,7 +97,7 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
   return {
     vmId,
     vmName,
-    hostname: hostnameOf(request),
+    hostname: spec.hostname || vmName,
     accelerator: hardware.accelerator,
     machineType: hardware.machineType,
     cpu: hideNesting(hardware.cpu, spec.cpu),
@@ -136,7 +137,7 @@ function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): In
           image: image.commandLine,
           vm: spec.commandLine,
           tscKhz,
-          hostname: hostnameOf(request),
+          hostname: plan.hostname,
           isBridged: network.network?.kind === "tap",
         })
       : undefined,
@@ -169,14 +170,11 @@ function planCommand(input: LaunchInput, plan: QemuPlan, note: InstanceNote): Gu
   const { request, directory, host, network, saved } = input;
   const { vmId, instanceId, spec, image } = request;
   const paths = {
+    ...directory,
     uefi: needsUefi(image) ? findUefiFirmware(host.tools).codePath : undefined,
     kernel: image.kernelPath,
     initrd: image.initrdPath,
     disk: image.disk?.path,
-    baggage: directory.baggage,
-    readyCommand: directory.readyCommand,
-    container: directory.container,
-    seed: directory.seed,
     memory: saved?.memoryPath,
     devices: saved?.devicesPath,
   };
@@ -213,10 +211,6 @@ function planPowerOff({ expectsAgent }: InstanceNote): PowerOff {
   return expectsAgent
     ? { channel: AGENT_CHANNEL, line: POWER_OFF_LINE }
     : { channel: "qmp", line: JSON.stringify({ execute: "system_powerdown" }) };
-}
-
-export function hostnameOf({ spec, vmName }: LaunchRequest): string {
-  return spec.hostname === "" ? vmName : spec.hostname;
 }
 
 export function needsUefi({ kernelPath, disk }: MaterializedImage): boolean {

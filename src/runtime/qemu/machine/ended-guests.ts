@@ -3,23 +3,20 @@
  * when the VM starts again or is removed, because its end is known by then.
  */
 import type { GuardianClient } from "#guardian/guardian-client.ts";
+import type { GuestReport } from "#guardian/protocol.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { removeTap } from "../network/vm-network.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
 
-export interface EndedGuest {
-  readonly vmId: string;
-  readonly instanceId: string;
-  readonly tapName: string | undefined;
-  readonly isInPrivateNetwork: boolean;
-}
+type EndedGuest = Pick<GuestReport, "vmId" | "instanceId">;
 
 export interface EndedGuests {
   /** Also removes its tap interface. */
-  add(guest: EndedGuest): void;
+  add(guest: EndedGuest, note: InstanceNote): void;
   /** A guest without a machine here. Its tap interface may belong to a later guest of its VM. */
-  addReplaced(guest: Pick<EndedGuest, "vmId" | "instanceId">): void;
+  addReplaced(guest: EndedGuest): void;
   /** Resolves when no tap interface of the VM is being removed any more. */
   tapsRemoved(vmId: string): Promise<void>;
   /** @param current the VM's new guest. It may have ended already, and the next daemon must learn that */
@@ -34,7 +31,7 @@ export function createEndedGuests(
   const vmIds = new Map<string, string>();
   const tapRemovals = new Map<string, Promise<void>>();
   return {
-    add({ vmId, instanceId, tapName, isInPrivateNetwork }) {
+    add({ vmId, instanceId }, { tapName, isInPrivateNetwork }) {
       vmIds.set(instanceId, vmId);
       const removing = isInPrivateNetwork ? privateNetworks?.remove(vmId) : tapName && removeTap(tapName, tools);
       if (!removing) return;

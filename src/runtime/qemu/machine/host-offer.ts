@@ -50,8 +50,7 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
 
   function processorOf(accelerator: "kvm" | "tcg", version: string): Promise<Processor> {
     const key = `${accelerator} ${version}`;
-    const processor = processors.get(key) ?? askQemu(accelerator);
-    processors.set(key, processor);
+    const processor = processors.getOrInsertComputed(key, () => askQemu(accelerator));
     processor.catch(() => processors.delete(key));
     return processor;
   }

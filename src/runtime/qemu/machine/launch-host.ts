@@ -1,19 +1,16 @@
 /** Describes what the QEMU runtime knows about its host when it launches, saves or suspends guests. */
 import { chmod, mkdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestReport } from "#guardian/protocol.ts";
-import type { Clock } from "#base/clock.ts";
 import type { SavedMachine } from "#model/image/image.ts";
-import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
-import type { Telemetry } from "#telemetry/port.ts";
 import type { RuntimeCapabilities } from "../../runtime.ts";
 import { type Confinement, createConfinement } from "../host/confinement.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { DiskAccess } from "../host/host-io.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
+import type { MachineEnvironment } from "./machine-effects.ts";
 import type { QemuMachine } from "./qemu-machine.ts";
 import type { RenewalQueue } from "../guest/renewal-queue.ts";
 import type { SealedMemory } from "../host/sealed-memory.ts";
@@ -26,7 +23,7 @@ export interface HostOffer {
 
 export type OfferingHost = LaunchHost & HostOffer;
 
-export interface LaunchHost {
+export interface LaunchHost extends Omit<MachineEnvironment, "host"> {
   /** Version of QEMU, which an upgrade may have replaced since the start. */
   readonly readVersion: () => Promise<string>;
   readonly qemuPath: string;
@@ -41,29 +38,21 @@ export interface LaunchHost {
   readonly diskAccess: () => Promise<DiskAccess>;
   /** Memory that no VM gets: it is for the node, the system and the hypervisors. */
   readonly reservedMemoryBytes: number;
-  /** Undefined: the node has none. */
-  readonly privateNetworks: GuestInterfaces | undefined;
   readonly sealedMemory: SealedMemory;
   readonly renewals: RenewalQueue;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-  readonly client: () => Promise<GuardianClient>;
   /** Creates the machine for a started guest and registers it for reports. */
   readonly addMachine: (report: GuestReport, note: InstanceNote) => QemuMachine;
 }
 
 // --- Finds the programs that run guests, and creates the directories of guests.
 
-export interface HostOptions {
+export interface HostOptions extends Pick<LaunchHost, "tools" | "isRoot" | "clock"> {
   readonly vmsDir: string;
   readonly runDir: string;
   /** Name or absolute path. */
   readonly qemuBinary: string;
-  readonly tools: FindToolOptions;
   readonly accelerator: "auto" | "kvm" | "tcg";
   readonly machine: "auto" | "q35" | "microvm";
-  readonly isRoot: boolean;
-  readonly clock: Clock;
 }
 
 type PreparedHost = Pick<LaunchHost, "readVersion" | "qemuPath" | "tools" | "isRoot" | "confinement" | "clock">;

@@ -1,11 +1,16 @@
 /** Does to a machine what `machine-state.ts` has decided. Results come back as inputs. */
 import type { Duplex } from "node:stream";
+import type { GuardianClient } from "#guardian/guardian-client.ts";
+import type { GuestReport } from "#guardian/protocol.ts";
 import { readSerialTail } from "#guardian/serial-log.ts";
 import type { Clock } from "#base/clock.ts";
 import { toBlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { ReadinessSource } from "#model/vm/vm.ts";
+import type { GuestInterfaces } from "#network/guest-interface.ts";
+import type { Telemetry } from "#telemetry/port.ts";
 import type { MachineEvents } from "../../machine-events.ts";
+import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import type { AgentLink } from "../guest/agent-link.ts";
 import { watchBootSector } from "../guest/boot-sector.ts";
 import type { GuestPause } from "../guest/guest-pause.ts";
@@ -19,7 +24,6 @@ import { loadState, settleRunState } from "../monitor/state-stream.ts";
 import { nodeOfDisk } from "../plan/disk-arguments.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { stateAddress } from "../plan/qemu-arguments.ts";
-import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";
 import { awaitGuest } from "../transfer/receive-guest.ts";
 import type { MachineEnd } from "./machine-end.ts";
 import {
@@ -32,10 +36,27 @@ import {
 import { query } from "../monitor/qmp-query.ts";
 import type { MachineVolumes } from "./machine-volumes.ts";
 
-export interface MachineParts {
-  readonly instanceId: string;
+/** All machines of a host have this in common. */
+export interface MachineEnvironment {
+  readonly host: VmFiles["host"];
+  readonly privateNetworks?: GuestInterfaces | undefined;
+  /** Resolves when there is a guardian. */
+  readonly client: () => Promise<GuardianClient>;
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+}
+
+export interface QemuMachineOptions extends MachineEnvironment {
+  readonly report: GuestReport;
   readonly note: InstanceNote;
   readonly directory: VmDirectory;
+  /** Called each time before the virtual CPUs run. */
+  readonly beforeRunning: () => Promise<void>;
+  /** Identifies requests of this daemon. */
+  readonly session: string;
+}
+
+export interface MachineParts extends QemuMachineOptions, Pick<GuestReport, "vmId" | "instanceId"> {
   readonly link: HypervisorLink;
   readonly pause: GuestPause;
   readonly agent: AgentLink;
@@ -43,9 +64,7 @@ export interface MachineParts {
   readonly events: MachineEvents;
   /** Aborted when the guest has ended, or when the daemon stops. */
   readonly lifetime: AbortController;
-  readonly clock: Clock;
   readonly tasks: Tasks;
-  readonly vmId: string;
   readonly openChannel: (name: string) => Promise<Duplex>;
   readonly state: () => MachineState;
   readonly dispatch: (input: MachineInput) => void;
@@ -82,14 +101,10 @@ export function performEffect(parts: MachineParts, effect: MachineEffect): void 
     case "watch_port": {
       const { publishedPorts, readyPort } = parts.note;
       const port = publishedPorts.find(({ guestPort, protocol }) => protocol === "tcp" && guestPort === readyPort);
-      const describeNetwork = async (): Promise<string> =>
-        query(parts.link.execute, "human-monitor-command", { "command-line": "info usernet" });
-      return port && awaitSign("port", waitForPort({ port, clock, describeNetwork }, lifetime.signal));
+      return port && awaitSign("port", waitForPort({ port, clock, execute: parts.link.execute }, lifetime.signal));
     }
-    case "watch_qemu_agent": {
-      const openChannel = async (): Promise<Duplex> => parts.openChannel(QEMU_AGENT_CHANNEL);
-      return awaitSign("qemu_agent", waitForQemuGuestAgent({ openChannel, clock }, lifetime.signal));
-    }
+    case "watch_qemu_agent":
+      return awaitSign("qemu_agent", waitForQemuGuestAgent(parts, lifetime.signal));
     case "kill":
       return inBackground(parts.end.kill(effect.reason), "could not stop the guest");
     case "close":
@@ -168,10 +183,7 @@ export async function assembleMachine({ note, link: { execute }, clock, lifetime
 }
 
 /** Returns whether the guest has confirmed it. Nothing confirms that it noticed its power button. */
-export async function askToPowerOff(
-  { pause, agent, link, lifetime }: Pick<MachineParts, "pause" | "agent" | "link" | "lifetime">,
-  timeoutMs: number,
-): Promise<boolean> {
+export async function askToPowerOff({ pause, agent, link, lifetime }: MachineParts, timeoutMs: number) {
   await pause.resumeAnyway(timeoutMs);
   if (await agent.powerOff(timeoutMs)) return true;
   if (!lifetime.signal.aborted) await link.execute("system_powerdown");

@@ -1,15 +1,11 @@
 /** Takes and deletes snapshots while the guest runs. QEMU stores them in the files of the disks. */
-import type { Duplex } from "node:stream";
-import type { Clock } from "#base/clock.ts";
 import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
-import type { GuestChannel } from "../../guest-channel.ts";
 import type { AroundSnapshot } from "../../copy/copy-snapshots.ts";
-import type { Execute } from "../monitor/qmp-client.ts";
 import { nodeOfDisk } from "../plan/disk-arguments.ts";
-import type { InstanceNote } from "../plan/instance-note.ts";
 import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";
 import { thawFileSystems, whileFileSystemsFrozen } from "../guest/qemu-guest-agent.ts";
 import { query } from "../monitor/qmp-query.ts";
+import type { MachineParts } from "./machine-effects.ts";
 
 export interface MachineSnapshots {
   /** All disks at one moment. If the guest has an agent, its file systems are complete on them. */
@@ -21,26 +17,15 @@ export interface MachineSnapshots {
   thaw(): Promise<void>;
 }
 
-export interface MachineSnapshotsOptions {
-  readonly execute: Execute;
-  readonly openChannel: (name: string) => Promise<Duplex>;
-  readonly guest: Pick<GuestChannel, "freezeFileSystems">;
-  /** The guest cannot answer. */
-  readonly isHalted: () => boolean;
-  readonly note: Pick<InstanceNote, "disks">;
-  readonly clock: Clock;
-  /** Aborted when the guest has ended, or when the daemon stops. */
-  readonly lifetime: AbortSignal;
-}
-
 /** The guest thaws its file systems by itself after this time. */
 const FREEZE_TIMEOUT_MS = 30_000;
 
 const atOnce: AroundSnapshot = (here) => here();
 
-export function createMachineSnapshots(options: MachineSnapshotsOptions): MachineSnapshots {
-  const { note, execute, clock, lifetime } = options;
-  const agent = { openChannel: async () => options.openChannel(QEMU_AGENT_CHANNEL), clock };
+export function createMachineSnapshots(parts: MachineParts): MachineSnapshots {
+  const { note, agent, pause } = parts;
+  const { execute } = parts.link;
+  const lifetime = parts.lifetime.signal;
 
   /** Otherwise, nobody would answer. */
   async function hasAgent(): Promise<boolean> {
@@ -49,11 +34,11 @@ export function createMachineSnapshots(options: MachineSnapshotsOptions): Machin
   }
 
   async function whileFrozen(work: () => Promise<void>): Promise<boolean> {
-    if (options.isHalted()) return work().then(() => false);
+    if (pause.isHalted) return work().then(() => false);
     const signal = AbortSignal.any([lifetime, AbortSignal.timeout(FREEZE_TIMEOUT_MS)]);
-    const frozen = await options.guest.freezeFileSystems(FREEZE_TIMEOUT_MS, signal).catch(() => undefined);
+    const frozen = await agent.freezeFileSystems(FREEZE_TIMEOUT_MS, signal).catch(() => undefined);
     if (frozen === undefined) {
-      return (await hasAgent()) ? whileFileSystemsFrozen(agent, work, lifetime) : work().then(() => false);
+      return (await hasAgent()) ? whileFileSystemsFrozen(parts, work, lifetime) : work().then(() => false);
     }
     try {
       await work();
@@ -85,7 +70,7 @@ export function createMachineSnapshots(options: MachineSnapshotsOptions): Machin
     },
     discard: (tag, around = atOnce) => around(() => discard(tag), "discard", tag),
     async thaw() {
-      if (await hasAgent()) await thawFileSystems(agent, lifetime);
+      if (await hasAgent()) await thawFileSystems(parts, lifetime);
     },
   };
 }

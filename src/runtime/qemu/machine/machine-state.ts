@@ -79,16 +79,12 @@ export function stepMachine(state: MachineState, input: MachineInput, timeMs: nu
     case "agent_reported": {
       const next = see({ ...state, boot: input.boot }, "guest", timeMs);
       // A guest from a template has its own identity now.
-      return followedBy(
-        next,
-        originOf(state) === "template" && next.state.ready === undefined && { kind: "watch_port" },
-      );
+      const awaitsPort = originOf(state) === "template" && next.state.ready === undefined;
+      return followedBy(next, awaitsPort && { kind: "watch_port" });
     }
     case "channel_opened":
-      return stepTo(
-        state,
-        input.label === QEMU_AGENT_CHANNEL && state.ready === undefined && { kind: "watch_qemu_agent" },
-      );
+      if (input.label !== QEMU_AGENT_CHANNEL || state.ready !== undefined) return stepTo(state);
+      return stepTo(state, { kind: "watch_qemu_agent" });
     case "continued":
       return stepTo(state, { kind: "correct_clock" });
     case "resumed":
@@ -172,10 +168,8 @@ function warnOfClock({ note, signs, ready }: MachineState, timeMs: number): Mach
   const message =
     "The guest's clock stood still while it was halted, and is behind until the guest synchronizes it. With --guest-agent yes, the node corrects it.";
   const hasAnswered = [...signs, ready?.source].some((source) => source === "guest" || source === "ssh");
-  return (
-    !note.expectsAgent &&
-    !(note.mayReport && hasAnswered) && { kind: "report", event: { kind: "warned", message, timeMs } }
-  );
+  if (note.expectsAgent || (note.mayReport && hasAnswered)) return false;
+  return { kind: "report", event: { kind: "warned", message, timeMs } };
 }
 
 /** An effect that is false is left out. */

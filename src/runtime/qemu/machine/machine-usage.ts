@@ -1,10 +1,11 @@
 /** Resource usage of a machine: on the host from /proc and its control group, of its disks from QEMU. */
-import { readdir, readFile } from "node:fs/promises";
+import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { CGROUP_ROOT } from "#guardian/control-groups.ts";
 import { tapNameOf } from "#network/guest-interface.ts";
 import { readProcessStat } from "#process/identity.ts";
+import { readOrEmpty } from "#process/read-file.ts";
 import type { DiskUsage, MachineUsage } from "../../runtime.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
@@ -41,9 +42,9 @@ export async function readMachineUsage(machine: MeasuredMachine): Promise<Omit<M
 
 /** Undefined unless the guest has a control group of its own that can limit it. Source: admin-guide/cgroup-v2. */
 export async function readThrottledSeconds(pid: number | undefined): Promise<number | undefined> {
-  const [, group] = /^0::(.*\/blixard-guests\/.*)$/m.exec(await readText(`/proc/${pid}/cgroup`)) ?? [];
+  const [, group] = /^0::(.*\/blixard-guests\/.*)$/m.exec(await readOrEmpty(`/proc/${pid}/cgroup`)) ?? [];
   if (group === undefined) return undefined;
-  const [, micros] = /^throttled_usec (\d+)$/m.exec(await readText(join(CGROUP_ROOT, group, "cpu.stat"))) ?? [];
+  const [, micros] = /^throttled_usec (\d+)$/m.exec(await readOrEmpty(join(CGROUP_ROOT, group, "cpu.stat"))) ?? [];
   return micros === undefined ? undefined : Number(micros) / 1e6;
 }
 
@@ -55,9 +56,9 @@ async function readWaitSeconds({ pid, execute }: MeasuredMachine): Promise<numbe
   let nanos = 0;
   for (const task of await readdir(`/proc/${pid}/task`).catch(() => [])) {
     // QEMU knows the IDs of its own PID namespace, which come last in this line.
-    const [, ownId] = /^NSpid:.*\t(\d+)$/m.exec(await readText(`/proc/${pid}/task/${task}/status`)) ?? [];
+    const [, ownId] = /^NSpid:.*\t(\d+)$/m.exec(await readOrEmpty(`/proc/${pid}/task/${task}/status`)) ?? [];
     if (!threadIds.delete(Number(ownId))) continue;
-    nanos += Number((await readText(`/proc/${pid}/task/${task}/schedstat`)).split(" ")[1]);
+    nanos += Number((await readOrEmpty(`/proc/${pid}/task/${task}/schedstat`)).split(" ")[1]);
     if (threadIds.size === 0) return Number.isNaN(nanos) ? undefined : nanos / 1e9;
   }
   return undefined;
@@ -66,18 +67,13 @@ async function readWaitSeconds({ pid, execute }: MeasuredMachine): Promise<numbe
 async function readNetwork({ vmId, pid, note }: MeasuredMachine): Promise<MachineUsage["network"]> {
   if (note.tapName === undefined && !note.isInPrivateNetwork) return undefined;
   // The hypervisor runs in the namespace of its tap.
-  return parseTapBytes(await readText(`/proc/${pid}/net/dev`), tapNameOf(vmId));
+  return parseTapBytes(await readOrEmpty(`/proc/${pid}/net/dev`), tapNameOf(vmId));
 }
 
 /** What the tap sends, the guest receives. @param interfaces the text of /proc/net/dev */
 export function parseTapBytes(interfaces: string, tapName: string): MachineUsage["network"] {
   const [, sent, received] = new RegExp(String.raw`\b${tapName}: *(\d+)(?: +\d+){7} +(\d+)`).exec(interfaces) ?? [];
   return sent === undefined ? undefined : { receivedBytes: Number(received), sentBytes: Number(sent) };
-}
-
-/** Empty if it cannot be read. */
-function readText(path: string): Promise<string> {
-  return readFile(path, "utf8").catch(() => "");
 }
 
 /** CPU time of the hypervisor. 0 if it has ended. */

@@ -9,10 +9,8 @@
 import type { Duplex } from "node:stream";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { ExitReason, GuestExit, GuestReport } from "#guardian/protocol.ts";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
-import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
 import { vmChannelFaults } from "#gen/telemetry/metrics.ts";
 import type { Telemetry } from "#telemetry/port.ts";
@@ -21,14 +19,11 @@ import type { Machine } from "../../runtime.ts";
 import { createMachineBackups, type MachineBackups } from "../backup/machine-backups.ts";
 import type { ChannelFault } from "../channel/agent-port.ts";
 import { createDiskMirror, type DiskMirror } from "../copy/mirror-disks.ts";
-import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { hasRoom } from "../disks/vm-disks.ts";
 import { AgentLink } from "../guest/agent-link.ts";
 import { createGuestPause, type HaltedWork } from "../guest/guest-pause.ts";
 import { bestReadiness } from "../guest/guest-readiness.ts";
 import type { RenewingGuest } from "../guest/renewal-queue.ts";
-import type { GuestUser } from "../host/confinement.ts";
-import type { VmDirectory } from "../host/vm-directory.ts";
 import { createHypervisorLink } from "../monitor/hypervisor-link.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { ConnectedGuest } from "../monitor/stay-connected.ts";
@@ -46,6 +41,7 @@ import {
   findOpenChannels,
   type MachineParts,
   performEffect,
+  type QemuMachineOptions,
 } from "./machine-effects.ts";
 import { createMachineEnd } from "./machine-end.ts";
 import { applyLimits } from "./machine-limits.ts";
@@ -94,24 +90,6 @@ export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
   letGo(): void;
 }
 
-export interface QemuMachineOptions {
-  readonly report: GuestReport;
-  readonly note: InstanceNote;
-  readonly directory: VmDirectory;
-  /** User of QEMU. Undefined: the node's own user. */
-  readonly user: GuestUser | undefined;
-  readonly host: VmFiles["host"];
-  /** Called each time before the virtual CPUs run. */
-  readonly beforeRunning: () => Promise<void>;
-  readonly privateNetworks: GuestInterfaces | undefined;
-  /** Resolves when there is a guardian. */
-  readonly client: () => Promise<GuardianClient>;
-  /** Identifies requests of this daemon. */
-  readonly session: string;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-}
-
 export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
   const volumes = createMachineVolumes(launched.note, (...command) => execute(...command), launched.clock);
   const options = { ...launched, note: volumes.note };
@@ -123,7 +101,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
   const { link, pause, agent, end } = parts;
   const { execute } = link;
   const lifetime = parts.lifetime.signal;
-  const { snapshots, backups, migration, diskCopy } = createTransfers(options, parts);
+  const { snapshots, backups, migration, diskCopy } = createTransfers(parts);
 
   /** The only function that changes the state. */
   function dispatch(input: MachineInput): void {
@@ -209,44 +187,30 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
 }
 
 /** Creates the parts that copy the guest's disks or memory. They must give way to each other. */
-function createTransfers(
-  options: QemuMachineOptions,
-  parts: MachineParts,
-): Pick<QemuMachine, "snapshots" | "backups" | "migration" | "diskCopy"> {
-  const { vmId, instanceId, note, directory, clock, pause, agent, openChannel, warn } = parts;
-  const { execute } = parts.link;
-  const lifetime = parts.lifetime.signal;
-  const place = { directory: directory.guest, user: options.user };
-  const shared = { note, place, execute, openChannel, clock, tasks: parts.tasks, lifetime };
-  const network = note.isInPrivateNetwork ? options.privateNetworks : undefined;
-  const connections = network && createConnectionTransfer({ vmId, network, clock, warn });
-
-  const files = { vmId, directory, host: options.host };
-  const snapshots = createMachineSnapshots({ ...shared, guest: agent, isHalted: () => pause.isHalted });
-  const backups = createMachineBackups({
-    ...shared,
-    files,
+function createTransfers(parts: MachineParts): Pick<QemuMachine, "snapshots" | "backups" | "migration" | "diskCopy"> {
+  const { vmId, note, directory, host, pause, agent } = parts;
+  const shared = {
+    ...parts,
+    execute: parts.link.execute,
+    lifetime: parts.lifetime.signal,
+    place: { directory: directory.guest, user: host.confinement.userOf(vmId) },
+    files: { vmId, directory, host },
     disks: () => disksOf(note),
-    whileFrozen: snapshots.whileFrozen,
-    thaw: snapshots.thaw,
     whileHalted: pause.whileHalted,
-  });
+  };
+  const network = note.isInPrivateNetwork ? parts.privateNetworks : undefined;
+  const snapshots = createMachineSnapshots(parts);
+  const backups = createMachineBackups({ ...shared, whileFrozen: snapshots.whileFrozen, thaw: snapshots.thaw });
   const migration = createGuestMigration({
     ...shared,
-    connections,
+    connections: network && createConnectionTransfer({ ...parts, network }),
     holdPort: agent.hold,
-    pause,
     readiness: readinessOf(parts.state),
     begin: () => beginMachine(parts),
-    warn,
   });
-  const diskCopy: DiskMirror = createDiskMirror({
+  const diskCopy = createDiskMirror({
     ...shared,
-    files,
-    instanceId,
-    hypervisor: options.report.identity,
-    disks: () => disksOf(note),
-    whileHalted: pause.whileHalted,
+    hypervisor: parts.report.identity,
     exclusively: (work) => backups.without("a change of the copy", work),
     report: (event) => parts.events.push(event),
   });
@@ -275,7 +239,7 @@ function createParts(
   state: () => MachineState,
   dispatch: MachineParts["dispatch"],
 ): MachineParts {
-  const { report, note, directory, session, client, clock } = options;
+  const { report, note, directory, client, clock } = options;
   const { vmId, instanceId } = report;
   const { logger, tasks } = options.telemetry;
   const attributes = { "blixard.vm.id": vmId, "blixard.vm.instance_id": instanceId };
@@ -283,15 +247,13 @@ function createParts(
   const hasEnded = (): boolean => state().phase === "ended";
   const events = createMachineEvents();
   const lifetime = new AbortController();
+  const shared = { ...options, vmId, instanceId, tasks, warn };
   const link = createHypervisorLink({
-    instanceId,
-    session,
+    ...shared,
     onEvent({ name, data }) {
       if (name === "BLOCK_IO_ERROR" && data["action"] !== "stop") {
-        const cause = new BlixardError(
-          "HYPERVISOR_FAILED",
-          typeof data["reason"] === "string" ? data["reason"].slice(0, 200) : "unknown error",
-        );
+        const reason = typeof data["reason"] === "string" ? data["reason"].slice(0, 200) : "unknown error";
+        const cause = new BlixardError("HYPERVISOR_FAILED", reason);
         logger.error("a disk read failed, and the guest got an I/O error", attributes, cause);
       }
       if (name === "VSERPORT_CHANGE" && data["open"] === true) dispatch({ kind: "channel_opened", label: data["id"] });
@@ -304,15 +266,12 @@ function createParts(
     onAgentChannel: (stream) => agent.connect(stream),
   });
   const pause = createGuestPause({
-    vmId,
-    tasks,
-    clock,
+    ...shared,
     execute: link.execute,
     get disks() {
       return note.disks;
     },
     hasRoom: async () => hasRoom(directory.root),
-    beforeRunning: options.beforeRunning,
     hasEnded,
     report(event) {
       events.push(event);
@@ -322,11 +281,8 @@ function createParts(
     onBroken: () => dispatch({ kind: "failed", reason: "cannot_continue" }),
   });
   const agent = new AgentLink({
-    vmId,
-    note,
+    ...shared,
     ageSeconds: () => ageSecondsOf(report),
-    clock,
-    tasks,
     readiness: readinessOf(state),
     beginTimeMs: () => state().beginTimeMs,
     isHalted: () => pause.isHalted || hasEnded(),
@@ -338,29 +294,11 @@ function createParts(
       logger.error("a guest could not get an identity of its own, and is stopped", attributes, cause);
       dispatch({ kind: "failed", reason: "start_failed" });
     },
-    warn,
   });
-  const ask = (timeoutMs: number): Promise<boolean> => askToPowerOff({ pause, agent, link, lifetime }, timeoutMs);
-  const end = createMachineEnd({ instanceId, client, clock, askToPowerOff: ask, warn });
+  const end = createMachineEnd({ ...shared, askToPowerOff: (timeoutMs) => askToPowerOff(parts, timeoutMs) });
   const openChannel = async (name: string): Promise<Duplex> => (await client()).openChannel(instanceId, name);
-  return {
-    vmId,
-    tasks,
-    instanceId,
-    note,
-    directory,
-    link,
-    pause,
-    agent,
-    end,
-    events,
-    lifetime,
-    clock,
-    openChannel,
-    state,
-    dispatch,
-    warn,
-  };
+  const parts: MachineParts = { ...shared, link, pause, agent, end, events, lifetime, openChannel, state, dispatch };
+  return parts;
 }
 
 /** A guest may repeat its fault without end, so only the first of each kind is logged. */

@@ -1,14 +1,11 @@
 /** Serial console of one instance, with output and input. */
-import { once } from "node:events";
-import type { GuardianClient, SerialStream } from "#guardian/guardian-client.ts";
+import { addAbortListener, once } from "node:events";
+import type { GuardianClient, OpenSerialOptions, SerialStream } from "#guardian/guardian-client.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { MachineConsole } from "../../runtime.ts";
 
-export interface OpenConsoleOptions {
+export interface OpenConsoleOptions extends Required<OpenSerialOptions> {
   readonly client: GuardianClient;
-  readonly vmId: string;
-  readonly instanceId: string;
-  readonly logDir: string;
   readonly signal: AbortSignal;
 }
 
@@ -18,10 +15,8 @@ export async function openConsole(options: OpenConsoleOptions): Promise<MachineC
   signal.throwIfAborted();
   const stream = await client.openSerial({ vmId, logDir, instanceId });
   const { socket } = stream;
-  const close = (): void => void socket.destroy();
-  signal.addEventListener("abort", close, { once: true });
-  socket.once("close", () => signal.removeEventListener("abort", close));
-  if (signal.aborted) close();
+  const listener = addAbortListener(signal, () => socket.destroy());
+  socket.once("close", () => listener[Symbol.dispose]());
   return {
     output: readOutput(stream),
     async write(data) {
@@ -30,9 +25,7 @@ export async function openConsole(options: OpenConsoleOptions): Promise<MachineC
       }
       if (!socket.write(data)) await Promise.race([once(socket, "drain"), once(socket, "close")]);
     },
-    async [Symbol.asyncDispose]() {
-      close();
-    },
+    [Symbol.asyncDispose]: async () => void socket.destroy(),
   };
 }
 

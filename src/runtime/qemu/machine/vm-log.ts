@@ -2,6 +2,7 @@
  * Serial logs on disk. The guardian writes a VM's own files, in the VM's directory. The others are in `<logsDir>/<id>`,
  * because they outlive that directory.
  */
+import { addAbortListener } from "node:events";
 import { appendFile, mkdir, open, readdir, rename, rm, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
@@ -75,15 +76,13 @@ export function createDiskLogFiles({ vmsDir, logsDir, client, clock }: DiskLogFi
 
 async function* followOnce(client: GuardianClient, vmId: string, logDir: string, from: number, signal: AbortSignal) {
   const stream = await client.openSerial({ vmId, logDir });
-  const close = (): void => void stream.socket.destroy();
-  signal.addEventListener("abort", close, { once: true });
+  using _listener = addAbortListener(signal, () => stream.socket.destroy());
   try {
     if (signal.aborted) return;
     yield* readSerialLog(logDir, from, stream.offset);
     yield* stream.frames;
   } finally {
-    signal.removeEventListener("abort", close);
-    close();
+    stream.socket.destroy();
   }
 }
 

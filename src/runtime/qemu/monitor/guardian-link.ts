@@ -70,18 +70,16 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
     connected.set(0);
     let hasExited = false;
     const warning = "the guardian cannot be reached; retrying";
-    await telemetry.tasks.retry(
-      { name: "guardian", warning, clock, backoff: RETRY, signal: stopped.signal },
-      async () => {
-        hasExited ||= reportIfExited(client, isAlive(client.hello.identity));
-        const next = await connect();
-        // The kernel closes the sockets of a process before the process has ended, so a new guardian must first check
-        // that.
-        hasExited ||= reportIfExited(client, isSameProcess(next.client.hello.identity, client.hello.identity));
-        if (!hasExited) telemetry.logger.warn("lost the connection to the guardian", describe(client));
-        await tellGuests(next.client);
-      },
-    );
+    const task = { name: "guardian", warning, clock, backoff: RETRY, signal: stopped.signal } as const;
+    await telemetry.tasks.retry(task, async () => {
+      hasExited ||= reportIfExited(client, isAlive(client.hello.identity));
+      const next = await connect();
+      // The kernel closes the sockets of a process before the process has ended, so a new guardian must first check
+      // that.
+      hasExited ||= reportIfExited(client, isSameProcess(next.client.hello.identity, client.hello.identity));
+      if (!hasExited) telemetry.logger.warn("lost the connection to the guardian", describe(client));
+      await tellGuests(next.client);
+    });
   }
 
   /** If the guests cannot be listed, the connection is closed, and its follower reconnects. */

@@ -24,16 +24,9 @@ export interface HypervisorLinkOptions {
   readonly onAgentChannel: (stream: Duplex) => void;
 }
 
-interface Channels {
-  readonly monitor: Duplex;
-  readonly agent: Duplex;
-  /** Resolves when one of them is closed. */
-  readonly closed: Promise<void>;
-}
-
 export function createHypervisorLink(options: HypervisorLinkOptions): HypervisorLink {
   const { instanceId, session, onEvent, onAgentChannel } = options;
-  let channels: Channels | undefined;
+  let channels: Awaited<ReturnType<typeof openChannels>> | undefined;
   let monitor: QmpClient | undefined;
 
   return {
@@ -59,7 +52,7 @@ export function createHypervisorLink(options: HypervisorLinkOptions): Hypervisor
 }
 
 /** Leaves none of them open if one cannot be opened. */
-async function openChannels(guardian: Pick<GuardianClient, "openChannel">, instanceId: string): Promise<Channels> {
+async function openChannels(guardian: Pick<GuardianClient, "openChannel">, instanceId: string) {
   const opening = [guardian.openChannel(instanceId, "qmp"), guardian.openChannel(instanceId, "agent")] as const;
   try {
     const [monitor, agent] = await Promise.all(opening);

@@ -2,8 +2,9 @@
  * Sockets in QEMU's working directory, by which QEMU sends and receives the state of a guest under its confinement. Paths
  * of sockets are short, and these may be long, so they begin at an open directory.
  */
+import { once } from "node:events";
 import { chmod, chown, open, rm } from "node:fs/promises";
-import { connect, createServer, type Server, type Socket } from "node:net";
+import { connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { ForeignFolder } from "#process/foreign-folder.ts";
 import type { GuestUser } from "../host/confinement.ts";
@@ -17,31 +18,22 @@ export interface QemuDirectory {
 
 /** Creates a socket. QEMU can connect until the result is disposed of. */
 export async function listenToQemu(
-  folder: QemuDirectory,
+  { directory, user }: QemuDirectory,
   name: string,
   onConnection: (socket: Socket) => void,
 ): Promise<AsyncDisposable> {
   await using opening = new AsyncDisposableStack();
-  const server = createServer({ allowHalfOpen: true }, onConnection);
-  opening.defer(async () => {
-    server.close();
-    await rm(join(folder.directory, name), { force: true });
-  });
-  await listen(server, folder, name);
-  return opening.move();
-}
-
-async function listen(server: Server, { directory, user }: QemuDirectory, name: string): Promise<void> {
   const socketPath = join(directory, name);
+  // A later error must not end the daemon.
+  const server = createServer({ allowHalfOpen: true }, onConnection).on("error", () => {});
+  opening.defer(() => rm(socketPath, { force: true }));
+  opening.defer(() => void server.close());
   await rm(socketPath, { force: true });
   await using handle = await open(directory, "r");
-  await new Promise<void>((resolve, reject) => {
-    // It stays, because a later error must not end the daemon.
-    server.on("error", reject);
-    server.listen(`/proc/self/fd/${handle.fd}/${name}`, resolve);
-  });
+  await once(server.listen(`/proc/self/fd/${handle.fd}/${name}`), "listening");
   await chmod(socketPath, 0o600);
   if (user !== undefined) await chown(socketPath, user.uid, user.gid);
+  return opening.move();
 }
 
 /** Connects to a socket that QEMU or its relay has made, and never through a link to another one. */

@@ -7,7 +7,7 @@ import type { Duplex } from "node:stream";
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
-import { createLineSplitter } from "#process/line-splitter.ts";
+import { readLines } from "#process/line-splitter.ts";
 
 export interface QmpEvent {
   readonly name: string;
@@ -54,29 +54,19 @@ const messageSchema = z.partial(
   }),
 );
 
-type Waiting = PromiseWithResolvers<unknown>;
-
 /** Ends the negotiation of the protocol, unless this was done before. */
 export async function connectQmp(options: QmpClientOptions): Promise<QmpClient> {
   const { stream, session, onEvent } = options;
-  const waiting = new Map<string, Waiting>();
+  const waiting = new Map<string, PromiseWithResolvers<unknown>>();
   let lastId = 0;
 
-  function handle({ event, data = {}, id = "", error, return: result }: z.output<typeof messageSchema>): void {
+  readLines(stream, MAXIMUM_LINE_BYTES, (line) => {
+    const { event, data = {}, id = "", error, return: result } = matchJson(messageSchema, line) ?? {};
     if (event !== undefined) return onEvent({ name: event, data });
     const reply = waiting.get(id);
     if (error === undefined) reply?.resolve(result);
     else reply?.reject(new BlixardError("HYPERVISOR_FAILED", `QEMU refused: ${error.desc.slice(0, 500)}`));
-  }
-
-  const splitter = createLineSplitter({
-    maximumBytes: MAXIMUM_LINE_BYTES,
-    onLine: (line) => {
-      const message = matchJson(messageSchema, line);
-      if (message !== undefined) handle(message);
-    },
   });
-  stream.on("data", (chunk: Buffer) => splitter.push(chunk));
   stream.on("error", () => {});
   stream.once("close", () => {
     for (const reply of waiting.values()) reply.reject(unresponsive("the hypervisor is gone"));
@@ -86,20 +76,15 @@ export async function connectQmp(options: QmpClientOptions): Promise<QmpClient> 
     if (stream.destroyed) throw unresponsive("the hypervisor is gone");
     if (waiting.size >= MAXIMUM_PENDING) throw unresponsive("too many commands wait for the hypervisor");
     const id = `${session}-${++lastId}`;
-    const reply: Waiting = Promise.withResolvers();
+    const reply = Promise.withResolvers();
     const timeoutMs = SLOW_COMMANDS_MS.get(command) ?? options.timeoutMs ?? TIMEOUT_MS;
-    const timer = setTimeout(
+    using _timer = setTimeout(
       () => reply.reject(unresponsive(`the hypervisor did not answer ${command} within ${timeoutMs} ms`)),
       timeoutMs,
     );
     waiting.set(id, reply);
-    try {
-      stream.write(`${JSON.stringify({ execute: command, id, ...(args === undefined ? {} : { arguments: args }) })}\n`);
-      return await reply.promise;
-    } finally {
-      clearTimeout(timer);
-      waiting.delete(id);
-    }
+    stream.write(`${JSON.stringify({ execute: command, id, arguments: args })}\n`);
+    return await reply.promise.finally(() => waiting.delete(id));
   }
 
   await execute("qmp_capabilities").catch((error: unknown) => {

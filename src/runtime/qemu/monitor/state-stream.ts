@@ -8,8 +8,7 @@ import { pipeline } from "node:stream/promises";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
-import type { GuestUser } from "../host/confinement.ts";
-import { listenToQemu } from "./qemu-socket.ts";
+import { listenToQemu, type QemuDirectory } from "./qemu-socket.ts";
 import type { Execute } from "./qmp-client.ts";
 import { type GuestActivity, readActivity } from "./run-state.ts";
 import { query } from "./qmp-query.ts";
@@ -22,11 +21,7 @@ interface StateOptions {
   readonly signal: AbortSignal;
 }
 
-export interface SaveStateOptions extends StateOptions {
-  /** QEMU's working directory. */
-  readonly directory: string;
-  /** The user of QEMU. Undefined: the node's own user. */
-  readonly user: GuestUser | undefined;
+export interface SaveStateOptions extends StateOptions, QemuDirectory {
   readonly path: string;
   readonly maximumBytes: number;
 }
@@ -38,13 +33,19 @@ const POLL_MS = 2;
 
 /** The processors must be halted. @throws BlixardError HYPERVISOR_FAILED, DISK_FULL; the signal's reason */
 export async function saveState(options: SaveStateOptions): Promise<void> {
-  const { execute, signal } = options;
-  await using receiver = await receiveState(options);
+  const { execute, path, maximumBytes, signal } = options;
+  const received = Promise.withResolvers<void>();
+  // The file can fail before QEMU has answered the command, and so before anybody waits.
+  received.promise.catch(() => undefined);
+  await using _listener = await listenToQemu(options, SOCKET, (socket) => {
+    const target = createWriteStream(path, { mode: 0o600 });
+    pipeline(socket, limitBytes(maximumBytes), target).then(received.resolve, received.reject);
+  });
   await chooseMemory(options);
   await execute("migrate-set-parameters", { "max-bandwidth": 0 });
   await execute("migrate", { uri: `unix:${SOCKET}` });
   try {
-    await Promise.all([migrationEnd(options), receiver.received]);
+    await Promise.all([migrationEnd(options), received.promise]);
   } catch (error) {
     await execute("migrate_cancel").catch(() => undefined);
     throw error;
@@ -66,17 +67,13 @@ export async function loadState(options: StateOptions & { readonly uri: string }
  * If an earlier daemon ended just before the guest left this host, QEMU still waits for it, and the guest cannot run.
  * @returns what the guest does afterwards
  */
-export async function settleRunState({
-  execute,
-  clock,
-  signal,
-}: Pick<StateOptions, "execute" | "clock" | "signal">): Promise<GuestActivity> {
+export async function settleRunState(options: Omit<StateOptions, "hasMemoryFile">): Promise<GuestActivity> {
+  const { execute, clock, signal } = options;
   for (;;) {
     const activity = await readActivity(execute);
     if (activity !== "leaving") return activity;
     await execute("migrate_cancel");
-    await pause(clock, POLL_MS, signal);
-    signal.throwIfAborted();
+    await clock.delay(POLL_MS, signal);
   }
 }
 
@@ -100,23 +97,6 @@ async function migrationEnd({ execute, clock, signal }: StateOptions): Promise<v
     }
     await pause(clock, POLL_MS, signal);
   }
-}
-
-interface Receiver extends AsyncDisposable {
-  /** Rejects when the stream cannot be written. */
-  readonly received: Promise<void>;
-}
-
-async function receiveState(options: SaveStateOptions): Promise<Receiver> {
-  const { path, maximumBytes } = options;
-  const received = Promise.withResolvers<void>();
-  // The file can fail before QEMU has answered the command, and so before anybody waits.
-  received.promise.catch(() => undefined);
-  const listener = await listenToQemu(options, SOCKET, (socket) => {
-    const target = createWriteStream(path, { mode: 0o600 });
-    pipeline(socket, limitBytes(maximumBytes), target).then(received.resolve, received.reject);
-  });
-  return { received: received.promise, [Symbol.asyncDispose]: () => listener[Symbol.asyncDispose]() };
 }
 
 function limitBytes(maximumBytes: number): Transform {

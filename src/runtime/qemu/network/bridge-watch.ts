@@ -5,6 +5,7 @@
 import { readlinkSync } from "node:fs";
 import { basename } from "node:path";
 import type { Clock } from "#base/clock.ts";
+import { unlessThrown } from "#base/errors.ts";
 import type { Repetition, Tasks } from "#base/tasks.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import type { Logger } from "#telemetry/port.ts";
@@ -51,9 +52,5 @@ export function watchBridges({ guests, tools, clock, logger, tasks }: BridgeWatc
 }
 
 function readBridge(tapName: string): string | undefined {
-  try {
-    return basename(readlinkSync(`/sys/class/net/${tapName}/master`));
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => basename(readlinkSync(`/sys/class/net/${tapName}/master`)));
 }

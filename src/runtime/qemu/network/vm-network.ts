@@ -62,11 +62,12 @@ const none = { tapName: undefined, publishedPorts: [] };
 /** @throws BlixardError PORT_TAKEN, TOOL_MISSING, NETWORK_UNAVAILABLE, HYPERVISOR_FAILED if the bridge does not exist */
 export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNetworkPlan> {
   const { vmId, spec } = options;
+  const macAddress = guestMacAddress(vmId);
+  const tap = { kind: "tap", macAddress, interfaceName: tapNameOf(vmId) } as const;
   switch (spec.kind) {
     case "none":
       return { ...none, network: undefined, needsHostNetwork: false };
     case "user": {
-      const macAddress = guestMacAddress(vmId);
       requireNotReserved(options.ownPorts, spec.ports);
       const publishedPorts =
         options.isArriving === true ? await chooseFreePorts(spec.ports) : await choosePorts(spec.ports);
@@ -77,23 +78,14 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
       return { ...none, network, publishedPorts, needsHostNetwork: spec.egress || publishedPorts.length > 0 };
     }
     case "private": {
-      const interfaceName = tapNameOf(vmId);
-      const { namespacePath, lease } = await ensurePrivateTap(interfaceName, options);
-      const network = {
-        kind: "tap",
-        macAddress: guestMacAddress(vmId),
-        interfaceName,
-        mtuBytes: GUEST_MTU_BYTES,
-        lease,
-      } as const;
+      const { namespacePath, lease } = await ensurePrivateTap(tap.interfaceName, options);
+      const network = { ...tap, mtuBytes: GUEST_MTU_BYTES, lease };
       return { ...none, network, networkNamespace: namespacePath, needsHostNetwork: false };
     }
     case "bridge": {
-      const interfaceName = tapNameOf(vmId);
-      await ensureTap(interfaceName, spec.bridge, options);
-      const macAddress = spec.macAddress ?? guestMacAddress(vmId);
-      const network = { kind: "tap", macAddress, interfaceName } as const;
-      return { ...none, network, tapName: interfaceName, needsHostNetwork: true };
+      await ensureTap(tap.interfaceName, spec.bridge, options);
+      const network = { ...tap, macAddress: spec.macAddress ?? macAddress };
+      return { ...none, network, tapName: tap.interfaceName, needsHostNetwork: true };
     }
   }
 }

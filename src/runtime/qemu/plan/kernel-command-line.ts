@@ -21,13 +21,8 @@ export interface KernelCommandLineParts {
 const MAXIMUM_BYTES = 2047;
 
 /** @throws BlixardError INVALID_ARGUMENT if the kernel would truncate it */
-export function planKernelCommandLine({
-  image,
-  vm,
-  tscKhz,
-  hostname,
-  isBridged = false,
-}: KernelCommandLineParts): string {
+export function planKernelCommandLine(parts: KernelCommandLineParts): string {
+  const { image, vm, tscKhz, hostname, isBridged = false } = parts;
   const given = [splitWords(image), splitWords(vm)];
   const words = given.flatMap((part) => part.kernel);
   const forInit = given.flatMap((part) => part.init);

@@ -67,14 +67,6 @@ function option(...words: readonly string[]): readonly string[] {
   return words;
 }
 
-/** microvm has no firmware that boots a disk. */
-export function machineTypeFor(
-  preferred: "q35" | "microvm",
-  image: { readonly hasKernel: boolean },
-): "q35" | "microvm" {
-  return image.hasKernel ? preferred : "q35";
-}
-
 function uuidArguments(vmId: string): string[] {
   return /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(vmId) ? ["-uuid", vmId] : [];
 }
@@ -152,11 +144,8 @@ function networkArguments(plan: QemuPlan): string[] {
           `,hostfwd=${protocol}:${hostAddress}:${hostPort}-:${guestPort}`,
       );
       // With egress, only the egress guard keeps the guest from the host's loopback interface.
-      return [
-        "-netdev",
-        `user,id=net0,restrict=${network.egress === true ? "off" : "on"},ipv6=off${forwards.join("")}`,
-        ...device,
-      ];
+      const restrict = network.egress === true ? "off" : "on";
+      return ["-netdev", `user,id=net0,restrict=${restrict},ipv6=off${forwards.join("")}`, ...device];
     }
     case "tap":
       return ["-netdev", `tap,id=net0,ifname=${network.interfaceName},script=no,downscript=no${tap.netdev}`, ...device];
@@ -201,18 +190,15 @@ function kernelArguments(plan: QemuPlan): string[] {
 
 function firmwareArguments(plan: QemuPlan): string[] {
   const { hostname, traceparent, guestDisks = [] } = plan;
-  return [
-    ...option("-fw_cfg", `name=opt/org.blixard/name,string=${hostname}`),
-    ...(traceparent === undefined ? [] : ["-fw_cfg", `name=opt/org.blixard/traceparent,string=${traceparent}`]),
-    ...(plan.hasBaggage ? ["-fw_cfg", `name=opt/org.blixard/baggage,file=${openedFile(plan, "baggage")}`] : []),
-    ...(plan.keepsOtlpPorts === true ? ["-fw_cfg", "name=opt/org.blixard/without-telemetry,string=yes"] : []),
-    ...(plan.hasReadyCommand === true
-      ? ["-fw_cfg", `name=opt/org.blixard/ready-command,file=${openedFile(plan, "readyCommand")}`]
-      : []),
-    ...(plan.hasContainerSettings === true
-      ? ["-fw_cfg", `name=opt/org.blixard/container,file=${openedFile(plan, "container")}`]
-      : []),
+  const entries = [
+    `name,string=${hostname}`,
+    traceparent !== undefined && `traceparent,string=${traceparent}`,
+    plan.hasBaggage && `baggage,file=${openedFile(plan, "baggage")}`,
+    plan.keepsOtlpPorts && "without-telemetry,string=yes",
+    plan.hasReadyCommand && `ready-command,file=${openedFile(plan, "readyCommand")}`,
+    plan.hasContainerSettings && `container,file=${openedFile(plan, "container")}`,
     // A guest that moves may have got its first volume since it booted. So this name sorts after the files that it reads later.
-    ...(guestDisks.length === 0 ? [] : ["-fw_cfg", `name=opt/org.blixard/volumes,string=${guestDisks.join(" ")}`]),
+    guestDisks.length > 0 && `volumes,string=${guestDisks.join(" ")}`,
   ];
+  return entries.flatMap((entry) => (entry ? ["-fw_cfg", `name=opt/org.blixard/${entry}`] : []));
 }

@@ -62,9 +62,7 @@ export interface QemuPlan {
  * their writes do not change. `arriving`: on another host, which sends it.
  */
 export type SavedMemory =
-  | { readonly kind: "state" }
-  | { readonly kind: "arriving" }
-  | { readonly kind: "private" }
+  | { readonly kind: "state" | "arriving" | "private" }
   | { readonly kind: "shared"; /** Relative to the working directory. */ readonly fileName: string };
 
 export interface QemuDisk {
@@ -107,33 +105,25 @@ export function usesUefi({ kernel, firmware }: QemuPlan): boolean {
   return kernel === undefined && firmware === "uefi";
 }
 
-type OpenedFile =
-  | "uefi"
-  | "kernel"
-  | "initrd"
-  | "disk"
-  | "baggage"
-  | "readyCommand"
-  | "container"
-  | "seed"
-  | "memory"
-  | "devices";
-
 /** The files that the guardian must open for this plan, in the order of their descriptors. */
-export function planOpenedFiles(plan: QemuPlan): OpenedFile[] {
-  return [
-    ...(usesUefi(plan) ? ["uefi" as const] : []),
-    ...(plan.kernel === undefined || plan.memory !== undefined ? [] : ["kernel" as const]),
-    ...(plan.kernel?.hasInitrd === true && plan.memory === undefined ? ["initrd" as const] : []),
-    ...(plan.disks.some((disk) => disk.base !== undefined) ? ["disk" as const] : []),
-    ...(plan.hasBaggage ? ["baggage" as const] : []),
-    ...(plan.hasReadyCommand === true ? ["readyCommand" as const] : []),
-    ...(plan.hasContainerSettings === true ? ["container" as const] : []),
-    ...(plan.hasSeed ? ["seed" as const] : []),
-    ...(plan.memory?.kind === "private" ? ["memory" as const] : []),
-    ...(plan.memory === undefined || plan.memory.kind === "arriving" ? [] : ["devices" as const]),
-  ];
+export function planOpenedFiles(plan: QemuPlan) {
+  const { kernel, memory } = plan;
+  const files = [
+    usesUefi(plan) && "uefi",
+    kernel !== undefined && memory === undefined && "kernel",
+    kernel?.hasInitrd && memory === undefined && "initrd",
+    plan.disks.some((disk) => disk.base !== undefined) && "disk",
+    plan.hasBaggage && "baggage",
+    plan.hasReadyCommand && "readyCommand",
+    plan.hasContainerSettings && "container",
+    plan.hasSeed && "seed",
+    memory?.kind === "private" && "memory",
+    memory !== undefined && memory.kind !== "arriving" && "devices",
+  ] as const;
+  return files.filter((file) => typeof file === "string");
 }
+
+type OpenedFile = ReturnType<typeof planOpenedFiles>[number];
 
 export function openedFile(plan: QemuPlan, file: OpenedFile): string {
   return `/proc/self/fd/${descriptorOf(plan, file)}`;

@@ -12,6 +12,7 @@
  * A template has no balloon: QEMU frees a guest's pages by making holes in its memory file, which all clones share. The
  * guest's agent lets go of the device before it is saved, and the second QEMU removes it from the state.
  */
+import { addAbortListener } from "node:events";
 import { createReadStream } from "node:fs";
 import { chmod, mkdir, open, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
@@ -26,7 +27,6 @@ import type { GuestUser } from "../host/confinement.ts";
 import { cancelBlockJob, awaitBlockJob } from "../transfer/block-jobs.ts";
 import { loadState, MAXIMUM_DEVICE_BYTES, saveState } from "../monitor/state-stream.ts";
 import { BALLOON_PATH } from "../plan/guest-devices.ts";
-import type { InstanceMachine } from "../plan/instance-note.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { readCpuSeconds } from "../machine/machine-usage.ts";
 import { ROOT_NODE } from "../plan/disk-arguments.ts";
@@ -40,6 +40,7 @@ import type { VmDirectory } from "../host/vm-directory.ts";
 import { withStorageErrors } from "../disks/vm-disks.ts";
 import { commandForTap } from "../network/vm-network.ts";
 import { query } from "../monitor/qmp-query.ts";
+import { saveWholeGuest } from "./suspended-guest.ts";
 
 export interface CaptureOptions {
   readonly machine: QemuMachine;
@@ -61,7 +62,8 @@ export interface TemplateFiles extends GuestSave {
 /** @throws BlixardError VM_STATE_CONFLICT, TEMPLATE_UNSUPPORTED, HYPERVISOR_FAILED, DISK_FULL; the signal's reason */
 export async function captureTemplate(options: CaptureOptions): Promise<TemplateFiles> {
   const { machine, directory, host, signal } = options;
-  const saved = requireCapturable(options);
+  const { plan, saved } = machine.note.machine;
+  requireCapturable(options);
   await untilQuiet(() => readCpuSeconds(machine.pid), host.clock, signal);
   const dispose = (): Promise<void> => rm(directory.save, { recursive: true, force: true });
   try {
@@ -70,18 +72,14 @@ export async function captureTemplate(options: CaptureOptions): Promise<Template
       await mkdir(directory.save);
       await chmod(directory.save, 0o711);
     });
-    await saveStream(options, saved);
-    await shareMemory(options, saved);
+    await saveStream(options);
+    await shareMemory(options);
     const files = [
       await describeFile("memory", join(directory.save, MEMORY)),
       await describeFile("devices", join(directory.save, "devices")),
-      ...(saved.plan.disks.length === 0 ? [] : [await describeFile("disk", join(directory.save, COPY))]),
+      ...(plan.disks.length === 0 ? [] : [await describeFile("disk", join(directory.save, COPY))]),
     ];
-    const { devices } = saved.saved;
-    const guest = {
-      machine: { ...saved.saved, devices: { ...devices, balloon: false } },
-      bootMs: machine.bootMs,
-    };
+    const guest = { machine: { ...saved, devices: { ...saved.devices, balloon: false } }, bootMs: machine.bootMs };
     return { guest, files, data: readFiles(files), [Symbol.asyncDispose]: dispose };
   } catch (error) {
     await dispose();
@@ -104,7 +102,7 @@ export async function discardCapture(
   await rm(directory.save, { recursive: true, force: true });
 }
 
-function requireCapturable({ machine: { note }, host }: CaptureOptions): InstanceMachine {
+function requireCapturable({ machine: { note }, host }: CaptureOptions): void {
   const { machine, expectsAgent, vmName } = note;
   if (!expectsAgent) {
     throw new BlixardError("TEMPLATE_UNSUPPORTED", `the guest of VM ${vmName} has no agent`, {
@@ -112,34 +110,25 @@ function requireCapturable({ machine: { note }, host }: CaptureOptions): Instanc
     });
   }
   if (findDifferences(machine.saved, host).length > 0) {
-    throw new BlixardError(
-      "TEMPLATE_UNSUPPORTED",
-      `VM ${vmName} was started by another version of QEMU, or before KVM worked`,
-      {
-        hint: `Restart it first: \`blixard vm restart ${vmName}\`.`,
-      },
-    );
+    const message = `VM ${vmName} was started by another version of QEMU, or before KVM worked`;
+    throw new BlixardError("TEMPLATE_UNSUPPORTED", message, {
+      hint: `Restart it first: \`blixard vm restart ${vmName}\`.`,
+    });
   }
   const { disks, kernel, firmware } = machine.plan;
   const hasVolumes = disks.length !== note.disks.length;
   if (hasVolumes || disks.some((disk) => disk.base === undefined) || (kernel === undefined && firmware === "uefi")) {
-    throw new BlixardError(
-      "TEMPLATE_UNSUPPORTED",
-      `VM ${vmName} has additional disks or UEFI, which templates cannot have`,
-      {
-        hint: "Use a VM without them.",
-      },
-    );
+    const message = `VM ${vmName} has additional disks or UEFI, which templates cannot have`;
+    throw new BlixardError("TEMPLATE_UNSUPPORTED", message, {
+      hint: "Use a VM without them.",
+    });
   }
-  return machine;
 }
 
 // --- The guest's own QEMU
 
-async function saveStream(
-  { machine, directory, host, signal }: CaptureOptions,
-  { plan }: InstanceMachine,
-): Promise<void> {
+async function saveStream({ machine, directory, host, signal }: CaptureOptions): Promise<void> {
+  const { plan } = machine.note.machine;
   const user = host.confinement.userOf(machine.vmId);
   const hasDisk = plan.disks.length > 0;
   const copyPath = join(directory.guest, COPY);
@@ -156,16 +145,7 @@ async function saveStream(
         await awaitBlockJob({ execute, clock, signal }, COPY, "concluded");
         await execute("blockdev-del", { "node-name": COPY });
       }
-      await saveState({
-        execute,
-        directory: directory.guest,
-        user,
-        path: join(directory.save, "stream"),
-        maximumBytes: plan.memoryBytes + MAXIMUM_DEVICE_BYTES,
-        hasMemoryFile: false,
-        clock,
-        signal,
-      });
+      await saveWholeGuest({ machine, directory, host }, join(directory.save, "stream"), signal);
     });
     if (hasDisk) await rename(copyPath, join(directory.save, COPY));
   } catch (error) {
@@ -198,10 +178,8 @@ async function startDiskCopy(execute: Execute, path: string, user: GuestUser | u
 
 // --- The second QEMU
 
-async function shareMemory(
-  { machine, directory, host, signal }: CaptureOptions,
-  { plan, saved }: InstanceMachine,
-): Promise<void> {
+async function shareMemory({ machine, directory, host, signal }: CaptureOptions): Promise<void> {
+  const { plan, saved } = machine.note.machine;
   const user = host.confinement.userOf(machine.vmId);
   await createSparseFile(join(directory.save, MEMORY), plan.memoryBytes, user);
   const { baggage, readyCommand, container, seed } = directory;
@@ -225,7 +203,7 @@ async function shareMemory(
   const child = await spawnProcess({ ...qemu, args: planQemuArguments(copy), extra, parentDeathSignal: "KILL" });
   const [monitor] = child.extra;
   const end = (): void => child.kill("SIGKILL");
-  signal.addEventListener("abort", end, { once: true });
+  using _listener = addAbortListener(signal, end);
   try {
     if (monitor === undefined) throw new BlixardError("INTERNAL", "QEMU has no monitor");
     const { execute } = await connectQmp({
@@ -258,7 +236,6 @@ async function shareMemory(
       "cannot save the guest",
     );
   } finally {
-    signal.removeEventListener("abort", end);
     await child.exited;
   }
 }

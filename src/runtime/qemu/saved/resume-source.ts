@@ -60,13 +60,10 @@ export async function invalidateResumeSource(
 function acceptGuest(vmName: string, arriving: GuestState, host: OfferingHost): ResumeSource {
   const differences = findDifferences(arriving.machine, host);
   if (differences.length === 0) return { ...arriving, memory: "arriving", devicesPath: undefined };
-  throw new BlixardError(
-    "VM_STATE_CONFLICT",
-    `VM ${vmName} runs on another kind of machine: ${differences.join("; ")}`,
-    {
-      hint: "Move it to a node whose processor has these features, and that has the same version of QEMU.",
-    },
-  );
+  const message = `VM ${vmName} runs on another kind of machine: ${differences.join("; ")}`;
+  throw new BlixardError("VM_STATE_CONFLICT", message, {
+    hint: "Move it to a node whose processor has these features, and that has the same version of QEMU.",
+  });
 }
 
 /** Undefined if the image is no template, or if the VM's disks have changed since it continued from it. */

@@ -20,7 +20,7 @@ export type Suspension = Pick<SavedGuest, "machine" | "bootMs">;
 
 /** The guest is halted after that. Repeating it has no further effect. @throws BlixardError as `Runtime.suspend` */
 export async function suspendGuest(machine: QemuMachine, directory: VmDirectory, host: LaunchHost): Promise<void> {
-  const { note, vmId, bootMs } = machine;
+  const { note, bootMs } = machine;
   const { machine: instance, vmName } = note;
   // It has not run since.
   if ((await readSuspension(directory)) !== undefined) return;
@@ -34,22 +34,24 @@ export async function suspendGuest(machine: QemuMachine, directory: VmDirectory,
     });
   }
   const suspension: Suspension = { machine: instance.saved, bootMs };
-  await machine.halt(async (execute) =>
+  await machine.halt(() =>
     withStorageErrors(async () => {
-      await saveState({
-        execute,
-        directory: directory.guest,
-        user: host.confinement.userOf(vmId),
-        path: directory.memory,
-        maximumBytes: note.memoryBytes + MAXIMUM_DEVICE_BYTES,
-        hasMemoryFile: false,
-        clock: host.clock,
-        signal: machine.lifetime,
-      });
+      await saveWholeGuest({ machine, directory, host }, directory.memory, machine.lifetime);
       await syncFile(directory.memory);
       await replaceDurableFile(directory.suspension, JSON.stringify(suspension));
     }),
   );
+}
+
+/** Writes the state of a halted guest to one file, together with its memory. */
+export function saveWholeGuest(
+  { machine, directory, host }: { machine: QemuMachine; directory: VmDirectory; host: LaunchHost },
+  path: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const place = { directory: directory.guest, user: host.confinement.userOf(machine.vmId) };
+  const file = { path, maximumBytes: machine.note.memoryBytes + MAXIMUM_DEVICE_BYTES, hasMemoryFile: false };
+  return saveState({ ...place, ...file, execute: machine.execute, clock: host.clock, signal });
 }
 
 /** A guest counts as suspended even if its record cannot be read. */
@@ -66,14 +68,11 @@ export async function readSuspension({ suspension }: Pick<VmDirectory, "suspensi
     return JSON.parse(await readFile(suspension, "utf8")) as Suspension;
   } catch (cause) {
     if (systemCodeOf(cause) === "ENOENT") return undefined;
-    throw new BlixardError(
-      "SAVED_STATE_UNUSABLE",
-      `the record of the VM's saved memory cannot be read: ${suspension}`,
-      {
-        cause,
-        hint: "Restore the file from a backup. Or `blixard vm restart NAME` boots the VM without the saved memory.",
-      },
-    );
+    const message = `the record of the VM's saved memory cannot be read: ${suspension}`;
+    throw new BlixardError("SAVED_STATE_UNUSABLE", message, {
+      cause,
+      hint: "Restore the file from a backup. Or `blixard vm restart NAME` boots the VM without the saved memory.",
+    });
   }
 }
 

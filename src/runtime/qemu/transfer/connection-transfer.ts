@@ -11,7 +11,7 @@ import { type Duplex, duplexPair } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { unlessAborted, withDeadline } from "#base/waiting.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
-import { createLineSplitter } from "#process/line-splitter.ts";
+import { readLines } from "#process/line-splitter.ts";
 import { type ConnectChannel, CONNECTIONS_CHANNEL } from "../../other-hosts.ts";
 
 export interface ConnectionTransfer {
@@ -58,14 +58,11 @@ export function createConnectionTransfer(options: ConnectionTransferOptions): Co
     receive(wanted) {
       if (wanted !== CONNECTIONS_CHANNEL) return undefined;
       const [far, near] = duplexPair();
-      const lines = createLineSplitter({
-        maximumBytes: MAXIMUM_BYTES,
-        onLine(line) {
-          received = line;
-          near.end("\n");
-        },
+      readLines(near, MAXIMUM_BYTES, (line) => {
+        received = line;
+        near.end("\n");
       });
-      near.on("error", () => undefined).on("data", (chunk: Buffer) => lines.push(chunk));
+      near.on("error", () => undefined);
       return far;
     },
     async arrive() {
