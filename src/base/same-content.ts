@@ -4,7 +4,7 @@ export function hasSameContent(left: unknown, right: unknown): boolean {
   if (!isObject(left) || !isObject(right)) return false;
   return (
     Object.keys(left).every((key) => hasSameContent(left[key], right[key])) &&
-    Object.keys(right).every((key) => key in left || right[key] === undefined)
+    Object.keys(right).every((key) => Object.hasOwn(left, key) || right[key] === undefined)
   );
 }
 
