@@ -159,9 +159,8 @@ export async function prepareMember(
     const error = diagnoseMemberEnd(exit, log.lastLines(), paths.data, isStarting);
     if (error.code !== "MEMBER_REMOVED") return error;
     // Every later start would fail in the same way.
-    await markRemoved(paths).catch((cause: unknown) =>
-      logger.warn("could not record on disk that the member was removed", {}, cause),
-    );
+    const warning = "could not record on disk that the member was removed";
+    await markRemoved(paths).catch((cause: unknown) => logger.warn(warning, {}, cause));
     return error;
   }
 
