@@ -14,7 +14,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
 import { backoffMs, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
-import { COPY_CHANNEL } from "#runtime/other-hosts.ts";
+import { COPY_CHANNEL, VOLUME_CHANNEL } from "#runtime/other-hosts.ts";
 import type { GuestState, Machine, Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, AssignmentEvent, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
@@ -60,6 +60,8 @@ export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint"> {
   readonly freePorts?: VmEnvironment["freePorts"] | undefined;
   readonly earlierUsage?: UsageHistories | undefined;
   readonly peerNodes: PeerNodes;
+  /** Serves `VOLUME_CHANNEL`. */
+  readonly openVolume?: (volumeId: string, nodeId: string) => Duplex;
   /** Default: a week. */
   readonly scrubIntervalMs?: number;
   /** Absent: the node has no private networks. */
@@ -85,7 +87,6 @@ export interface Agent extends Machines, Guests {
    */
   receiveGuest(vmId: string, epoch: number, state: GuestState): Promise<void>;
   readonly appendLog: LogCourier["receive"];
-  readonly readVolume: Runtime["volumes"]["read"];
   /** Connections of another node to the machine for its guest, or to the copy of its disks. @throws BlixardError VM_NOT_ON_NODE */
   openChannel(vmId: string, fromNodeId: string, channel: number): Promise<Duplex>;
 }
@@ -159,7 +160,7 @@ export function createAgent(options: AgentOptions): Agent {
   });
 
   return {
-    ...createVmAccess(environment, vms, logs),
+    ...createVmAccess(environment, vms, logs, options),
     async start(signal) {
       const runningGuests = await vms.recover();
       signal?.throwIfAborted();
@@ -178,7 +179,6 @@ export function createAgent(options: AgentOptions): Agent {
       return link.lastHeartbeat();
     },
     appendLog: logs.receive,
-    readVolume: (file) => runtime.volumes.read(file),
     usage,
   };
 }
@@ -253,6 +253,7 @@ function createVmAccess(
   environment: VmEnvironment,
   vms: AssignedVms,
   logs: LogCourier,
+  { openVolume }: AgentOptions,
 ): Machines & Guests & Pick<Agent, "receiveGuest" | "openChannel"> {
   const { runtime, clock, identity } = environment;
   const { telemetry } = environment.vmTelemetry;
@@ -305,6 +306,7 @@ function createVmAccess(
     }),
     receiveGuest: async (vmId, epoch, state) => requireVm(vmId).receive(epoch, state),
     async openChannel(vmId, fromNodeId, channel) {
+      if (channel === VOLUME_CHANNEL && openVolume !== undefined) return openVolume(vmId, fromNodeId);
       const { assignment, machine } = requireVm(vmId);
       const sender =
         assignment && keepsCopy(assignment) ? (incomingCopyOf(assignment) ?? assignment.migration) : undefined;

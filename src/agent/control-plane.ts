@@ -15,7 +15,7 @@ import type { MigrationEnd } from "#model/vm/vm-migration.ts";
 import type { VmMigration } from "#model/vm/vm-placement.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import type { ObjectUpdate } from "#kinds/delivered-object.ts";
-import type { VolumeChange, VolumeFile } from "#model/vm/vm-volumes.ts";
+import type { VolumeChange } from "#model/vm/vm-volumes.ts";
 
 export interface Heartbeat extends ConfirmedHeartbeat {
   /** Wall-clock time, only for display. */
@@ -84,10 +84,8 @@ export interface PeerNodes {
   ping(address: string, signal: AbortSignal): Promise<void>;
   /** Resolves when the node has a machine for the guest. @throws BlixardError VM_NOT_ON_NODE if it does not expect it yet */
   prepareMigration(vmId: string, migration: VmMigration, state: GuestState, signal: AbortSignal): Promise<void>;
-  /** Connections to that machine, or to a copy of the VM's disks. */
-  connect(vmId: string, route: Pick<VmMigration, "toNodeId" | "toAddress">): ConnectChannel;
-  /** Calls `Agent.readVolume` of the node at this address. */
-  readVolume(address: string, file: VolumeFile, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Connections to that machine, to a copy of the VM's disks, or to the file of a volume. */
+  connect(ownerId: string, route: Pick<VmMigration, "toNodeId" | "toAddress">): ConnectChannel;
   /** Calls `Agent.appendLog` of the node at this address. */
   appendLog(
     vmId: string,

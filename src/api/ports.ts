@@ -35,7 +35,6 @@ import type { TraceQuery, TraceSummary } from "#model/telemetry/trace-search.ts"
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import type { LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { GuestState } from "#runtime/runtime.ts";
-import type { VolumeFile } from "#model/vm/vm-volumes.ts";
 import type { NetworkPlane, NodePlanes } from "#network/network-plane.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
@@ -131,14 +130,11 @@ export interface GuestReceiver {
   receiveGuest(vmId: string, epoch: number, state: GuestState): Promise<void>;
   /** Stores a piece of a VM's serial log, if there is one. Returns how much this node has of each part. */
   appendLog(vmId: string, piece: LogPiece | undefined): Promise<readonly LogPart[]>;
-  /** The file of a detached volume. @throws BlixardError DISK_MISSING */
-  readVolume(file: VolumeFile): AsyncIterable<Uint8Array>;
 }
 
 /** Decides what another node may fetch from this one or send to it, besides what only servers may. */
 export interface PeerRights {
   needsChunk(nodeId: string, sha256: string): boolean;
-  needsVolume(nodeId: string, file: VolumeFile): boolean;
   sendsGuest(nodeId: string, vmId: string): boolean;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Carries the memory of a guest that moves to another node, and the requests that fill copies of disks there. Each
+ * Carries the memory of a guest that moves to another node, and the requests that fill copies of disks and volumes. Each
  * connection of the hypervisor has its own TLS connection to the API's port there, as with published ports:
  *
  *   hypervisor ─► socket of the runtime ═══ TLS ═══► the agent ─► the waiting hypervisor, or a copy of a disk
@@ -9,7 +9,6 @@ import type { PeerNodes } from "#agent/control-plane.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
-import { verifyChecksum } from "#wire/checked-pieces.ts";
 import { savedMachineMapping } from "#wire/template-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 import { acceptTunnels, formatGreeting, localEnd, readGreeting, type TunnelListener } from "./tunnel.ts";
@@ -37,10 +36,6 @@ export function createPeerNodes(peers: PeerConnections): PeerNodes {
       };
       const { receiveGuest } = peers.transferClient(MachineService, toAddress);
       await receiveGuest(request, { signal, timeoutMs: PREPARATION_TIMEOUT_MS });
-    },
-    async *readVolume(address, { volumeId, diskSetId }, signal) {
-      const { readVolume } = peers.transferClient(MachineService, address);
-      yield* verifyChecksum(readVolume({ volumeId, diskSetId }, { signal }));
     },
     async appendLog(vmId, address, piece, signal) {
       const request = { vmId, piece: piece && logPieceMapping.toWire(piece) };

@@ -96,8 +96,6 @@ test("a connection whose certificate has expired is replaced by one with the ren
   assert.equal(connections, 2);
 });
 
-const volumeFile = { volumeId: "volume-1", diskSetId: "set-1" };
-
 function beginLongCalls(peers: PeerConnections, address: string, signal: AbortSignal): Promise<unknown>[] {
   const nodes = createPeerNodes(peers);
   const machines = createRemoteMachines(peers, address);
@@ -105,7 +103,6 @@ function beginLongCalls(peers: PeerConnections, address: string, signal: AbortSi
   return [
     peers.client(NodeService, address, signal).listNodes({}, { timeoutMs: 0 }),
     nodes.prepareMigration("vm-1", migration, { machine: aSavedMachine(), bootMs: 0 }, signal),
-    Array.fromAsync(nodes.readVolume(address, volumeFile, signal)),
     machines.saveGuest("vm-1", signal),
     machines.changeSnapshots("vm-1", { kind: "create", name: "before", operationId: "1" }),
     Array.fromAsync(createRemoteBackups(peers, address).exportDisks("vm-1", [], signal)),
@@ -150,12 +147,12 @@ async function connectToPeer(context: TestContext) {
   return { server, peers, address: `127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
-test("the transfer of a volume has no deadline, because a volume can have any size", async (context) => {
+test("an export has no deadline, because a disk can have any size", async (context) => {
   const { server, peers, address } = await connectToPeer(context);
   const deadlines: unknown[] = [];
   server.on("request", ({ headers }) => deadlines.push(headers["grpc-timeout"]));
   await assert.rejects(peers.client(NodeService, address).listNodes({}));
-  await assert.rejects(Array.fromAsync(createPeerNodes(peers).readVolume(address, volumeFile, context.signal)));
+  await assert.rejects(Array.fromAsync(createRemoteBackups(peers, address).exportDisks("vm-1", [], context.signal)));
   assert.deepEqual(deadlines, ["10000m", undefined]);
 });
 

@@ -10,6 +10,7 @@ import { KEEP_ALIVE } from "#base/keep-alive.ts";
 
 /** The first line of a tunnel. */
 export interface TunnelTarget {
+  /** On the channel of volumes, it is the ID of a volume. */
   readonly vmId: string;
   /** The published port, or the number of the connection to a guest that arrives. */
   readonly channel: number;

@@ -7,6 +7,8 @@ export type ConnectChannel = (channel: number) => Promise<Duplex>;
 
 /** The channel of requests about a copy of disks. */
 export const COPY_CHANNEL = 1000;
+/** A host that is to keep the file of a detached volume opens this channel. */
+export const VOLUME_CHANNEL = 1001;
 /** These carry the memory of a guest that moves, and its connections in a private network. */
 export const MEMORY_CHANNEL = 0;
 export const CONNECTIONS_CHANNEL = 1;

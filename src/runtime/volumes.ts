@@ -1,6 +1,7 @@
 /** The files of volumes on this host, and their way to and from guests (`model/vm/vm-volumes.ts`). All can be repeated. */
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
+import type { CopySession, SessionAnswer, SessionRequest } from "./copy/copy-session.ts";
 import type { CopyRoute } from "./other-hosts.ts";
 
 export interface Volumes extends VolumeFiles {
@@ -34,9 +35,9 @@ export interface Volumes extends VolumeFiles {
 export interface VolumeFiles {
   list(): Promise<readonly VolumeFile[]>;
   has(file: VolumeFile): Promise<boolean>;
-  /** Yields pieces of at most 1 MiB. @throws BlixardError DISK_MISSING */
-  read(file: VolumeFile): AsyncIterable<Uint8Array>;
-  /** @throws BlixardError DISK_FULL; errors of `content` */
-  write(file: VolumeFile, content: AsyncIterable<Uint8Array>): Promise<void>;
+  /** Makes the other host's incoming file equal. Requests name it by its disk set. @throws BlixardError DISK_MISSING */
+  send(file: VolumeFile, session: CopySession): Promise<void>;
+  /** Answers such a request. With `stage`, the file is complete. @throws BlixardError DISK_FULL */
+  receive(file: VolumeFile, request: SessionRequest, data: Buffer): Promise<SessionAnswer | void>;
   remove(file: VolumeFile): Promise<void>;
 }

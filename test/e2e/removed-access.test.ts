@@ -243,9 +243,8 @@ test("open calls and tunnels end when their certificate expires, on a server and
 test("another agent reaches the published ports of a VM, and nothing else of it", async () => {
   const peers = connectWith(await joinAs("node-6"));
   await waitFor("a connection to the guest", () => connectToGuest(peers));
-  const { listSnapshots, receiveGuest, readVolume, readChunk } = peers.client(MachineService, agentAddress);
+  const { listSnapshots, receiveGuest, readChunk } = peers.client(MachineService, agentAddress);
   assert.equal(await answerTo(() => listSnapshots({ vmId })), "PERMISSION_DENIED");
-  assert.equal(await answerTo(() => Array.fromAsync(readVolume({ volumeId: vmId }))), "PERMISSION_DENIED");
   assert.equal(await answerTo(() => readChunk({ sha256: "0".repeat(64) })), "PERMISSION_DENIED");
   await assert.rejects(receiveGuest({ vmId }), /does not expect VM \S+ from node-6/);
 });

@@ -48,7 +48,7 @@ const OPEN_METHODS = {
     "WatchObjects",
     "WatchPortRoutes",
   ],
-  MachineService: ["Ping", "AppendLog", "ReceiveGuest", "ReadChunk", "ReadVolume"],
+  MachineService: ["Ping", "AppendLog", "ReceiveGuest", "ReadChunk"],
 };
 
 async function stealAgent(context: TestContext) {

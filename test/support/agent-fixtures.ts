@@ -230,7 +230,4 @@ export const noPeerNodes: PeerNodes = {
   appendLog: () => Promise.reject(new BlixardError("NODE_UNREACHABLE", "there is no other node")),
   connect: () => () => Promise.reject(new Error("not asked for here")),
   ping: async () => {},
-  readVolume() {
-    throw new BlixardError("NODE_UNREACHABLE", "there is no other node");
-  },
 };

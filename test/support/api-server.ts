@@ -118,9 +118,6 @@ export const noMachines: Machines & GuestReceiver = {
   listSnapshots: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   changeSnapshots: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   appendLog: async () => [],
-  readVolume: () => {
-    throw new BlixardError("DISK_MISSING", "the volume is not on this node");
-  },
   receiveGuest: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
 };
 
@@ -149,7 +146,7 @@ export const noPlane = {
   probePort: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
 };
 
-export const noPeerRights = { needsChunk: () => false, needsVolume: () => false, sendsGuest: () => false };
+export const noPeerRights = { needsChunk: () => false, sendsGuest: () => false };
 
 export const noDoctor: Doctor = {
   async *diagnose() {

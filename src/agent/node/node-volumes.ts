@@ -2,12 +2,17 @@
  * Keeps the files of detached volumes that the leader wants on this node: copies them from other nodes, notices when one
  * has vanished, and deletes those that the leader calls obsolete. It never deletes a file for lack of a record.
  */
+import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { pause } from "#base/waiting.ts";
-import { completeFilesOf, dataOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, incomingFilesOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import type { DiskSet } from "#model/disks/disk-set.ts";
+import { connectedPair } from "#runtime/copy/copy-session.ts";
+import { receiveFile, sendFile } from "#runtime/copy/file-session.ts";
+import { VOLUME_CHANNEL } from "#runtime/other-hosts.ts";
 import type { VolumeFiles } from "#runtime/volumes.ts";
 import type { ControlPlane, PeerNodes } from "../control-plane.ts";
 import { changesOf, type NodeObjects } from "./node-objects.ts";
@@ -17,12 +22,14 @@ export interface NodeVolumesOptions {
   readonly objects: Pick<NodeObjects, "list" | "subscribe">;
   readonly files: VolumeFiles;
   readonly controlPlane: Pick<ControlPlane, "changeVolume">;
-  readonly peerNodes: Pick<PeerNodes, "readVolume">;
+  readonly peerNodes: Pick<PeerNodes, "connect">;
   readonly clock: Clock;
   readonly tasks: Tasks;
 }
 
 const CONCURRENT_COPIES = 2;
+/** One node gets at most half of them. */
+const CONCURRENT_SENDS = 16;
 const CHECK_MS = 60_000;
 const RETRY = { initialMs: 200, maximumMs: 15_000 };
 
@@ -44,12 +51,16 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
   /** @param attempt chooses among the nodes that have the file */
   async function followFile(volume: VolumeObject, own: DiskSet, attempt: number, signal: AbortSignal): Promise<void> {
     const file = { volumeId: volume.metadata.id, diskSetId: own.id };
-    if (own.state === "obsolete") await files.remove(file);
+    // Without a complete file, this removes only what a transfer has left.
+    if (own.state === "obsolete" || (own.state === "abandoned" && !(await files.has(file)))) await files.remove(file);
     if (own.state === "receiving" && !(await files.has(file))) {
       const sources = sourcesOf(volume);
-      const address = sources[attempt % sources.length];
-      if (address === undefined) return;
-      await slots.run(signal, () => files.write(file, peerNodes.readVolume(address, file, signal)));
+      const source = sources[attempt % sources.length];
+      if (source === undefined) return;
+      await slots.run(signal, async () => {
+        const stream = await peerNodes.connect(file.volumeId, source)(VOLUME_CHANNEL);
+        await receiveFile({ files, file, stream, clock, signal });
+      });
     }
     const exists = await files.has(file);
     if (!exists || own.state === "receiving")
@@ -88,7 +99,7 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
       const own = ownFilesOf(after).map((file) => `${file.id} ${file.state}`);
       // A file that waits for a source needs to hear of one.
       const sources = after === undefined ? [] : sourcesOf(after);
-      const key = [...own, ...sources].join();
+      const key = JSON.stringify([own, sources]);
       const before = kept.get(id);
       if (before?.key === key) continue;
       before?.over.abort();
@@ -115,8 +126,30 @@ export async function reportFoundFiles(options: Omit<NodeVolumesOptions, "peerNo
   return CHECK_MS;
 }
 
-/** Returns the addresses of the nodes that have the present data. */
-function sourcesOf(volume: VolumeObject): readonly string[] {
+/** Sends the file of a volume to a node on which the leader wants it. @throws BlixardError PERMISSION_DENIED */
+export function createVolumeSender({ objects, files, clock, tasks }: Omit<NodeVolumesOptions, "peerNodes">) {
+  const slots = createSlots(CONCURRENT_SENDS);
+  return (volumeId: string, nodeId: string): Duplex => {
+    const volume = objects.list(volumeKind).get(volumeId);
+    const wanted = volume && incomingFilesOf(dataOf(volume)).find((file) => file.nodeId === nodeId);
+    if (wanted === undefined) throw new BlixardError("PERMISSION_DENIED", `node ${nodeId} is not to keep this volume`);
+    const [far, stream] = connectedPair();
+    const file = { volumeId, diskSetId: wanted.id };
+    const warning = `cannot send volume ${volume?.metadata.name} to ${nodeId}`;
+    const closed = new AbortController();
+    far.once("close", () => closed.abort());
+    const { signal } = closed;
+    const send = (): Promise<void> => sendFile({ files, file, stream, clock, signal });
+    tasks.run({ name: "volume_files", warning, signal }, () => slots.run(signal, send, nodeId));
+    return far;
+  };
+}
+
+/** Returns the nodes that have the present data. */
+function sourcesOf(volume: VolumeObject) {
   const data = dataOf(volume);
-  return completeFilesOf(data).flatMap(({ nodeId }) => data.nodeAddresses[nodeId] ?? []);
+  return completeFilesOf(data).flatMap(({ nodeId: toNodeId }) => {
+    const toAddress = data.nodeAddresses[toNodeId];
+    return toAddress === undefined ? [] : { toNodeId, toAddress };
+  });
 }

@@ -5,7 +5,6 @@ import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { parseSavedMachine, savedMachineMapping } from "#wire/template-codec.ts";
 import { projectsFromMessage, spanToMessage, traceSummaryMapping } from "#wire/span-message.ts";
 import { BlixardError } from "#base/errors.ts";
-import { withChecksum } from "#wire/checked-pieces.ts";
 import type { TraceQuery } from "#model/telemetry/trace-search.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
@@ -71,14 +70,6 @@ export function createMachineHandler(ports: MachinePorts): ServiceImpl<typeof Ma
       if (isCalledByServer(values) || peerRights.needsChunk(caller, sha256))
         return { data: await images.readChunk(sha256) };
       throw new BlixardError("PERMISSION_DENIED", `no VM of node ${caller} needs this part of an image`);
-    },
-    async *readVolume({ volumeId, diskSetId }, { values }) {
-      const caller = callingNode(values);
-      const file = { volumeId, diskSetId };
-      if (!peerRights.needsVolume(caller, file)) {
-        throw new BlixardError("PERMISSION_DENIED", `node ${caller} is not to keep this volume`);
-      }
-      yield* withChecksum(machines.readVolume(file));
     },
     listKeptImages: async () => ({ digests: (await images.keptManifests()).map(({ digest }) => digest) }),
     readTrace: ({ traceId, guests }) => readTrace(ports, traceId, projectsFromMessage(guests)),

@@ -1,10 +1,10 @@
 /** Gives private networks, the egress guard and volumes what the servers deliver to this node. */
-import { createNodeNetworks, followClusterAddresses, type NodeServices } from "#agent/node/node-networks.ts";
-import { followObjects, type NodeObjects } from "#agent/node/node-objects.ts";
+import { createNodeNetworks, followClusterAddresses } from "#agent/node/node-networks.ts";
+import { followObjects } from "#agent/node/node-objects.ts";
 import type { ServerLink } from "../cluster/server-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
-import { followVolumeFiles } from "#agent/node/node-volumes.ts";
+import { createVolumeSender, followVolumeFiles } from "#agent/node/node-volumes.ts";
 import type { Task } from "#base/tasks.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
@@ -15,7 +15,7 @@ export function followDelivered(
   { controlPlane, peers }: Pick<ServerLink, "controlPlane" | "peers">,
   { networks: plane, runtime, egressGuard }: Pick<NodeRuntime, "networks" | "runtime" | "egressGuard">,
   lifecycle: Lifecycle,
-): { readonly services: NodeServices; readonly objects: NodeObjects } {
+) {
   const objects = followObjects({ controlPlane, clock, random, tasks });
   const networks = createNodeNetworks({ nodeId, plane, objects, clock });
   const volumes = { nodeId, objects, files: runtime.volumes, controlPlane, clock, tasks };
@@ -36,5 +36,5 @@ export function followDelivered(
     const task = { name: "egress_rules", subject: "addresses of nodes" } as const;
     follow(task, (signal) => followClusterAddresses(objects, egressGuard, signal));
   }
-  return { services: networks, objects };
+  return { services: networks, objects, openVolume: createVolumeSender(volumes) };
 }

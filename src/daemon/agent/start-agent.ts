@@ -64,11 +64,12 @@ export async function startAgent(
   const { clock, telemetry } = environment;
   const startTimeMs = clock.now();
   const { runtime, capabilities, networks, link, host, images } = parts;
-  const { services, objects } = followDelivered(environment, link, parts, lifecycle);
+  const { services, objects, openVolume } = followDelivered(environment, link, parts, lifecycle);
   const agent = createAgent({
     ...environment,
     registration: () => ({ ...registrationOf(environment, parts, objects), startTimeMs }),
     capabilities,
+    openVolume,
     runtime,
     images,
     controlPlane: link.controlPlane,
@@ -92,7 +93,7 @@ export async function startAgent(
     (vmId) => link.server?.view().intents.get(vmId)?.value.project ?? agent.vms.find((vm) => vm.vmId === vmId)?.project,
   );
   const backups = startNodeBackups(environment, { ...parts, agent, objects }, lifecycle);
-  return { agent, backups, networks, peerRights: createPeerRights(link, agent, objects) };
+  return { agent, backups, networks, peerRights: createPeerRights(link, agent) };
 }
 
 /** Starts the part of backups that needs this node's disks. */

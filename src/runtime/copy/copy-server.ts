@@ -2,12 +2,12 @@
  * Keeps the copies of disks whose guests run on other hosts, for every kind of hypervisor. It takes the requests of those
  * hosts in order, and refuses late ones. The guests' own writes do not pass through here.
  */
-import { type Duplex, duplexPair } from "node:stream";
+import type { Duplex } from "node:stream";
 import { BlixardError } from "#base/errors.ts";
 import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import type { CopyRequest, Runtime } from "../runtime.ts";
 import { createVmQueues } from "../vm-queues.ts";
-import { serveCopySession, type SessionAnswer, type SessionRequest } from "./copy-session.ts";
+import { connectedPair, serveCopySession, type SessionAnswer, type SessionRequest } from "./copy-session.ts";
 
 export interface CopyServer {
   readonly keep: Runtime["keepCopy"];
@@ -111,9 +111,7 @@ export function createCopyServer(files: CopyFiles): CopyServer {
 
 /** Returns the caller's end of the connection. */
 export function serveLocally(answer: Parameters<typeof serveCopySession>[1]): Duplex {
-  const [far, near] = duplexPair();
-  far.on("error", () => undefined).once("close", () => near.destroy());
-  near.once("close", () => far.destroy());
+  const [far, near] = connectedPair();
   serveCopySession(near, answer).catch(() => near.destroy());
   return far;
 }

@@ -4,7 +4,7 @@
  *
  * A message is two lengths of four bytes, JSON, and data. Each request has one answer.
  */
-import type { Duplex } from "node:stream";
+import { type Duplex, duplexPair } from "node:stream";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, causeChain } from "#base/errors.ts";
@@ -66,7 +66,11 @@ const TIMEOUT_MS = 60_000;
 const NOTHING: Buffer = Buffer.alloc(0);
 
 /** It connects with its first request. */
-export function openCopySession({ connect, epoch }: CopyRoute, clock: Clock, signal: AbortSignal): CopySession {
+export function openCopySession(
+  { connect, epoch }: Pick<CopyRoute, "connect" | "epoch">,
+  clock: Clock,
+  signal: AbortSignal,
+): CopySession {
   let opening: Promise<{ stream: Duplex; reader: ByteReader }> | undefined;
   let transferredBytes = 0;
   function close(): void {
@@ -117,6 +121,14 @@ export async function serveCopySession(
     );
     writeMessage(stream, { ...result, data: undefined }, result?.data ?? NOTHING);
   }
+}
+
+/** Each end closes with the other. */
+export function connectedPair(): [Duplex, Duplex] {
+  const [far, near] = duplexPair();
+  far.on("error", () => undefined).once("close", () => near.destroy());
+  near.once("close", () => far.destroy());
+  return [far, near];
 }
 
 function writeMessage(stream: Duplex, value: unknown, data: Buffer): number {

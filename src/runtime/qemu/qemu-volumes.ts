@@ -6,6 +6,7 @@ import { openCopySession } from "../copy/copy-session.ts";
 import { createVmQueues } from "../vm-queues.ts";
 import type { Volumes } from "../volumes.ts";
 import { senderOf } from "./copy/disk-server.ts";
+import { createFileTransfer } from "./copy/file-transfer.ts";
 import { inspectDisk, type VmFiles } from "./disks/confined-qemu-img.ts";
 import { prepareFileSystem } from "./disks/file-system.ts";
 import { readSnapshotRecord } from "./disks/snapshot-record.ts";
@@ -46,6 +47,7 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
     inOrder(vmId, () => tellGuest(machineOf(vmId).guest, parts().host.clock, verb, disk));
   return {
     ...createVolumeFiles(vmsDir),
+    ...createFileTransfer(vmsDir),
     stage: async (vmId, disk) => withDisks(vmId, REASON, () => stageVolume(filesOf(vmId), disk, NEVER)),
     async sendStaged(vmId, disk, copy, signal) {
       const files = filesOf(vmId);

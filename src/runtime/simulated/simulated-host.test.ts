@@ -3,6 +3,8 @@ import { test } from "node:test";
 import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { aLaunchRequest } from "#test/support/simulated-hosts.ts";
+import { serveLocally } from "../copy/copy-server.ts";
+import { sendFile } from "../copy/file-session.ts";
 import type { CopyRoute } from "../other-hosts.ts";
 import type { LaunchRequest, Machine } from "../runtime.ts";
 import { createSimulatedHost } from "./create-simulated-host.ts";
@@ -247,7 +249,14 @@ test("a volume takes its data to another host", async () => {
   await there.launch();
   await assert.rejects(there.runtime.volumes.stage("vm", diskOf("set")), { code: "DISK_MISSING" });
   const file = { volumeId: "volume", diskSetId: "set" };
-  await there.runtime.volumes.write(file, here.runtime.volumes.read(file));
+  const stream = serveLocally((_epoch, ...asked) => there.runtime.volumes.receive(file, ...asked));
+  await sendFile({
+    files: here.runtime.volumes,
+    file,
+    stream,
+    clock: createManualClock(),
+    signal: new AbortController().signal,
+  });
   await there.runtime.volumes.stage("vm", diskOf("set"));
   await there.runtime.volumes.plug("vm", diskOf("set"));
   assert.equal(there.contents()["vms/vm/shared"], 1);

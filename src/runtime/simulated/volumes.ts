@@ -127,16 +127,17 @@ function createVolumeFiles(daemon: Daemon): VolumeFiles {
   return {
     list: async () => Array.from(files.volumes.keys(), fileNamed),
     has: (file) => daemon.wait("call").then(() => files.volumes.has(nameOf(file))),
-    async *read(named) {
+    async send(named, session) {
       const file = requireFile(host, named);
       await daemon.wait("transfer");
-      yield Buffer.from(JSON.stringify([file.sizeBytes, file.content, [...file.snapshots]]));
+      const data = Buffer.from(JSON.stringify([file.sizeBytes, file.content, [...file.snapshots]]));
+      await session.ask({ kind: "write", disk: named.diskSetId, ranges: [] }, { data });
     },
-    async write(named, content) {
-      const text = Buffer.concat(await Array.fromAsync(content)).toString();
+    async receive(named, request, data) {
+      if (request.kind !== "write") return;
       await daemon.beforeGrowth();
-      // Only `read` makes this text.
-      const parts = JSON.parse(text) as [number, number, [string, DiskState][]];
+      // Only `send` makes this text, which is the whole file.
+      const parts = JSON.parse(data.toString()) as [number, number, [string, DiskState][]];
       storeFile(host, named, files.createFile(...parts));
     },
     async remove(file) {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import { volumeCopyMissing, volumeSize } from "#gen/telemetry/metrics.ts";
+import { VOLUME_CHANNEL } from "#runtime/other-hosts.ts";
 import { STORE_PREFIX, vmKey } from "#store/kv/keys.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { allowGoingBack } from "../workload/permits.ts";
@@ -420,4 +421,11 @@ scenario("a volume leaves a VM whose copy is unusable because another of its dis
   await scene.purge("db");
   assert.deepEqual(await scene.vmNames(), []);
   await assertNextUserFinds(scene, written);
+});
+
+scenario("a node gets the file of a volume only if the leader wants it there", async (scene) => {
+  const { first } = await createDetached(scene, 1);
+  const { id = "" } = (await scene.volumes.getVolume({ name: "data" })).metadata ?? {};
+  const { agent } = first.daemon ?? assert.fail();
+  await assert.rejects(agent.openChannel(id, scene.otherThan(first).id, VOLUME_CHANNEL), { code: "PERMISSION_DENIED" });
 });

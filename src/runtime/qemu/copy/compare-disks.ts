@@ -8,12 +8,15 @@
  * differs is read and sent under a lock, so that older data never overwrites a write of the guest.
  */
 import { hash } from "node:crypto";
+import { BlixardError } from "#base/errors.ts";
 import { ALLOCATION, type ByteRange, hasData, type NbdClient } from "#nbd/nbd-client.ts";
-import type { CopySession } from "../../copy/copy-session.ts";
+import type { CopySession, SessionAnswer, SessionRequest } from "../../copy/copy-session.ts";
+
+export type BlockDevice = Pick<NbdClient, "sizeBytes" | "read" | "write" | "writeZeros" | "ranges">;
 
 export interface ComparedDisk {
   readonly name: string;
-  readonly source: NbdClient;
+  readonly source: BlockDevice;
   readonly session: CopySession;
   /** As `RelayLink.whileLocked`. */
   readonly whileLocked: (range: ByteRange, work: () => Promise<void>) => Promise<readonly ByteRange[]>;
@@ -53,8 +56,8 @@ export async function sendDifferences(disk: ComparedDisk): Promise<void> {
  */
 export async function countDifferences(
   disk: ComparedDisk,
-  rest: () => Promise<void>,
-  settle: () => Promise<void>,
+  rest = async (): Promise<void> => {},
+  settle = rest,
 ): Promise<number> {
   const found: { readonly suspect: ByteRange; readonly offsets: ReadonlySet<number> }[] = [];
   let blocks = 0;
@@ -111,8 +114,28 @@ async function compare({ name, source, session }: ComparedDisk, range: ByteRange
   return { differing, dataOf };
 }
 
+/** This is the other host's half. */
+export async function answerComparison(
+  disk: BlockDevice,
+  request: SessionRequest,
+  data: Buffer,
+): Promise<SessionAnswer> {
+  if (request.kind === "windows") return { data: await markWindows(disk) };
+  if (request.kind === "hash")
+    return { data: hashBlocks(await disk.read(request.offset, request.length), request.blockBytes) };
+  if (request.kind !== "write" || request.ranges.reduce((sum, { length }) => sum + length, 0) > WINDOW_BYTES) {
+    throw new BlixardError("INVALID_ARGUMENT", "the request is no part of a comparison");
+  }
+  let end = 0;
+  const writes = request.ranges.map(({ offset, length, isZero }) =>
+    isZero ? disk.writeZeros(offset, length) : disk.write(offset, data.subarray(end, (end += length))),
+  );
+  await Promise.all(writes);
+  return {};
+}
+
 /** One byte for each window: 1 if it may contain something other than zeros. */
-export async function markWindows(disk: NbdClient): Promise<Buffer> {
+async function markWindows(disk: BlockDevice): Promise<Buffer> {
   const windows = Buffer.alloc(Math.ceil(disk.sizeBytes / WINDOW_BYTES));
   for await (const { offset, length } of disk.ranges(ALLOCATION, hasData)) {
     windows.fill(1, Math.floor(offset / WINDOW_BYTES), Math.ceil((offset + length) / WINDOW_BYTES));
@@ -121,7 +144,7 @@ export async function markWindows(disk: NbdClient): Promise<Buffer> {
 }
 
 /** The beginning of each block's SHA-256. Zeros stand for a block of zeros. */
-export function hashBlocks(data: Buffer, blockBytes: number): Buffer {
+function hashBlocks(data: Buffer, blockBytes: number): Buffer {
   const digests = Buffer.alloc(Math.ceil(data.length / blockBytes) * DIGEST_BYTES);
   for (let at = 0, index = 0; at < data.length; at += blockBytes, index++) {
     const block = data.subarray(at, at + blockBytes);

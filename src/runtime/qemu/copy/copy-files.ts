@@ -32,7 +32,7 @@ import {
 } from "../disks/vm-disks.ts";
 import { adoptStaged, ensureEmptyDisk, pathOfDisk, removeArrivals, stagedName } from "../disks/volume-files.ts";
 import { vmDirectoryOf } from "../host/vm-directory.ts";
-import { hashBlocks, markWindows } from "./compare-disks.ts";
+import { answerComparison } from "./compare-disks.ts";
 import { incomingName, type SessionAnswer, type SessionRequest } from "../../copy/copy-session.ts";
 import { type CopyPorts, type DiskServer, type ServedDisk, serverSchema, startDiskServer } from "./disk-server.ts";
 import { connectSecurely } from "./secure-nbd.ts";
@@ -168,19 +168,9 @@ async function answer(copy: KeptCopy, request: SessionRequest, data: Buffer): Pr
       return { ticket: { port, key } };
     }
     case "windows":
-      return { data: await markWindows(await clientOf(copy, request.disk)) };
-    case "hash": {
-      const client = await clientOf(copy, request.disk);
-      return { data: hashBlocks(await client.read(request.offset, request.length), request.blockBytes) };
-    }
-    case "write": {
-      const client = await clientOf(copy, request.disk);
-      let end = 0;
-      const writes = request.ranges.map(({ offset, length, isZero }) =>
-        isZero ? client.writeZeros(offset, length) : client.write(offset, data.subarray(end, (end += length))),
-      );
-      await Promise.all(writes);
-    }
+    case "hash":
+    case "write":
+      return answerComparison(await clientOf(copy, request.disk), request, data);
   }
 }
 

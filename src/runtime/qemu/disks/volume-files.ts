@@ -2,8 +2,7 @@
  * Files of volumes. A detached one is `vms/.volumes/<id>-<ID of the disk set>.qcow2`, on the file system of the VMs' disks, so that
  * attaching and detaching it copies nothing.
  */
-import { createReadStream } from "node:fs";
-import { link, mkdir, open, readdir, rename, rm } from "node:fs/promises";
+import { link, mkdir, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { unlessMissing } from "#base/system-error.ts";
@@ -28,9 +27,6 @@ import {
   replaceFile,
   withStorageErrors,
 } from "./vm-disks.ts";
-
-const PIECE_BYTES = 2 ** 20;
-const ZEROS = Buffer.alloc(PIECE_BYTES);
 
 function fileNameOf({ volumeId, diskSetId }: VolumeFile): string {
   if (isObjectId(volumeId) && isDiskSetId(diskSetId)) return `${volumeId}-${diskSetId}.qcow2`;
@@ -61,7 +57,7 @@ export async function moveToVolumeFile(vmsDir: string, file: VolumeFile, source:
   await replaceFile({ dir: folderOf(vmsDir), user: undefined }, fileNameOf(file), (path) => rename(source, path));
 }
 
-export function createVolumeFiles(vmsDir: string): VolumeFiles {
+export function createVolumeFiles(vmsDir: string): Omit<VolumeFiles, "send" | "receive"> {
   return {
     async list() {
       const names = (await unlessMissing(readdir(folderOf(vmsDir)))) ?? [];
@@ -71,35 +67,18 @@ export function createVolumeFiles(vmsDir: string): VolumeFiles {
       });
     },
     has: async (file) => exists(pathOf(vmsDir, file)),
-    async *read(file) {
-      yield* createReadStream(await findVolumeFile(vmsDir, file), { highWaterMark: PIECE_BYTES });
-    },
-    write: (file, content) =>
-      withStorageErrors(async () => {
-        await makeFolder(vmsDir);
-        await replaceFile({ dir: folderOf(vmsDir), user: undefined }, fileNameOf(file), (path) =>
-          writeSparse(path, content),
-        );
-      }),
     async remove(file) {
-      for (const suffix of [".partial", ""]) await rm(pathOf(vmsDir, file) + suffix, { force: true });
+      for (const suffix of [".incoming", ".partial", ""]) await rm(pathOf(vmsDir, file) + suffix, { force: true });
       // The cluster forgets the file next. If a power loss brought it back, nobody would remove it.
       if (await exists(folderOf(vmsDir))) await syncDirectory(folderOf(vmsDir));
     },
   };
 }
 
-async function writeSparse(path: string, content: AsyncIterable<Uint8Array>): Promise<void> {
-  await using file = await open(path, "w", 0o600);
-  let sizeBytes = 0;
-  for await (const piece of content) {
-    const isHole = ZEROS.subarray(0, piece.length).equals(piece);
-    for (let done = 0; !isHole && done < piece.length;) {
-      done += (await file.write(piece, done, piece.length - done, sizeBytes + done)).bytesWritten;
-    }
-    sizeBytes += piece.length;
-  }
-  await file.truncate(sizeBytes);
+/** What an interrupted transfer has left there need not be sent again. */
+export async function incomingPathOf(vmsDir: string, file: VolumeFile): Promise<string> {
+  await makeFolder(vmsDir);
+  return `${pathOf(vmsDir, file)}.incoming`;
 }
 
 /**
