@@ -170,9 +170,18 @@ export const VARIANTS: Readonly<Record<string, Pick<Suite, "files" | "level"> & 
   },
   "newer-qemu": {
     files: [
-      ...filesIn("test/e2e", "guest*", "runtime-*", "container-image", "start-errors", "templates", "vm-ssh"),
+      ...filesIn(
+        "test/e2e",
+        "guest*",
+        "runtime-*",
+        "container-image",
+        "start-errors",
+        "templates",
+        "vm-ssh",
+        "volumes",
+      ),
       ...filesIn("test/integration", "backup-disks", "disk-copy"),
-      ...filesIn("test/cluster", "migration", "templates"),
+      ...filesIn("test/cluster", "migration", "templates", "volumes"),
     ],
     level: "gate",
     needs: ["newer-qemu"],
