@@ -17,7 +17,7 @@ import { createCallTelemetry } from "./call/call-telemetry.ts";
 import { createDispatcher, type CallLimits } from "./call/dispatcher.ts";
 import { atMost } from "#base/waiting.ts";
 import { ActiveCalls } from "./call/active-calls.ts";
-import { type IdentifyCaller, identifyOnSocket, identifyOnTcp } from "./call/identify-caller.ts";
+import { type IdentifyCaller, identifyOnSocket, identifyOnTcp, type TcpPolicy } from "./call/identify-caller.ts";
 import { pathOf } from "./call/request-headers.ts";
 import { createHealthHandler } from "./handlers/health-handler.ts";
 import { createRoutes, type Routes, type ServedService } from "./routes.ts";
@@ -155,14 +155,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
         `others could read the API's token in ${tcp.tokenFile}; now only the owner can. Delete the file and restart the node for a new token.`,
       ),
     );
-    const policy = {
-      // Over TLS, nodes and the CLI use the same host name for every node.
-      allowedHosts: [...(tcp.allowedHosts ?? []), COMMON_SERVER_NAME],
-      tokenFile: tcp.tokenFile,
-      plainFromAnywhere: tcp.plainFromAnywhere === true,
-      identify: tcp.tls?.identify ?? (() => ANONYMOUS),
-      now: () => clock.now(),
-    };
+    const policy = policyOf(tcp, clock);
     const protocols = tcp.tunnels?.map(({ protocol }) => protocol) ?? [];
     const tls = tcp.tls && createTlsFront(tcp.tls, protocols, telemetry.logger);
     const accept = createAccept((certified) => identifyOnTcp(token, policy, certified), { tls, tunnels: gate });
@@ -210,5 +203,16 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       await atMost(clock, FAREWELL_MS, Promise.all(fronts.map((front) => front.closed())));
       for (const front of fronts) front.destroy();
     },
+  };
+}
+
+function policyOf(tcp: ApiTcpOptions, clock: Clock): TcpPolicy {
+  return {
+    // Over TLS, nodes and the CLI use the same host name for every node.
+    allowedHosts: [...(tcp.allowedHosts ?? []), COMMON_SERVER_NAME],
+    tokenFile: tcp.tokenFile,
+    plainFromAnywhere: tcp.plainFromAnywhere === true,
+    identify: tcp.tls?.identify ?? (() => ANONYMOUS),
+    now: () => clock.now(),
   };
 }
