@@ -4,7 +4,7 @@ import { followObjects } from "#agent/node/node-objects.ts";
 import type { ServerLink } from "../cluster/server-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
-import { createVolumeSender, followVolumeFiles } from "#agent/node/node-volumes.ts";
+import { createVolumeSender, followVolumeFiles, reportFoundFiles } from "#agent/node/node-volumes.ts";
 import type { Task } from "#base/tasks.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
@@ -32,6 +32,9 @@ export function followDelivered(
   follow({ name: "volume_files" }, (signal) =>
     followVolumeFiles({ ...volumes, peerNodes: createPeerNodes(peers) }, signal),
   );
+  const search = { name: "volume_files", subject: "files without a record", clock } as const;
+  const searching = tasks.repeat(search, () => reportFoundFiles(volumes));
+  lifecycle.start(search.subject, searching);
   if (egressGuard !== undefined) {
     const task = { name: "egress_rules", subject: "addresses of nodes" } as const;
     follow(task, (signal) => followClusterAddresses(objects, egressGuard, signal));
