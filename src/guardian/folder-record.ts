@@ -6,21 +6,19 @@
  * this copy lacks what the guests have written since. So the start is refused.
  */
 import { dirname, join } from "node:path";
-import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
-import { readJsonFile } from "#process/read-file.ts";
+import { readOrEmpty } from "#process/read-file.ts";
+import { matchObject } from "./json-object.ts";
 import { findGuardians } from "./orphan-sweep.ts";
-
-const recordSchema = z.object({ path: z.string(), identity: z.string() });
 
 /**
  * Returns "foreign" if the files in this folder were written in another one.
  * @throws BlixardError DATA_DIRECTORY_COPIED if guests of that one still run
  */
 export async function checkFolder(stateDir: string): Promise<"own" | "foreign"> {
-  const origin = await readJsonFile(recordSchema, join(stateDir, "folder.json"));
+  const origin = await readRecord(stateDir);
   const identity = readDirectoryIdentity(stateDir);
   if (origin === undefined || (origin.path === stateDir && origin.identity === identity)) return "own";
   const guardians = findGuardians(origin.identity);
@@ -41,6 +39,11 @@ export async function claimFolder(stateDir: string): Promise<void> {
   const path = join(stateDir, "folder.json");
   const record = { path: stateDir, identity: readDirectoryIdentity(stateDir) };
   await replaceVolatileFile(path, `${JSON.stringify(record)}\n`);
+}
+
+async function readRecord(stateDir: string) {
+  const { path, identity } = matchObject(await readOrEmpty(join(stateDir, "folder.json"))) ?? {};
+  return typeof path === "string" && typeof identity === "string" ? { path, identity } : undefined;
 }
 
 function describe({ here, there, isMoved }: { here: string; there: string; isMoved: boolean }): string {

@@ -5,23 +5,20 @@
  */
 import { readFile, readdir, unlink } from "node:fs/promises";
 import { join } from "node:path";
-import * as z from "zod/mini";
-import { matchJson } from "#base/json.ts";
 import { unlessMissing } from "#base/system-error.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
+import { matchObject } from "./json-object.ts";
 import type { GuestExit } from "./protocol.ts";
 
-const recordSchema = z.object({
-  vmId: z.string(),
-  instanceId: z.string(),
-  metadata: z.unknown(),
-  startTimeMs: z.number(),
-  startUptimeSeconds: z.number(),
-  bootId: z.string(),
-  exit: z.optional(z.custom<GuestExit>()),
-});
-
-export type GuestRecord = Readonly<z.output<typeof recordSchema>>;
+export interface GuestRecord {
+  readonly vmId: string;
+  readonly instanceId: string;
+  readonly metadata: unknown;
+  readonly startTimeMs: number;
+  readonly startUptimeSeconds: number;
+  readonly bootId: string;
+  readonly exit?: GuestExit | undefined;
+}
 
 const RECORD_NAME = /^guest-[\w-]+\.json$/;
 
@@ -40,12 +37,19 @@ export async function loadRecords(stateDir: string, bootId: string): Promise<Gue
   for (const name of await readdir(stateDir)) {
     if (!RECORD_NAME.test(name)) continue;
     const path = join(stateDir, name);
-    const record = matchJson(recordSchema, await readFile(path, "utf8"));
+    const record = matchRecord(await readFile(path, "utf8"));
     // A crash of the host may have truncated it.
     if (record === undefined) await unlink(path);
     else records.push({ ...record, exit: exitOf(record, record.bootId !== bootId) });
   }
   return records;
+}
+
+function matchRecord(text: string): GuestRecord | undefined {
+  const { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, bootId, exit } = matchObject(text) ?? {};
+  if (typeof vmId !== "string" || typeof instanceId !== "string" || typeof bootId !== "string") return undefined;
+  if (typeof startTimeMs !== "number" || typeof startUptimeSeconds !== "number") return undefined;
+  return { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, bootId, exit: exit as GuestExit | undefined };
 }
 
 function exitOf({ exit }: GuestRecord, hasRebooted: boolean): GuestExit {

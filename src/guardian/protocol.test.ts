@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
 import { BlixardError } from "#base/errors.ts";
-import { encodeFrameHeader, type GuestCommand, parseRequest, readFrames } from "./protocol.ts";
+import { parseRequest } from "./parse-request.ts";
+import { encodeFrameHeader, type GuestCommand, readFrames } from "./protocol.ts";
 
 const guest: GuestCommand = {
   vmId: "vm-1",

@@ -10,18 +10,13 @@
  * A guardian outlives daemons, so a newer daemon can meet an older guardian. Fields are only added; for other changes,
  * `protocol` increases.
  */
-import * as z from "zod/mini";
 import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
-import { matchJson, parseJson, parseValue } from "#base/json.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
+import type { Jail } from "#process/spawn.ts";
+import { matchObject } from "./json-object.ts";
 
 export const PROTOCOL_VERSION = 1;
 export const MAXIMUM_LINE_BYTES = 256 * 1024;
-
-const MAXIMUM_ARGUMENTS = 512;
-const MAXIMUM_CHANNELS = 8;
-const MAXIMUM_FILES = 16;
-const MAXIMUM_METADATA_BYTES = 32 * 1024;
 
 /** Why the guardian ended the guest, or what it found. Empty if the guest ended by itself. */
 export const exitReasons = [
@@ -39,80 +34,70 @@ export const exitReasons = [
 ] as const;
 export type ExitReason = (typeof exitReasons)[number];
 
-const amount = z.number().check(z.gte(0));
-const text = z.string().check(z.regex(/^[^\0]*$/));
-const id = z.string().check(z.regex(/^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/));
-const channelName = z.string().check(z.regex(/^[a-z][a-z0-9.-]{0,63}$/));
-const absolutePath = text.check(z.startsWith("/"));
-const listOf = (item: z.ZodMiniString, maximum: number) => z.readonly(z.array(item).check(z.maxLength(maximum)));
-const words = listOf(text, MAXIMUM_ARGUMENTS);
-const commandLine = words.check(z.refine(([program = ""]) => program.startsWith("/")));
-
-/** A guest must also end for a reason that only a newer daemon knows. */
-const exitReason = z.transform((value) => exitReasons.find((reason) => reason === value) ?? "forced");
-
-const limitsSchema = z.object({
-  memoryBytes: amount,
-  /** The weight ranges from 1 to 10,000. Busy guests share the processors in proportion to it. */
-  cpuWeight: amount,
-  /** The limit is in CPUs. */
-  cpuLimit: z.optional(amount),
-  /** Memory of the host that all guests together must leave to others. */
-  reservedMemoryBytes: amount,
-});
-
-const powerOffSchema = z.object({
-  channel: text,
-  line: text,
-  /** How long the guest may take. Default: as long as the guardian waits. */
-  timeoutMs: z.optional(amount),
-});
-
-const sandboxSchema = z.object({ args: words, filter: z.optional(text) });
-
-/** Descriptors 0 and 1 of a guest are its serial console. From 3 on come the channels, and then the opened files. */
-const commandSchema = z.object({
-  vmId: id,
+/**
+ * A guest to start. Descriptors 0 and 1 are the serial console. From 3 on come the channels, and then the opened
+ * files.
+ */
+export interface GuestCommand {
+  readonly vmId: string;
   /** Starting the same instance again returns the existing one. */
-  instanceId: id,
-  argv: commandLine,
-  workingDir: absolutePath,
-  jail: z.optional(z.object({ wrapper: commandLine, sandbox: z.optional(sandboxSchema) })),
+  readonly instanceId: string;
+  /** The first item is an absolute path. */
+  readonly argv: readonly string[];
+  readonly workingDir: string;
+  readonly jail?: Jail | undefined;
   /** Directory of the serial log. It must exist. */
-  logDir: absolutePath,
-  channels: listOf(channelName, MAXIMUM_CHANNELS),
+  readonly logDir: string;
+  readonly channels: readonly string[];
   /** Asks the guest to shut down, when it is written to a channel. Undefined: the guest is ended without a question. */
-  powerOff: z.optional(powerOffSchema),
-  /** The guardian opens them for reading. The guest itself may have no access to them. */
-  files: listOf(absolutePath, MAXIMUM_FILES),
+  readonly powerOff?: PowerOff | undefined;
+  /** Absolute paths of files to open for reading. The guest itself may have no access to them. */
+  readonly files: readonly string[];
   /** The VM may start on another node if this one is lost, so the guest is killed at the fencing deadline. */
-  fenced: z.boolean(),
+  readonly fenced: boolean;
   /** Undefined: the guest gets no control group. */
-  limits: z.optional(limitsSchema),
-  /** The daemon gets this back unchanged. */
-  metadata: z.unknown().check(z.refine((value) => JSON.stringify(value ?? null).length <= MAXIMUM_METADATA_BYTES)),
-});
+  readonly limits?: GroupLimits | undefined;
+  /** Metadata of the daemon, returned unchanged. At most 32 KiB as JSON. */
+  readonly metadata: unknown;
+}
 
-const operations = [
-  z.object({ op: z.literal("hello"), protocol: amount }),
-  z.object({ op: z.literal("list") }),
-  z.object({ op: z.literal("spawn"), guest: commandSchema }),
-  z.object({ op: z.literal("kill"), instanceId: id, graceMs: amount, reason: exitReason }),
-  z.object({ op: z.literal("limit"), instanceId: id, limits: limitsSchema }),
-  z.object({ op: z.literal("acknowledge"), instanceId: id }),
-  // Null removes the deadline.
-  z.object({ op: z.literal("fence"), deadlineUptimeSeconds: z.nullable(amount) }),
-  z.object({ op: z.literal("open-channel"), instanceId: id, channel: text }),
-  // With `instanceId`, input is accepted, and the stream ends with that instance.
-  z.object({ op: z.literal("open-serial"), vmId: id, logDir: absolutePath, instanceId: z.optional(id) }),
-  // The guardian refuses this while guests run, unless `force` is set.
-  z.object({ op: z.literal("shutdown"), force: z.boolean() }),
-] as const;
+export interface PowerOff {
+  readonly channel: string;
+  readonly line: string;
+  /** How long the guest may take. Default: as long as the guardian waits. */
+  readonly timeoutMs?: number | undefined;
+}
 
-export type GroupLimits = Readonly<z.output<typeof limitsSchema>>;
-export type PowerOff = Readonly<z.output<typeof powerOffSchema>>;
-export type GuestCommand = Readonly<z.output<typeof commandSchema>>;
-export type GuardianRequest = Readonly<z.output<(typeof operations)[number]>>;
+/** Limits of a guest's process. */
+export interface GroupLimits {
+  readonly memoryBytes: number;
+  /** The weight ranges from 1 to 10,000. Busy guests share the processors in proportion to it. */
+  readonly cpuWeight: number;
+  /** The limit is in CPUs. */
+  readonly cpuLimit?: number | undefined;
+  /** Memory of the host that all guests together must leave to others. */
+  readonly reservedMemoryBytes: number;
+}
+
+export type GuardianRequest =
+  | { readonly op: "hello"; readonly protocol: number }
+  | { readonly op: "list" }
+  | { readonly op: "spawn"; readonly guest: GuestCommand }
+  | { readonly op: "kill"; readonly instanceId: string; readonly graceMs: number; readonly reason: ExitReason }
+  | { readonly op: "limit"; readonly instanceId: string; readonly limits: GroupLimits }
+  | { readonly op: "acknowledge"; readonly instanceId: string }
+  /** Seconds of the host's uptime. Null removes the deadline. */
+  | { readonly op: "fence"; readonly deadlineUptimeSeconds: number | null }
+  | { readonly op: "open-channel"; readonly instanceId: string; readonly channel: string }
+  /** With `instanceId`, input is accepted, and the stream ends with that instance. */
+  | {
+      readonly op: "open-serial";
+      readonly vmId: string;
+      readonly logDir: string;
+      readonly instanceId?: string | undefined;
+    }
+  /** Refused while guests run, unless `force` is set. */
+  | { readonly op: "shutdown"; readonly force: boolean };
 
 export const controllers = ["cpu", "memory"] as const;
 export type Controller = (typeof controllers)[number];
@@ -166,40 +151,23 @@ export interface HelloReply {
 }
 
 /** A reply has the ID of its request. An event has a guest. */
-const messageSchema = z.partial(
-  z.object({
-    id: z.int(),
-    result: z.unknown(),
-    error: z.object({ code: z.string(), message: z.string(), hint: z.optional(z.string()) }),
-    event: z.string(),
-    guest: z.custom<GuestReport>(),
-  }),
-);
-
-export type GuardianMessage = z.output<typeof messageSchema>;
+export interface GuardianMessage {
+  readonly id?: number;
+  readonly result?: unknown;
+  readonly error?: { readonly code: string; readonly message: string; readonly hint?: string | undefined };
+  readonly event?: "exited" | "stderr";
+  readonly guest?: GuestReport;
+}
 
 export function encodeLine(message: GuardianMessage | GuardianRequest): string {
   return `${JSON.stringify(message)}\n`;
 }
 
-const envelopeSchema = z.looseObject({ id: z.int() });
-
-/** @throws BlixardError INVALID_ARGUMENT, UNIMPLEMENTED */
-export function parseRequest(line: string): { readonly id: number; readonly request: GuardianRequest } {
-  const value = parseJson(envelopeSchema, line, invalidLine);
-  const schema = operations.find(({ shape }) => shape.op.safeParse(value["op"]).success);
-  if (schema !== undefined) return { id: value.id, request: parseValue(schema, value, invalidLine) };
-  throw new BlixardError("UNIMPLEMENTED", `this guardian does not support ${JSON.stringify(value["op"])}`);
-}
-
-/** Reads only the ID, to reply to a request that is otherwise invalid. */
-export function parseRequestId(line: string): number {
-  return matchJson(envelopeSchema, line)?.id ?? 0;
-}
-
-/** @throws BlixardError INVALID_ARGUMENT */
+/** The daemon trusts its guardian, so it does not check the fields. @throws BlixardError INVALID_ARGUMENT */
 export function parseMessage(line: string): GuardianMessage {
-  return parseJson(messageSchema, line, invalidLine);
+  const message = matchObject(line);
+  if (message === undefined) throw new BlixardError("INVALID_ARGUMENT", "a line of the guardian is not a JSON object");
+  return message;
 }
 
 /** @throws the error of the reply. Unknown codes of a newer guardian become INTERNAL */
@@ -207,10 +175,6 @@ export function resultOf({ result, error }: GuardianMessage): unknown {
   if (error === undefined) return result;
   const code = error.code in errorCodes ? (error.code as ErrorCode) : "INTERNAL";
   throw new BlixardError(code, error.message, { hint: error.hint });
-}
-
-function invalidLine(problem: string): BlixardError {
-  return new BlixardError("INVALID_ARGUMENT", `a line of the guardian's protocol cannot be read: ${problem}`);
 }
 
 // --- Serial frames: offset (8 bytes), length (4 bytes), both big-endian, then the bytes

@@ -11,14 +11,13 @@ import { type ProcessIdentity, readNetworkNamespace } from "#process/identity.ts
 import { createLineSplitter } from "#process/line-splitter.ts";
 import type { Fence } from "./fence.ts";
 import type { Guests, GuestsOptions } from "./guests.ts";
+import { parseRequest, parseRequestId } from "./parse-request.ts";
 import {
   encodeLine,
   type GuardianMessage,
   type GuardianRequest,
   type HelloReply,
   MAXIMUM_LINE_BYTES,
-  parseRequest,
-  parseRequestId,
   PROTOCOL_VERSION,
 } from "./protocol.ts";
 

@@ -4,15 +4,8 @@ import { readFile } from "node:fs/promises";
 import { PassThrough } from "node:stream";
 import { describe, it } from "node:test";
 import { waitFor } from "#test/support/wait-for.ts";
-import {
-  identitySchema,
-  isAlive,
-  parseProcessStat,
-  readBootId,
-  readIdentity,
-  readProcessStat,
-  readUptimeSeconds,
-} from "./identity.ts";
+import { isAlive, parseProcessStat, readBootId, readIdentity, readProcessStat, readUptimeSeconds } from "./identity.ts";
+import { identitySchema } from "./identity-schema.ts";
 import { spawnProcess } from "./spawn.ts";
 
 describe("the identity of a process", () => {

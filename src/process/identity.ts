@@ -1,17 +1,14 @@
 /** Identifies a process by PID, start time and boot ID. A PID alone is not sufficient, because PIDs are reused. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
-import * as z from "zod/mini";
 import { unlessThrown } from "#base/errors.ts";
 
-export const identitySchema = z.object({
-  pid: z.int(),
+export interface ProcessIdentity {
+  readonly pid: number;
   /** Clock ticks between the host's boot and the start of the process: field 22 of /proc/PID/stat, see proc(5). */
-  startTicks: z.int(),
+  readonly startTicks: number;
   /** /proc/sys/kernel/random/boot_id. */
-  bootId: z.string(),
-});
-
-export type ProcessIdentity = Readonly<z.output<typeof identitySchema>>;
+  readonly bootId: string;
+}
 
 export function readBootId(): string {
   return readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();

@@ -12,12 +12,14 @@ import { once } from "node:events";
 import { type FileHandle, open, readdir, readlink, rm } from "node:fs/promises";
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
 import { pathOfDescriptor } from "#process/child-listener.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
-import { identitySchema, isAlive, type ProcessIdentity } from "#process/identity.ts";
+import { isAlive, type ProcessIdentity } from "#process/identity.ts";
+import { identitySchema } from "#process/identity-schema.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
-import { readJsonFile } from "#process/read-file.ts";
+import { readOrEmpty } from "#process/read-file.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import type { NetworkHost, NetworkTools } from "./network-tools.ts";
 
@@ -46,7 +48,7 @@ const HOLD = 'echo; exec >/dev/null 2>&1; while sleep 10 && [ -e "$1" ]; do :; d
 
 /** Undefined: no earlier daemon has left one. */
 export async function findNamespace(options: KeptNamespaceOptions): Promise<KeptNamespace | undefined> {
-  const record = await readJsonFile(recordSchema, options.recordPath);
+  const record = matchJson(recordSchema, await readOrEmpty(options.recordPath));
   if (record === undefined) return undefined;
   // Somebody may have ended our process. Guests also keep the namespace alive.
   const pids = isAlive(record.holder) ? [record.holder.pid] : await findProcessesIn(record.inode);

@@ -2,9 +2,10 @@
 import { generateKeyPairSync } from "node:crypto";
 import * as z from "zod/mini";
 import { toBlixardError, unlessThrown } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
-import { readJsonFile } from "#process/read-file.ts";
+import { readOrEmpty } from "#process/read-file.ts";
 import { runCommand } from "#process/run.ts";
 
 export type HostSupport = { readonly hasWireGuard: boolean } | { readonly reason: string };
@@ -42,7 +43,7 @@ const keysSchema = z.object({ privateKey: z.base64(), publicKey: z.base64() });
 
 /** Creates them on the first call. @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE */
 export async function ensureWireGuardKeys(path: string): Promise<z.output<typeof keysSchema>> {
-  const known = await readJsonFile(keysSchema, path);
+  const known = matchJson(keysSchema, await readOrEmpty(path));
   if (known !== undefined) return known;
   const { d = "", x = "" } = generateKeyPairSync("x25519").privateKey.export({ format: "jwk" });
   const toBase64 = (key: string): string => Buffer.from(key, "base64url").toString("base64");

@@ -15,7 +15,7 @@ import type { DiskFormat } from "#model/image/image.ts";
 import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { descriptorOf, listenInChild, tuneListener } from "#process/child-listener.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
-import { identitySchema } from "#process/identity.ts";
+import { identitySchema } from "#process/identity-schema.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import type { SourceDisk } from "../../copy/catch-up.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";

@@ -1,0 +1,159 @@
+/** Checks and limits every field of a request to the guardian. */
+import { BlixardError } from "#base/errors.ts";
+import type { Jail } from "#process/spawn.ts";
+import { isObject, type JsonObject, matchObject } from "./json-object.ts";
+import { exitReasons, type GroupLimits, type GuardianRequest, type GuestCommand, type PowerOff } from "./protocol.ts";
+
+const ID = /^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/;
+const CHANNEL_NAME = /^[a-z][a-z0-9.-]{0,63}$/;
+const MAXIMUM_ARGUMENTS = 512;
+const MAXIMUM_CHANNELS = 8;
+const MAXIMUM_FILES = 16;
+const MAXIMUM_METADATA_BYTES = 32 * 1024;
+
+/** Parses a request and its ID. @throws BlixardError INVALID_ARGUMENT, UNIMPLEMENTED */
+export function parseRequest(line: string): { readonly id: number; readonly request: GuardianRequest } {
+  const value = asObject(matchObject(line), "a request");
+  const id = value["id"];
+  if (typeof id !== "number" || !Number.isSafeInteger(id)) throw invalid("a request has no id");
+  return { id, request: parseOperation(value) };
+}
+
+/** Reads only the ID, to reply to a request that is otherwise invalid. */
+export function parseRequestId(line: string): number {
+  const id = matchObject(line)?.["id"];
+  return typeof id === "number" && Number.isSafeInteger(id) ? id : 0;
+}
+
+function parseOperation(value: JsonObject): GuardianRequest {
+  switch (value["op"]) {
+    case "hello":
+      return { op: "hello", protocol: asNumber(value["protocol"], "protocol") };
+    case "list":
+      return { op: "list" };
+    case "spawn":
+      return { op: "spawn", guest: parseGuestCommand(asObject(value["guest"], "guest")) };
+    case "kill":
+      return {
+        op: "kill",
+        instanceId: asId(value["instanceId"], "instanceId"),
+        graceMs: asNumber(value["graceMs"], "graceMs"),
+        // A guest must also end for a reason that only a newer daemon knows.
+        reason: exitReasons.find((reason) => reason === value["reason"]) ?? "forced",
+      };
+    case "limit":
+      return { op: "limit", instanceId: asId(value["instanceId"], "instanceId"), limits: parseLimits(value["limits"]) };
+    case "acknowledge":
+      return { op: "acknowledge", instanceId: asId(value["instanceId"], "instanceId") };
+    case "fence": {
+      const deadline = value["deadlineUptimeSeconds"];
+      return { op: "fence", deadlineUptimeSeconds: deadline === null ? null : asNumber(deadline, "deadline") };
+    }
+    case "open-channel":
+      return {
+        op: "open-channel",
+        instanceId: asId(value["instanceId"], "instanceId"),
+        channel: asText(value["channel"], "channel"),
+      };
+    case "open-serial":
+      return {
+        op: "open-serial",
+        vmId: asId(value["vmId"], "vmId"),
+        logDir: asAbsolutePath(value["logDir"], "logDir"),
+        instanceId: value["instanceId"] === undefined ? undefined : asId(value["instanceId"], "instanceId"),
+      };
+    case "shutdown":
+      return { op: "shutdown", force: value["force"] === true };
+    default:
+      throw new BlixardError("UNIMPLEMENTED", `this guardian does not support ${JSON.stringify(value["op"])}`);
+  }
+}
+
+function parseGuestCommand(value: JsonObject): GuestCommand {
+  const metadata = value["metadata"] ?? null;
+  if (JSON.stringify(metadata).length > MAXIMUM_METADATA_BYTES) throw invalid("metadata is too large");
+  const channels = asList(value["channels"], "channels", MAXIMUM_CHANNELS).map((name) => asText(name, "channels"));
+  if (!channels.every((name) => CHANNEL_NAME.test(name))) throw invalid("channels have plain names");
+  return {
+    vmId: asId(value["vmId"], "vmId"),
+    instanceId: asId(value["instanceId"], "instanceId"),
+    argv: asCommand(value["argv"], "argv"),
+    workingDir: asAbsolutePath(value["workingDir"], "workingDir"),
+    jail: value["jail"] === undefined ? undefined : parseJail(asObject(value["jail"], "jail")),
+    logDir: asAbsolutePath(value["logDir"], "logDir"),
+    channels,
+    powerOff: value["powerOff"] === undefined ? undefined : parsePowerOff(asObject(value["powerOff"], "powerOff")),
+    files: asList(value["files"], "files", MAXIMUM_FILES).map((path) => asAbsolutePath(path, "files")),
+    fenced: value["fenced"] === true,
+    limits: value["limits"] === undefined ? undefined : parseLimits(value["limits"]),
+    metadata,
+  };
+}
+
+function parseJail(value: JsonObject): Jail {
+  const wrapper = asCommand(value["wrapper"], "jail.wrapper");
+  if (value["sandbox"] === undefined) return { wrapper };
+  const { args, filter } = asObject(value["sandbox"], "jail.sandbox");
+  const words = asList(args, "jail.sandbox.args", MAXIMUM_ARGUMENTS).map((word) => asText(word, "jail.sandbox.args"));
+  return { wrapper, sandbox: { args: words, filter: filter === undefined ? undefined : asText(filter, "filter") } };
+}
+
+function parseLimits(limits: unknown): GroupLimits {
+  const value = asObject(limits, "limits");
+  return {
+    memoryBytes: asNumber(value["memoryBytes"], "memoryBytes"),
+    cpuWeight: asNumber(value["cpuWeight"], "cpuWeight"),
+    cpuLimit: value["cpuLimit"] === undefined ? undefined : asNumber(value["cpuLimit"], "cpuLimit"),
+    reservedMemoryBytes: asNumber(value["reservedMemoryBytes"], "reservedMemoryBytes"),
+  };
+}
+
+function parsePowerOff(value: JsonObject): PowerOff {
+  return {
+    channel: asText(value["channel"], "powerOff.channel"),
+    line: asText(value["line"], "powerOff.line"),
+    ...(value["timeoutMs"] !== undefined && { timeoutMs: asNumber(value["timeoutMs"], "powerOff.timeoutMs") }),
+  };
+}
+
+function invalid(message: string): BlixardError {
+  return new BlixardError("INVALID_ARGUMENT", message);
+}
+
+function asObject(value: unknown, field: string): JsonObject {
+  if (!isObject(value)) throw invalid(`${field} is not an object`);
+  return value;
+}
+
+function asList(value: unknown, field: string, maximum: number): readonly unknown[] {
+  if (!Array.isArray(value) || value.length > maximum) throw invalid(`${field} is not a list of at most ${maximum}`);
+  return value;
+}
+
+function asNumber(value: unknown, field: string): number {
+  if (typeof value !== "number" || !Number.isFinite(value) || value < 0) throw invalid(`${field} is not a number`);
+  return value;
+}
+
+function asText(value: unknown, field: string): string {
+  if (typeof value !== "string" || value.includes("\0")) throw invalid(`${field} is not a string`);
+  return value;
+}
+
+function asId(value: unknown, field: string): string {
+  const text = asText(value, field);
+  if (!ID.test(text)) throw invalid(`${field} is not an id`);
+  return text;
+}
+
+function asAbsolutePath(value: unknown, field: string): string {
+  const text = asText(value, field);
+  if (!text.startsWith("/")) throw invalid(`${field} is not an absolute path`);
+  return text;
+}
+
+function asCommand(value: unknown, field: string): readonly string[] {
+  const argv = asList(value, field, MAXIMUM_ARGUMENTS).map((argument) => asText(argument, field));
+  asAbsolutePath(argv[0], field);
+  return argv;
+}
