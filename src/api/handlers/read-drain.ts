@@ -64,7 +64,9 @@ async function readImages(ports: ServerPorts, { id, alive, apiAddress }: Node, s
   try {
     const { digests } = await machineServiceOf(ports, id).listKeptImages({}, { signal, timeoutMs: NODE_TIMEOUT_MS });
     return { answers: true, digests };
-  } catch {
+  } catch (error) {
+    // This node does answer, so the operator needs the real reason.
+    if (id === ports.nodeId) throw error;
     return silent;
   }
 }

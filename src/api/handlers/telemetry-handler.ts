@@ -15,7 +15,7 @@ import { newest } from "#kinds/backup-view.ts";
 import { findVm } from "#store/cache/find.ts";
 import { projectsToMessage, spansFromRequest, traceSummaryMapping } from "#wire/span-message.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
-import { joinSummaries, type TraceQuery, traceSearchLimits } from "#model/telemetry/trace-search.ts";
+import { joinSummaries, type TraceQuery, type TraceSummary, traceSearchLimits } from "#model/telemetry/trace-search.ts";
 import { hasRole, ownProjects, type Principal, selectProjects } from "#model/access/principal.ts";
 import { mapModel } from "#wire/mapping.ts";
 import { callerOf, principalOf, requestOf } from "../call/call.ts";
@@ -145,13 +145,14 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
     },
     async searchTraces(request, { signal, values }) {
       const query = queryOf(request, principalOf(values));
-      const summaries = [...(await traces.search(query))];
+      const ofOthers: TraceSummary[] = [];
       const wanted = { ...query, projects: projectsToMessage(query.projects) };
-      const silentNodes = await askNodes(ports, otherLiveNodes(ports), signal, async (nodeId, options) => {
+      const asking = askNodes(ports, otherLiveNodes(ports), signal, async (nodeId, options) => {
         const answer = await machineServiceOf(ports, nodeId).findTraces(wanted, options);
-        summaries.push(...answer.traces.map(traceSummaryMapping.fromWire));
+        ofOthers.push(...answer.traces.map(traceSummaryMapping.fromWire));
       });
-      const found = joinSummaries(summaries, query.limit);
+      const [own, silentNodes] = await Promise.all([traces.search(query), asking]);
+      const found = joinSummaries([...own, ...ofOthers], query.limit);
       return { traces: found.map(traceSummaryMapping.toWire), silentNodes };
     },
   };
