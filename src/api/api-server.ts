@@ -171,12 +171,8 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   return {
     async start() {
       try {
-        listeners.push(
-          await listenOnSocket(
-            socketPath,
-            createAccept(() => identifyOnSocket, { host: "localhost" }),
-          ),
-        );
+        const accept = createAccept(() => identifyOnSocket, { host: "localhost" });
+        listeners.push(await listenOnSocket(socketPath, accept));
         return { unix: socketPath, tcp: options.tcp === undefined ? undefined : await listenTcp(options.tcp) };
       } catch (error) {
         await stopListening();

@@ -22,5 +22,6 @@ export function deleteIn<T>(groups: Map<string, Set<T> | Map<T, unknown>>, group
 }
 
 export function addCount<Key>(counts: Map<Key, number>, key: Key, amount: number): void {
-  setOrDelete(counts, key, (counts.get(key) ?? 0) + amount || undefined);
+  const count = (counts.get(key) ?? 0) + amount;
+  setOrDelete(counts, key, count === 0 ? undefined : count);
 }

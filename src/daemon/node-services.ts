@@ -22,6 +22,7 @@ export function createNodeServices(
   { nodeId, clock, telemetry }: StartEnvironment,
   { link, images, agent, ...node }: ServiceParts,
 ): readonly ServedService[] {
+  const cardinality = createCardinalityReader(telemetry, () => agent.vms.length);
   const local: NodePorts = {
     nodeId,
     localMachines: agent,
@@ -36,10 +37,7 @@ export function createNodeServices(
     tasks: telemetry.tasks,
     traces: telemetry.traces,
     logLevel: telemetry,
-    ...inspectTelemetry(
-      node.doctor,
-      createCardinalityReader(telemetry, () => agent.vms.length),
-    ),
+    ...inspectTelemetry(node.doctor, cardinality),
   };
   if (link.server !== undefined) return link.server.services(local, node.ownAddress);
   return createAgentServices({ ...local, peers: link.peers, servers: link.servers });

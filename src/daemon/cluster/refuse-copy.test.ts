@@ -34,7 +34,7 @@ test("a copy of a server is refused while the server answers at the address that
   const startAt = (host: string): Promise<void> => {
     const environment = { BLIXARD_NODE__BIND: `${host}:${port}`, BLIXARD_NODE__DATA_DIR: dataDir };
     const { config } = parseConfig({ environment, host: { isRoot: false, workingDirectory: "/" } });
-    return refuseCopy({ config, ...{ nodeId: "node-3", clusterId }, clock: createSystemClock() });
+    return refuseCopy({ config, nodeId: "node-3", clusterId, clock: createSystemClock() });
   };
   await assert.rejects(startAt("127.0.0.3"), { code: "NODE_ID_TAKEN" });
   await startAt("127.0.0.2");

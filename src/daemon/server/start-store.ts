@@ -145,10 +145,8 @@ export async function startStore(
   const member = { ...environment, maintenance, members, socketPath, peerTls, nodeIdOf, servers, takeTurn };
   // The node monitors its own member, reports its status, and frees space when it is full.
   const handOverLeadership = (until: AbortSignal) => consensus.handOverLeadership(until);
-  duties.start(
-    "space of the member",
-    createSpaceKeeper({ ...member, handOverLeadership, limitBytes: DEFAULT_QUOTA_BYTES }),
-  );
+  const keeper = createSpaceKeeper({ ...member, handOverLeadership, limitBytes: DEFAULT_QUOTA_BYTES });
+  duties.start("space of the member", keeper);
   duties.start("reports of the member", createMemberReporter(member));
   const metrics = telemetry.tracing.run(undefined, () => registerRaftMetrics(telemetry, member));
   duties.started("member metrics", () => metrics[Symbol.dispose]());

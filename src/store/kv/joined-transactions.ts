@@ -24,7 +24,8 @@ export function joinTransactions(store: KeyValueStore, tracing: Telemetry["traci
     for (const group of planGroups(waiting.splice(0))) {
       const joined = group.length === 1 ? undefined : sendJoined(group);
       for (const { resolve, sendAlone } of group) {
-        resolve(joined?.then((result) => (result?.succeeded ? result : sendAlone())) ?? sendAlone());
+        if (joined === undefined) resolve(sendAlone());
+        else resolve(joined.then((result) => (result?.succeeded ? result : sendAlone())));
       }
     }
   }

@@ -72,7 +72,8 @@ export function createApplyLocks(store: KeyValueStore, clock: Clock): ApplyLocks
         lost.abort(new BlixardError("LEASE_LOST", "the apply has lost its lock", { cause })),
       );
       const revision = await take(projects, holder, lease.id, signal);
-      return Object.assign(held.move(), { revision, lost: lost.signal });
+      const lock = held.move();
+      return { revision, lost: lost.signal, [Symbol.asyncDispose]: () => lock.disposeAsync() };
     },
   };
 }
