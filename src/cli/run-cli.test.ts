@@ -262,6 +262,12 @@ test("programs find the error on the last line, also if the node has no quorum",
   }
 });
 
+test("without a node, the deletion of a backup fails before it asks for a confirmation", async () => {
+  const io = new FakeCliIo();
+  assert.equal(await runCli(["backup", "delete", "one", "--data-dir", "/nonexistent"], io), 3);
+  assert.doesNotMatch(io.errors, /will be deleted/);
+});
+
 test("options for the node may precede the command", async () => {
   await using node = await FakeNode.start({ vms: { listVms: () => ({}) } });
   for (const argv of [

@@ -1,6 +1,4 @@
 /** `blixard network flows` and `check`, and `allow` and `revoke`, which find rules by what they allow. */
-const networkArgument = { description: "Name of the network.", complete: { kind: "network" } } as const;
-
 import { createHash } from "node:crypto";
 import {
   ConnectionService,
@@ -24,6 +22,8 @@ import { type Column, renderTable } from "../output/table.ts";
 import { printable } from "../output/text.ts";
 
 const MAXIMUM_NAME_LENGTH = 63;
+
+const networkArgument = { description: "Name of the network.", complete: { kind: "network" } } as const;
 
 const ruleOptions = Object.fromEntries(
   ruleKind.fields

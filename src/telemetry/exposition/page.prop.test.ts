@@ -128,64 +128,60 @@ function labelsOf({ attributes }: Series): unknown {
 }
 
 function wanted(set: readonly MetricFamily[], exemplars: boolean): Said[] {
-  return set
-    .map((one) => ({ ...toPageFamily(one, {}), series: one.series }))
-    .map(({ name, help, type, series }) => ({
-      name,
-      help: help.toWellFormed(),
-      series: series.map((one) => {
-        const labels = labelsOf(one);
-        if (one.kind === "number") {
-          const exemplar = type === "counter" && exemplars ? one.exemplar?.timeMs : undefined;
-          return { labels, value: one.value, exemplar };
-        }
-        const upTo: number[] = [];
-        for (const bucket of one.bucketCounts) upTo.push((upTo.at(-1) ?? 0) + bucket);
-        return {
-          labels,
-          sum: one.sum,
-          buckets: upTo.map((value, bucket) => [
-            one.bounds[bucket] ?? Infinity,
-            value,
-            exemplars ? one.exemplars[bucket]?.timeMs : undefined,
-          ]),
-        };
-      }),
-    }));
+  return set.map(withPageNames).map(({ name, help, type, series }) => ({
+    name,
+    help: help.toWellFormed(),
+    series: series.map((one) => {
+      const labels = labelsOf(one);
+      if (one.kind === "number") {
+        const exemplar = type === "counter" && exemplars ? one.exemplar?.timeMs : undefined;
+        return { labels, value: one.value, exemplar };
+      }
+      const upTo: number[] = [];
+      for (const bucket of one.bucketCounts) upTo.push((upTo.at(-1) ?? 0) + bucket);
+      return {
+        labels,
+        sum: one.sum,
+        buckets: upTo.map((value, bucket) => [
+          one.bounds[bucket] ?? Infinity,
+          value,
+          exemplars ? one.exemplars[bucket]?.timeMs : undefined,
+        ]),
+      };
+    }),
+  }));
 }
 
 function saidByText(read: readonly PageFamily[], set: readonly MetricFamily[]): Said[] {
   const byName = new Map(read.map((one) => [one.name, one]));
-  return set
-    .map((one) => ({ ...toPageFamily(one, {}), series: one.series }))
-    .map(({ name, type }) => {
-      const found = byName.get(name) ?? byName.get(baseName(name, type)) ?? assert.fail(`no ${name}`);
-      const { help = "", samples } = found;
-      const timeOf = (seconds: number | undefined): number | undefined =>
-        seconds === undefined ? undefined : Math.round(seconds * 1000);
-      if (type !== "histogram") {
-        const series = samples.map(({ labels, value, exemplar }) => ({
-          labels: labelsSaid(labels),
-          value,
-          exemplar: timeOf(exemplar?.timestampSeconds),
-        }));
-        return { name, help, series };
-      }
-      const groups = Map.groupBy(samples, ({ labels }) =>
-        JSON.stringify(labelsSaid([...labels].filter(([label]) => label !== "le"))),
-      );
-      const series = [...groups].map(([key, group]) => ({
-        labels: JSON.parse(key) as unknown,
-        sum: group.find((sample) => sample.name.endsWith("_sum"))?.value,
-        buckets: group
-          .filter((sample) => sample.name.endsWith("_bucket"))
-          .map(({ labels, value, exemplar }) => {
-            const le = labels.get("le");
-            return [le === "+Inf" ? Infinity : Number(le), value, timeOf(exemplar?.timestampSeconds)];
-          }),
+  return set.map(withPageNames).map(({ name, type }) => {
+    const found = byName.get(name) ?? byName.get(baseName(name, type)) ?? assert.fail(`no ${name}`);
+    const { help = "", samples } = found;
+    const timeOf = (seconds: number | undefined): number | undefined =>
+      seconds === undefined ? undefined : Math.round(seconds * 1000);
+    if (type !== "histogram") {
+      const series = samples.map(({ labels, value, exemplar }) => ({
+        labels: labelsSaid(labels),
+        value,
+        exemplar: timeOf(exemplar?.timestampSeconds),
       }));
       return { name, help, series };
-    });
+    }
+    const groups = Map.groupBy(samples, ({ labels }) =>
+      JSON.stringify(labelsSaid([...labels].filter(([label]) => label !== "le"))),
+    );
+    const series = [...groups].map(([key, group]) => ({
+      labels: JSON.parse(key) as unknown,
+      sum: group.find((sample) => sample.name.endsWith("_sum"))?.value,
+      buckets: group
+        .filter((sample) => sample.name.endsWith("_bucket"))
+        .map(({ labels, value, exemplar }) => {
+          const le = labels.get("le");
+          return [le === "+Inf" ? Infinity : Number(le), value, timeOf(exemplar?.timestampSeconds)];
+        }),
+    }));
+    return { name, help, series };
+  });
 }
 
 function saidByProtobuf(read: readonly ProtobufFamily[]): Said[] {
@@ -230,3 +226,7 @@ test("any set of families can be parsed from a protobuf page without changes", (
     { numRuns: 200 },
   );
 });
+
+function withPageNames(metric: MetricFamily) {
+  return { ...toPageFamily(metric, {}), series: metric.series };
+}

@@ -27,7 +27,10 @@ export function createEndedLog(options: EndedLogOptions): EndedLog {
     push(family, series) {
       for (const unread of unreadLists) {
         // Dropping half of the entries at once keeps the average cost per entry constant.
-        if (unread.length >= options.maximum) options.onDropped(unread.splice(0, Math.ceil(unread.length / 2)).length);
+        if (unread.length >= options.maximum) {
+          const dropped = unread.splice(0, Math.ceil(unread.length / 2));
+          options.onDropped(dropped.length);
+        }
         unread.push({ family, series });
       }
     },

@@ -22,7 +22,7 @@ export const exportCommand = defineCommand({
     for await (const part of node.client(ApplyService).export({ allProjects })) {
       declarations.push(...part.declarations);
     }
-    await printer.lines(writeFile(declarations));
+    await printer.lines(fileLines(declarations));
     if (declarations.length === 0 && !allProjects) {
       await printer.note("This project has no objects. For others, add --project or --all-projects.");
     }
@@ -30,15 +30,15 @@ export const exportCommand = defineCommand({
 });
 
 /** @throws BlixardError VERSION_UNSUPPORTED */
-export function writeFile(declarations: readonly Declaration[]): readonly string[] {
+function fileLines(declarations: readonly Declaration[]): readonly string[] {
   const projects = new Set(declarations.map(({ project }) => project));
   const [only] = projects.size === 1 ? projects : [];
   const head = only === undefined || only === DEFAULT_PROJECT ? [] : [`default_project = ${quote(only)}`, ""];
-  const tables = declarations.map((each) => writeTable(only === undefined ? each : { ...each, project: "" }));
+  const tables = declarations.map((each) => tableLines(only === undefined ? each : { ...each, project: "" }));
   return [...head, ...tables.flatMap((lines, index) => (index === 0 ? lines : ["", ...lines]))];
 }
 
-function writeTable(declaration: Declaration): readonly string[] {
+function tableLines(declaration: Declaration): readonly string[] {
   const written = writeValues(declaration);
   if (written === undefined) {
     throw new BlixardError("VERSION_UNSUPPORTED", `${declaration.name} is of a kind that this command does not know`, {

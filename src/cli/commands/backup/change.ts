@@ -60,6 +60,8 @@ export const backupDelete = defineCommand({
   async run(context, { id: name }, { target = "", yes, operationId = context.io.randomHex(16), ...options }) {
     const backups = context.node.client(BackupService);
     if (!yes) {
+      // Without a node, the command fails before it asks.
+      await context.node.open();
       // A damaged backup has no description. The request itself says what else is wrong.
       const backup = await backups.getBackup({ backup: { name, target } }).catch(() => undefined);
       const what =

@@ -74,7 +74,8 @@ export const vmCreate = defineCommand({
     trace.setAttribute("blixard.operation.id", operationId);
     const stopped = options.stopped || file?.stopped === true;
     const draft = vmDraftFromOptions({ ...options, command }, io.environment);
-    const template = options.template ?? (draft.image === undefined ? file?.template || undefined : undefined);
+    const templateOfFile = file?.template || undefined;
+    const template = options.template ?? (draft.image === undefined ? templateOfFile : undefined);
     const count = options.count ?? file?.count ?? 0;
     const request = create(CreateVmRequestSchema, {
       name: chosenName,
@@ -136,13 +137,13 @@ async function loadFile(path: string | undefined, context: CommandContext) {
 }
 
 /** @throws BlixardError USAGE */
-export function parseCount(text: string): number {
+function parseCount(text: string): number {
   const count = wholeNumber(text);
   if (count >= 1 && count <= MAXIMUM_COUNT) return count;
   return usageError(`${count} is not a number of VMs`, `Use 1 to ${MAXIMUM_COUNT}.`);
 }
 
-export interface CreateMany {
+interface CreateMany {
   readonly count: number;
   /** Each VM gets its name and its operation ID with a number, so a repeated command has no further effect. */
   readonly request: CreateVmRequest;

@@ -174,10 +174,11 @@ async function* resumeStream<T>(
  * @throws BlixardError NODE_UNREACHABLE
  */
 async function requireDeleted({ node }: CommandContext, vm: string | undefined, stream: string): Promise<void> {
-  const found = vm === undefined ? undefined : await node.client(VmService).getVm({ vm }).catch(fromRpcError);
-  if (
-    found instanceof BlixardError ? found.code === "VM_NOT_FOUND" : found?.vm?.desiredState === DesiredVmState.DELETED
-  )
-    return;
+  if (vm !== undefined) {
+    const found = await node.client(VmService).getVm({ vm }).catch(fromRpcError);
+    const isDeleted =
+      found instanceof BlixardError ? found.code === "VM_NOT_FOUND" : found.vm?.desiredState === DesiredVmState.DELETED;
+    if (isDeleted) return;
+  }
   throw new BlixardError("NODE_UNREACHABLE", `the node ended the ${stream} early`, { hint: "Run the command again." });
 }

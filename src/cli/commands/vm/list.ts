@@ -82,7 +82,7 @@ export const vmList = defineCommand({
   },
 });
 
-export function vmColumns(nowMs: number): readonly Column<Vm>[] {
+function vmColumns(nowMs: number): readonly Column<Vm>[] {
   return [
     { title: "NAME", value: (vm) => vm.name },
     { title: "STATE", value: (vm) => stateName(vm.status?.state), style: (vm) => stateStyle(vm.status?.state) },

@@ -104,10 +104,9 @@ function Backups({ backups, problems, jobs, changes, hidesVm = false }: BackupsP
     { title: "Size", kind: "number", shownFrom: "medium", cell: ({ sizeBytes }) => approximateSize(sizeBytes) },
     { title: "Added", kind: "number", shownFrom: "wide", cell: ({ storedBytes }) => approximateSize(storedBytes) },
     { title: "Verified", shownFrom: "medium", cell: checksText },
-    changesColumn(changes, subjectOf, (backup) => [
-      ...(isOfVolume(backup) ? [] : [testing(backup)]),
-      restoring(backup),
-    ]),
+    changesColumn(changes, subjectOf, (backup) =>
+      isOfVolume(backup) ? [restoring(backup)] : [testing(backup), restoring(backup)],
+    ),
   ];
   const newestFirst = backups.items.toSorted(
     (left, right) => (timestampMs(right.time) ?? 0) - (timestampMs(left.time) ?? 0),
