@@ -40,6 +40,7 @@ export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boo
     const data = dataOf(volume);
     const user = view.findVm(vm, volume.metadata.project);
     if (data.deletion !== undefined || isHurt(id) || (user !== undefined && isHurt(user.intent.id))) continue;
+    if (user !== undefined && hangsUnseen(cluster, user)) continue;
     const waitsForVm = user !== undefined && user.status.state !== "running" && state !== "detaching";
     const isDone =
       ["empty", "attached"].includes(state) || (state === "detached" && hasAllCopies && data.diskSets.every(isLive));
@@ -49,7 +50,7 @@ export function findDebts(cluster: SimulatedCluster, isHurt: (id: string) => boo
   for (const job of view.backups.activeJobs.values()) {
     // It gives up by itself, but only after a long time.
     const vm = job.restore === undefined ? view.vm(job.vmId) : view.findVm(job.restore.name, job.project);
-    if (vm !== undefined && (isHurt(vm.intent.id) || hasNoPlace(vm))) continue;
+    if (vm !== undefined && (isHurt(vm.intent.id) || hasNoPlace(vm) || hangsUnseen(cluster, vm))) continue;
     if (vm === undefined && job.kind === "backup" && isHurt(job.vmId)) continue;
     if (job.state === BackupJobState.WAITING && isAnyJobRunning) continue;
     if (job.kind === "prune" && view.backups.activeJobs.size > 1) continue;
@@ -72,9 +73,7 @@ function debtOfVm(cluster: SimulatedCluster, vm: Vm, isHurt: boolean): string | 
   const guest = cluster.machines.find(({ id }) => id === placement?.nodeId)?.host.guests.get(intent.id);
   const guestStates = { running: "ready", paused: "halted", stopped: undefined, failed: undefined } as const;
   if (!Object.hasOwn(guestStates, status.state) || status.nextRestartTimeMs !== undefined) return is("has not settled");
-  // Without an agent, nobody can know that a boot hangs.
-  const hangsUnseen = guest?.state === "booting" && status.state === "running" && status.readiness === "hypervisor";
-  if (!hangsUnseen && guest?.state !== guestStates[status.state as "running"])
+  if (!hangsUnseen(cluster, vm) && guest?.state !== guestStates[status.state as "running"])
     return is(`has a guest that is ${guest?.state}`);
   if (guest === undefined && intent.desiredState !== "stopped" && intent.spec.restartPolicy === "always")
     return is("should always run");
@@ -92,7 +91,13 @@ function debtOfVm(cluster: SimulatedCluster, vm: Vm, isHurt: boolean): string | 
   if (effectiveSpecOf(vm).diskCopies > 1 && completeDiskCopy(placement) === undefined)
     return is(`has no copy: ${placement?.diskCopy?.reason}`);
   const older = olderDisksOf(placement).find(({ state }) => state === "older");
-  return older && is(`still has older disks on ${older.nodeId}`);
+  return older && !hangsUnseen(cluster, vm) ? is(`still has older disks on ${older.nodeId}`) : undefined;
+}
+
+/** Without an agent, nobody can know that a boot hangs. Such a guest neither mounts nor unmounts. */
+function hangsUnseen({ machines }: SimulatedCluster, { intent, placement, status }: Vm): boolean {
+  const guest = machines.find(({ id }) => id === placement?.nodeId)?.host.guests.get(intent.id);
+  return guest?.state === "booting" && status.state === "running" && status.readiness === "hypervisor";
 }
 
 /** Its own settings rule every node out. */

@@ -1,4 +1,5 @@
 /** Waits until the cluster owes nothing any more. */
+import { liveDisksOn } from "#model/vm/move-vm.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import { isVolume, isWanted, type LedgerDisk } from "../checker/ledger.ts";
@@ -43,6 +44,7 @@ export function isHurt(scene: Scene, id: string): boolean {
   const { cluster, ledger, data } = scene;
   const vm = cluster.view().vm(id);
   if (vm !== undefined && (isOnDestroyedMachine(scene, vm) || hasItsDisksElsewhere(scene, vm))) return true;
+  if (vm !== undefined && hasGoneBackToNothing(scene, vm)) return true;
   // The snapshot of the store may have VMs and volumes whose data was deleted or has moved since.
   const isOutdated = (disk: LedgerDisk): boolean => cluster.wasRecovered && (isVolume(disk) || !isWanted(disk));
   const disks = vm === undefined ? [ledger.disks.get(id) ?? []].flat() : allDisksOf(scene, vm);
@@ -61,6 +63,15 @@ function hasItsDisksElsewhere({ cluster }: Scene, { placement, status }: Vm): bo
       ? cluster.wasRecovered && status.reason === "start_failed"
       : isDestroyed(nodeId) && status.reason === "copy_unusable",
   );
+}
+
+/** A user has chosen disks that were never made, before their node could report that. The VM must not get empty ones. */
+function hasGoneBackToNothing({ cluster }: Scene, { intent, placement, status }: Vm): boolean {
+  const isChosen = placement?.move?.reason === "older_disks" && placement.move.caller !== undefined;
+  const files = cluster.machines.find(({ id }) => id === placement?.nodeId)?.host.storedDisks() ?? [];
+  const setId = placement && liveDisksOn(placement, placement.nodeId)?.id;
+  const exists = files.some(({ path }) => path.includes(`/${intent.id}/`) || path.includes(`/${setId}/`));
+  return isChosen && status.reason === "start_failed" && !exists;
 }
 
 export function isOnDestroyedMachine({ cluster }: Scene, { placement }: Vm): boolean {
