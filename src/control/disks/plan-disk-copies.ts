@@ -18,7 +18,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { damageOf } from "../scheduler/plan-moves.ts";
 import { createPlacementPlanner, type PlacementPlanner } from "../scheduler/plan-placements.ts";
-import { areVolumesSettled, effectiveSpecOf } from "#model/vm/vm-volumes.ts";
+import { effectiveSpecOf, findVolumeReport, isSettled, type VolumeDisk, volumesOf } from "#model/vm/vm-volumes.ts";
 
 export interface DiskCopyPlan {
   /** A copy is refused if no node is suitable. It ends if it is damaged, or if its node cannot keep it. */
@@ -61,7 +61,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     if (status.state !== "running" || currentMigration(placement) !== undefined) return undefined;
     // Until it has restarted, its guest may have other disks than its settings say.
     if (status.observedRestartGeneration < intent.restartGeneration) return undefined;
-    if (!areVolumesSettled(vm)) return undefined;
+    if (!volumesOf(vm).every((disk) => isSettled(vm, disk) || isStuck(vm, disk))) return undefined;
     const preferred = nodeWithMostData(view, placement) ?? "";
     const pending = { ...pendingOf(view, intent), preferredNodeIds: [preferred] };
     // It is about to give the VM up. Another node would need all data.
@@ -85,6 +85,11 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
     return { kind: "begun", placement: beginDiskCopy(placement, route, timeMs) };
   };
+}
+
+/** The guest does not let the volume go. That can last for days, in which the VM needs a copy. */
+function isStuck({ status }: Vm, disk: VolumeDisk): boolean {
+  return disk.volume.state === "leaving" && findVolumeReport(status, disk)?.isDone === false;
 }
 
 /** The complete copy is on a drained node, and nothing replaces it yet. */

@@ -165,14 +165,13 @@ export function findVolumeReport(
   return report?.state === volume.state && report.sizeBytes === sizeBytes ? report : undefined;
 }
 
-/** The guest has exactly the volumes that its user wants. Only then can a copy begin, or the guest be saved or moved. */
+/** The guest has exactly the volumes that its user wants. Only then can it be saved or moved. */
 export function areVolumesSettled(vm: Vm): boolean {
-  return volumesOf(vm).every(
-    (disk) =>
-      disk.volume.state === "attached" &&
-      isWanted(vm.intent, disk) &&
-      findVolumeReport(vm.status, disk)?.isDone === true,
-  );
+  return volumesOf(vm).every((disk) => isSettled(vm, disk));
+}
+
+export function isSettled({ intent, status }: Vm, disk: VolumeDisk): boolean {
+  return disk.volume.state === "attached" && isWanted(intent, disk) && findVolumeReport(status, disk)?.isDone === true;
 }
 
 export function isLeaving({ volume }: VmDisk): boolean {

@@ -48,6 +48,8 @@ interface Quirks {
   unusableMemory?: boolean;
   /** Hosts cannot make the files of a copy, so no guest can move. */
   refusedCopies?: boolean;
+  /** Programs in guests use their volumes, so these cannot be unmounted. */
+  busyVolumes?: boolean;
   /** Backups wait for this before they hold the disks. */
   beforeBackup?: Promise<void>;
 }
@@ -276,6 +278,13 @@ function withQuirks(runtime: Runtime, quirks: Quirks): Runtime {
   return {
     ...runtime,
     keepCopy: (...request) => (quirks.refusedCopies === true ? refuse() : runtime.keepCopy(...request)),
+    volumes: {
+      ...runtime.volumes,
+      async unmount(...request) {
+        if (quirks.busyVolumes === true) throw new BlixardError("GUEST_REQUEST_FAILED", "the volume is busy");
+        return runtime.volumes.unmount(...request);
+      },
+    },
     backups: {
       ...runtime.backups,
       async read(...request) {

@@ -429,3 +429,16 @@ scenario("a node gets the file of a volume only if the leader wants it there", a
   const { agent } = first.daemon ?? assert.fail();
   await assert.rejects(agent.openChannel(id, scene.otherThan(first).id, VOLUME_CHANNEL), { code: "PERMISSION_DENIED" });
 });
+
+scenario("a VM gets a new copy while its guest does not let a volume go", async (scene) => {
+  await createVolume(scene, 2);
+  const { diskCopy } = await createUser(scene, "db");
+  scene.quirks.busyVolumes = true;
+  await scene.settle(detach(scene, "db"));
+  await destroy(scene, scene.machine(diskCopy?.nodeId));
+  assert.partialDeepStrictEqual(await volumeOf(scene), { state: "detaching", hasAllCopies: true });
+  const latest = contentsOn(await scene.machineOf("db"));
+  await destroy(scene, await scene.machineOf("db"));
+  await scene.settle(scene.volumes.updateVolume({ name: "data", spec: { copies: 1 } }));
+  await assertNextUserFinds(scene, latest[0]);
+});
