@@ -85,7 +85,8 @@ async function startGuardianProcess(options: EnsureGuardianOptions, program: Gua
   const { entryPath, extraArguments = [] } = program;
   await mkdir(stateDir, { recursive: true, mode: 0o700 });
   // Only a crashing Node.js process writes here, so the file needs no limit. Each guardian truncates it.
-  await using stderr = await open(join(stateDir, "guardian.stderr"), "w", 0o600);
+  const stderrPath = join(stateDir, "guardian.stderr");
+  await using stderr = await open(stderrPath, "w", 0o600);
   const { stdout, unref } = await spawnProcess({
     command: process.execPath,
     args: [...NODE_FLAGS, entryPath, `--state-dir=${stateDir}`, `--socket=${socketPath}`, ...extraArguments],
@@ -97,6 +98,12 @@ async function startGuardianProcess(options: EnsureGuardianOptions, program: Gua
   });
   unref();
   if (stdout === undefined) throw new BlixardError("INTERNAL", "the guardian has no output");
-  const report = await readFirstMessage(stdout, START_TIMEOUT_MS).finally(() => stdout.destroy());
-  return report.error?.code !== "DATA_DIRECTORY_LOCKED" && resultOf(report) === "ready";
+  const report = await readFirstMessage(stdout, START_TIMEOUT_MS)
+    .catch((cause: unknown) => {
+      const hint = `See ${stderrPath} for the reason.`;
+      throw new BlixardError("GUARDIAN_UNAVAILABLE", "the guardian did not start", { cause, hint });
+    })
+    .finally(() => stdout.destroy());
+  if (report.error?.code === "DATA_DIRECTORY_LOCKED") return false;
+  return resultOf(report) === "ready";
 }

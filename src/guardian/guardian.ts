@@ -3,10 +3,10 @@
  * lease.
  *
  * There is one small process per data directory. The daemon starts it in a separate session, or a service manager runs
- * it; its state file tells where it is. It starts QEMU in a control group, holds the connections to consoles, monitors and agents, writes
- * the limited serial logs, reports exits until they are acknowledged, and kills guests that may run elsewhere at the
- * fencing deadline. It decides nothing else, imports only Node.js modules, and must not crash, because its guests end
- * with it.
+ * it; its state file tells where it is. It starts QEMU in a control group, holds the connections to consoles, monitors
+ * and agents, writes the limited serial logs, reports exits until they are acknowledged, and kills guests that may run
+ * elsewhere at the fencing deadline. It decides nothing else, imports only Node.js modules, and must not crash, because
+ * its guests end with it.
  *
  *   lock → sweep orphans → load records → listen → serve ⟶ end
  *

@@ -119,8 +119,10 @@ export function createGuests(options: GuestsOptions): Guests {
       if (entry === undefined) {
         if (isEnding) throw new BlixardError("GUARDIAN_UNAVAILABLE", "the guardian is stopping");
         requireRoomFor(vmId, entries);
-        const times = { startTimeMs: Date.now(), startUptimeSeconds: options.readUptimeSeconds() };
-        entry = { record: { vmId, instanceId, metadata, bootId, ...times }, fenced };
+        // The guardian runs for a long time, so it must use the current wall clock, like the daemons.
+        const startTimeMs = Date.now();
+        const startUptimeSeconds = options.readUptimeSeconds();
+        entry = { record: { vmId, instanceId, metadata, bootId, startTimeMs, startUptimeSeconds }, fenced };
         entries.set(instanceId, entry);
         entry.starting = start(command, entry);
       }
@@ -168,5 +170,7 @@ function endEntry(entry: Entry, reason: ExitReason, timeouts: StopTimeouts): voi
 }
 
 function toReport({ record, guest }: Entry): GuestReport {
-  return { ...record, exit: record.exit, identity: guest?.identity, stderrTail: guest?.stderrTail() || undefined };
+  const { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, exit } = record;
+  const stderrTail = guest?.stderrTail() || undefined;
+  return { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, identity: guest?.identity, exit, stderrTail };
 }

@@ -42,6 +42,7 @@ function findProcessesWith(...variables: readonly string[]): ProcessIdentity[] {
     if (!/^\d+$/.test(name) || Number(name) === process.pid) return [];
     // The process may belong to another user, or have ended.
     const environment = readOrEmptySync(`/proc/${name}/environ`).split("\0");
-    return variables.every((variable) => environment.includes(variable)) ? (readIdentity(Number(name)) ?? []) : [];
+    if (!variables.every((variable) => environment.includes(variable))) return [];
+    return readIdentity(Number(name)) ?? [];
   });
 }

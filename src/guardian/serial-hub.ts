@@ -97,7 +97,8 @@ export function createSerialHubs(): LendHub {
     const shared = hubs.getOrInsertComputed(vmId, () => ({ opening: openSerialHub(logDir), users: 0 }));
     shared.users++;
     lease.defer(() => {
-      if (--shared.users === 0) hubs.delete(vmId);
+      shared.users--;
+      if (shared.users === 0) hubs.delete(vmId);
     });
     return shared.opening;
   };

@@ -4,8 +4,14 @@
  */
 import { unlessAborted } from "#base/waiting.ts";
 
+interface Running {
+  readonly done: Promise<void>;
+  readonly abort: AbortController;
+  waiters: number;
+}
+
 export function createSharedWork() {
-  const running = new Map<string, { readonly done: Promise<void>; readonly abort: AbortController; waiters: number }>();
+  const running = new Map<string, Running>();
 
   return async (key: string, signal: AbortSignal, work: (signal: AbortSignal) => Promise<void>): Promise<void> => {
     signal.throwIfAborted();
@@ -15,7 +21,8 @@ export function createSharedWork() {
     try {
       await unlessAborted(entry.done, signal);
     } finally {
-      if (--entry.waiters === 0) {
+      entry.waiters--;
+      if (entry.waiters === 0) {
         // The next caller starts new work, because this one has ended or is being cancelled.
         running.delete(key);
         entry.abort.abort(signal.reason);

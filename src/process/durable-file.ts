@@ -84,7 +84,7 @@ export async function replaceVolatileFile(path: string, text: string): Promise<v
 
 /** Does the same synchronously, for small files in the run directory. The umask does not apply to `mode`. */
 export function replaceVolatileFileSync(path: string, text: string, mode = PRIVATE_FILE_MODE): void {
-  writeFileSync(`${path}.new`, text);
+  writeFileSync(`${path}.new`, text, { mode });
   chmodSync(`${path}.new`, mode);
   renameSync(`${path}.new`, path);
 }

@@ -64,7 +64,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
    * set before the cluster knows, and removed after.
    */
   let isKnownAsFenced = false;
-  /** An earlier daemon may have set one. */
+  /** An earlier daemon may have set a deadline. */
   let mayHaveDeadline = true;
   let knownAs = "";
   let startMs = 0;

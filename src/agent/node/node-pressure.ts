@@ -16,8 +16,12 @@ const RESOURCES = ["cpu", "memory", "io"] as const;
 const WINDOWS = ["10s", "60s", "300s"] as const;
 
 export async function readPressure(procDirectory = "/proc"): Promise<readonly PressureSample[]> {
-  const read = (resource: string) => readFile(`${procDirectory}/pressure/${resource}`, "utf8").catch(() => "");
-  const samples = await Promise.all(RESOURCES.map(async (resource) => parsePressure(resource, await read(resource))));
+  const samples = await Promise.all(
+    RESOURCES.map(async (resource) => {
+      const text = await readFile(`${procDirectory}/pressure/${resource}`, "utf8").catch(() => "");
+      return parsePressure(resource, text);
+    }),
+  );
   return samples.flat();
 }
 

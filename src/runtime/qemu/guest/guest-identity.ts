@@ -5,7 +5,7 @@ import type { GuestBoot } from "../../runtime.ts";
 import type { InstanceMachine } from "../plan/instance-note.ts";
 import type { QemuPlan } from "../plan/qemu-plan.ts";
 
-/** The agent accepts no longer seed for the guest's random numbers. */
+/** This is the longest seed for the guest's random numbers that the agent accepts. */
 const SEED_BYTES = 64;
 
 /** Returns the words that images/agent/renewal.c reads. */

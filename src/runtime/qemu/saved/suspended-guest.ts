@@ -49,9 +49,16 @@ export function saveWholeGuest(
   path: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const place = { directory: directory.guest, user: host.confinement.userOf(machine.vmId) };
-  const file = { path, maximumBytes: machine.note.memoryBytes + MAXIMUM_DEVICE_BYTES, hasMemoryFile: false };
-  return saveState({ ...place, ...file, execute: machine.execute, clock: host.clock, signal });
+  return saveState({
+    execute: machine.execute,
+    directory: directory.guest,
+    user: host.confinement.userOf(machine.vmId),
+    path,
+    maximumBytes: machine.note.memoryBytes + MAXIMUM_DEVICE_BYTES,
+    hasMemoryFile: false,
+    clock: host.clock,
+    signal,
+  });
 }
 
 /** A guest counts as suspended even if its record cannot be read. */
