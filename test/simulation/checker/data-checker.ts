@@ -120,7 +120,8 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
     acceptDamage() {
       const before = holders;
       holders = countHolders(cluster, ledger);
-      for (const [disk, { present }] of holders) if (present < (before.get(disk)?.present ?? 0)) damaged.set(disk, Math.max(...disk.past));
+      for (const [disk, { present }] of holders)
+        if (present < (before.get(disk)?.present ?? 0)) damaged.set(disk, Math.max(...disk.past));
     },
     isDamaged: (disk) => damaged.has(disk),
     letTrashExpire: () => void (hasDayPassed = true),
@@ -137,6 +138,7 @@ function checkOpening(
   { content }: GuestDisk,
 ): void {
   known.vmId = vmId;
+  known.users.add(vmId);
   if (content === GARBAGE && known.hasRotted) {
     // A guest that boots does not become ready. One that runs already hides the damage from the cluster.
     known.isAtRisk ||= how !== "boot";

@@ -14,6 +14,8 @@ export interface LedgerDisk {
   name: string;
   /** The VM that has opened it last. */
   vmId: string;
+  /** Each of these VMs has opened it. */
+  readonly users: Set<string>;
   /** The next guest may find one of these: the last synced write, and those after it. */
   expected: Set<number>;
   /** It has had each of these contents. */
@@ -66,6 +68,7 @@ export function createLedger(): Ledger {
         key,
         name,
         vmId,
+        users: new Set(),
         expected: new Set([EMPTY]),
         past: new Set([EMPTY]),
         permits: new Set(),

@@ -84,8 +84,8 @@ export function allDisksOf({ ledger }: Scene, { intent, placement }: Vm): readon
 function disksOfItem(scene: Scene, { ownerId, state }: TrashItem): readonly LedgerDisk[] {
   const vm = scene.cluster.view().vm(ownerId);
   if (vm !== undefined && state !== "found") return allDisksOf(scene, vm);
-  const isIn = ({ key, vmId }: LedgerDisk): boolean =>
-    key.startsWith(ownerId) || (state !== "deleted" && vmId === ownerId);
+  const isIn = ({ key, vmId, users }: LedgerDisk): boolean =>
+    key.startsWith(ownerId) || (state !== "deleted" && (vmId === ownerId || users.has(ownerId)));
   return [...scene.ledger.disks.values().filter(isIn)];
 }
 

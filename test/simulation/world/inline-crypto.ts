@@ -7,15 +7,19 @@ import { loadLibrary } from "#trust/x509.ts";
 
 type Bytes = ArrayBuffer | ArrayBufferView;
 
+const { toCryptoKey } = KeyObject.prototype as { toCryptoKey: (...all: unknown[]) => unknown };
+
 /** It changes this whole process. */
 export async function computeCryptoInline(): Promise<void> {
   await loadLibrary();
   const keyOf = (key: webcrypto.CryptoKey) => ({ key: KeyObject.from(key), dsaEncoding: "ieee-p1363" }) as const;
-  const { importKey } = Object.getPrototypeOf(webcrypto.subtle) as { importKey: (...all: unknown[]) => unknown };
+  Object.assign(KeyObject.prototype, {
+    // Only an extractable key may become a `KeyObject` again.
+    toCryptoKey(algorithm: unknown, _extractable: boolean, usages: unknown) {
+      return toCryptoKey.call(this, algorithm, true, usages);
+    },
+  });
   Object.assign(webcrypto.subtle, {
-    // Only an extractable key may become a `KeyObject`.
-    importKey: (format: unknown, data: unknown, algorithm: unknown, _extractable: boolean, usages: unknown) =>
-      importKey.call(webcrypto.subtle, format, data, algorithm, true, usages),
     digest: async (algorithm: string | { name: string }, data: Bytes) =>
       bufferOf(hash(typeof algorithm === "string" ? algorithm : algorithm.name, viewOf(data), "buffer")),
     sign: async (_algorithm: unknown, key: webcrypto.CryptoKey, data: Bytes) =>
