@@ -177,3 +177,22 @@ scenario(
     assert.partialDeepStrictEqual(await listItems(scene, "orphaned"), [{ id }]);
   },
 );
+
+scenario(
+  "a VM whose first start has made only some of its disks starts after a restore",
+  { nodes: 1 },
+  async (scene) => {
+    const machine = scene.machine("node-1");
+    const kind = { case: "persistent", value: {} } as const;
+    const disks = ["one", "two", "three"].map((name) => ({ name, sizeBytes: MEBIBYTE, kind }));
+    await scene.vms.createVm({ name: "db", spec: { image: "small", disks } });
+    await scene.until("its first disk", () => contentsOn(machine).length > 0, { stepMs: 1 });
+    scene.cluster.hostFaults.disk_is_full = 1;
+    await scene.change("delete", "db");
+    scene.cluster.hostFaults.disk_is_full = 0;
+    assert.ok(contentsOn(machine).length < disks.length);
+    await restoreFromTrash(scene, "db");
+    await scene.change("start", "db");
+    await scene.expectVm("db", { state: "running" });
+  },
+);
