@@ -2,6 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { msOf } from "#kinds/backup-view.ts";
 import { userOf } from "#kinds/volume.ts";
+import { isGone } from "#model/cluster/node.ts";
 import { newDiskSetId } from "#model/disks/disk-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { placementSnapshot } from "../scheduler/placement-snapshot.ts";
@@ -24,6 +25,8 @@ export async function fillVolume(run: JobRun, { project, restore }: RestoreJob):
     fields: { volume: { id, diskSetId: diskSetIdOf(run), part, sizeBytes } },
     hasLeft(view: StoreView): boolean {
       requireVolume(view, project, id);
+      if (isGone(view.node(nodeId)))
+        throw new BlixardError("VM_STATE_CONFLICT", `${nodeId} was removed`, { hint: "Restore the volume again." });
       return view.node(nodeId)?.alive !== true;
     },
   };

@@ -217,3 +217,15 @@ scenario("the backup of a paused VM whose volumes have changed fails at once", a
   const { failure } = await finish(await backups.createBackup({ vm: "db" }));
   assert.match(failure?.message ?? "", /change only when it runs/);
 });
+
+scenario("the restore of a volume fails as soon as its node is removed", async (scene) => {
+  const { restore, finish, volumeNames } = await withDatabase(scene);
+  const job = await restore({ volume: "pgdata", name: "copy" });
+  await scene.pass(1000);
+  const machine = scene.machine(scene.cluster.view().backups.jobs.get(job.id)?.restore?.nodeId);
+  machine.destroy();
+  await scene.pass();
+  await scene.nodes.removeNode({ node: machine.id, force: true });
+  assert.match((await finish(job)).failure?.message ?? "", /was removed/);
+  assert.deepEqual(await volumeNames(), ["pgdata"]);
+});
