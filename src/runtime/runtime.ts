@@ -173,6 +173,8 @@ export interface DiskSets {
   writeLabel(vmId: string, label: DiskLabel): Promise<void>;
   /** Says whether the VM's directory contains a disk. */
   hasDisks(vmId: string): Promise<boolean>;
+  /** Returns the names of these disks. */
+  listDisks(vmId: string): Promise<readonly string[]>;
   /** Moves the VM's directory away, as the idle set with this ID. The VM must have no machine. */
   deactivate(vmId: string, setId: string): Promise<void>;
   /** An idle set replaces the VM's directory, which must contain no disk. */

@@ -4,7 +4,8 @@
  * the cluster knows or has forgotten. Every function can be repeated after a crash.
  */
 import { BlixardError } from "#base/errors.ts";
-import { type DiskSet, isLive } from "#model/disks/disk-set.ts";
+import { type DiskSet, isLive, newDiskSetId, PURGED } from "#model/disks/disk-set.ts";
+import { copiedDisksOf } from "#model/vm/vm-volumes.ts";
 import type { DiskSetReport, VmAssignment } from "#model/vm/vm.ts";
 import type { DiskSets } from "#runtime/runtime.ts";
 
@@ -53,6 +54,21 @@ export async function claimForTransfer(disks: DiskSets, assignment: VmAssignment
   if (set === undefined || (await disks.readLabel(vmId))?.hasRun !== true) return;
   if (!set.hasRun) throw new BlixardError("VM_STATE_CONFLICT", `VM ${vmName} has run on these disks, so they are kept`);
   await disks.writeLabel(vmId, { id: set.id, hasRun: false });
+}
+
+/**
+ * No successor gets a disk that a recovered store has forgotten. So a set with such a disk takes an ID that has no record,
+ * and the leader lists it as found.
+ */
+export async function keepForgottenDisks(disks: DiskSets, assignment: VmAssignment): Promise<void> {
+  const { vmId, spec, diskSets, recoveryTimeMs } = assignment;
+  if (recoveryTimeMs === undefined) return;
+  const label = await disks.readLabel(vmId);
+  const set = diskSets.find(({ id }) => id === label?.id);
+  if (set === undefined || !label?.hasRun || set.state === "found" || set.expiryTimeMs === PURGED) return;
+  const known = new Set(["root", ...copiedDisksOf(spec).map(({ name }) => name)]);
+  if ((await disks.listDisks(vmId)).every((name) => known.has(name))) return;
+  await disks.writeLabel(vmId, { id: newDiskSetId(set.id, recoveryTimeMs), hasRun: true });
 }
 
 /** What remains in the VM's directory afterwards is worth nothing. */

@@ -16,6 +16,7 @@ import {
   deactivateDisks,
   deleteObsoleteDisks,
   describeDiskSets,
+  keepForgottenDisks,
 } from "./claim-disks.ts";
 import { type StepContext, unlessStopped } from "./step-context.ts";
 import type { StepOrder } from "./step-effects.ts";
@@ -104,6 +105,7 @@ export async function removeVm(context: StepContext, { assignment, trace }: Step
   const { diskSets } = runtime;
   const { vmId } = assignment;
   const remove = async (): Promise<void> => {
+    await keepForgottenDisks(diskSets, assignment);
     await deactivateDisks(diskSets, assignment);
     // With this still set, the report of an idle set would mean that the store has forgotten a move.
     if (!vm.stopped.aborted) vm.observe({ ...vm.life.observed, hasDisks: false });

@@ -93,7 +93,12 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
   const disks = diskSets.find(({ id, nodeId }) => id === set.id && nodeId === set.nodeId);
   const destination = { nodeId: set.nodeId, disks, epoch: nextEpoch(entry.placement), timeMs, move: undefined };
   const { volumes } = entry.placement;
-  const placement = moveVm({ ...newPlacement(intent.id, timeMs), diskSets, volumes }, destination, undefined);
+  const { recoveryTimeMs } = entry.placement;
+  const placement = moveVm(
+    { ...newPlacement(intent.id, timeMs), diskSets, volumes, recoveryTimeMs },
+    destination,
+    undefined,
+  );
   const answer = { ...item, name: intent.name, missingVolumes: missing };
   return { kind: "vm", answer, intent, write: { records: recordsOf(view, intent.id), placement, timeMs } };
 }

@@ -17,6 +17,7 @@
  * - An attach moves the volume's file into the VM's set on the same node, so it is no longer a set of its own.
  * - A VM's copy drops the disk of a detached volume when the volume's own sets are complete (`vm-volumes.ts`).
  * - A node keeps an obsolete set if a guest has run on it without the store's knowledge. The set becomes `found`.
+ * - So does a set with a disk that a recovered store has forgotten, unless a user has purged it.
  */
 import { BlixardError } from "#base/errors.ts";
 

@@ -100,13 +100,14 @@ export function planAssignments(
 function partOf(placement: VmPlacement, nodeId: string, formerEpoch: number): NodePart {
   const role = roleOf(placement, nodeId);
   const diskSets = placement.diskSets.filter((set) => set.nodeId === nodeId);
-  if (role === "former") return { ...NO_TRANSFERS, role, diskSets, epoch: formerEpoch };
+  const { recoveryTimeMs } = placement;
+  const part = { role, diskSets, ...(recoveryTimeMs !== undefined && { recoveryTimeMs }) };
+  if (role === "former") return { ...NO_TRANSFERS, ...part, epoch: formerEpoch };
   const migration = role === "copy" ? undefined : currentMigration(placement);
   const { epoch, diskCopy } = placement;
-  if (role === "primary")
-    return { role, diskSets, epoch, migration, diskCopy, nextDiskCopy: nextDiskCopyOf(placement) };
+  if (role === "primary") return { ...part, epoch, migration, diskCopy, nextDiskCopy: nextDiskCopyOf(placement) };
   const copy = copyOn(placement, nodeId);
-  return { ...NO_TRANSFERS, role, diskSets, epoch: (copy ?? migration ?? placement).epoch, migration, diskCopy: copy };
+  return { ...NO_TRANSFERS, ...part, epoch: (copy ?? migration ?? placement).epoch, migration, diskCopy: copy };
 }
 
 /** Limits and volumes change without a new generation. The rest stays, so that the node completes its operation. */

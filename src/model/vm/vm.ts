@@ -151,6 +151,8 @@ export interface NodePart {
   /** Only the VM's own node gets it. */
   readonly nextDiskCopy?: VmDiskCopy | undefined;
   readonly diskSets: readonly DiskSet[];
+  /** The store may have forgotten disks that the VM got before this time. */
+  readonly recoveryTimeMs?: number | undefined;
 }
 
 /** Nodes get this form of a user's last request. Its spec is the effective one (`vm-volumes.ts`). */

@@ -26,6 +26,7 @@ export function createDiskSets(daemon: Daemon, endWrites: (vmId: string) => Prom
       files.directoryOf(vmId).label = label;
     },
     hasDisks: (vmId) => daemon.wait("call").then(() => diskNamesOf(files.vms.get(vmId)).length > 0),
+    listDisks: (vmId) => daemon.wait("call").then(() => diskNamesOf(files.vms.get(vmId))),
     async deactivate(vmId, setId) {
       await endWrites(vmId);
       if (guests.has(vmId)) onEvent({ kind: "misused", message: `the disks of VM ${vmId} become idle while it runs` });

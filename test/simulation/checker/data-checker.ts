@@ -201,5 +201,8 @@ function copiesWanted(cluster: SimulatedCluster, disk: LedgerDisk): number {
     return volume === undefined || dataOf(volume).deletion !== undefined ? 0 : volume.spec.copies;
   }
   const intent = view.intents.get(disk.vmId)?.value;
-  return intent === undefined || isBeingDeleted(intent) ? 0 : intent.spec.diskCopies;
+  if (intent === undefined || isBeingDeleted(intent)) return 0;
+  // A disk that a recovered store has forgotten must be kept, but gets no copy.
+  const isKnown = disk.name === "root" || intent.spec.disks.some(({ name }) => name === disk.name);
+  return isKnown ? intent.spec.diskCopies : 1;
 }

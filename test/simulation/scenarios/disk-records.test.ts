@@ -196,3 +196,21 @@ scenario(
     await scene.expectVm("db", { state: "running" });
   },
 );
+
+for (const diskCopies of [1, 2]) {
+  scenario(`a move keeps a disk that the store has forgotten, with --disk-copies ${diskCopies}`, TWO, async (scene) => {
+    const disks = [{ name: "more", sizeBytes: MEBIBYTE, kind: { case: "persistent", value: {} } } as const];
+    const { nodeId } = await scene.createVm("db", { ...WITH_DISK, diskCopies });
+    const recover = await saveStore(scene);
+    await scene.settle(scene.vms.updateVm({ vm: "db", spec: { disks } }));
+    await recover();
+    for (const machine of scene.machines) machine.start();
+    await scene.change("restart", "db");
+    await scene.pass();
+    await scene.settle(scene.vms.migrateVm({ vm: "db" }));
+    await scene.pass();
+    await scene.expectVm("db", { state: "running", nodeId: scene.otherThan(scene.machine(nodeId)).id });
+    assert.partialDeepStrictEqual(await listOlderDisks(scene, "db"), [{ nodeId, unknown: true }]);
+    assert.equal((await scene.vm("db")).diskCopy?.state, diskCopies > 1 ? "complete" : undefined);
+  });
+}

@@ -25,6 +25,7 @@ export function createDiskSets(vmsDir: string, endWrites: (vmId: string) => Prom
         await replaceDurableFile(join(root, LABEL_FILE), `${JSON.stringify(label)}\n`);
       }),
     hasDisks: async (vmId) => hasDisks(directoryOf(vmId)),
+    listDisks: async (vmId) => (await namesIn(directoryOf(vmId).guest)).flatMap((name) => diskNameOf(name) ?? []),
     async deactivate(vmId, setId) {
       const { root, older } = directoryOf(vmId);
       await endWrites(vmId);
