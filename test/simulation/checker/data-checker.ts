@@ -101,6 +101,8 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
     holders = countHolders(cluster, ledger);
     for (const [disk, now] of holders) {
       const earlier = before.get(disk);
+      // It stays deleted, even if a recovered store brings its record back.
+      if (mayHaveExpired(disk) && now.present === 0) disk.isGivenUp = true;
       if (earlier === undefined || !isWanted(disk) || mayHaveExpired(disk)) continue;
       if (damaged.has(disk) && isUnfinishedCopy(cluster, disk, what)) continue;
       const last = `${describeContents(disk.expected)} to ${disk.key}`;
