@@ -176,11 +176,14 @@ export function acknowledge(observed: VmObservation, assignment: VmAssignment): 
 }
 
 /**
- * The assignment is older than the known one: the store was recovered without the last requests. New requests get their
- * generations again.
+ * The store was recovered without the last requests. New requests get their generations again, and the assignment may be
+ * such a request already.
  */
-export function requestsLost(observed: VmObservation, assignment: VmAssignment): VmObservation {
-  const { generation, restartGeneration } = assignment;
+export function requestsLost(observed: VmObservation, assignment: VmAssignment, known: VmAssignment): VmObservation {
+  const laterMs = assignment.operationTimeMs - known.operationTimeMs;
+  const isNew = laterMs > 0 || (laterMs < 0 && assignment.generation >= known.generation);
+  const generation = assignment.generation - Number(isNew);
+  const restartGeneration = assignment.restartGeneration - Number(isNew && assignment.operationKind === "restart");
   const { rest, completion } = observed;
   return {
     ...observed,

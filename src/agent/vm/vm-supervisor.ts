@@ -139,8 +139,8 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     setChecks: (results) => state.update({ checks: results }),
     compare({ assignment, status }) {
       const { goal } = vm.life;
-      if (assignment !== undefined && goal.kind === "assigned" && isOlder(assignment, goal.assignment)) {
-        vm.observe(requestsLost(vm.life.observed, assignment));
+      if (assignment !== undefined && goal.kind === "assigned" && hasForgotten(assignment, goal.assignment)) {
+        vm.observe(requestsLost(vm.life.observed, assignment, goal.assignment));
         loop.changeGoal({ kind: "assigned", assignment });
       }
       signals.compareStatus(status, vm.life);
@@ -390,9 +390,10 @@ function isAnotherPlacement(assignment: VmAssignment, before: VmAssignment): boo
   return before.role === "former" || assignment.epoch > before.epoch;
 }
 
-function isOlder(assignment: VmAssignment, known: VmAssignment): boolean {
+function hasForgotten(assignment: VmAssignment, known: VmAssignment): boolean {
   const isBehind = assignment.generation < known.generation || assignment.epoch < known.epoch;
-  return isBehind && !isAnotherPlacement(assignment, known);
+  const isRecovered = assignment.recoveryTimeMs !== known.recoveryTimeMs;
+  return (isBehind || isRecovered) && !isAnotherPlacement(assignment, known);
 }
 
 /** Limits, volumes and the node's part change without a new generation. */

@@ -180,3 +180,26 @@ scenario("the purge of an orphan without a project gives its other disks to no p
   await scene.settle(deleteOrphan(scene, other.id));
   assert.deepEqual(scene.holders(), []);
 });
+
+for (const forgotten of ["stop", "restart"] as const) {
+  scenario(
+    `a request that has the generation of a forgotten ${forgotten} is carried out`,
+    { nodes: 2, servers: 1 },
+    async (scene) => {
+      const server = scene.machine("node-1");
+      await scene.nodes.cordonNode({ node: server.id });
+      await scene.createVm("db", WITH_DISK);
+      const recover = await saveStore(scene, [server]);
+      await scene.change(forgotten, "db");
+      const { boots } = scene;
+      const heal = scene.cluster.network.cut(["node-2"], [server.id]);
+      await recover();
+      server.start();
+      await scene.pass(2000);
+      await scene.change("restart", "db");
+      heal();
+      await scene.pass();
+      assert.equal(scene.boots, boots + 1);
+    },
+  );
+}
