@@ -1,4 +1,5 @@
 /** Waits until the cluster owes nothing any more. */
+import { completeFilesOf, dataOf, volumeKind } from "#kinds/volume.ts";
 import { liveDisksOn } from "#model/vm/move-vm.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { EMPTY } from "#runtime/simulated/simulated-host.ts";
@@ -48,6 +49,7 @@ export function isHurt(scene: Scene, id: string): boolean {
   // The snapshot of the store may have VMs and volumes whose data was deleted or has moved since.
   const isOutdated = (disk: LedgerDisk): boolean => cluster.wasRecovered && (isVolume(disk) || !isWanted(disk));
   const disks = vm === undefined ? [ledger.disks.get(id) ?? []].flat() : allDisksOf(scene, vm);
+  if ([id, ...disks.map(({ key }) => key)].some((key) => isDestroyedRestore(scene, key))) return true;
   // Empty disks look alike, so the checker cannot tell which of them a destroyed machine had.
   const mayBeDestroyed = (disk: LedgerDisk): boolean =>
     isVolume(disk) && disk.expected.has(EMPTY) && cluster.machines.some(({ power }) => power === "destroyed");
@@ -72,6 +74,14 @@ function hasGoneBackToNothing({ cluster }: Scene, { intent, placement, status }:
   const setId = placement && liveDisksOn(placement, placement.nodeId)?.id;
   const exists = files.some(({ path }) => path.includes(`/${intent.id}/`) || path.includes(`/${setId}/`));
   return isChosen && status.reason === "start_failed" && !exists;
+}
+
+/** The checker follows a volume's files only after a guest has opened it. Until then, its backup has all its data. */
+function isDestroyedRestore({ cluster, ledger }: Scene, id: string): boolean {
+  const volume = cluster.view().objectById(volumeKind, id);
+  if (volume === undefined || (ledger.disks.get(id)?.users.size ?? 0) > 0) return false;
+  const [file, ...others] = completeFilesOf(dataOf(volume));
+  return others.length === 0 && cluster.machines.some((each) => each.id === file?.nodeId && each.power === "destroyed");
 }
 
 export function isOnDestroyedMachine({ cluster }: Scene, { placement }: Vm): boolean {
