@@ -25,8 +25,11 @@ test("a server keeps nothing of the list that it has sent to a node while the no
   const options = {
     nodeId: "node-1",
     cache: { subscribe: feed.subscribe },
-    assignments: {
-      list: async () => ({ revision: 1n, assignments: [Object.assign(new Listed(), anAssignment())].values() }),
+    placements: {
+      assignmentsOf: async () => ({
+        revision: 1n,
+        assignments: [Object.assign(new Listed(), anAssignment())].values(),
+      }),
     },
     statuses: { list: async () => [].values() },
     turns: createTurns(createSystemClock()),
