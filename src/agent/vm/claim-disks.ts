@@ -53,22 +53,25 @@ export async function claimForTransfer(disks: DiskSets, assignment: VmAssignment
   await activateDisks(disks, assignment, false);
   if (set === undefined || (await disks.readLabel(vmId))?.hasRun !== true) return;
   if (!set.hasRun) throw new BlixardError("VM_STATE_CONFLICT", `VM ${vmName} has run on these disks, so they are kept`);
+  // A daemon that has restarted during a move comes here with the disks on which the guest has run.
+  if (await keepForgottenDisks(disks, assignment)) return activateDisks(disks, assignment, false);
   await disks.writeLabel(vmId, { id: set.id, hasRun: false });
 }
 
 /**
  * No successor gets a disk that a recovered store has forgotten. So a set with such a disk takes an ID that has no record,
- * and the leader lists it as found.
+ * and the leader lists it as found. Resolves with whether it has done so.
  */
-export async function keepForgottenDisks(disks: DiskSets, assignment: VmAssignment): Promise<void> {
+export async function keepForgottenDisks(disks: DiskSets, assignment: VmAssignment): Promise<boolean> {
   const { vmId, spec, diskSets, recoveryTimeMs } = assignment;
-  if (recoveryTimeMs === undefined) return;
+  if (recoveryTimeMs === undefined) return false;
   const label = await disks.readLabel(vmId);
   const set = diskSets.find(({ id }) => id === label?.id);
-  if (set === undefined || !label?.hasRun || set.state === "found" || set.expiryTimeMs === PURGED) return;
+  if (set === undefined || !label?.hasRun || set.state === "found" || set.expiryTimeMs === PURGED) return false;
   const known = new Set(["root", ...copiedDisksOf(spec).map(({ name }) => name)]);
-  if ((await disks.listDisks(vmId)).every((name) => known.has(name))) return;
+  if ((await disks.listDisks(vmId)).every((name) => known.has(name))) return false;
   await disks.writeLabel(vmId, { id: newDiskSetId(set.id, recoveryTimeMs), hasRun: true });
+  return true;
 }
 
 /** What remains in the VM's directory afterwards is worth nothing. */

@@ -43,6 +43,11 @@ export function moveVm(placement: VmPlacement, to: Destination, status: VmStatus
   const { diskSets } = placement.diskSets
     .filter((set) => isLive(set) && set !== disks && set.nodeId !== currentDiskCopy(to)?.toNodeId)
     .reduce((next, set) => retireDisksOn(next, set.nodeId, cause), placement);
+  function follow(set: DiskSet): DiskSet {
+    if (set === disks) return useDiskSet(set, cause);
+    // This set becomes the copy without a comparison, so its node must not replace missing files by empty ones.
+    return set.state === "current" ? { ...set, hasData: true } : set;
+  }
   return {
     ...placement,
     nodeId,
@@ -54,7 +59,7 @@ export function moveVm(placement: VmPlacement, to: Destination, status: VmStatus
     migration: undefined,
     diskCopy,
     nextDiskCopy: endNextDiskCopy(placement, cause).nextDiskCopy,
-    diskSets: changeDiskSets(diskSets, (set) => (set === disks ? useDiskSet(set, cause) : set)),
+    diskSets: changeDiskSets(diskSets, follow),
     history: addPlacement(placement.history, { timeMs, nodeId, epoch, choiceCount, refusals, move }),
     exits: addExits(placement.exits, exitsOf(status)),
     counts: addCounts(placement.counts, status),

@@ -12,6 +12,7 @@ import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1 };
 const TWO = { nodes: 2 };
+const FINELY = { stepMs: 1 };
 
 const itemsOf = async (scene: Scene) => (await scene.client(TrashService).listTrash({ allProjects: true })).items;
 
@@ -212,5 +213,39 @@ for (const diskCopies of [1, 2]) {
     await scene.expectVm("db", { state: "running", nodeId: scene.otherThan(scene.machine(nodeId)).id });
     assert.partialDeepStrictEqual(await listOlderDisks(scene, "db"), [{ nodeId, unknown: true }]);
     assert.equal((await scene.vm("db")).diskCopy?.state, diskCopies > 1 ? "complete" : undefined);
+  });
+}
+
+for (const fault of ["hears nothing more", "restarts"] as const) {
+  const title = `a VM with a forgotten disk moves to its copy and loses nothing, although its old node ${fault}`;
+  scenario(title, { servers: 1 }, async (scene) => {
+    const disks = [{ name: "more", sizeBytes: MEBIBYTE, kind: { case: "persistent", value: {} } } as const];
+    await scene.nodes.cordonNode({ node: "node-1" });
+    const { first } = await scene.createCopiedVm();
+    const { id } = await scene.vm("db");
+    const recover = await saveStore(scene);
+    await scene.settle(scene.vms.updateVm({ vm: "db", spec: { disks } }));
+    await recover();
+    for (const machine of scene.machines) machine.start();
+    await scene.change("restart", "db");
+    await scene.pass();
+    await scene.vms.migrateVm({ vm: "db" });
+    if (fault === "restarts") {
+      await scene.until("the move", () => scene.cluster.view().placements.get(id)?.value.nodeId !== first.id, FINELY);
+      first.killDaemon();
+      await scene.pass(100);
+      first.start();
+    } else {
+      await scene.until("the end of the old guest", () => !first.host.guests.has(id), FINELY);
+      const heal = scene.cluster.network.cut([first.id], ["node-1"]);
+      await scene.pass(2000);
+      heal();
+    }
+    await scene.pass(60_000);
+    await scene.nodes.uncordonNode({ node: "node-1" });
+    await scene.nodes.drainNode({ node: first.id });
+    await scene.pass(60_000);
+    assert.partialDeepStrictEqual((await scene.vm("db")).diskCopy, { nodeId: "node-1", state: "complete" });
+    assert.partialDeepStrictEqual(await listOlderDisks(scene, "db"), [{ nodeId: first.id, unknown: true }]);
   });
 }
