@@ -27,7 +27,9 @@ export function descriptionOf({
 /** A first launch may end before it has made all disks. Those that are missing then must not count as lost. */
 export function withMadeDisks(request: LaunchRequest): LaunchRequest {
   const { spec, hasDisks } = request;
-  return hasDisks ? request : { ...request, spec: { ...spec, disks: spec.disks.filter((disk) => !isOwn(disk)) } };
+  if (hasDisks) return request;
+  // A spec with two copies and no disk is invalid, so its description could not be read again.
+  return { ...request, spec: { ...spec, disks: spec.disks.filter((disk) => !isOwn(disk)), diskCopies: 1 } };
 }
 
 /** If the store is lost, so are the records of volumes. The VM that is adopted then has them as its own disks. */
