@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises";
+import { type FileHandle, mkdtemp, open, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
@@ -49,14 +49,32 @@ test("a transfer that has failed leaves no file, and the next one sends only the
   const { there, transfer, pathThere } = await setUp(context);
   let sentBytes = 0;
   await assert.rejects(
-    transfer((data) => assert.ok((sentBytes += data.length) <= 4 * MEBIBYTE, "no space")),
-    /no space/,
+    transfer((data) => assert.ok((sentBytes += data.length) <= 4 * MEBIBYTE, "interrupted")),
+    /interrupted/,
   );
   assert.deepEqual(await there.list(), []);
   sentBytes = 0;
   await transfer((data) => void (sentBytes += data.length));
   assert.equal(sentBytes, 2 * MEBIBYTE + 1000);
   assert.ok(content.equals(await readFile(await pathThere())));
+});
+
+test("a transfer that has filled the disk gives the space back", async (context) => {
+  const { there, transfer } = await setUp(context);
+  await using handle = await open(import.meta.filename);
+  const write = context.mock.method(Object.getPrototypeOf(handle) as FileHandle, "write");
+  write.mock.mockImplementationOnce(() => Promise.reject(Object.assign(new Error("full"), { code: "ENOSPC" })), 2);
+  await assert.rejects(transfer(), { code: "DISK_FULL" });
+  assert.deepEqual(await readdir(join(there.vmsDir, ".volumes")), []);
+});
+
+test("after a crash while the file was synced, the next transfer does not need twice its space", async (context) => {
+  const { there, transfer, pathThere } = await setUp(context);
+  await transfer();
+  const path = await pathThere();
+  await rename(path, `${path}.partial`);
+  await assert.rejects(transfer((data) => assert.equal(data.length, 0)));
+  assert.equal((await readdir(join(there.vmsDir, ".volumes"))).length, 1);
 });
 
 test("a file that has changed on its way is not kept", async (context) => {

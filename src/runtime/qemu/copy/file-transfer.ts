@@ -1,9 +1,10 @@
 /** Compares the files of detached volumes byte by byte, so their snapshots go along, and no program has to parse them. */
-import { constants, type FileHandle, open } from "node:fs/promises";
+import { constants, type FileHandle, open, rm } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
+import { isDiskFull } from "#base/system-error.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import type { VolumeFiles } from "../../volumes.ts";
-import { findVolumeFile, incomingPathOf, moveToVolumeFile } from "../disks/volume-files.ts";
+import { findVolumeFile, moveToVolumeFile, prepareIncoming } from "../disks/volume-files.ts";
 import { answerComparison, type BlockDevice, countDifferences, sendDifferences, withoutLock } from "./compare-disks.ts";
 
 export function createFileTransfer(vmsDir: string): Pick<VolumeFiles, "send" | "receive"> {
@@ -18,13 +19,16 @@ export function createFileTransfer(vmsDir: string): Pick<VolumeFiles, "send" | "
       throw new BlixardError("NODE_UNREACHABLE", "the file on the other node does not match its checksums");
     },
     async receive(file, request, data) {
+      let path;
       try {
-        const path = await incomingPathOf(vmsDir, file);
+        path = await prepareIncoming(vmsDir, file);
         if (request.kind === "stage") return await moveToVolumeFile(vmsDir, file, path);
         await using handle = await open(path, constants.O_RDWR | constants.O_CREAT, 0o600);
         if (request.kind === "resize") return await handle.truncate(request.sizeBytes);
         return await answerComparison(await deviceOf(handle), request, data);
       } catch (error) {
+        // Otherwise, the disk would stay full, and the guests of this node could not write.
+        if (isDiskFull(error) && path !== undefined) await rm(path, { force: true });
         throw toStorageError(error, "the file of a volume");
       }
     },

@@ -75,9 +75,11 @@ export function createVolumeFiles(vmsDir: string): Omit<VolumeFiles, "send" | "r
   };
 }
 
-/** What an interrupted transfer has left there need not be sent again. */
-export async function incomingPathOf(vmsDir: string, file: VolumeFile): Promise<string> {
+/** Returns the path of a file that arrives. What an interrupted transfer has left there need not be sent again. */
+export async function prepareIncoming(vmsDir: string, file: VolumeFile): Promise<string> {
   await makeFolder(vmsDir);
+  // A crash in `moveToVolumeFile` leaves a whole file, and the disk may have no room for a second one.
+  await rm(`${pathOf(vmsDir, file)}.partial`, { force: true });
   return `${pathOf(vmsDir, file)}.incoming`;
 }
 
