@@ -4,6 +4,7 @@
  *
  * A message is two lengths of four bytes, JSON, and data. Each request has one answer.
  */
+import { once } from "node:events";
 import { type Duplex, duplexPair } from "node:stream";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
@@ -16,7 +17,8 @@ import { COPY_CHANNEL, type CopyRoute } from "../other-hosts.ts";
 const MAXIMUM_PART_BYTES = 2 ** 24;
 const disk = z.string();
 const tag = z.string().check(z.regex(/^\w[\w.-]{0,63}$/));
-const bytes = z.int().check(z.gte(0));
+/** The answer to `windows` grows with the size of a file, and must fit into a message. */
+const bytes = z.int().check(z.gte(0), z.lte(2 ** 47));
 const range = { offset: bytes, length: bytes.check(z.lte(MAXIMUM_PART_BYTES)) };
 
 const requestSchema = z.union([
@@ -113,6 +115,8 @@ export async function serveCopySession(
 ): Promise<void> {
   const reader = createByteReader(stream);
   const envelope = z.object({ epoch: z.int(), request: z.unknown() });
+  const closed = new AbortController();
+  stream.once("close", () => closed.abort());
   for (;;) {
     const { text, data } = await readMessage(reader);
     const { epoch, request } = parseJson(envelope, text, unreadable);
@@ -120,6 +124,8 @@ export async function serveCopySession(
       (error: unknown): SessionAnswer => ({ error: causeChain(error).join(": ") }),
     );
     writeMessage(stream, { ...result, data: undefined }, result?.data ?? NOTHING);
+    // Otherwise, a node that reads no answers could fill this one's memory with them.
+    if (stream.writableNeedDrain) await once(stream, "drain", { signal: closed.signal });
   }
 }
 
