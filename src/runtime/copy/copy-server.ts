@@ -80,10 +80,12 @@ export function createCopyServer(files: CopyFiles): CopyServer {
         inOrder(vmId, async () => {
           const copy = copies.get(vmId);
           const isChange = !READS.has(request.kind);
-          if (copy?.epoch !== epoch || stream.destroyed || (isChange && session < copy.changingSession)) {
+          const isMeant = copy !== undefined && copy.epoch === epoch;
+          if (!isMeant || stream.destroyed || (isChange && session < copy.changingSession)) {
             throw new BlixardError("VM_NOT_ON_NODE", `the request is for another copy of VM ${vmId}, or is late`);
           }
-          if ("attempt" in request) requireArriving(copy, request);
+          if (request.kind === "expect" || request.kind === "stage")
+            requireArriving(copy, request.disk, request.attempt);
           if (isChange) copies.set(vmId, { ...copy, changingSession: session });
           return copy.answer(request, data).finally(restIfIdle);
         }),
@@ -117,7 +119,7 @@ export function serveLocally(answer: Parameters<typeof serveCopySession>[1]): Du
 }
 
 /** This node must have heard of the attempt itself. Otherwise, an earlier assignment could still make it delete the file. */
-function requireArriving({ spec }: KeptCopy, { disk, attempt }: Record<"disk" | "attempt", string>): void {
+function requireArriving({ spec }: KeptCopy, disk: string, attempt: string | undefined): void {
   const { volume } = volumeDisksOf(spec).find(({ name }) => name === disk) ?? {};
   if (volume?.state === "arriving" && volume.nextSetId === attempt) return;
   throw new BlixardError("VM_STATE_CONFLICT", `the node of the copy does not expect volume ${disk}`);

@@ -1,8 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
+import { causeChain } from "#base/errors.ts";
+import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
-import { serveLocally } from "./copy-server.ts";
+import type { CopyRequest } from "../runtime.ts";
+import { type CopyFiles, createCopyServer, serveLocally } from "./copy-server.ts";
 import { connectedPair, openCopySession, serveCopySession } from "./copy-session.ts";
 
 test("answers do not pile up in memory if the other node does not read them", async () => {
@@ -30,4 +33,21 @@ test("a size is refused if the list of its windows would not fit into an answer"
     await assert.rejects(session.ask(request), { code: "NODE_UNREACHABLE" });
   }
   assert.equal(answer.mock.callCount(), 0);
+});
+
+test("the copy of a VM refuses requests without an epoch or an attempt", async (context) => {
+  const files: Partial<CopyFiles> = { prepare: async () => async () => {} };
+  const server = createCopyServer(files as CopyFiles);
+  await server.keep({ vmId: "vm", epoch: 1, spec: parseVmSpec({ image: "demo" }) } as CopyRequest, context.signal);
+  for (const [route, why] of [
+    [{}, /for another copy/],
+    [{ epoch: 1 }, /does not expect/],
+  ] as const) {
+    using session = openCopySession(
+      { ...route, connect: () => server.open("vm") },
+      createManualClock(),
+      context.signal,
+    );
+    await assert.rejects(session.ask({ kind: "stage", disk: "data" }), (error) => why.test(causeChain(error).join()));
+  }
 });

@@ -31,7 +31,7 @@ const requestSchema = z.union([
   /** Makes the incoming file of a volume, unless an interrupted transfer has left one. The answer describes it. */
   z.object({ kind: z.literal("expect"), disk, attempt: z.string(), sizeBytes: bytes }),
   /** That file is complete. It becomes a disk of the copy when the VM has taken the volume. */
-  z.object({ kind: z.literal("stage"), disk, attempt: z.string() }),
+  z.object({ kind: z.literal("stage"), disk, attempt: z.optional(z.string()) }),
   /** Replaces the server of a disk. A disk that is smaller than the guest's grows first. */
   z.object({ kind: z.literal("ticket"), disk, sizeBytes: bytes }),
   z.object({ kind: z.literal("windows"), disk }),
@@ -67,9 +67,9 @@ export interface CopySession extends Disposable {
 const TIMEOUT_MS = 60_000;
 const NOTHING: Buffer = Buffer.alloc(0);
 
-/** It connects with its first request. */
+/** It connects with its first request. Requests about the file of a detached volume have no epoch and no attempt. */
 export function openCopySession(
-  { connect, epoch }: Pick<CopyRoute, "connect" | "epoch">,
+  { connect, epoch }: Pick<CopyRoute, "connect"> & { readonly epoch?: number },
   clock: Clock,
   signal: AbortSignal,
 ): CopySession {
@@ -111,10 +111,10 @@ export function openCopySession(
 /** Answers requests until the connection ends. @throws why it has ended */
 export async function serveCopySession(
   stream: Duplex,
-  answer: (epoch: number, request: SessionRequest, data: Buffer) => Promise<SessionAnswer | void>,
+  answer: (epoch: number | undefined, request: SessionRequest, data: Buffer) => Promise<SessionAnswer | void>,
 ): Promise<void> {
   const reader = createByteReader(stream);
-  const envelope = z.object({ epoch: z.int(), request: z.unknown() });
+  const envelope = z.object({ epoch: z.optional(z.int()), request: z.unknown() });
   const closed = new AbortController();
   stream.once("close", () => closed.abort());
   for (;;) {

@@ -24,10 +24,10 @@ const MAXIMUM_SILENCE_MS = 60_000;
 
 /** @throws BlixardError DISK_MISSING, NODE_UNREACHABLE */
 export async function sendFile({ files, file, stream, clock, signal }: FileTransfer): Promise<void> {
-  const session = openCopySession({ epoch: 0, connect: async () => stream }, clock, signal);
+  const session = openCopySession({ connect: async () => stream }, clock, signal);
   try {
     await files.send(file, session);
-    await session.ask({ kind: "stage", disk: file.diskSetId, attempt: "" }, { timeoutMs: SNAPSHOT_TIMEOUT_MS });
+    await session.ask({ kind: "stage", disk: file.diskSetId }, { timeoutMs: SNAPSHOT_TIMEOUT_MS });
   } finally {
     stream.destroy();
   }
