@@ -115,7 +115,7 @@ export type User = Message<"blixard.v1.User"> & {
   deviceCount: number;
 
   /**
-   * When the last of these certificates expires. Absent if there is none.
+   * The last of these certificates expires at this time. It is absent if there is none.
    *
    * @generated from field: google.protobuf.Timestamp expire_time = 5;
    */

@@ -314,8 +314,8 @@ export type VmDeclaration = Message<"blixard.v1.VmDeclaration"> & {
   count: number;
 
   /**
-   * Where the file has its secrets from, for example "${env:PASSWORD}". Only the exports of this caller write the
-   * same. Keys are "userData" and "environment.NAME".
+   * The file takes its secrets from these references, for example "${env:PASSWORD}". Only this caller's exports repeat
+   * them. Keys are "userData" and "environment.NAME".
    *
    * @generated from field: map<string, string> secret_references = 5;
    */
@@ -391,7 +391,7 @@ export type ApplyPlan = Message<"blixard.v1.ApplyPlan"> & {
   unsettledVms: Vm[];
 
   /**
-   * For the images and templates that the caller has to provide.
+   * The caller passes this value on as `applied_from` of the images and templates that it has to provide.
    *
    * @generated from field: string applied_from = 5;
    */
@@ -494,7 +494,7 @@ export type FieldChange = Message<"blixard.v1.FieldChange"> & {
   name: string;
 
   /**
-   * When it has an effect: "at-once", "next-start" or "new-root-disk".
+   * The change takes effect "at-once", at the "next-start", or with a "new-root-disk".
    *
    * @generated from field: string cost = 2;
    */
@@ -616,7 +616,7 @@ export const ExportResponseSchema: GenMessage<ExportResponse> = /*@__PURE__*/
  */
 export const ApplyService: GenService<{
   /**
-   * What Apply would do. It needs the same rights, because it tells whether a secret was guessed right.
+   * Previews the changes of Apply. It needs the same rights, because it tells whether a secret was guessed right.
    *
    * @generated from rpc blixard.v1.ApplyService.Diff
    */

@@ -79,7 +79,7 @@ export type Backup = Message<"blixard.v1.Backup"> & {
   sizeBytes: bigint;
 
   /**
-   * What it added to the target.
+   * The backup added this many bytes to the target.
    *
    * @generated from field: uint64 stored_bytes = 10;
    */
@@ -115,14 +115,14 @@ export type Backup = Message<"blixard.v1.Backup"> & {
   foreign: boolean;
 
   /**
-   * Only if it is foreign: the ID of that cluster.
+   * The cluster with this ID wrote the backup. It is set only for a foreign backup.
    *
    * @generated from field: string origin_cluster_id = 15;
    */
   originClusterId: string;
 
   /**
-   * Only if it is foreign: the name of that project.
+   * The project with this name wrote the backup. It is set only for a foreign backup.
    *
    * @generated from field: string origin_project = 16;
    */
@@ -257,7 +257,7 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
   state: BackupJobState;
 
   /**
-   * What it does or waits for. After it has succeeded: what it has done.
+   * Describes what the job does or waits for. After the job has succeeded, it describes the result.
    *
    * @generated from field: string message = 12;
    */
@@ -283,7 +283,7 @@ export type BackupJob = Message<"blixard.v1.BackupJob"> & {
   nodeId: string;
 
   /**
-   * How often a node has begun to move the data. It begins again after a restart of its daemon or a move of the VM.
+   * Counts how often a node has begun the transfer. It begins again after a restart of its daemon or a move of the VM.
    *
    * @generated from field: uint32 attempts = 16;
    */
@@ -400,7 +400,7 @@ export type BackupRestore = Message<"blixard.v1.BackupRestore"> & {
   besideOriginal: boolean;
 
   /**
-   * For "test": present when the guest has been ready.
+   * A "test" job sets this once the guest has been ready.
    *
    * @generated from field: blixard.v1.BackupCheck passed = 8;
    */

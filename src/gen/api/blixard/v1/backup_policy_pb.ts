@@ -72,7 +72,7 @@ export type BackupPolicySpec = Message<"blixard.v1.BackupPolicySpec"> & {
   schedule: string;
 
   /**
-   * Of the schedule and of the days that are kept, such as "Europe/Berlin".
+   * The schedule and the days that are kept use this time zone, such as "Europe/Berlin".
    *
    * @generated from field: string time_zone = 4;
    */

@@ -98,7 +98,7 @@ export type BackupTargetSpec = Message<"blixard.v1.BackupTargetSpec"> & {
   secretAccessKey: string;
 
   /**
-   * Where the endpoint may be: "public" (default), "private" or "nodes".
+   * Limits the addresses that the endpoint may have: "public" (default), "private" or "nodes".
    *
    * @generated from field: string reach = 8;
    */
@@ -124,14 +124,14 @@ export type BackupTargetStatus = Message<"blixard.v1.BackupTargetStatus"> & {
   unreadable: string[];
 
   /**
-   * When the target was last read.
+   * The target was last read at this time.
    *
    * @generated from field: google.protobuf.Timestamp read_time = 2;
    */
   readTime?: Timestamp | undefined;
 
   /**
-   * Why it could not be read since then. Empty: there is no problem.
+   * Explains why the target could not be read since then. It is empty if there is no problem.
    *
    * @generated from field: string problem = 3;
    */

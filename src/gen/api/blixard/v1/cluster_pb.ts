@@ -167,21 +167,21 @@ export type GetAuthoritiesResponse = Message<"blixard.v1.GetAuthoritiesResponse"
   stepCount: number;
 
   /**
-   * What this step does.
+   * Describes the current step.
    *
    * @generated from field: string step_description = 5;
    */
   stepDescription: string;
 
   /**
-   * When the running replacement began.
+   * The running replacement began at this time.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 6;
    */
   startTime?: Timestamp | undefined;
 
   /**
-   * When the last replacement ended. Absent if there was none.
+   * The last replacement ended at this time. It is absent if there was none.
    *
    * @generated from field: google.protobuf.Timestamp replace_time = 7;
    */
@@ -333,7 +333,7 @@ export type GetClusterStatusResponse = Message<"blixard.v1.GetClusterStatusRespo
   controlLoops: ControlLoop[];
 
   /**
-   * Why nothing is known about the members: this node's own member does not answer. Empty otherwise.
+   * If this node's own member does not answer, the members are unknown and this has the error. Otherwise it is empty.
    *
    * @generated from field: string store_error = 10;
    */
@@ -376,7 +376,7 @@ export type ControlLoop = Message<"blixard.v1.ControlLoop"> & {
   duration?: Duration | undefined;
 
   /**
-   * What the pass did, and how often, for example {"placed": 2}. Empty if there was nothing to do.
+   * Counts the changes of the pass by kind, for example {"placed": 2}. It is empty if there was nothing to do.
    *
    * @generated from field: map<string, uint32> changes = 4;
    */
@@ -493,7 +493,7 @@ export type ClusterMember = Message<"blixard.v1.ClusterMember"> & {
   version: string;
 
   /**
-   * When the member reported these values.
+   * The member reported these values at this time.
    *
    * @generated from field: google.protobuf.Timestamp report_time = 13;
    */

@@ -71,7 +71,7 @@ export type ErrorDetail = Message<"blixard.v1.ErrorDetail"> & {
   code: string;
 
   /**
-   * What to do next.
+   * The hint suggests the next step.
    *
    * @generated from field: string hint = 2;
    */
@@ -92,7 +92,7 @@ export type ErrorDetail = Message<"blixard.v1.ErrorDetail"> & {
   field: string;
 
   /**
-   * Who caused the error: "user", "operator" or "system".
+   * Names who caused the error: "user", "operator" or "system".
    *
    * @generated from field: string fault = 5;
    */

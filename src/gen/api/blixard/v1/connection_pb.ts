@@ -117,7 +117,7 @@ export type ConnectionStep = Message<"blixard.v1.ConnectionStep"> & {
   message: string;
 
   /**
-   * What to do.
+   * The hint suggests a fix.
    *
    * @generated from field: string hint = 4;
    */
@@ -212,7 +212,7 @@ export type NetworkOnNode = Message<"blixard.v1.NetworkOnNode"> & {
   vmCount: number;
 
   /**
-   * What does not work, and what to do. Includes paths to other nodes.
+   * Each text describes a problem and its fix. Problems of the paths to other nodes are included.
    *
    * @generated from field: repeated string problems = 3;
    */
@@ -285,7 +285,7 @@ export const FlowSchema: GenMessage<Flow> = /*@__PURE__*/
   messageDesc(file_blixard_v1_connection, 6);
 
 /**
- * What happens in private networks, and why. The answers come from the nodes.
+ * Shows and explains the traffic in private networks. The answers come from the nodes.
  *
  * @generated from service blixard.v1.ConnectionService
  */

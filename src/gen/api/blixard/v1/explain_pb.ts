@@ -41,7 +41,7 @@ export type TimelineEntry = Message<"blixard.v1.TimelineEntry"> & {
   actor: string;
 
   /**
-   * What happened, for humans.
+   * Describes the event for humans.
    *
    * @generated from field: string message = 4;
    */
@@ -110,7 +110,7 @@ export type ExplainVmResponse = Message<"blixard.v1.ExplainVmResponse"> & {
   name: string;
 
   /**
-   * Where the VM is now and why, in one sentence.
+   * One sentence explains where the VM is now, and why.
    *
    * @generated from field: string summary = 3;
    */
@@ -170,7 +170,7 @@ export type ExplainNodeResponse = Message<"blixard.v1.ExplainNodeResponse"> & {
   entries: TimelineEntry[];
 
   /**
-   * Only for a node that is being drained.
+   * It is set only for a node that is being drained.
    *
    * @generated from field: blixard.v1.SwitchOff switch_off = 4;
    */

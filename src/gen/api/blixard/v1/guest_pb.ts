@@ -91,7 +91,7 @@ export const TerminalSizeSchema: GenMessage<TerminalSize> = /*@__PURE__*/
  */
 export type CommandExit = Message<"blixard.v1.CommandExit"> & {
   /**
-   * As a shell reports it: 128 plus the number of the signal, if one has ended the command.
+   * If a signal ended the command, the code is 128 plus the number of the signal, as in a shell.
    *
    * @generated from field: uint32 code = 1;
    */

@@ -107,7 +107,7 @@ export const ImportImageHeaderSchema: GenMessage<ImportImageHeader> = /*@__PURE_
   messageDesc(file_blixard_v1_image, 1);
 
 /**
- * Where an image came from, with the options of `blixard image import`.
+ * Records the origin of an image, as the options of `blixard image import`.
  *
  * @generated from message blixard.v1.ImageSource
  */
@@ -710,7 +710,7 @@ export const ImageFileRoleSchema: GenEnum<ImageFileRole> = /*@__PURE__*/
   enumDesc(file_blixard_v1_image, 0);
 
 /**
- * What starts a disk.
+ * A disk boots with this firmware.
  *
  * @generated from enum blixard.v1.DiskFirmware
  */
@@ -732,7 +732,7 @@ export const DiskFirmware = {
 } as const;
 
 /**
- * What starts a disk.
+ * A disk boots with this firmware.
  *
  * @generated from enum blixard.v1.DiskFirmware
  */

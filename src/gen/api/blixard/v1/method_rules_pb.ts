@@ -15,7 +15,7 @@ export const file_blixard_v1_method_rules: GenFile = /*@__PURE__*/
   fileDesc("Ch1ibGl4YXJkL3YxL21ldGhvZF9ydWxlcy5wcm90bxIKYmxpeGFyZC52MSK5AQoLTWV0aG9kUnVsZXMSJAoEcm9sZRgBIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIPCgdhdWRpdGVkGAIgASgIEhAKCHVudHJhY2VkGAMgASgIEgwKBHNsb3cYBCABKAgSJgoFc2NvcGUYBSABKA4yFy5ibGl4YXJkLnYxLk1ldGhvZFNjb3BlEhQKDHVucmVwZWF0YWJsZRgGIAEoCBIVCg1vcGVuX3RvX25vZGVzGAogASgIIrsBCgZHcmFudHMSJAoEcm9sZRgBIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIyCghwcm9qZWN0cxgCIAMoCzIgLmJsaXhhcmQudjEuR3JhbnRzLlByb2plY3RzRW50cnkSDgoGcmlnaHRzGAMgAygJGkcKDVByb2plY3RzRW50cnkSCwoDa2V5GAEgASgJEiUKBXZhbHVlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlOgI4ASp7CgtNZXRob2RTY29wZRIcChhNRVRIT0RfU0NPUEVfVU5TUEVDSUZJRUQQABIYChRNRVRIT0RfU0NPUEVfQ0xVU1RFUhABEhwKGE1FVEhPRF9TQ09QRV9BTllfUFJPSkVDVBACEhYKEk1FVEhPRF9TQ09QRV9OT0RFUxADKrgBCgpDYWxsZXJSb2xlEhsKF0NBTExFUl9ST0xFX1VOU1BFQ0lGSUVEEAASFgoSQ0FMTEVSX1JPTEVfUFVCTElDEAESFgoSQ0FMTEVSX1JPTEVfVklFV0VSEAISGAoUQ0FMTEVSX1JPTEVfT1BFUkFUT1IQAxIVChFDQUxMRVJfUk9MRV9BRE1JThAEEhQKEENBTExFUl9ST0xFX05PREUQBRIWChJDQUxMRVJfUk9MRV9TRVJWRVIQBjpPCgVydWxlcxIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGK+JAyABKAsyFy5ibGl4YXJkLnYxLk1ldGhvZFJ1bGVzUgVydWxlczpECg1mb3Jfb3BlcmF0b3JzEh0uZ29vZ2xlLnByb3RvYnVmLkZpZWxkT3B0aW9ucxiwiQMgASgIUgxmb3JPcGVyYXRvcnNiBnByb3RvMw", [file_google_protobuf_descriptor]);
 
 /**
- * Who may call a method, and what the node records about a call. Every method of Blixard's services declares it.
+ * These rules set who may call a method, and what the node records about a call. Every method of Blixard declares them.
  *
  * @generated from message blixard.v1.MethodRules
  */
@@ -49,7 +49,7 @@ export type MethodRules = Message<"blixard.v1.MethodRules"> & {
   slow: boolean;
 
   /**
-   * Where the caller must have the role.
+   * The caller must have the role in this scope.
    *
    * @generated from field: blixard.v1.MethodScope scope = 5;
    */
@@ -120,7 +120,7 @@ export const GrantsSchema: GenMessage<Grants> = /*@__PURE__*/
  */
 export const MethodScope = {
   /**
-   * If the request has a field `project`: in that project. Otherwise: in the whole cluster.
+   * The caller needs the role in the request's `project`, or in the whole cluster if the request has no such field.
    *
    * An empty `project` means "default", or the caller's only project. If the request names an object by its ID, the
    * object's project applies instead. What a caller may not see looks exactly like what does not exist.

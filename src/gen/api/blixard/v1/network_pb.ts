@@ -111,7 +111,7 @@ export type NetworkAssigned = Message<"blixard.v1.NetworkAssigned"> & {
   encrypted: boolean;
 
   /**
-   * Why it is not encrypted.
+   * Explains why the network is not encrypted.
    *
    * @generated from field: string encryption_reason = 4;
    */

@@ -143,8 +143,8 @@ export type Node = Message<"blixard.v1.Node"> & {
   roundTripTime?: Duration | undefined;
 
   /**
-   * How far the node's clock is at least ahead of those of the other nodes; negative when it is behind. Half of the
-   * round trip is uncertain, and does not count. Absent if it is unknown.
+   * The node's clock is at least this far ahead of those of the other nodes; the value is negative when it is behind.
+   * Half of the round trip is uncertain, and does not count. It is absent if the offset is unknown.
    *
    * @generated from field: google.protobuf.Duration clock_offset = 21;
    */
@@ -165,7 +165,7 @@ export type Node = Message<"blixard.v1.Node"> & {
   processor?: Processor | undefined;
 
   /**
-   * Which limits of guests the node cannot enforce, and why. Empty: all apply.
+   * Names the limits of guests that the node cannot enforce, with the reason. It is empty if all apply.
    *
    * @generated from field: string missing_limits = 40;
    */
@@ -187,7 +187,7 @@ export const NodeSchema: GenMessage<Node> = /*@__PURE__*/
   messageDesc(file_blixard_v1_node, 0);
 
 /**
- * What a node's processor offers to guests.
+ * Describes the features and models that a node's processor offers to guests.
  *
  * @generated from message blixard.v1.Processor
  */
@@ -394,7 +394,7 @@ export type FailingTask = Message<"blixard.v1.FailingTask"> & {
   name: string;
 
   /**
-   * What it works on, for example "VM shop/web". May be empty.
+   * The task works on this subject, for example "VM shop/web". It may be empty.
    *
    * @generated from field: string subject = 2;
    */
@@ -640,7 +640,7 @@ export const GetDrainResponseSchema: GenMessage<GetDrainResponse> = /*@__PURE__*
   messageDesc(file_blixard_v1_node, 17);
 
 /**
- * Whether the machine of a node can be switched off.
+ * Reports whether the machine of a node can be switched off.
  *
  * @generated from message blixard.v1.SwitchOff
  */
@@ -661,7 +661,7 @@ export type SwitchOff = Message<"blixard.v1.SwitchOff"> & {
   obstacles: SwitchOffObstacle[];
 
   /**
-   * What the cluster lacks while the machine is off. At most 50.
+   * Each warning names something that the cluster lacks while the machine is off. There are at most 50.
    *
    * @generated from field: repeated string warnings = 3;
    */
@@ -694,7 +694,7 @@ export type SwitchOffObstacle = Message<"blixard.v1.SwitchOffObstacle"> & {
   message: string;
 
   /**
-   * What to do. Empty: only wait.
+   * The hint suggests a fix. It is empty if you only need to wait.
    *
    * @generated from field: string hint = 3;
    */
@@ -737,15 +737,15 @@ export type RemainingVm = Message<"blixard.v1.RemainingVm"> & {
   stays: boolean;
 
   /**
-   * Why no other node is suitable. Empty if the VM is moving, or will when others have moved.
+   * These explain why no other node is suitable. The list is empty if the VM is moving, or will when others have moved.
    *
    * @generated from field: repeated string refusals = 4;
    */
   refusals: string[];
 
   /**
-   * Why its guest could not move while it ran. After the last attempt, VMs that may start elsewhere are stopped, and
-   * the others stay.
+   * Explains why the live migration of the VM failed. After the last attempt, VMs that may start elsewhere are stopped,
+   * and the others stay.
    *
    * @generated from field: string failure = 5;
    */
@@ -969,7 +969,7 @@ export const NodeService: GenService<{
     output: typeof DrainNodeResponseSchema;
   },
   /**
-   * Whether the machine of a drained node can be switched off, and which VMs are still there.
+   * Returns whether the machine of a drained node can be switched off, and which VMs are still there.
    *
    * @generated from rpc blixard.v1.NodeService.GetDrain
    */

@@ -1,4 +1,4 @@
-// What all kinds of objects share. project.proto is the example to copy for a new kind.
+// All kinds of objects share these messages. project.proto is the example to copy for a new kind.
 //
 // The message of a kind has up to four parts:
 //   metadata = 1   the same for every kind
@@ -102,7 +102,7 @@ export type Change = Message<"blixard.v1.Change"> & {
   time?: Timestamp | undefined;
 
   /**
-   * Who requested it, as in the audit log: "user ada", or "owner" for the node's own socket and token.
+   * Names the caller as the audit log does: "user ada", or "owner" for the node's own socket and token.
    *
    * @generated from field: string caller = 2;
    */

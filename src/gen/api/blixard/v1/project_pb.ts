@@ -43,7 +43,7 @@ export const ProjectSchema: GenMessage<Project> = /*@__PURE__*/
   messageDesc(file_blixard_v1_project, 0);
 
 /**
- * What counts towards the quotas. VMs count until they are deleted, also while they are stopped.
+ * These figures count towards the quotas. VMs count until they are deleted, also while they are stopped.
  *
  * @generated from message blixard.v1.ProjectStatus
  */
@@ -92,7 +92,7 @@ export type ProjectStatus = Message<"blixard.v1.ProjectStatus"> & {
   objects: number;
 
   /**
-   * What the cluster's store holds about the project's VMs, images, objects and backups.
+   * The records of the project's VMs, images, objects and backups take this many bytes in the cluster's store.
    *
    * @generated from field: uint64 record_bytes = 8;
    */
@@ -133,7 +133,7 @@ export type ProjectSpec = Message<"blixard.v1.ProjectSpec"> & {
   maxDiskBytes?: bigint | undefined;
 
   /**
-   * Where the telemetry of the project's guests goes, instead of the site's destinations. Empty: to those.
+   * The project's guests send their telemetry to this endpoint. If it is empty, the site's destinations get it.
    *
    * @generated from field: string otlp_endpoint = 5;
    */

@@ -149,14 +149,14 @@ export type ServiceStatus = Message<"blixard.v1.ServiceStatus"> & {
   selectedCount: number;
 
   /**
-   * Of them, those that get new connections.
+   * This many of the selected VMs get new connections.
    *
    * @generated from field: uint32 serving_count = 2;
    */
   servingCount: number;
 
   /**
-   * At most 100: first those that get no connections, then by name.
+   * Lists at most 100 members. Those that get no connections come first, and then the order is by name.
    *
    * @generated from field: repeated blixard.v1.ServiceMember members = 3;
    */
@@ -190,7 +190,7 @@ export type ServiceMember = Message<"blixard.v1.ServiceMember"> & {
   nodeId: string;
 
   /**
-   * Why it gets no new connections. Empty: it gets them.
+   * Explains why the member gets no new connections. It is empty if the member gets them.
    *
    * @generated from field: string problem = 4;
    */

@@ -72,8 +72,8 @@ export type GetTraceResponse = Message<"blixard.v1.GetTraceResponse"> & {
   traceId: string;
 
   /**
-   * The spans are sorted by start time. Also those of applications, and of their traces that began during this boot or
-   * command.
+   * The spans are sorted by start time. They include those of applications, and of their traces that began during this
+   * boot or command.
    *
    * @generated from field: repeated blixard.v1.Span spans = 2;
    */
@@ -199,7 +199,7 @@ export const SearchTracesResponseSchema: GenMessage<SearchTracesResponse> = /*@_
   messageDesc(file_blixard_v1_telemetry, 3);
 
 /**
- * What one project has of a trace. The name and the service are those of its command, or else of its first span.
+ * Summarizes one project's part of a trace. The name and the service are those of its command, or of its first span.
  *
  * @generated from message blixard.v1.TraceSummary
  */
@@ -336,7 +336,7 @@ export type Span = Message<"blixard.v1.Span"> & {
   service: string;
 
   /**
-   * Whether the trace is exported.
+   * True if the trace is exported.
    *
    * @generated from field: bool sampled = 13;
    */
@@ -599,7 +599,7 @@ export type MetricCardinality = Message<"blixard.v1.MetricCardinality"> & {
   attributes: AttributeCardinality[];
 
   /**
-   * Whether each VM has its own series.
+   * True if each VM has its own series.
    *
    * @generated from field: bool per_vm = 9;
    */
@@ -773,7 +773,7 @@ export type TelemetryCheck = Message<"blixard.v1.TelemetryCheck"> & {
   finding: string;
 
   /**
-   * What to do. Empty if there is no problem.
+   * Suggests a fix. It is empty if there is no problem.
    *
    * @generated from field: string fix = 8;
    */

@@ -56,7 +56,7 @@ export type Template = Message<"blixard.v1.Template"> & {
   machine?: SavedMachine | undefined;
 
   /**
-   * How long the guest had booted, which VMs from the template do not.
+   * The guest took this long to boot. VMs from the template skip that time.
    *
    * @generated from field: google.protobuf.Duration boot_duration = 7;
    */
@@ -97,7 +97,7 @@ export const TemplateSchema: GenMessage<Template> = /*@__PURE__*/
   messageDesc(file_blixard_v1_template, 0);
 
 /**
- * What a saved guest can continue on. On other nodes, VMs from the template boot from its disk.
+ * A saved guest can continue only on such a machine. On other nodes, VMs from the template boot from its disk.
  *
  * @generated from message blixard.v1.SavedMachine
  */
@@ -285,7 +285,7 @@ export type CreateTemplateResponse = Message<"blixard.v1.CreateTemplateResponse"
   template?: Template | undefined;
 
   /**
-   * What may go wrong in VMs from the template.
+   * Each warning describes something that may go wrong in VMs from the template.
    *
    * @generated from field: repeated string warnings = 2;
    */

@@ -216,7 +216,7 @@ export const RestoreFromTrashRequestSchema: GenMessage<RestoreFromTrashRequest> 
  */
 export type RestoreFromTrashResponse = Message<"blixard.v1.RestoreFromTrashResponse"> & {
   /**
-   * With the name that it has now.
+   * The item has the name under which it was restored.
    *
    * @generated from field: blixard.v1.TrashItem item = 1;
    */
@@ -286,7 +286,7 @@ export const PurgeFromTrashResponseSchema: GenMessage<PurgeFromTrashResponse> = 
  */
 export const TrashService: GenService<{
   /**
-   * In the order of their names.
+   * Lists the items in the trash, sorted by name.
    *
    * @generated from rpc blixard.v1.TrashService.ListTrash
    */

@@ -23,21 +23,21 @@ export const file_blixard_v1_usage: GenFile = /*@__PURE__*/
  */
 export type Usage = Message<"blixard.v1.Usage"> & {
   /**
-   * When it was measured. In a history: when the step begins, or when the VM was created if that is within the step.
+   * The figures date from this time. In a history, it is the step's start, or the VM's creation if that is later.
    *
    * @generated from field: google.protobuf.Timestamp time = 1;
    */
   time?: Timestamp | undefined;
 
   /**
-   * In CPUs: 0.5 is half of one. Includes the hypervisor.
+   * The unit is CPUs: 0.5 is half of one. The figure includes the hypervisor.
    *
    * @generated from field: optional double cpu = 2;
    */
   cpu?: number | undefined;
 
   /**
-   * In CPUs: time in which it could have run, but waited for a CPU of the host.
+   * Measures the time in which it could have run, but waited for a CPU of the host. The unit is CPUs.
    *
    * @generated from field: optional double cpu_wait = 3;
    */
@@ -164,7 +164,7 @@ export type VmUsage = Message<"blixard.v1.VmUsage"> & {
   nodeId: string;
 
   /**
-   * What the VM has.
+   * The VM has this many vCPUs.
    *
    * @generated from field: uint32 vcpus = 5;
    */
@@ -229,7 +229,7 @@ export type NodeUsage = Message<"blixard.v1.NodeUsage"> & {
   nodeId: string;
 
   /**
-   * What the host has.
+   * The host has this many CPUs.
    *
    * @generated from field: uint32 cpus = 2;
    */
@@ -272,7 +272,7 @@ export type GetVmUsageRequest = Message<"blixard.v1.GetVmUsageRequest"> & {
   vm: string;
 
   /**
-   * How far back the history goes. At most 6 hours. Default: no history.
+   * The history goes back this far, at most 6 hours. Default: no history.
    *
    * @generated from field: google.protobuf.Duration history = 2;
    */
@@ -419,7 +419,7 @@ export type GetNodeUsageRequest = Message<"blixard.v1.GetNodeUsageRequest"> & {
   node: string;
 
   /**
-   * How far back the history goes. At most 6 hours. Default: no history.
+   * The history goes back this far, at most 6 hours. Default: no history.
    *
    * @generated from field: google.protobuf.Duration history = 2;
    */
@@ -567,7 +567,7 @@ export const UsageOrderSchema: GenEnum<UsageOrder> = /*@__PURE__*/
   enumDesc(file_blixard_v1_usage, 0);
 
 /**
- * What VMs and nodes use. Each node measures every 10 s, and keeps the last 6 hours in its memory.
+ * Reports the usage of VMs and nodes. Each node measures every 10 s, and keeps the last 6 hours in its memory.
  *
  * @generated from service blixard.v1.UsageService
  */

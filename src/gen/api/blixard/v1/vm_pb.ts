@@ -108,8 +108,8 @@ export type VmSpec = Message<"blixard.v1.VmSpec"> & {
   stopTimeout?: Duration | undefined;
 
   /**
-   * Whether the guest runs Blixard's guest agent. If the image does not contain it, cloud-init starts it. Default: as
-   * the image says.
+   * True if the guest runs Blixard's guest agent. If the image does not contain it, cloud-init starts it. By default,
+   * the image decides.
    *
    * @generated from field: optional bool guest_agent = 13;
    */
@@ -523,7 +523,7 @@ export type Disk = Message<"blixard.v1.Disk"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * Where a container image mounts it. A disk that has never been written gets an ext4 file system first.
+   * A container image mounts the disk at this path. A disk that has never been written gets an ext4 file system first.
    *
    * @generated from field: string path = 5;
    */
@@ -743,7 +743,7 @@ export type VmBackups = Message<"blixard.v1.VmBackups"> & {
   lastTime?: Timestamp | undefined;
 
   /**
-   * Why its last backup has failed. Empty: it has not.
+   * Explains why the VM's last backup failed. It is empty if that backup did not fail.
    *
    * @generated from field: string failure = 2;
    */
@@ -918,14 +918,14 @@ export type VmDiskCopy = Message<"blixard.v1.VmDiskCopy"> & {
   state: string;
 
   /**
-   * Since when it has this state.
+   * The copy has had its state since this time.
    *
    * @generated from field: google.protobuf.Timestamp time = 3;
    */
   time?: Timestamp | undefined;
 
   /**
-   * Why it has ended. A new copy begins when a node is suitable.
+   * Explains why the copy has ended. A new copy begins when a node is suitable.
    *
    * @generated from field: string reason = 4;
    */
@@ -967,7 +967,7 @@ export const VmDiskCopySchema: GenMessage<VmDiskCopy> = /*@__PURE__*/
  */
 export type DiskScrub = Message<"blixard.v1.DiskScrub"> & {
   /**
-   * When it ended.
+   * The comparison ended at this time.
    *
    * @generated from field: google.protobuf.Timestamp time = 1;
    */
@@ -1038,7 +1038,7 @@ export type VmMigration = Message<"blixard.v1.VmMigration"> & {
   trace?: TraceContext | undefined;
 
   /**
-   * Why the VM has not moved. Empty: it is moving.
+   * Explains why the migration failed. It is empty while the VM is moving.
    *
    * @generated from field: string failure = 4;
    */
@@ -1083,7 +1083,7 @@ export type VmMove = Message<"blixard.v1.VmMove"> & {
   trace?: TraceContext | undefined;
 
   /**
-   * Who requested it, as in VmOperation. Empty if the cluster decided it.
+   * Names the caller that requested the move, as in VmOperation. It is empty if the cluster decided it.
    *
    * @generated from field: string caller = 5;
    */
@@ -1124,7 +1124,7 @@ export type VmOperation = Message<"blixard.v1.VmOperation"> & {
   time?: Timestamp | undefined;
 
   /**
-   * Who requested it, as in the audit log: "user ada", or "owner" for the node's own socket and token.
+   * Names the caller as the audit log does: "user ada", or "owner" for the node's own socket and token.
    *
    * @generated from field: string caller = 5;
    */
@@ -1162,7 +1162,7 @@ export type VmStatus = Message<"blixard.v1.VmStatus"> & {
   message: string;
 
   /**
-   * Since when it has this state. Not set for a lost VM.
+   * The VM has had its state since this time. It is not set for a lost VM.
    *
    * @generated from field: google.protobuf.Timestamp state_time = 4;
    */
@@ -1273,14 +1273,14 @@ export type VmStatus = Message<"blixard.v1.VmStatus"> & {
   machine?: GuestMachine | undefined;
 
   /**
-   * What does not work as it should, although the guest runs. At most 4.
+   * Each warning describes a problem that does not keep the guest from running. There are at most 4.
    *
    * @generated from field: repeated string warnings = 21;
    */
   warnings: string[];
 
   /**
-   * How long the guest was halted when it migrated to this node.
+   * The guest was halted for this long when it migrated to this node.
    *
    * @generated from field: google.protobuf.Duration migration_pause = 22;
    */
@@ -1321,7 +1321,7 @@ export type VmCheck = Message<"blixard.v1.VmCheck"> & {
   passing: boolean;
 
   /**
-   * Why it fails.
+   * Explains why the check fails.
    *
    * @generated from field: string message = 4;
    */
@@ -1343,7 +1343,7 @@ export const VmCheckSchema: GenMessage<VmCheck> = /*@__PURE__*/
   messageDesc(file_blixard_v1_vm, 22);
 
 /**
- * What a running guest was given. It keeps this until it boots again.
+ * A running guest was given this virtual hardware, and keeps it until it boots again.
  *
  * @generated from message blixard.v1.GuestMachine
  */
@@ -3450,7 +3450,7 @@ export const VmOrder = {
   UNSPECIFIED: 0,
 
   /**
-   * What needs attention comes first.
+   * VMs that need attention come first.
    *
    * @generated from enum value: VM_ORDER_STATE = 1;
    */
@@ -3548,7 +3548,7 @@ export const VmTroubleKindSchema: GenEnum<VmTroubleKind> = /*@__PURE__*/
   enumDesc(file_blixard_v1_vm, 10);
 
 /**
- * What the guest did when its disks were saved.
+ * The guest was in this state when its disks were saved.
  *
  * @generated from enum blixard.v1.SnapshotGuest
  */
@@ -3579,7 +3579,7 @@ export const SnapshotGuest = {
 } as const;
 
 /**
- * What the guest did when its disks were saved.
+ * The guest was in this state when its disks were saved.
  *
  * @generated from enum blixard.v1.SnapshotGuest
  */

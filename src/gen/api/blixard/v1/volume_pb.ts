@@ -181,7 +181,7 @@ export type VolumeStatus = Message<"blixard.v1.VolumeStatus"> & {
   vm: string;
 
   /**
-   * Where that VM mounts it.
+   * That VM mounts the volume at this path.
    *
    * @generated from field: string path = 3;
    */
@@ -202,7 +202,7 @@ export type VolumeStatus = Message<"blixard.v1.VolumeStatus"> & {
   hasAllCopies: boolean;
 
   /**
-   * What it waits for, or what is wrong. Empty: nothing.
+   * Describes what the volume waits for, or what is wrong with it. Otherwise it is empty.
    *
    * @generated from field: string message = 6;
    */

@@ -33,7 +33,7 @@ export type ResponseHeader = Message<"etcdserverpb.ResponseHeader"> & {
   memberId: bigint;
 
   /**
-   * Of the store when the request was applied; a watch's says nothing of what has been delivered.
+   * The store had this revision when the request was applied. In a watch, it does not show which events were delivered.
    *
    * @generated from field: int64 revision = 3;
    */
@@ -625,7 +625,7 @@ export type WatchResponse = Message<"etcdserverpb.WatchResponse"> & {
   canceled: boolean;
 
   /**
-   * Not 0: the start revision is gone; this is the oldest there is.
+   * If this is not 0, the start revision was compacted, and this is the oldest revision that remains.
    *
    * @generated from field: int64 compact_revision = 5;
    */
@@ -1013,7 +1013,7 @@ export const MemberPromoteResponseSchema: GenMessage<MemberPromoteResponse> = /*
  */
 export type MemberListRequest = Message<"etcdserverpb.MemberListRequest"> & {
   /**
-   * Since 3.5.
+   * etcd has this field since version 3.5.
    *
    * @generated from field: bool linearizable = 1;
    */
@@ -1270,7 +1270,7 @@ export type StatusResponse = Message<"etcdserverpb.StatusResponse"> & {
   raftAppliedIndex: bigint;
 
   /**
-   * What is wrong with the member, alarms among it.
+   * Lists the member's problems, including its alarms.
    *
    * @generated from field: repeated string errors = 8;
    */

@@ -69,7 +69,7 @@ export type Event = Message<"mvccpb.Event"> & {
   type: Event_EventType;
 
   /**
-   * Of a deletion: the key and the revision that deleted it.
+   * For a deletion, it has the key and the revision that deleted it.
    *
    * @generated from field: mvccpb.KeyValue kv = 2;
    */

@@ -256,8 +256,8 @@ export const ExportDisksRequestSchema: GenMessage<ExportDisksRequest> = /*@__PUR
   messageDesc(file_blixard_node_v1_backup, 7);
 
 /**
- * What a restore needs besides the data. Backups contain it as JSON, so its fields must never be renamed.
- * The backup of a detached volume has only `volumes`.
+ * A restore needs these settings besides the data. Backups contain it as JSON, so its fields must never be renamed. The
+ * backup of a detached volume has only `volumes`.
  *
  * @generated from message blixard.node.v1.BackupSettings
  */

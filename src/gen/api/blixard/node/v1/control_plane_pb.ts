@@ -236,7 +236,7 @@ export type AssignmentSnapshot = Message<"blixard.node.v1.AssignmentSnapshot"> &
   assignments: AssignmentRecord[];
 
   /**
-   * What the node reported last.
+   * The node reported these statuses last.
    *
    * @generated from field: repeated blixard.store.v1.VmStatusRecord statuses = 2;
    */
@@ -269,7 +269,7 @@ export type ReportStatusRequest = Message<"blixard.node.v1.ReportStatusRequest">
   status?: VmStatusRecord | undefined;
 
   /**
-   * What the report belongs to.
+   * The report belongs to this trace.
    *
    * @generated from field: blixard.v1.TraceContext trace = 2;
    */
@@ -288,7 +288,7 @@ export const ReportStatusRequestSchema: GenMessage<ReportStatusRequest> = /*@__P
  */
 export type ReportStatusResponse = Message<"blixard.node.v1.ReportStatusResponse"> & {
   /**
-   * Why the report is not stored. Absent: it is, or a newer one.
+   * This error kept the report from being stored. It is absent if the report, or a newer one, is stored.
    *
    * @generated from field: blixard.v1.ErrorDetail error = 1;
    */
@@ -826,7 +826,7 @@ export type ChangeVolumeRequest = Message<"blixard.node.v1.ChangeVolumeRequest">
   vmId: string;
 
   /**
-   * Of the VM's placement.
+   * The epoch is that of the VM's placement.
    *
    * @generated from field: uint64 epoch = 5;
    */
@@ -858,7 +858,7 @@ export const ChangeVolumeResponseSchema: GenMessage<ChangeVolumeResponse> = /*@_
   messageDesc(file_blixard_node_v1_control_plane, 32);
 
 /**
- * What the agent of a node asks of a server. The node is the one that the client certificate names.
+ * The agent of a node calls this service on a server. The node is the one that the client certificate names.
  *
  * @generated from service blixard.node.v1.ControlPlaneService
  */
@@ -934,7 +934,7 @@ export const ControlPlaneService: GenService<{
     output: typeof ChangeVolumeResponseSchema;
   },
   /**
-   * Where the caller sends what it has of the serial log of a VM that is not there.
+   * Returns the node to which the caller sends its parts of the serial log of a VM that is not on the caller.
    *
    * @generated from rpc blixard.node.v1.ControlPlaneService.FindLogDestination
    */
@@ -984,7 +984,7 @@ export const ControlPlaneService: GenService<{
     output: typeof WatchObjectsResponseSchema;
   },
   /**
-   * Where published ports lead, on all nodes: each message has all routes. The first comes at once.
+   * Streams the routes of the published ports of all nodes. Each message has all routes. The first comes at once.
    *
    * @generated from rpc blixard.node.v1.ControlPlaneService.WatchPortRoutes
    */

@@ -438,7 +438,7 @@ export const AppendLogResponseSchema: GenMessage<AppendLogResponse> = /*@__PURE_
   messageDesc(file_blixard_node_v1_machine, 18);
 
 /**
- * How much a node has of a part: up to the offset.
+ * A node has this part of a serial log up to the offset.
  *
  * @generated from message blixard.node.v1.LogPart
  */
@@ -762,7 +762,7 @@ export type ReceiveGuestRequest = Message<"blixard.node.v1.ReceiveGuestRequest">
   epoch: bigint;
 
   /**
-   * What the guest runs on.
+   * The guest runs on this virtual hardware.
    *
    * @generated from field: blixard.v1.SavedMachine machine = 3;
    */
@@ -956,7 +956,7 @@ export const FindTracesResponseSchema: GenMessage<FindTracesResponse> = /*@__PUR
  */
 export const MachineService: GenService<{
   /**
-   * Whether the node answers, and what its clock says.
+   * Checks that the node answers, and returns the time of its clock.
    *
    * @generated from rpc blixard.node.v1.MachineService.Ping
    */

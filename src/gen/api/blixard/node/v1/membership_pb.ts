@@ -2,7 +2,7 @@
 // @generated from file blixard/node/v1/membership.proto (package blixard.node.v1, syntax proto3)
 /* eslint-disable */
 
-// What nodes say to each other.
+// Nodes use this package to call each other.
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";

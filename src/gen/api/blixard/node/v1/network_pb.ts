@@ -144,7 +144,7 @@ export const NetworkPeerSchema: GenMessage<NetworkPeer> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_network, 1);
 
 /**
- * What guests with egress must not reach of a node. Every node gets it.
+ * Guests with egress must not reach these addresses and ports of a node. Every node gets them.
  *
  * @generated from message blixard.node.v1.NodeAddresses
  */

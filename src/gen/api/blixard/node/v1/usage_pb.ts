@@ -76,7 +76,7 @@ export const RankVmsResponseSchema: GenMessage<RankVmsResponse> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_usage, 1);
 
 /**
- * What the node that is called has measured.
+ * Returns the usage that the called node has measured.
  *
  * @generated from service blixard.node.v1.NodeUsageService
  */

@@ -70,7 +70,7 @@ export const HealthCheckResponse_ServingStatus = {
   NOT_SERVING: 2,
 
   /**
-   * Only in answers of Watch.
+   * Only Watch returns this status.
    *
    * @generated from enum value: SERVICE_UNKNOWN = 3;
    */
