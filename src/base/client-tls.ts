@@ -1,6 +1,6 @@
 import type { Secret } from "./secret.ts";
 
-/** What a client uses for TLS, such as that of etcd or of an OTLP receiver. PEM texts. */
+/** Holds the TLS settings of a client, such as that of etcd or of an OTLP receiver, as PEM texts. */
 export interface ClientTls {
   /** Trusted certificate authorities. Default: those of the system. */
   readonly certificateAuthorities?: string | undefined;

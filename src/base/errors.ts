@@ -7,7 +7,7 @@
  */
 
 /**
- * Who caused the error and can fix it: the caller (`user`), an operator (`operator`), or Blixard's developers
+ * Names who caused the error and can fix it: the caller (`user`), an operator (`operator`), or Blixard's developers
  * (`system`).
  */
 export type Fault = "user" | "operator" | "system";
@@ -171,7 +171,7 @@ export type ErrorCode = keyof typeof errorCodes;
 
 export interface BlixardErrorOptions {
   readonly cause?: unknown;
-  /** What to do next: an imperative sentence. */
+  /** Suggests the next step in an imperative sentence. */
   readonly hint?: string | undefined;
   /** The invalid field of the request, as a protobuf JSON path (`spec.vcpus`). */
   readonly field?: string | undefined;
@@ -215,7 +215,7 @@ const PASSING_TROUBLES: ReadonlySet<string> = new Set<ErrorCode>([
   "QUORUM_LOST",
 ]);
 
-/** Whether the call may succeed soon: a node starts again, or the servers choose another leader. */
+/** Returns whether the call may succeed soon: a node starts again, or the servers choose another leader. */
 export function isPassing({ code }: { readonly code: string }): boolean {
   return PASSING_TROUBLES.has(code);
 }

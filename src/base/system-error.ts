@@ -32,7 +32,7 @@ export function systemCodeOf(error: unknown): string | undefined {
   return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : undefined;
 }
 
-/** Whether one of our writes, or a command, failed because of a lack of space. */
+/** Returns whether one of our writes, or a command, failed because of a lack of space. */
 export function isDiskFull(error: unknown): boolean {
   if (error instanceof BlixardError) return /no space left on device|disk quota exceeded/i.test(error.message);
   return codes[systemCodeOf(error) ?? ""] === "DISK_FULL";

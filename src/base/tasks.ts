@@ -81,7 +81,7 @@ export interface TaskFailure extends Pick<Task, "name" | "vmId" | "subject"> {
   readonly retryTimeMs: number | undefined;
 }
 
-/** How a process reports its tasks. */
+/** A process reports its tasks through these functions. */
 export interface TasksOptions {
   /** Unix time in ms. */
   readonly now: () => number;
@@ -223,7 +223,7 @@ function createRepetition(
   };
 }
 
-/** Whether the error shows a mistake in the program, and not a problem of the machine, the network or a guest. */
+/** Returns whether the error shows a mistake in the program, not a problem of the machine, the network or a guest. */
 export function isBug(error: unknown): boolean {
   if (error instanceof BlixardError)
     return error.code === "INTERNAL" && (error.cause === undefined || isBug(error.cause));

@@ -4,7 +4,7 @@ export interface TraceContext {
   readonly traceId: string;
   /** 16 lower-case hex digits, not all zero. */
   readonly spanId: string;
-  /** Whether the root decided to export this trace. Does not affect recording. */
+  /** True if the root decided to export this trace. It does not affect recording. */
   readonly sampled: boolean;
   /** A valid tracestate header with at most 32 members and 512 characters. */
   readonly traceState?: string;

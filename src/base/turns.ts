@@ -36,7 +36,7 @@ export function createTurns(clock: Pick<Clock, "monotonicMs" | "delay">, signal?
 /** A computation that yields wherever it can pause. */
 export type Steps<T> = Generator<void, T, void>;
 
-/** Like `flatMap`, for many items. */
+/** Works like `flatMap`, but lets other work run between the items of a long list. */
 export async function flatMapInTurns<T, R>(
   items: Iterable<T>,
   turns: Turns,

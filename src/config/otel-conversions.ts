@@ -25,7 +25,7 @@ export const lowerCase: Convert = (text) => text.toLowerCase();
 /** Durations are integers, in milliseconds. */
 export const milliseconds: Convert = (text) => (/^\d+$/.test(text) ? `${text}ms` : text);
 
-/** Like `milliseconds`, but 0 means no limit and becomes the maximum. */
+/** Converts like `milliseconds`, but 0 means no limit and becomes the maximum. */
 export function timeoutUpTo(longest: string): Convert {
   return (text, reading) => (/^0+$/.test(text) ? longest : milliseconds(text, reading));
 }

@@ -14,7 +14,7 @@ export function defaultDataDirectory(host: { readonly isRoot: boolean; readonly 
   return host.isRoot ? "/var/lib/blixard" : join(host.workingDirectory, ".blixard");
 }
 
-/** Where the systemd units expect it. */
+/** The systemd units expect the file at this path. */
 const SYSTEM_CONFIG_FILE = "/etc/blixard/blixard.toml";
 
 /** `$BLIXARD_CONFIG`, which can be empty for none. Otherwise for root the file of the installed node, if there is one. */

@@ -20,7 +20,7 @@ export interface Problem {
   readonly place: Place;
   /** Full path of the key, if there is one. */
   readonly key?: string;
-  /** What is wrong and what is expected, without the invalid text. */
+  /** Describes what is wrong and what is expected. It does not repeat the invalid text. */
   readonly message: string;
   /** The invalid text as written, shortened. */
   readonly text?: string;

@@ -52,7 +52,7 @@ export interface TomlDocument {
   readonly structureKnown: boolean;
 }
 
-/** How often a text is parsed again after a syntax error. Long texts fewer times, because parsing them takes longer. */
+/** Limits how often a text is parsed again after syntax errors. Long texts get fewer attempts, as each takes longer. */
 const MAXIMUM_PARSES = 30;
 const MAXIMUM_PARSES_OF_LONG_TEXT = 5;
 const LONG_TEXT_LENGTH = 64 * 1024;

@@ -197,7 +197,7 @@ export function parseSocketAddress(value: string): SocketAddress | undefined {
   return (numeric ? isIP(name) === 4 : HOST_NAME.test(name)) ? { host: name, port } : undefined;
 }
 
-/** Whether it means all addresses of the machine. You can listen on such an address, but not connect to it. */
+/** Returns whether the host stands for all addresses of the machine. You can listen on it, but not connect to it. */
 export function isWildcardHost(host: string): boolean {
   return host === "0.0.0.0" || /^[0:]+$/.test(host);
 }
@@ -209,7 +209,7 @@ export interface AdvertisedAddress {
   readonly port: number | undefined;
 }
 
-/** `host` or `host:port`. Not an address that means all addresses, because nobody can connect to it. */
+/** Accepts `host` or `host:port`, but no wildcard address, because nobody can connect to that. */
 export const advertisedAddress: ValueKind<AdvertisedAddress> = customText({
   type: "host or host:port",
   expectation:

@@ -31,7 +31,7 @@ export interface AdmittedOperation extends Operation {
 }
 
 export interface Admission<D extends SpanDescriptor, Answer> {
-  /** For example "migrate VM". Together with `content`, it tells a retry from another request with the same ID. */
+  /** Names the action, such as "migrate VM". With `content`, it tells a retry from another request with the same ID. */
   readonly action: string;
   readonly content: object;
   readonly span: D;

@@ -5,17 +5,17 @@ import type { Principal } from "#model/access/principal.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";
 import { digestRequest, type Operation } from "#store/writes/operations.ts";
 
-/** What every request that is audited has. */
+/** Every audited request has these fields. */
 export interface Request {
   /** Default: a new one. */
   readonly operationId?: string | undefined;
   /** In place of `operationId`, for a step of one of the cluster's own jobs. No caller can choose the same ID. */
   readonly stepId?: string | undefined;
-  /** Who requested it, as in the audit log. */
+  /** Names the caller as the audit log does. */
   readonly caller?: string | undefined;
-  /** For requests about objects of a project. Default: the default project. */
+  /** Only requests about objects of a project use it. Default: the default project. */
   readonly project?: string | undefined;
-  /** Who requests it. Default: the owner of the node. */
+  /** The request runs with the rights of this principal. Default: the owner of the node. */
   readonly principal?: Principal | undefined;
 }
 

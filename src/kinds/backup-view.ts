@@ -1,5 +1,5 @@
 /**
- * What the cluster knows about backups. A target holds the list of its backups, and the store has a copy of it. Jobs
+ * Declares the cluster's view of backups. A target holds the list of its backups, and the store has a copy of it. Jobs
  * exist only in the store. As for kinds, the API's messages are also the model and the stored values.
  */
 import { create } from "@bufbuild/protobuf";
@@ -59,7 +59,7 @@ export function newest<T>(items: Iterable<T>, time: (item: T) => Timestamp | und
   return found;
 }
 
-/** Of those that have ended and were not cancelled, the last one. */
+/** Returns the job that ended last. Cancelled jobs do not count. */
 export function lastResult(jobs: Iterable<BackupJob>): BackupJob | undefined {
   const ended = [...jobs].filter((job) => hasEnded(job) && job.failure?.detail?.code !== "CANCELLED");
   return newest(ended, ({ endTime }) => endTime);
@@ -101,7 +101,7 @@ export function isOfVolume({ guest }: Backup): boolean {
   return guest === "none";
 }
 
-/** Who has written it: `project shop of cluster 1a2b3c4d`. Empty: this project of this cluster. */
+/** Names the writer of a foreign backup: `project shop of cluster 1a2b3c4d`. It is empty for other backups. */
 export function originText({ foreign, originClusterId, originProject }: Backup): string {
   return foreign ? `project ${originProject} of cluster ${originClusterId.slice(0, 8)}` : "";
 }
@@ -111,7 +111,7 @@ export function minuteText(time: Timestamp | undefined): string {
   return time === undefined ? "" : `${new Date(msOf(time)).toISOString().slice(0, 16).replace("T", " ")} UTC`;
 }
 
-/** What a test that has passed shows: `ready after 41 s`. */
+/** Formats the result of a test that has passed: `ready after 41 s`. */
 export function readyText(check: BackupCheck | undefined): string {
   if (check?.readyAfter === undefined) return "passed";
   if (check.onlyStarted) return "started, but its guest cannot report that it is ready";

@@ -78,7 +78,7 @@ export interface Claim {
   readonly description: string;
 }
 
-/** What declarations may know about the cluster. The watch cache implements it. */
+/** Declarations of kinds read the cluster through this view. The watch cache implements it. */
 export interface KindView {
   object<T extends KindMessage>(kind: Kind<T>, project: string, name: string): ObjectOf<T> | undefined;
   objectById<T extends KindMessage>(kind: Kind<T>, id: string): ObjectOf<T> | undefined;
@@ -92,10 +92,10 @@ export interface KindView {
   ): IteratorObject<ObjectOf<T>>;
   /** Objects and VMs that use the object, by their ID. */
   usersOf(used: ObjectName): ReadonlyMap<string, ObjectReference>;
-  /** Who holds each value of the scope. */
+  /** Returns the holder of each value in the scope. */
   claims(scope: string): ReadonlyMap<string, ObjectReference>;
   vm(vmId: string): Vm | undefined;
-  /** What counts towards the quotas of the project. */
+  /** Returns the usage that counts towards the quotas of the project. */
   usageOf(project: string): Usage;
   holdingOf(project: string, holding: keyof Holdings): number;
   /** IDs of placed VMs with published ports whose numbers are fixed. */
@@ -111,7 +111,7 @@ interface KindRules<T extends KindMessage> {
   /** A part of its keys, and the noun of its commands: one lower-case word, or two with a hyphen (`nounOf`). */
   readonly name: string;
   readonly plural: string;
-  /** What the objects are, for the help and the console: a phrase in lower case. */
+  /** Describes the objects for the help and the console, as a phrase in lower case. */
   readonly summary: string;
   /** The name and the options of a typical `create`, as words. The help and the contract test use it. */
   readonly example: readonly [name: string, ...options: string[]];
@@ -134,7 +134,7 @@ interface KindRules<T extends KindMessage> {
   normalize?(spec: SpecOf<T>): SpecOf<T>;
   /** The object's project is used without being named here. */
   uses?(spec: SpecOf<T>): readonly Use[];
-  /** What it takes from the hosts. A caller needs the rights for those that a creation or a change adds. */
+  /** Returns what the object takes from the hosts. A caller needs the rights for the powers that its request adds. */
   powers?(spec: SpecOf<T>): readonly Power[];
   /**
    * The field by which a change endangers backups, if any. It needs the right `delete-backups`, and so does deleting an
@@ -148,10 +148,10 @@ interface KindRules<T extends KindMessage> {
    */
   assign?(object: ObjectOf<T>, view: KindView): InitOf<T["assigned"]>;
   claims?(object: ObjectOf<T>): readonly Claim[];
-  /** What it counts towards the quotas of its project. */
+  /** Returns the usage that the object counts towards the quotas of its project. */
   usage?(spec: SpecOf<T>): Usage;
   /**
-   * What remains of an object that a user deletes: nothing, or an object in the project `TRASH`.
+   * Returns what remains of an object that a user deletes: nothing, or an object in the project `TRASH`.
    * @throws BlixardError to refuse the request
    */
   remains?(object: ObjectOf<T>, change: Change, view: KindView): ObjectOf<T> | undefined;
@@ -163,7 +163,7 @@ interface KindRules<T extends KindMessage> {
   details?(object: ObjectOf<T>): readonly (readonly [title: string, text: string])[];
   /** Describes the object's state in sentences, for `blixard explain`. */
   explain?(object: ObjectOf<T>): string;
-  /** What is probably not intended, usually from the status. Shown after a change, and with the details. */
+  /** Lists what is probably not intended, usually from the status. Users see it after a change and in the details. */
   warnings?(object: ObjectOf<T>): readonly string[];
   /** Nodes get the object, without its status, if they need its group. */
   readonly delivery?: {
@@ -174,7 +174,7 @@ interface KindRules<T extends KindMessage> {
     /** Only `isEverywhere` decides, and the object brings no facts about other nodes with it. */
     readonly isSetting?: true;
   };
-  /** Instead of `delivery`: only these nodes get the object. */
+  /** Replaces `delivery`: only the returned nodes get the object. */
   deliverTo?(object: ObjectOf<T>): readonly string[];
 }
 
@@ -237,13 +237,13 @@ export interface DerivedKind<T extends Message = Message> {
   readonly schema: GenMessage<T>;
   /** Called when the VM, its node or what it uses changes. Undefined: there is nothing to deliver about this VM. */
   derive?(vm: Vm, view: KindView): { readonly group: ObjectName; readonly message: T } | undefined;
-  /** Instead of `derive`. Called when the node changes. Every node that needs any group gets the result. */
+  /** Replaces `derive`, and is called when the node changes. Every node that needs any group gets the result. */
   deriveFromNode?(node: Node): T | undefined;
   /** Every node gets the results of `deriveFromNode`, even if it needs no group. */
   readonly isEverywhere?: true;
 }
 
-/** How texts and commands write the name or the plural of a kind: `backup target`. */
+/** Returns the name or the plural of a kind as texts and commands write it: `backup target`. */
 export function nounOf(kindName: string): string {
   return kindName.replace("-", " ");
 }

@@ -1,4 +1,4 @@
-/** What ties an object or a VM to others: what it uses, and the unique values that it holds. Pure. */
+/** Finds the links of an object or a VM: the objects that it uses, and the unique values that it holds. Pure. */
 import { type Claim, type Kind, type ObjectName, type ObjectOf, TRASH } from "./kind.ts";
 import { projectKind } from "./project.ts";
 

@@ -1,4 +1,4 @@
-/** What nodes get with their networks: the VMs in them, and the nodes to which packets may go. */
+/** Derives the data that nodes get with their networks: the VMs in them, and the nodes to which packets may go. */
 import { create } from "@bufbuild/protobuf";
 import {
   type NetworkMember,

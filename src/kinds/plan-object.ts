@@ -1,4 +1,4 @@
-/** What a request makes of an object of any kind. Pure. */
+/** Applies a request to an object of any kind. Pure. */
 import { create, type Message } from "@bufbuild/protobuf";
 import { hasSameContent } from "#base/same-content.ts";
 import { type Change, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";

@@ -47,7 +47,7 @@ export function parseSpec<T extends KindMessage>(kind: Kind<T>, input: Message |
   return kind.normalize?.(spec) ?? spec;
 }
 
-/** As in proto3: zero and empty values count only in `optional` fields. */
+/** As in proto3, zero and empty values count only in `optional` fields. */
 export function isSet(spec: Message | undefined, field: SpecField): boolean {
   const value = readField(spec, field);
   if (field.descriptor.proto.proto3Optional) return value !== undefined;

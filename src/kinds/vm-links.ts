@@ -1,4 +1,4 @@
-/** What ties a VM to objects: its project, its volumes, its network, and its address in it. Pure. */
+/** Finds the links of a VM to objects: its project, its volumes, its network, and its address in it. Pure. */
 import type { VmIntent } from "#model/vm/vm.ts";
 import type { KindView } from "./kind.ts";
 import { type Links, noLinks, useOfProject } from "./links.ts";
@@ -6,7 +6,7 @@ import { claimOfAddress, findNetwork, planAddress, useOfNetwork } from "./networ
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { volumeKind } from "./volume.ts";
 
-/** What the links of a VM follow from. An apply has this before the VM exists. */
+/** The links of a VM follow from these fields. An apply has them before the VM exists. */
 interface LinkedVm
   extends Pick<VmIntent, "project" | "pending" | "networkAddress">, Partial<Pick<VmIntent, "desiredState">> {
   readonly spec: Pick<VmIntent["spec"], "network" | "volumes">;

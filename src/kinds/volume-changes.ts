@@ -1,4 +1,4 @@
-/** What requests of users and reports of nodes do to volumes and their VMs, by the rules in `vm-volumes.ts`. Pure. */
+/** Applies users' requests and nodes' reports to volumes and their VMs, by the rules in `vm-volumes.ts`. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";

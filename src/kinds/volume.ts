@@ -160,7 +160,7 @@ export function sourceSetIdOn(data: VolumeData, nodeId: string): string | undefi
   return data.hasData ? completeFilesOf(data).find((file) => file.nodeId === nodeId)?.id : "";
 }
 
-/** Those of which the node has a complete file, also in the trash. */
+/** Returns the volumes of which the node has a complete file, including those in the trash. */
 export function volumesOn(view: Pick<KindView, "objects">, nodeId: string): IteratorObject<VolumeObject> {
   return view
     .objects(volumeKind)

@@ -1,18 +1,18 @@
-/** What objects remember of the `blixard apply` that wrote them. Pure. */
+/** Defines the record that objects keep of the `blixard apply` that wrote them. Pure. */
 import { describe, hasControlCharacter, invalid } from "./names.ts";
 
 const MAXIMUM_LENGTH = 300;
 const MAXIMUM_REFERENCES = 257;
 
-/** Where an apply had the secrets of a VM from. */
+/** An apply took the secrets of a VM from these references. */
 export interface SecretReferences {
-  /** Who has applied the file. Only their exports repeat the references. */
+  /** This caller applied the file. Only their exports repeat the references. */
   readonly author: string;
   /** See `VmDeclaration`. */
   readonly byField: Readonly<Record<string, string>>;
 }
 
-/** Whether the whole text stands for a variable or a file. It then contains no secret. */
+/** Returns whether the whole text stands for a variable or a file. It then contains no secret. */
 export function isSecretReference(text: string): boolean {
   return text.length <= MAXIMUM_LENGTH && /^\$\{(?:env|file):[^}\p{Cc}]+\}$/u.test(text);
 }

@@ -74,7 +74,7 @@ export function parseSnapshotName(value: unknown, field = "name"): string {
   );
 }
 
-/** Whether the text has the form of the ID of a VM or another object. No name has it. */
+/** Returns whether the text has the form of the ID of a VM or another object. No name has that form. */
 export function isObjectId(text: string): boolean {
   return VM_ID.test(text);
 }

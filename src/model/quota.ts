@@ -1,4 +1,4 @@
-/** What the objects of a project hold, and whether they may hold more. Pure. */
+/** Counts what the objects of a project hold, and checks whether they may hold more. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import type { VmShare } from "./cluster/node.ts";
@@ -17,8 +17,8 @@ export type Quotas = Readonly<Record<Resource, number | undefined>>;
 export const noUsage: Usage = { vmCount: 0, vcpus: 0, memoryBytes: 0, diskBytes: 0 };
 
 /**
- * What a project holds beside its `Usage`. Failovers, deletions and policies add to it, and are never refused. So its
- * quotas only refuse what users ask for, and a project can be above them.
+ * A project holds these beside its `Usage`. Failovers, deletions and policies add to them, and are never refused. So
+ * their quotas only refuse what users ask for, and a project can be above them.
  */
 export type Holdings = Readonly<Record<"keptBytes" | "backupBytes" | "objectCount" | "recordBytes", number>>;
 export type HoldingQuotas = Readonly<Record<keyof Holdings, number | undefined>>;
@@ -141,11 +141,11 @@ export interface Holder {
 /** A request that needs more in a project. */
 export interface Growth {
   readonly project: string;
-  /** Who needs it: `VM web`. */
+  /** Names the object that needs the quota, such as `VM web`. */
   readonly title: string;
   /** The ID of that VM or object, if it may come from the trash. */
   readonly id?: string;
-  /** It creates or changes something, so the quotas for objects and records apply. Not so a stop or a deletion. */
+  /** It creates or changes something, so the quotas for objects and records apply. A stop or a deletion does not. */
   readonly addsRecords?: boolean;
   readonly usage: Usage;
 }

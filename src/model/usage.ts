@@ -1,4 +1,4 @@
-/** What a VM or a node uses. `Usage` in the API describes the figures. */
+/** Declares the usage figures of VMs and nodes. `Usage` in the API describes the figures. */
 
 export const usageFigures = [
   "cpu",

@@ -1,4 +1,4 @@
-/** Which blocks of a disk have data, or have changed. Each result has one byte for each block: 1 if so. */
+/** Finds the blocks of a disk that have data, or have changed. Each result has one byte per block, which is 1 if so. */
 import { connect } from "node:net";
 import type { NbdSource } from "#model/backup/archive.ts";
 import { ALLOCATION, connectNbd, hasData, type NbdClient } from "./nbd-client.ts";

@@ -31,10 +31,10 @@ export interface ByteRange {
 }
 
 export const ALLOCATION = "base:allocation";
-/** Whether an extent of `ALLOCATION` may contain something other than zeros. */
+/** Returns whether an extent of `ALLOCATION` may contain something other than zeros. */
 export const hasData = (flags: number): boolean => (flags & 2) === 0;
 export const bitmapContext = (bitmap: string): string => `qemu:dirty-bitmap:${bitmap}`;
-/** Whether an extent of a `bitmapContext` has changed. */
+/** Returns whether an extent of a `bitmapContext` has changed. */
 export const isDirty = (flags: number): boolean => (flags & 1) !== 0;
 
 const GREETING = "NBDMAGICIHAVEOPT";

@@ -1,4 +1,4 @@
-/** How much of a file system a backup, a restore or an export may take. Guests may have their disks on it. */
+/** Limits how much of a file system a backup, a restore or an export may take. Guests may have their disks on it. */
 import { statfs } from "node:fs/promises";
 
 const MAXIMUM_RESERVE_BYTES = 2 ** 30;

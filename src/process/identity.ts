@@ -33,7 +33,7 @@ export function readIdentity(pid: number): ProcessIdentity | undefined {
   return stat === undefined ? undefined : { pid, startTicks: stat.startTicks, bootId: readBootId() };
 }
 
-/** Whether exactly this process still runs. A zombie does not count, because it holds no resources. */
+/** Returns whether exactly this process still runs. A zombie does not count, because it holds no resources. */
 export function isAlive(identity: ProcessIdentity): boolean {
   const stat = readProcessStat(identity.pid);
   if (stat === undefined || stat.state === "Z" || stat.state === "X") return false;

@@ -1,6 +1,6 @@
 /**
- * Whether the standard error of this process leads to systemd's journal. The journal then takes the priority of each line
- * from its beginning, as in `<4>`, and `journalctl -p warning` finds it. See sd-daemon(3) and systemd.exec(5).
+ * Detects whether the standard error of this process goes to systemd's journal. The journal then takes each line's
+ * priority from its beginning, as in `<4>`, and `journalctl -p warning` finds it. See sd-daemon(3) and systemd.exec(5).
  */
 import { fstatSync } from "node:fs";
 

@@ -32,7 +32,7 @@ export async function endProcess(identity: ProcessIdentity, options: EndProcessO
   return gone ? "forced" : "still_there";
 }
 
-/** Whether the process existed. */
+/** Returns whether the process existed. */
 export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals): boolean {
   if (!isAlive(identity)) return false;
   try {

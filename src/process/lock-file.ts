@@ -73,7 +73,7 @@ async function findOtherHolder(lockDir: string, own: ProcessIdentity): Promise<P
   return holder;
 }
 
-/** Whether the claim was written in another directory, of which this one is a copy. */
+/** Returns whether the claim was written in another directory, of which this one is a copy. */
 async function isFromCopy(lockDir: string, name: string): Promise<boolean> {
   const text = await readOrEmpty(join(lockDir, name));
   const madeIn = text.split("\n")[1] ?? "";

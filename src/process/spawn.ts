@@ -73,7 +73,7 @@ export interface ChildHandle {
   readonly identity: ProcessIdentity;
   /** Resolves as soon as the process has ended, possibly before its last output was read. */
   readonly ended: Promise<ExitStatus>;
-  /** Like `ended`, but also waits until its output was read, or for half a second. */
+  /** Resolves like `ended`, but also waits until the output was read, for at most half a second. */
   readonly exited: Promise<ExitStatus>;
   readonly stdin: Writable | undefined;
   readonly stdout: Readable | undefined;

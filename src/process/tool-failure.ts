@@ -1,6 +1,6 @@
 /**
- * Why a program failed. If the host lacked threads, memory or space, the program's input may be fine, and nobody should
- * have to download it again.
+ * Explains why a program failed. If the host lacked threads, memory or space, the program's input may be fine, and
+ * nobody should have to download it again.
  */
 import { BlixardError } from "#base/errors.ts";
 import { isDiskFull } from "#base/system-error.ts";
@@ -67,7 +67,7 @@ export async function runCommandOrThrow(options: RunOptions): Promise<string> {
   });
 }
 
-/** What the tool said, or how it ended. */
+/** Returns the tool's error output, or else describes how it ended. */
 export function messageOf(tool: string, { code, signal, stderr }: ToolResult): string {
   const ending = signal === undefined ? `exit code ${code}` : signal;
   return stderr.trim().replace(`${tool}: `, "") || `${tool} ended with ${ending}`;

@@ -13,7 +13,7 @@ export async function markUnchanged(file: FileHandle): Promise<void> {
   await file.utimes((await file.stat()).atime, new Date(UNCHANGED_TIME_MS));
 }
 
-/** Whether nothing has written to the file since `markUnchanged`. */
+/** Returns whether nothing has written to the file since `markUnchanged`. */
 export function isUnchanged({ mtimeMs }: Stats): boolean {
   return mtimeMs === UNCHANGED_TIME_MS;
 }

@@ -104,7 +104,7 @@ export async function restoreSnapshot(
   }
 }
 
-/** Up to and including the end, which contains the verified checksum. */
+/** Yields the parts up to and including the end, which contains the verified checksum. */
 async function* readParts(file: AsyncIterable<Uint8Array>, hash: Hash): AsyncGenerator<SnapshotPart, void, void> {
   let rest = Buffer.alloc(0);
   let begun = false;

@@ -36,7 +36,7 @@ const formats: Readonly<Record<Exclude<PropagatorName, "baggage">, TraceFormat>>
 };
 
 export interface Propagation {
-  /** `baggage`: a W3C header, received or converted from Jaeger's. Not validated yet. */
+  /** `baggage` is a W3C header, received or converted from Jaeger's. It is not validated yet. */
   extract(headers: HeaderReader): {
     readonly context: TraceContext | undefined;
     readonly baggage: string | undefined;

@@ -97,7 +97,7 @@ function letNewestSign<A extends TrustedAuthority>(authorities: readonly A[]): r
 /** Every heartbeat asks for it. */
 const wantedTrusts = new WeakMap<readonly TrustedAuthority[], HeldTrust>();
 
-/** What nodes, or their members, must use. While authorities are replaced by age, any of them may be the issuer. */
+/** Returns the trust that nodes, or their members, must have. During a replacement by age, any issuer is accepted. */
 export function wantedTrust(state: AuthorityState, kind: "nodes" | "peers"): HeldTrust {
   return wantedTrusts.getOrInsertComputed(state[kind], (authorities) => {
     const newest = authorities.at(-1);

@@ -30,7 +30,7 @@ export function bundleAuthorities(authorities: readonly TrustedAuthority[]): str
 
 export interface AuthorityPlan<A> {
   readonly keep: readonly A[];
-  /** When a new authority must begin to sign. Undefined: none is needed. */
+  /** A new authority must begin to sign at this time. Undefined: none is needed. */
   readonly newSignFromMs: number | undefined;
 }
 

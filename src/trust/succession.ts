@@ -1,5 +1,5 @@
 /**
- * How a login gets from a replaced authority to the present one, without a token. The device proves that it has a key
+ * Moves a login from a replaced authority to the present one, without a token. The device proves that it has a key
  * which the cluster has on record. The cluster shows that the device's authority has named the present one as its
  * successor. The client for programs uses this too, so it runs on Node.js 20.
  */
@@ -26,7 +26,7 @@ export function nameSuccessor({ privateKeyPem }: Authority, successor: Named): S
   return { certificatePem: successor.certificatePem, signature: signAbout(SUCCESSOR, successor, privateKeyPem) };
 }
 
-/** Whether the successions lead from a trusted authority to this one. */
+/** Returns whether the successions lead from a trusted authority to this one. */
 export function isSuccessor(authority: Named, trustedPem: string, successions: readonly Succession[]): boolean {
   const keys = splitCertificates(trustedPem).map(({ publicKey }) => publicKey);
   const trustedCount = keys.length;

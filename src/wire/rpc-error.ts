@@ -58,7 +58,7 @@ async function* translateStreamErrors<T>(messages: AsyncIterable<T>): AsyncGener
   }
 }
 
-/** Whether the connection broke before the answer, or the node is stopping. The same call may succeed when repeated. */
+/** Returns whether the connection broke before the answer, or the node is stopping. A retry may succeed. */
 export function isInterrupted(error: unknown): boolean {
   const failure = ConnectError.from(error);
   const [detail] = failure.findDetails(ErrorDetailSchema);
@@ -115,7 +115,7 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
 /** Codes of OpenSSL for a certificate that was refused. */
 const REFUSED_CERTIFICATE = /^(?:CERT|DEPTH_ZERO)_/;
 
-/** Whether TLS has refused the other side's certificate because of who signed it. */
+/** Returns whether TLS has refused the other side's certificate because of who signed it. */
 export function isUnknownAuthority(error: unknown): boolean {
   return /^(?:SELF_SIGNED_|UNABLE_TO_|CERT_SIGNATURE_FAILURE$)/.test(systemCodeOf(error) ?? "");
 }
@@ -149,7 +149,7 @@ function withoutDetail(failure: ConnectError): BlixardError {
   });
 }
 
-/** Whether a socket error is among its causes. */
+/** Returns whether a socket error is among the failure's causes. */
 function isConnectionFailure(failure: ConnectError): boolean {
   let error: unknown = failure;
   for (let depth = 0; depth < 8 && error instanceof Error; depth++) {

@@ -98,7 +98,7 @@ function batchText(key: string, value: number): string {
   return key === "export_timeout" && value === 0 ? LONGEST_EXPORT : `${value}ms`;
 }
 
-/** Whether there is a destination. */
+/** Returns whether there is a destination. */
 function readDestination(reader: NodeReader, signal: Signal, context: FileContext): boolean {
   const exporter = reader.map("exporter");
   if (exporter === undefined) {

@@ -47,7 +47,7 @@ export interface CertificateIssuerOptions {
   readonly repository: Pick<AccessRepository, "authorities" | "setAuthorities">;
   readonly clusterId: string;
   readonly clock: Clock;
-  /** Whether nobody but this node has a certificate of the cluster. Default: no. */
+  /** Returns whether only this node has a certificate of the cluster. Default: no. */
   readonly isAlone?: () => boolean;
   /** See `AuthorityReplacer`. Default: none. */
   readonly unsavedAuthority?: (certificatePem: string) => Authority | undefined;

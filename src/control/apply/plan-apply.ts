@@ -116,7 +116,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     ...(await plan(ofCase("vm"), createVmPlanner(planning, requireQuota))),
   ];
 
-  // What a wrong declaration has meant must not look as if it were no longer declared.
+  // Prune nothing after a problem: the object of an invalid declaration would look as if it were no longer declared.
   const pruned = header.prune && problems.size === 0 ? attempt(undefined, () => findPruned(planning, set)) : [];
   const prunedPaths = new Set(pruned.map(pathOf));
   const deletions = await flatMapInTurns(pruned, turns, (object) => {

@@ -38,7 +38,7 @@ function inputOf({ project, name, declaration: { content } }: Target) {
   return { kind, input: { project, name, labels: content.value.labels, spec } };
 }
 
-/** What an object uses comes before it. Otherwise, the order is that of the kinds, then that of the file. */
+/** Each object comes after those that it uses. Otherwise, the order is that of the kinds, then that of the file. */
 export function inOrderOfUse(
   targets: readonly Target[],
   attempt: <T>(index: number, work: () => readonly T[]) => readonly T[],

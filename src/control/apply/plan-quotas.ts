@@ -7,7 +7,7 @@ import type { Planning, Target } from "./steps.ts";
 /** @param before undefined for something new @throws BlixardError QUOTA_EXCEEDED */
 export type QuotaCheck = (target: Target, before: Usage | undefined, after: Usage) => void;
 
-/** What shrinks or is pruned frees nothing for the same apply, because that happens later. */
+/** Objects that shrink or are pruned free no quota for the same apply, because that happens later. */
 export function createQuotaCheck({ view, planned }: Planning): QuotaCheck {
   const growths = new Map<string, Usage>();
   return ({ kind, project, name }, before, after) => {

@@ -40,7 +40,7 @@ import { requireFreeVolume } from "#kinds/volume-changes.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { usageOfVm } from "#model/quota.ts";
 
-/** What all VMs of one declaration have in common. */
+/** All VMs of one declaration share these values. */
 interface Wanted {
   readonly declared: VmDeclaration;
   readonly input: VmSpecInput;

@@ -1,4 +1,4 @@
-/** What the planners of an apply share. */
+/** Declares the types that the planners of an apply share. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type Declaration, type PlannedChange, PlannedChangeSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import type { Kind, KindView, ObjectName } from "#kinds/kind.ts";
@@ -29,7 +29,7 @@ export interface Step {
   readonly change: PlannedChange;
   /** It is undefined if the caller has to provide the object. */
   readonly write: ((writers: Writers, request: Request, signal: AbortSignal) => Promise<unknown>) | undefined;
-  /** What must exist before the caller can provide it. */
+  /** These objects must exist before the caller can provide this one. */
   readonly needs?: readonly ObjectName[];
 }
 

@@ -1,4 +1,4 @@
-/** What requests and jobs of backups work with. */
+/** Declares the dependencies of backup requests and backup jobs. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { NodeBackups } from "#agent/backups.ts";
 import type { BackupImage } from "#gen/api/blixard/node/v1/backup_pb.ts";

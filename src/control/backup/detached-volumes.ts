@@ -1,4 +1,4 @@
-/** Where the data of a detached volume is. No other file in this folder knows how the store records that. Pure. */
+/** Finds the data of a detached volume. No other file in this folder knows how the store records its place. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { completeFilesOf, dataOf, volumeKind, type VolumeObject, withData } from "#kinds/volume.ts";
 import { type DiskSet, newDiskSet } from "#model/disks/disk-set.ts";

@@ -1,4 +1,4 @@
-/** What `vm get` and `explain vm` say about the backups of a VM. Pure. */
+/** Describes the backups of a VM for `vm get` and `explain vm`. Pure. */
 import { create } from "@bufbuild/protobuf";
 import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BackupCheckSchema, type VmBackups, VmBackupsSchema } from "#gen/api/blixard/v1/vm_pb.ts";

@@ -118,7 +118,7 @@ export interface TransferPlan {
 interface TransferPlace {
   readonly nodeId: string;
   readonly fields: Exclude<MessageInitShape<typeof TransferSchema>, Transfer>;
-  /** Whether the data is no longer there. It may throw to give up. */
+  /** Returns whether the data has left this place. It may throw to give up. */
   hasLeft(view: StoreView): boolean;
 }
 

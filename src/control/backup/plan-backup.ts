@@ -1,4 +1,4 @@
-/** What a backup must contain, and which node can read that. Pure. */
+/** Decides what a backup must contain, and which node can read that. Pure. */
 import { create } from "@bufbuild/protobuf";
 import { type BackupSettings, BackupSettingsSchema } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
@@ -71,7 +71,7 @@ function requireRequestedDisks(job: BackupJob, intent: VmIntent): void {
 }
 
 /**
- * Whether the VM's node has exactly the disks of its settings.
+ * Returns whether the VM's node has exactly the disks of its settings.
  * @throws BlixardError VM_STATE_CONFLICT if waiting would not help
  */
 function isReadyForBackup(vm: Vm): boolean {

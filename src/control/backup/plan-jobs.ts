@@ -84,7 +84,7 @@ export function planRunningJobs(view: KindView, begun: ReadonlySet<string>, nowM
     });
 }
 
-/** What the job occupies, with the number of jobs that may do so at the same time. */
+/** Returns the resources that the job occupies, each with the number of jobs that may use it at the same time. */
 function needsOf(view: KindView, kind: BackupJobKind, job: BackupJob): Readonly<Record<string, number>> {
   switch (kind) {
     case "backup": {

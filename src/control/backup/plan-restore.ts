@@ -1,6 +1,6 @@
 /**
- * What a backup says about its VM, and what a restore makes of that. Pure. Everyone who can write to the target chooses
- * these settings, so they are only a request, which passes the usual admission with the rights of its caller.
+ * Turns the settings in a backup into those of a restored VM. Pure. Everyone who can write to the target chooses these
+ * settings, so they are only a request, which passes the usual admission with the rights of its caller.
  */
 import { create, fromJsonString } from "@bufbuild/protobuf";
 import { type BackupImage, type BackupSettings, BackupSettingsSchema } from "#gen/api/blixard/node/v1/backup_pb.ts";

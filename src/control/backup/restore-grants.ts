@@ -1,6 +1,6 @@
 /**
- * What the settings in a backup give its VM. Without encryption, everybody who can write to the target can choose them,
- * and they then get the rights of the user who restores. So that user sees them. Pure.
+ * Describes what the settings in a backup give its VM. Without encryption, everybody who can write to the target can
+ * choose them, and they then get the rights of the user who restores. So that user sees them. Pure.
  */
 import { BlixardError } from "#base/errors.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";

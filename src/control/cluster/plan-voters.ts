@@ -19,7 +19,7 @@ export interface VoterNode {
   readonly server: boolean;
   /** Peer address of its member. Undefined: the node must not have one. */
   readonly peerUrl: string | undefined;
-  /** When its member was last given up. Other nodes are tried first. */
+  /** Its member was last given up at this time. Other nodes are tried first. */
   readonly givenUpTimeMs: number | undefined;
   /** Earlier nodes come first. A machine chooses its own ID, and must not get ahead of others with it. Default: 0. */
   readonly joinTimeMs?: number | undefined;
@@ -47,9 +47,9 @@ export interface VotersSnapshot {
 }
 
 export interface VoterLimits {
-  /** How long a voter may be unreachable before another node replaces it. */
+  /** Another node replaces a voter that has been unreachable for this long. */
   readonly graceMs: number;
-  /** How long a new member may take to start and catch up. */
+  /** A new member has this long to start and catch up. */
   readonly learnerTimeoutMs: number;
 }
 

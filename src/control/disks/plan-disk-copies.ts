@@ -26,7 +26,7 @@ export interface DiskCopyPlan {
   readonly placement: VmPlacement;
 }
 
-/** For one pass: each decision takes the earlier ones into account. */
+/** A planner serves one pass: each decision takes the earlier ones into account. */
 export type DiskCopyPlanner = (view: StoreView, vmId: string, timeMs: number) => DiskCopyPlan | undefined;
 
 const MAXIMUM_NAMED_NODES = 3;
@@ -150,7 +150,7 @@ function whyNotReplaced(view: StoreView, placement: VmPlacement, { toNodeId }: V
   return isWanted ? undefined : { reason: `the drain of ${toNodeId} has ended` };
 }
 
-/** Without figures, which change all the time. */
+/** The reason leaves out figures, because they change all the time. */
 function refuse(
   placement: VmPlacement,
   refusals: readonly PlacementRefusal[],

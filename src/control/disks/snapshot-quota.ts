@@ -47,7 +47,7 @@ export function createSnapshotQuota(cache: Pick<WatchCache, "snapshot" | "subscr
           bytesOfSnapshot({ intent: vm, placement: cache.snapshot().vm(id)?.placement }),
         );
       const answer = await send();
-      // Not with the caller's signal: by leaving early, it could get the next snapshot past the quota.
+      // Ignore the caller's signal: by leaving early, a caller could get the next snapshot past the quota.
       await succeeds(withDeadline(clock, REPORT_TIMEOUT_MS, undefined, awaitReport));
       return answer;
     }

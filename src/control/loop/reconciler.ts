@@ -13,7 +13,7 @@ export interface Reconciler {
   readonly name: string;
   /** Names of the kinds whose objects wake it. Changes of VMs and nodes always do. */
   readonly kinds?: readonly string[];
-  /** Whether changes of users, keys and certificate authorities wake it too. Default false. */
+  /** If true, changes of users, keys and certificate authorities wake it too. Default false. */
   readonly followsAccess?: boolean;
   /**
    * One pass: reads, decides, and writes within the term. Never retries by itself.
@@ -72,7 +72,7 @@ export interface ReconcilePass {
   readonly vmIds: ReadonlySet<string> | undefined;
   /** IDs of changed and deleted objects of its `kinds`. Undefined: check all. */
   readonly objectIds?: ReadonlySet<string> | undefined;
-  /** Whether nodes may have changed. */
+  /** True if nodes may have changed. */
   readonly nodesChanged: boolean;
   /** All reconcilers share one turn. End it between two of many objects, for example with `flatMapInTurns`. */
   readonly turns: Turns;

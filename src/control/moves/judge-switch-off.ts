@@ -38,7 +38,7 @@ export interface Obstacle {
     | "server_replacement"
     | "quorum";
   readonly message: string;
-  /** What to do. Absent: only wait. */
+  /** Suggests a fix. It is absent if the operator only needs to wait. */
   readonly hint?: string;
   /** It can end without the operator. */
   readonly temporary: boolean;
@@ -48,7 +48,7 @@ export interface SwitchOff {
   readonly safe: boolean;
   /** Those that need the operator come first. At most 50. */
   readonly obstacles: readonly Obstacle[];
-  /** What the cluster lacks while the machine is off. At most 50. */
+  /** Each names something that the cluster lacks while the machine is off. There are at most 50. */
   readonly warnings: readonly string[];
 }
 
@@ -59,9 +59,9 @@ export interface SwitchOffMember {
   readonly healthy: boolean;
 }
 
-/** What the view does not show. */
+/** The caller supplies these facts, because the store's view does not have them. */
 export interface SwitchOffFacts {
-  /** From `explainDrain`. */
+  /** `explainDrain` returns this list. */
   readonly remaining: readonly RemainingVm[];
   /** The node has just answered. Its lease outlives its machine by seconds. */
   readonly answers: boolean;

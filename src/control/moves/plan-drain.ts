@@ -24,7 +24,7 @@ import { type PlacementDecision, planPlacements } from "../scheduler/plan-placem
 /** Maximum number of VMs per node that are down at a time because of the drain. */
 export const MAXIMUM_LEAVING_VMS = 4;
 
-/** For each VM. Requesting the drain again allows as many more. */
+/** Each VM gets this many attempts. Requesting the drain again allows as many more. */
 export const MIGRATION_ATTEMPTS = 4;
 /** Together, the delays outlast the lease of a node that was lost, and the restart of a daemon. */
 const RETRY = { initialMs: 5_000, maximumMs: 20_000 };
@@ -46,7 +46,7 @@ export function planDrain(view: StoreView, limits: DrainLimits): readonly Depart
   return drainedNodeIds(view).flatMap((nodeId) => planNode(view, nodeId, limits));
 }
 
-/** Whether the plan may change only because time passes. */
+/** Returns whether a VM waits for its next attempt, so that time alone may change the plan. */
 export function waitsForRetry(view: StoreView, nowMs: number): boolean {
   return drainedNodeIds(view).some((nodeId) =>
     view
@@ -154,7 +154,7 @@ function drainTimeOf(view: StoreView, nodeId: string): number {
   return view.policy(nodeId)?.events?.find(({ change }) => change === "drain")?.timeMs ?? 0;
 }
 
-/** Where the VMs that may leave the node would go, oldest first. */
+/** Chooses new nodes for the VMs that may leave this one, oldest VM first. */
 function placeElsewhere(view: StoreView, nodeId: string, maximumVmsPerNode: number): IteratorObject<PlacementDecision> {
   const movable = vmsOn(view, nodeId).filter((vm) => mayLeave(view, nodeId, vm));
   if (movable.length === 0) return Iterator.from([]);
@@ -172,9 +172,9 @@ export interface RemainingVm {
   readonly name: string;
   /** It does not move: it waits for its node. */
   readonly stays: boolean;
-  /** Why no other node is suitable. Empty if the VM is moving, or will. */
+  /** These explain why no other node is suitable. The list is empty if the VM is moving, or will. */
   readonly refusals: readonly string[];
-  /** Why its guest could not move while it ran. Empty: it has not failed yet. */
+  /** Explains why its live migration failed. It is empty if none has failed yet. */
   readonly failure: string;
   /** Number of its migrations that have failed in this drain. */
   readonly failedAttempts: number;

@@ -19,12 +19,12 @@ import { requireSettledVolumes } from "../vm/operation-legality.ts";
 export interface MigrationRequest {
   /** Undefined: the node of its copy, or the one on which the VM fits best. */
   readonly toNodeId: string | undefined;
-  /** Without `toNodeId`: any node but this one. */
+  /** Without `toNodeId`, any node but this one may be chosen. */
   readonly exceptNodeId?: string;
   readonly reason: VmMoveReason;
   readonly trace: TraceContext | undefined;
   readonly timeMs: number;
-  /** Who requested it. Absent if the cluster decided it. */
+  /** It is absent if the cluster decided on the migration. */
   readonly caller?: string | undefined;
   readonly maximumVmsPerNode: number;
 }

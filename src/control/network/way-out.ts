@@ -1,4 +1,4 @@
-/** Whether egress lets a connection out, by the rules that the node's kernel has. Pure. */
+/** Decides whether egress lets a connection out, by the rules that the node's kernel has. Pure. */
 import type { KindView } from "#kinds/kind.ts";
 import { clusterAddressesIn } from "#kinds/network-members.ts";
 import { addressToNumber } from "#model/address-range.ts";

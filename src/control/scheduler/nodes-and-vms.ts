@@ -1,4 +1,4 @@
-/** What the scheduler needs to know of nodes and of the VMs that wait for one. */
+/** Declares the scheduler's view of nodes, and of the VMs that wait for one. */
 import type { Node, NodeResources } from "#model/cluster/node.ts";
 import type { Processor } from "#model/cluster/processor.ts";
 import type { VmSpec } from "#model/vm/vm.ts";

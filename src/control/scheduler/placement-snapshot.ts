@@ -65,7 +65,7 @@ function detachedVolumeBytes(view: StoreView): ReadonlyMap<string, number> {
   return bytes;
 }
 
-/** Those of its largest volume that has data. */
+/** Returns the nodes of the VM's largest volume that has data. */
 function nodesWithVolumes(view: StoreView, intent: VmIntent): readonly string[] | undefined {
   return volumesOf({ intent })
     .toSorted((left, right) => right.sizeBytes - left.sizeBytes)
@@ -74,7 +74,7 @@ function nodesWithVolumes(view: StoreView, intent: VmIntent): readonly string[] 
     .find((nodeIds) => nodeIds.length > 0);
 }
 
-/** Only the first few, because a refusal names no more. Few nodes are asked for them. */
+/** Returns only the first few names, because a refusal shows no more. Few nodes are asked for them. */
 function stoppedVmNames(view: StoreView, nodeId: string, project: string): readonly string[] {
   return Iterator.from(view.vmIdsOnNode(nodeId))
     .flatMap((vmId) => {

@@ -23,7 +23,7 @@ export interface PlacementSnapshot {
   readonly nodes: readonly SchedulableNode[];
   /** VMs that already have a node. */
   readonly placed: Pick<NeighbourIndex, "of">;
-  /** Those of them that will move. */
+  /** These placed VMs will move. */
   readonly leaving: Iterable<Neighbour>;
   /** Placed VMs with published ports whose numbers are fixed, including those that will move. */
   readonly publishers: Iterable<PortPublisher>;
@@ -34,12 +34,12 @@ export interface PlacementDecision {
   readonly vmId: string;
   /** Undefined: it stays pending. */
   readonly nodeId: string | undefined;
-  /** Why each node is not suitable. Empty if one was found. */
+  /** These explain why each node is not suitable. The list is empty if one was found. */
   readonly refusals: readonly PlacementRefusal[];
   readonly candidateCount: number;
   /** Number of suitable nodes. */
   readonly choiceCount: number;
-  /** If a node was found: why the first few others were not suitable. */
+  /** If a node was found, these explain why the first few others were not suitable. */
   readonly passedOver: readonly PlacementRefusal[];
 }
 

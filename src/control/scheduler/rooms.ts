@@ -1,5 +1,5 @@
 /**
- * Which nodes suit a VM, and how well. The results for all nodes are kept for the next VM with the same requirements:
+ * Rates how well each node suits a VM. The results for all nodes are kept for the next VM with the same requirements:
  * placing a VM changes only one node, and a server may place thousands of VMs on a thousand nodes at once.
  */
 import { whyReserved } from "#model/cluster/own-ports.ts";
@@ -19,12 +19,12 @@ export interface Room extends SchedulableNode {
   vmCount: number;
 }
 
-/** What all nodes are for VMs with the same requirements. Both arrays have one element per node. */
+/** Records how well each node fits VMs with the same requirements. Both arrays have one element per node. */
 export interface Fit {
   /** Usage of the node's fullest resource with such a VM. NaN if the node refuses it. */
   readonly shares: Float64Array;
   readonly refusals: (Refusal | undefined)[];
-  /** Why no node is suitable. It stays true, because placing more VMs never makes room. */
+  /** It is set once no node is suitable. It stays true, because placing more VMs never makes room. */
   explanation?: readonly PlacementRefusal[];
   /** Number of VMs placed when it was last up to date. */
   placedCount: number;
@@ -111,7 +111,7 @@ function shareOf(part: number, whole: number): number {
   return part === 0 ? 0 : part / whole;
 }
 
-/** Why the node is not suitable. `term` is the violated rule. */
+/** Explains why a node is not suitable. `term` is the violated rule. */
 export interface Refusal {
   readonly reason: Exclude<PlacementRefusalReason, "no_nodes">;
   readonly term?: string;

@@ -133,7 +133,7 @@ export function planSettings(
 }
 
 /**
- * Whether the operation gives the VM its pending settings.
+ * Returns whether the operation gives the VM its pending settings.
  * @throws BlixardError VM_STATE_CONFLICT if it should, but cannot
  */
 export function startsWithPendingSettings(view: StoreView, kind: ChangeKind, vm: Vm): boolean {

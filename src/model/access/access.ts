@@ -38,7 +38,7 @@ export interface TokenUse {
 /** A public key with a certificate. Certificates for other keys are refused, whatever they contain. */
 export interface CertifiedKey {
   readonly fingerprint: string;
-  /** When its certificate expires. */
+  /** The key's certificate expires at this time. */
   readonly expireTimeMs: number;
   /** `AuthorityState.generation` when its certificate was signed. Absent: 0. */
   readonly generation?: number | undefined;
@@ -59,7 +59,7 @@ export interface NodeKeys {
   readonly isRevoked?: boolean | undefined;
   /** Newest last. The previous one stays until its certificate expires. */
   readonly keys: readonly CertifiedKey[];
-  /** What the node and its member have reported during the last replacement of the authorities. */
+  /** The node and its member reported these two during the last replacement of the authorities. */
   readonly trust?: HeldTrust | undefined;
   readonly memberTrust?: HeldTrust | undefined;
 }
@@ -79,10 +79,10 @@ export const accessLimits = {
 
 export const DEFAULT_TOKEN_LIFETIME_MS = 3_600_000;
 
-/** What the cluster knows about a key that it accepts. */
+/** An accepted key belongs to a node, to a server, or to a user with these grants. */
 export type KeyAccess = "node" | "server" | Grants;
 
-/** Only the roles and rights, without empty parts, so that equal ones compare as equal. */
+/** Returns only the roles and rights, without empty parts, so that equal grants compare as equal. */
 export function grantsOf({ role, projects, rights }: Grants): Grants {
   return { role, ...(projects?.size ? { projects } : {}), ...(rights?.length ? { rights } : {}) };
 }

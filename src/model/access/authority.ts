@@ -28,9 +28,9 @@ export interface AuthorityState {
   readonly peers: readonly TrustedAuthority[];
   /** Undefined unless an administrator's replacement runs. */
   readonly replacement: Replacement | undefined;
-  /** When the last one ended. */
+  /** The last replacement ended at this time. */
   readonly replaceTimeMs: number | undefined;
-  /** How often a replacement has changed the authority that signs for nodes and users. */
+  /** Counts the replacements that have changed the authority that signs for nodes and users. */
   readonly generation: number;
   /** Oldest first. With them, a client that was away gets from its authority to the present one. */
   readonly successions: readonly Succession[];

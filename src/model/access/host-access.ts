@@ -1,6 +1,6 @@
 /**
- * What a VM or an object takes from the hosts, which all projects share. Each such power needs a right, and has bounds
- * that no right lifts. Every request that creates, changes or restores something passes `requirePowers`. Pure.
+ * Checks what a VM or an object takes from the hosts, which all projects share. Each such power needs a right, and has
+ * bounds that no right lifts. Every request that creates, changes or restores something passes `requirePowers`. Pure.
  */
 import type { Node } from "../cluster/node.ts";
 import { type HostPort, whyReserved } from "../cluster/own-ports.ts";
@@ -15,7 +15,7 @@ export interface Power {
   readonly right: Right;
   /** Errors name this field of the request. */
   readonly field: string;
-  /** What exactly is taken. Another value needs the right again. */
+  /** Names exactly what is taken from the host. Another value needs the right again. */
   readonly value: string;
   /** The hosts listen at this port. */
   readonly port?: HostPort | undefined;

@@ -7,7 +7,7 @@ export const userRoles = ["viewer", "operator", "admin"] as const;
 /** Each role includes the permissions of the ones before it. */
 export type UserRole = (typeof userRoles)[number];
 
-/** What reaches beyond a project or endangers its backups, with the role in the whole cluster that includes it. */
+/** These rights reach beyond a project or endanger its backups. Each names the cluster-wide role that includes it. */
 const rightRules = {
   "host-bridges": { role: "operator", what: "connect to bridges of hosts" },
   "host-ports": { role: "operator", what: "use ports and addresses of hosts" },
@@ -45,7 +45,7 @@ export function isUserRole(required: RequiredRole): required is UserRole {
   return userRoles.some((role) => role === required);
 }
 
-/** Where the caller of a method must have the role. `MethodScope` in the API describes them. */
+/** The caller of a method must have its role in one of these scopes. `MethodScope` in the API describes them. */
 export type Scope = "project" | "any-project" | "nodes" | "cluster";
 
 /** Decides before the request is read. With the scope `project`, `requireRole` must follow. */
@@ -112,13 +112,13 @@ export function defaultProjectOf(principal: Principal): string | undefined {
   return projects.length === 1 ? projects[0] : undefined;
 }
 
-/** What a list or a watch asks for. The caller's role in `project` was checked. */
+/** A list or a watch asks for these projects. The caller's role in `project` was checked. */
 export interface ProjectSelection {
   readonly project: string;
   readonly allProjects: boolean;
 }
 
-/** Whether the objects of a project belong to the list. */
+/** Returns a filter that accepts the projects whose objects belong in the list. */
 export function selectProjects(principal: Principal, selection: ProjectSelection): (project: string) => boolean {
   return (project) => (selection.allProjects ? maySee(principal, project) : project === selection.project);
 }

@@ -1,4 +1,4 @@
-/** What a backup consists of, and where it is kept. `docs/reference/backup-format.md` describes its form on a target. */
+/** Declares the parts of a backup and where it is kept. `docs/reference/backup-format.md` describes its stored form. */
 import type { Secret } from "#base/secret.ts";
 import type { EndpointBounds } from "./endpoint-reach.ts";
 
@@ -31,10 +31,10 @@ export const MINIMUM_KEY_BYTES = 32;
 /** IDs are names of objects on the target, so they are not encrypted. */
 export const BACKUP_ID = /^[a-z0-9][a-z0-9-]{0,63}$/;
 
-/** How complete the guest's file systems are on the disks. `running`: as after a power cut. `none`: it is a detached volume. */
+/** Records the state of the guest's file systems. `running` is as after a power cut; `none` is a detached volume. */
 export type BackupGuest = "frozen" | "running" | "stopped" | "none";
 
-/** What the creator of a backup says about it. */
+/** The creator of a backup supplies this description. */
 export interface BackupDescription {
   readonly id: string;
   /** The cluster that wrote it. Retention never removes the backups of another cluster. */
@@ -61,9 +61,9 @@ export interface BackupSummary extends BackupDescription {
   readonly parts: readonly BackupPart[];
   /** Size of the chunks that are not zeros, before compression. A restore needs this much room. */
   readonly dataBytes: number;
-  /** What was read, because it may have changed. */
+  /** The backup read this many bytes, because they may have changed. */
   readonly readBytes: number;
-  /** What this backup added to the target, after compression. */
+  /** The backup added this many bytes to the target, after compression. */
   readonly addedBytes: number;
   readonly durationMs: number;
 }
@@ -99,7 +99,7 @@ export interface PartSource extends BackupPart {
 export interface ChangeHint {
   /** Identifies the moment that is read. The backup keeps it. */
   readonly mark: string;
-  /** Where the bitmaps begin. They count only if the target has this backup, with this mark. */
+  /** The bitmaps begin at this backup. They count only if the target has it, with this mark. */
   readonly since: { readonly backupId: string; readonly mark: string } | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** Where the S3 server of a target may be. By default, it is where a guest with egress could connect. Pure. */
+/** Limits the addresses of a target's S3 server, by default to those that a guest with egress can reach. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { addressToNumber } from "../address-range.ts";
 import { type ClusterAddresses, findEgressObstacle } from "../network/egress.ts";

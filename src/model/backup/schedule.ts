@@ -1,4 +1,4 @@
-/** When a policy runs: a cron expression in a time zone. Pure. */
+/** Computes when a backup policy runs, from a cron expression and a time zone. Pure. */
 import { Cron } from "croner";
 import { unlessThrown } from "#base/errors.ts";
 import { describe, invalid } from "../names.ts";

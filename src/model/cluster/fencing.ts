@@ -17,8 +17,8 @@ const MAXIMUM_MARGIN_MS = 3_000;
 const MARGIN_SHARE = 0.25;
 
 /**
- * How long guests run on after their daemon has stopped. It usually stops only to start again, for example for an
- * upgrade.
+ * Guests keep running for this long after their daemon has stopped. It usually stops only to start again, for example
+ * for an upgrade.
  */
 export const PLANNED_ABSENCE_MS = 60_000;
 

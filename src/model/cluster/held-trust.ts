@@ -1,4 +1,4 @@
-/** Which certificate authorities a node or its member uses. */
+/** Identifies the certificate authorities that a node or its member uses. */
 export interface HeldTrust {
   /** Hash of those that it trusts. */
   readonly bundle: string;

@@ -10,7 +10,7 @@
 export const LEASE_TTL_MS = 15_000;
 
 export const heartbeatTiming = {
-  /** Also with a long lease: when the usual one is enough again, the node must learn it soon. */
+  /** A long lease keeps this interval, because the node must learn soon that the usual lease is enough again. */
   intervalMs: LEASE_TTL_MS / 5,
   /** If the node's server has not answered after this time, the other servers are asked too. */
   askOthersAfterMs: 750,

@@ -1,4 +1,4 @@
-/** Which nodes can have a private network. Pure. */
+/** Decides which nodes can have a private network. Pure. */
 import type { NodeRegistration } from "./node.ts";
 import type { PrivateNetwork } from "../network/network.ts";
 

@@ -1,6 +1,6 @@
 /** Connections between nodes, and which clocks are wrong. Pure. */
 
-/** What one node measures when it calls another. */
+/** A node measures these values when it calls another. */
 export interface NodeLink {
   readonly nodeId: string;
   readonly roundTripMs: number;
@@ -18,8 +18,8 @@ export function provenOffsetMs({ clockOffsetMs, roundTripMs }: Omit<NodeLink, "n
 }
 
 /**
- * How far each clock is at least ahead of the cluster's, which is the median. So if this node's clock is wrong, the
- * others are not blamed. Of two clocks, nobody can tell which is wrong: this node's counts as right.
+ * Returns how far each clock is at least ahead of the cluster's, which is the median. So if this node's clock is wrong,
+ * the others are not blamed. Of two clocks, nobody can tell which is wrong: this node's counts as right.
  */
 export function compareClocks(ownNodeId: string, links: readonly NodeLink[]): ReadonlyMap<string, number> {
   const own = { nodeId: ownNodeId, clockOffsetMs: 0, roundTripMs: 0 };

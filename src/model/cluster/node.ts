@@ -43,7 +43,7 @@ export interface NodeRegistration {
   readonly acceleratorReason: string;
   /** The host could have KVM, but guests are emulated. */
   readonly lacksKvm?: boolean | undefined;
-  /** Which limits of guests do not apply, and why. Absent or empty: all apply. */
+  /** Names the limits of guests that do not apply, with the reason. It is absent or empty if all apply. */
   readonly missingLimits?: string | undefined;
   readonly hypervisorVersion: string;
   /** Absent: unknown. The node still refuses guests that it cannot run. */
@@ -69,7 +69,7 @@ export interface NodeRegistration {
   readonly isEgressUnguarded?: boolean | undefined;
   /** Absent: it cannot have private networks. */
   readonly tunnel?: TunnelEndpoint | undefined;
-  /** Why it has no tunnel, and what to do. */
+  /** Explains why the node has no tunnel, and suggests a fix. */
   readonly noTunnelReason?: string | undefined;
   /** Used by constraints of VMs. */
   readonly labels: Readonly<Record<string, string>>;

@@ -15,7 +15,7 @@ export interface OwnPorts {
   readonly purpose: string;
 }
 
-/** Why a guest cannot have the port. Undefined: it can. */
+/** Returns why a guest cannot have the port, or undefined if it can. */
 export function whyReserved(own: readonly OwnPorts[], { protocol, hostPort }: HostPort): string | undefined {
   const found = own.find((each) => each.protocol === protocol && hostPort >= each.first && hostPort <= each.last);
   if (found === undefined) return undefined;

@@ -1,5 +1,5 @@
 /**
- * What the processors of nodes offer, and which of it guests get. Pure.
+ * Describes what the processors of nodes offer, and decides which of it guests get. Pure.
  *
  * A guest's processor (`cpu`) is written as for QEMU: a model, then features that are added or removed, as in
  * `EPYC-v2,+amd-ssbd`. A model with a version is the same on every node. The model `host` has all features of its node,
@@ -99,7 +99,7 @@ export function isHostCpu(cpu: string): boolean {
   return parseCpu(cpu).model === HOST_CPU;
 }
 
-/** Why the node cannot run a guest with this processor, as the rest of a sentence about the node. Undefined: it can. */
+/** Returns why the node cannot run a guest with this processor, as the rest of a sentence about the node. */
 export function findLack(offered: Processor, { cpu, cpuVendor, cpuFeatures = [] }: GuestProcessor): string | undefined {
   if (cpuVendor !== undefined && cpuVendor !== offered.vendor) {
     return `has a processor of ${offered.vendor}, not ${cpuVendor}`;
@@ -117,7 +117,7 @@ function listFeatures(features: readonly string[]): string {
   return [...named, ...(named.length === MAXIMUM_NAMED_FEATURES ? ["…"] : [])].join(", ");
 }
 
-/** What a guest gets that boots with this processor. The node must be able to run it. */
+/** Returns the processor that a guest gets when it boots with `wanted`. The node must be able to run it. */
 export function planBootProcessor(offered: Processor, wanted: string): GuestProcessor {
   const { model, added } = parseCpu(wanted);
   if (model !== HOST_CPU) {
@@ -131,7 +131,7 @@ export function planBootProcessor(offered: Processor, wanted: string): GuestProc
   return processorOfGuest(offered, [HOST_CPU, ...hidden.map((feature) => `-${feature}`)].join(","));
 }
 
-/** What a guest sees that runs on this node. */
+/** Returns the processor that a running guest sees on this node. */
 export function processorOfGuest(offered: Processor, cpu: string): GuestProcessor {
   const { model, removed } = parseCpu(cpu);
   if (model !== HOST_CPU) return { cpu, cpuVendor: offered.vendor };

@@ -1,4 +1,4 @@
-/** Where an image came from, so that an export can name it. Pure. */
+/** Records where an image came from, so that an export can name it. Pure. */
 import { parseOrigin } from "../applied.ts";
 import { describe, invalid } from "../names.ts";
 import { parseChoice } from "../vm/vm-field-kinds.ts";

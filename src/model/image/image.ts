@@ -49,7 +49,7 @@ export interface ImageManifest {
 /** The guest that a template was made from. Its clones continue where it was. */
 export interface SavedGuest {
   readonly machine: SavedMachine;
-  /** How long the guest had booted, which its clones do not. */
+  /** The guest took this long to boot. Its clones skip that time. */
   readonly bootMs: number;
   /** The spec of the VM that was saved. */
   readonly spec: VmSpec;
@@ -57,7 +57,7 @@ export interface SavedGuest {
   readonly fromImage: boolean;
 }
 
-/** What a saved guest can continue on. */
+/** A saved guest can continue only on such a machine. */
 export interface SavedMachine extends GuestProcessor {
   /** Major and minor version of the hypervisor that the guest booted on, for example "7.2". */
   readonly hypervisorVersion: string;
@@ -116,7 +116,7 @@ export interface MaterializedDisk {
   readonly firmware: DiskFirmware;
 }
 
-/** On the kernel command line of container images: the demo image's first process then starts the image's program. */
+/** Container images boot with this kernel argument. The demo image's first process then starts their program. */
 export const CONTAINER_WORKLOAD = "blixard.workload=container";
 
 export function isContainerImage({ commandLine }: Pick<ImageManifest, "commandLine">): boolean {

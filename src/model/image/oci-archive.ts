@@ -1,7 +1,7 @@
 /** Recognizes container images that were saved to one file, by `skopeo copy`, `docker save` or `podman save`. Pure. */
 import { TAR_BLOCK_BYTES } from "#base/tar-header.ts";
 
-/** How many bytes `isOciArchive` looks at. */
+/** `isOciArchive` looks at this many bytes. */
 export const OCI_ARCHIVE_BYTES = 8192;
 
 /**

@@ -17,7 +17,7 @@ const decidedFields = [
 /** A VM gets these from its template, unless it has its own. */
 const inheritedFields = [...decidedFields, "renewCommand"] satisfies readonly VmFieldName[];
 
-/** What a file can say about the VM that is saved for a template. It has no other disks, and always the agent. */
+/** A file can set these fields of a template's VM. That VM has no other disks, and always has the agent. */
 export const templateFields: readonly VmFieldName[] = [
   "image",
   "network",

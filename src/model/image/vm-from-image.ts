@@ -1,5 +1,5 @@
 /**
- * How the spec of a request becomes the settings of a VM. Pure.
+ * Turns the spec of a request into the settings of a VM. Pure.
  *
  *   request ──parseNewVmSpec──► values, each valid by itself ──fitToImage──► settings that fit each other and the image
  *
@@ -38,7 +38,7 @@ export interface NewVm extends Pick<VmIntent, "appliedFrom" | "secretReferences"
   readonly timeMs: number;
   /** Context of the request's span: the origin of this VM. */
   readonly trace: TraceContext | undefined;
-  /** Who requested it, as in the audit log. */
+  /** Names the caller as the audit log does. */
   readonly caller: string;
 }
 

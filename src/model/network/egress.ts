@@ -1,6 +1,6 @@
 /**
- * Where guests with egress may connect. Pure. The egress guard gives these rules to the kernel, and `explain connection`
- * applies them to one address. Guests have only IPv4.
+ * Defines where guests with egress may connect. Pure. The egress guard gives these rules to the kernel, and `explain
+ * connection` applies them to one address. Guests have only IPv4.
  */
 import { isWithin, PRIVATE_RANGES } from "../vm/egress-ranges.ts";
 import type { NetworkService } from "./network.ts";
@@ -14,12 +14,12 @@ export const CLOSED_RANGES = [
   ...["168.63.129.16/32", "100.100.100.200/32", "192.0.0.192/32"],
 ];
 
-/** What guests must be kept from, as the cluster knows it. */
+/** Guests with egress must not reach these addresses and ports of the cluster. */
 export interface ClusterAddresses {
   readonly nodeAddresses: readonly string[];
   /** UDP. */
   readonly tunnelPorts: readonly number[];
-  /** Where services answer at their floating addresses. */
+  /** Services answer on these ports of their floating addresses. */
   readonly floatingPorts: readonly FloatingPort[];
 }
 
@@ -40,7 +40,7 @@ export function floatingPortOf({
     : [{ address: floatingAddress, protocol, port: published?.hostPort ?? port }];
 }
 
-/** Why the kernel refuses a connection. Undefined: it allows it. The host's resolvers answer at port 53 in any case. */
+/** Returns why the kernel refuses a connection, if it does. The host's resolvers answer at port 53 in any case. */
 export function findEgressObstacle(
   { nodeAddresses, tunnelPorts, floatingPorts }: ClusterAddresses,
   ranges: readonly string[],

@@ -41,7 +41,7 @@ export function readPublished(text: string): NetworkService["published"] {
   return isValid && isOnEveryMachine(hostAddress) ? { hostAddress, hostPort } : undefined;
 }
 
-/** Whether one machine of a LAN can have this address. */
+/** Returns whether one machine of a LAN can have this address. */
 export function isLanAddress(text: string): boolean {
   const isSpecial = text === ANY_ADDRESS || /^(?:0|127|169\.254)\./.test(text) || Number.parseInt(text, 10) >= 224;
   return addressToNumber(text) !== undefined && !isSpecial;

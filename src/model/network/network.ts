@@ -88,7 +88,7 @@ export type HealthCheck = { readonly kind: "tcp" } | { readonly kind: "http"; re
 
 export type CheckResult = Omit<VmCheck, "serviceName">;
 
-/** How other nodes send packets to a node. It is part of the node's registration. */
+/** Other nodes send a node's packets to this endpoint. It is part of the node's registration. */
 export interface TunnelEndpoint {
   readonly address: string;
   /** UDP port of VXLAN. */

@@ -1,4 +1,4 @@
-/** What the rules of a network say about a new connection. The kernel's rules are built to give the same answer. Pure. */
+/** Applies the rules of a network to a new connection. The kernel's rules are built to give the same answer. Pure. */
 import { matchesTerm } from "../vm/label-term.ts";
 import type { NetworkRule, PortRange, Selector } from "./network.ts";
 

@@ -1,4 +1,4 @@
-/** Which VMs get the new connections of a service. Servers and nodes use the same rule. Pure. */
+/** Decides which VMs get the new connections of a service. Servers and nodes use the same rule. Pure. */
 import type { Vm } from "../vm/vm.ts";
 import { GUEST_ARRIVED } from "../vm/vm-migration.ts";
 import type { NetworkService } from "./network.ts";
@@ -35,7 +35,7 @@ export function serves(
   return member.hasMoved && !member.failingServiceIds.includes(id);
 }
 
-/** Why a VM that the service selects gets no new connections. Empty: it gets them. */
+/** Returns why a VM that the service selects gets no new connections, or an empty text if it gets them. */
 export function whyNotServing(service: Pick<NetworkService, "id" | "selector" | "check">, vm: Vm): string {
   const health = healthOf(vm);
   if (serves(service, { ...health, labels: vm.intent.spec.labels })) return "";

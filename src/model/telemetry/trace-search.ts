@@ -15,7 +15,7 @@ export interface TraceQuery {
   readonly limit: number;
 }
 
-/** What one project has of a trace. Names are those of its first span. */
+/** Summarizes one project's part of a trace. Names are those of its first span. */
 export interface TraceSummary {
   readonly traceId: string;
   readonly project: string;

@@ -1,4 +1,4 @@
-/** How every signal about a VM names it. */
+/** Defines the attributes by which every signal names a VM. */
 
 export interface VmIdentity {
   readonly vmId: string;

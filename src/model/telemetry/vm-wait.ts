@@ -2,7 +2,7 @@
 import type { TraceContext } from "#base/trace-context.ts";
 import { vmAttributes, type VmIdentity } from "./vm-attributes.ts";
 
-/** What follows "waits" in a sentence. */
+/** Each text follows the word "waits" in a sentence. */
 export const waitReasons = {
   scheduler: "for the scheduler",
   suitable_node: "for a suitable node",

@@ -9,7 +9,7 @@ export const MAXIMUM_SSH_KEYS = 32;
 const MAXIMUM_SSH_KEY_LENGTH = 4096;
 export const MAXIMUM_USER_DATA_BYTES = 64 * 1024;
 
-/** Whether the text looks like a public key (valid or not) and not like a file's path. */
+/** Returns whether the text looks like a public key (valid or not) and not like a file's path. */
 export function looksLikeSshKey(text: string): boolean {
   return /^(?:sk-)?(?:ssh|ecdsa)-[a-z0-9@.-]+[ \t]/.test(text);
 }
@@ -65,7 +65,7 @@ function isWholeKey(line: string): boolean {
   return offset === bytes.length && String.fromCharCode(...bytes.subarray(4, 4 + view.getUint32(0))) === type;
 }
 
-/** How cloud-init recognizes the kind of user data. A longer marker comes before one that it begins with. */
+/** cloud-init recognizes the kind of user data by these markers. A marker comes before any that is its prefix. */
 const USER_DATA_MARKERS = [
   "#!",
   "#cloud-config-archive",
@@ -83,7 +83,7 @@ export function markerOf(userData: string): (typeof USER_DATA_MARKERS)[number] |
   return USER_DATA_MARKERS.find((marker) => start.startsWith(marker));
 }
 
-/** Why cloud-init would ignore it, with a warning that only appears in the guest. */
+/** Returns why cloud-init would ignore the user data. Its own warning would appear only in the guest. */
 function whyIgnored(userData: string): string | undefined {
   const marker = markerOf(userData);
   if (marker === "## template: jinja") {

@@ -20,7 +20,7 @@ import { changeDisksOn, olderDisksOf, retireDisksOn } from "./vm-disk-sets.ts";
 import { type DiskDifference, nextEpoch, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
 import type { VmAssignment, VmSpec } from "./vm.ts";
 
-/** What the first node reports. */
+/** The node that runs the VM reports these changes of its copy. */
 export type DiskCopyChange =
   /** This copy has all data. */
   | { readonly kind: "complete"; readonly epoch: number }
@@ -128,7 +128,7 @@ function endCopy(placement: VmPlacement, which: "diskCopy" | "nextDiskCopy", end
   };
 }
 
-/** When a complete copy is compared next. Making it was a comparison, too. */
+/** Returns when a complete copy is compared next. Making the copy counts as a comparison. */
 export function nextScrubTimeMs({ timeMs, scrub, scrubRequestTimeMs }: VmDiskCopy, intervalMs: number): number {
   return scrubRequestTimeMs === undefined ? (scrub?.timeMs ?? timeMs) + intervalMs : 0;
 }
@@ -171,7 +171,7 @@ export function refusedDiskCopy({ nodeId, epoch, diskCopy }: VmPlacement, reason
   return { ...diskCopy, ...nowhere, epoch: diskCopy?.epoch ?? epoch, state: "ended", timeMs, reason };
 }
 
-/** Whether the node may act on its change: let its guest write, or rely on the copy. */
+/** Returns whether the node may act on its change: let its guest write, or rely on the copy. */
 export function acceptsDiskCopyChange(
   placement: VmPlacement | undefined,
   nodeId: string,

@@ -43,7 +43,7 @@ export function parseGuestPath(path: string, field: string): string {
   throw invalid(field, "the path is not valid", `Use 1 to ${MAXIMUM_GUEST_PATH_BYTES} bytes, without a null byte.`);
 }
 
-/** Whether a relative path names something below the directory in which it begins. */
+/** Returns whether a relative path names something below the directory in which it begins. */
 export function isPathBelow(path: string): boolean {
   return !path.includes("\0") && path.split("/").every((name) => name !== "" && name !== "." && name !== "..");
 }

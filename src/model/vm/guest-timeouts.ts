@@ -1,6 +1,6 @@
 /**
- * How long guests may take to boot and to shut down. The defaults depend on the node and on the image, so the spec has 0
- * unless the user has chosen a time.
+ * Decides how long guests may take to boot and to shut down. The defaults depend on the node and on the image, so the
+ * spec has 0 unless the user has chosen a time.
  */
 import type { Accelerator, VmAssignment } from "./vm.ts";
 

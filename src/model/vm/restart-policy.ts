@@ -8,7 +8,7 @@ import type { RestartPolicy } from "./vm.ts";
 export interface RestartHistory {
   /** Number of previous consecutive exits without a healthy period between them. */
   readonly consecutiveEnds: number;
-  /** How long the guest had been ready, in monotonic time. Undefined: it was never ready. */
+  /** The guest had been ready for this long, in monotonic time. Undefined: it was never ready. */
   readonly readyForMs: number | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** How the disk sets of a VM follow its moves and the reports of its nodes. `disks/disk-set.ts` says when they end. Pure. */
+/** Updates a VM's disk sets after its moves and its nodes' reports. `disks/disk-set.ts` says when they end. Pure. */
 import {
   type Cause,
   changeDiskSets,

@@ -6,7 +6,7 @@ export interface VmDisk {
   readonly name: string;
   readonly sizeBytes: number;
   readonly kind: "ephemeral" | "persistent";
-  /** Where a container image mounts it. */
+  /** A container image mounts the disk at this path. */
   readonly path?: string | undefined;
   /** Every disk of an effective spec has this, and no other. See `vm-volumes.ts`. */
   readonly volume?: DiskVolume | undefined;

@@ -35,7 +35,7 @@ export type VmExitCause = (typeof vmExitCauses)[number];
 
 export interface VmExit {
   readonly cause: VmExitCause;
-  /** How the program of a container image ended: with an exit code or by a signal. Never those of the hypervisor. */
+  /** The exit code and the signal are those of a container image's program, never those of the hypervisor. */
   readonly exitCode: number | undefined;
   readonly signal: string | undefined;
   readonly timeMs: number;

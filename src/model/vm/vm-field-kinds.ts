@@ -6,7 +6,7 @@ import { parseLabelTerm } from "./label-term.ts";
 import { describe, hasControlCharacter, invalid } from "../names.ts";
 import { formatDuration, formatSize, parseSize } from "#base/quantity.ts";
 
-/** What it takes until another value of a field has an effect. With "never", it takes another VM. */
+/** A new value of a field takes effect at one of these points. With "never", it needs a new VM. */
 export type ChangeCost = "at-once" | "next-start" | "new-root-disk" | "never";
 
 export interface FieldWords {

@@ -30,7 +30,7 @@ export interface LogPiece extends LogPosition {
   readonly isLast: boolean;
 }
 
-/** How much a node has of a part: up to `offset`. */
+/** A node has this part of the log up to `offset`. */
 export interface LogPart extends LogPosition {
   readonly isComplete: boolean;
 }
@@ -51,7 +51,7 @@ export interface EarlierStay {
   readonly isExpected: boolean;
 }
 
-/** Where a node sends the parts that it has of a VM that is not there. */
+/** A node sends its parts of the log to this destination when the VM is not on that node. */
 export type LogDestination =
   /** `owner`: the VM's node. `relay`: it has no new node yet, and the sender may be switched off before it has one. */
   | { readonly kind: "owner" | "relay"; readonly address: string }
@@ -106,7 +106,7 @@ export function partsOf(files: readonly LogFile[]): readonly LogPart[] {
   return [...lastFiles.values()].map((last) => ({ ...endOf(last), isComplete: last.kind === "end" }));
 }
 
-/** What to append to which files. Bytes that the node has already are left out, so a piece may be sent again. */
+/** Returns the bytes to append to each file. It skips those that the node already has, so a piece may be sent again. */
 export function planAppend(files: readonly LogFile[], piece: LogPiece): readonly (readonly [string, Uint8Array])[] {
   const { epoch } = piece;
   const last = files.findLast((file) => file.epoch === epoch);

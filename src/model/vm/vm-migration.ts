@@ -20,7 +20,7 @@ import { retireDisksOn } from "./vm-disk-sets.ts";
 import type { VmMigration, VmPlacement } from "./vm-placement.ts";
 import type { VmAssignment, VmStatus } from "./vm.ts";
 
-/** What node A says about its guest. */
+/** The sending node reports one of these outcomes for its guest. */
 export type MigrationEnd =
   /** It is complete on the other node, and is halted on both. */
   { readonly kind: "arrived"; readonly haltTimeMs: number } | { readonly kind: "called_off"; readonly failure: string };

@@ -106,7 +106,7 @@ function parsePorts(value: unknown, field: string): readonly PublishedPort[] {
   return ports;
 }
 
-/** Where this TCP port of the guest is published. */
+/** Finds the published port that forwards to this TCP port of the guest. */
 export function publishedPortOf(network: VmNetwork, guestPort: number): PublishedPort | undefined {
   if (network.kind !== "user") return undefined;
   return network.ports.find((port) => port.protocol === "tcp" && port.guestPort === guestPort);
@@ -122,7 +122,6 @@ export function egressRangesOf(network: VmNetwork): readonly string[] {
   return (network.kind === "user" && network.egressRanges) || [];
 }
 
-/** Whether every machine has this address. */
 export function isOnEveryMachine(hostAddress: string): boolean {
   return hostAddress === ANY_ADDRESS || hostAddress.startsWith("127.");
 }
@@ -133,7 +132,7 @@ export function requiredAddressesOf(network: VmNetwork): readonly string[] {
   return network.ports.map(({ hostAddress }) => hostAddress).filter((address) => !isOnEveryMachine(address));
 }
 
-/** Whether both cannot be used on the same machine. */
+/** Returns whether the two ports cannot both be used on one machine. */
 export function portsCollide(left: Omit<PublishedPort, "guestPort">, right: Omit<PublishedPort, "guestPort">): boolean {
   if (left.hostPort === 0 || left.hostPort !== right.hostPort || left.protocol !== right.protocol) return false;
   return (

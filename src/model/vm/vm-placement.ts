@@ -1,4 +1,4 @@
-/** Where the scheduler has put a VM and the copy of its disks, how the VM moves, and why nodes were refused. */
+/** Declares where the scheduler has put a VM and its disk copy, how the VM moves, and why nodes were refused. */
 import type { TraceContext } from "#base/trace-context.ts";
 import type { DiskSet } from "../disks/disk-set.ts";
 import type { DiskVolume, VmDisk } from "./vm-disk.ts";
@@ -24,7 +24,7 @@ export interface VmPlacement {
   readonly counts?: { readonly restarts: number; readonly reboots: number } | undefined;
   /** Under way, or called off. See `vm-migration.ts`. */
   readonly migration?: VmMigration | undefined;
-  /** On a second node, or ended. See `disk-copy.ts`. */
+  /** The copy is on a second node, or has ended. See `disk-copy.ts`. */
   readonly diskCopy?: VmDiskCopy | undefined;
   /** It is being filled on a third node to replace the complete copy, or has ended. */
   readonly nextDiskCopy?: VmDiskCopy | undefined;
@@ -51,9 +51,9 @@ export interface VmDiskCopy {
   /** Identifies this copy. The VM gets it as its epoch if it starts from the copy. */
   readonly epoch: number;
   readonly state: "copying" | "complete" | "ended";
-  /** When it got this state. */
+  /** The copy has had its state since this time. */
   readonly timeMs: number;
-  /** Why it ended. */
+  /** Explains why the copy ended. */
   readonly reason: string;
   /** Number of the VM's copies that have failed in a row, including this one if it has. */
   readonly failures?: number | undefined;
@@ -75,7 +75,7 @@ export interface DiskScrub {
 
 export interface DiskDifference {
   readonly disk: string;
-  /** In whole blocks of 4 KiB. */
+  /** The count covers whole blocks of 4 KiB. */
   readonly bytes: number;
 }
 
@@ -93,13 +93,12 @@ export interface VmMigration {
   readonly timeMs: number;
   /** Trace of the move. */
   readonly trace: TraceContext | undefined;
-  /** Who requested it. Absent if the cluster decided it. */
+  /** It is absent if the cluster decided on the migration. */
   readonly caller?: string | undefined;
-  /** Why it was called off. Empty: it is under way. */
+  /** Explains why the migration was called off. It is empty while the migration is under way. */
   readonly failure: string;
   /** A user has called it off. */
   readonly isCancelled?: boolean | undefined;
-  /** When it was called off. */
   readonly failureTimeMs?: number | undefined;
   /** Number of migrations of the same drain that have failed before this one. Default 0. */
   readonly earlierFailures?: number;
@@ -107,17 +106,17 @@ export interface VmMigration {
 
 /** One decision of the scheduler. */
 export interface PlacementEvent {
-  /** While the VM is pending: since when. */
+  /** While the VM is pending, this is the time at which it began to wait. */
   readonly timeMs: number;
   /** Undefined: no node was suitable. */
   readonly nodeId: string | undefined;
-  /** Of the placement that it made. Undefined: it made none. */
+  /** The decision made the placement with this epoch. It is undefined if the decision made none. */
   readonly epoch?: number | undefined;
   /** Number of suitable nodes. */
   readonly choiceCount: number;
-  /** Why other nodes were not suitable. */
+  /** These explain why other nodes were not suitable. */
   readonly refusals: readonly PlacementRefusal[];
-  /** Why the VM left its previous node. */
+  /** Explains why the VM left its previous node. */
   readonly move: VmMove | undefined;
 }
 
@@ -130,7 +129,7 @@ export interface VmMove {
   readonly timeMs: number;
   /** Trace of the move. */
   readonly trace: TraceContext | undefined;
-  /** Who requested it. Absent if the cluster decided it. */
+  /** It is absent if the cluster decided on the move. */
   readonly caller?: string | undefined;
 }
 

@@ -26,7 +26,7 @@ export interface VmSnapshot {
   readonly guest: SnapshotGuest;
 }
 
-/** What the guest did at that moment. `frozen`: its file systems were complete on the disks. */
+/** The guest was in one of these states at the snapshot. `frozen` means that its file systems were complete on disk. */
 export const snapshotGuests = ["stopped", "running", "frozen"] as const;
 export type SnapshotGuest = (typeof snapshotGuests)[number];
 
@@ -44,7 +44,7 @@ export interface SnapshotRecord {
   readonly snapshots: readonly KeptSnapshot[];
   /** Tags that the disks may still have, but need not. */
   readonly discarded: readonly string[];
-  /** Not all disks may be back. The VM must not start before that. */
+  /** This snapshot is being restored. The VM must not start until all its disks are restored. */
   readonly restoring: KeptSnapshot | undefined;
   readonly tagCount: number;
   /** The oldest comes first. */

@@ -29,7 +29,7 @@ type InputOf<Name extends VmFieldName> = Loose<VmSpecValues[Name]> | undefined;
 type Loose<Value> = Value extends string ? string : Value extends number ? number | bigint : Value;
 
 /**
- * As in proto3: absent, zero and empty are the same. But for a flag without a fixed default, "no" is a choice, and so
+ * As in proto3, absent, zero and empty are the same. But for a flag without a fixed default, "no" is a choice, and so
  * is 0 for a limit.
  */
 export function isAbsent(input: VmSpecInput, name: VmFieldName): boolean {
@@ -180,7 +180,7 @@ function requireCopyableDisks(values: VmSpecValues, spec: VmSpec, { imageHasDisk
   }
 }
 
-/** What a VM with its own entrypoint runs. As in Docker, an empty entrypoint leaves only the command. */
+/** Returns what a VM with its own entrypoint runs. As in Docker, an empty entrypoint leaves only the command. */
 export function programOf({ entrypoint, command }: Pick<VmSpecValues, "entrypoint" | "command">): readonly string[] {
   return [...(entrypoint[0] === "" ? entrypoint.slice(1) : entrypoint), ...command];
 }

@@ -45,7 +45,6 @@ export function transition(from: VmState, to: VmState): VmState {
   });
 }
 
-/** Whether a machine exists, or may exist, in this state. */
 export function mayHaveMachine(state: VmState): boolean {
   switch (state) {
     case "starting":

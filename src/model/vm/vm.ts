@@ -59,11 +59,11 @@ export interface VmOperation {
   /** Context of the span that accepted the call. */
   readonly trace: TraceContext | undefined;
   readonly timeMs: number;
-  /** Who requested it, as in the audit log. Empty if the request had no caller. */
+  /** Names the caller as the audit log does. It is empty if the request had no caller. */
   readonly caller: string;
 }
 
-/** What an update can change. */
+/** An update can change these settings. */
 export interface VmSettings {
   readonly spec: VmSpec;
   readonly imageDigest: string;
@@ -113,7 +113,7 @@ export interface VmIntent extends VmSettings {
   readonly purgeTimeMs?: number | undefined;
   /** The set of the `blixard apply` that created it. */
   readonly appliedFrom?: string | undefined;
-  /** Where the last apply had its secrets from. */
+  /** The last apply took its secrets from these references. */
   readonly secretReferences?: SecretReferences | undefined;
   /**
    * The job that has created it from a backup, until its disks are complete. Meanwhile, users can only delete it. A VM
@@ -189,8 +189,8 @@ export interface VmRequest {
 }
 
 /**
- * What shows that a guest is ready, the most certain first: a port that the user named, Blixard's agent, its SSH server,
- * the QEMU guest agent, or only the hypervisor that runs it.
+ * These sources show that a guest is ready, the most certain first: a port that the user named, Blixard's agent, its
+ * SSH server, the QEMU guest agent, or only the hypervisor that runs it.
  */
 export const readinessSources = ["port", "guest", "ssh", "qemu_agent", "hypervisor"] as const;
 export type ReadinessSource = (typeof readinessSources)[number];
@@ -224,11 +224,11 @@ export interface VmStatus {
   readonly accelerator: Accelerator | undefined;
   /** Absent while no guest runs. */
   readonly machine?: GuestMachine | undefined;
-  /** What does not work as it should, although the guest runs. Absent: nothing. */
+  /** These problems do not keep the guest from running. The field is absent if there are none. */
   readonly warnings?: readonly string[] | undefined;
   /** This one of the warnings ends when the limits change. */
   readonly cpuLimitWarning?: string | undefined;
-  /** How long the guest was halted when it migrated to this node. */
+  /** The guest was halted for this long when it migrated to this node. */
   readonly migrationPauseMs?: number | undefined;
   readonly readiness: ReadinessSource | undefined;
   readonly startTimeMs: number | undefined;
@@ -263,7 +263,7 @@ export interface DiskSetReport {
 
 export type VmCounts = Pick<VmStatus, "restarts" | "reboots">;
 
-/** What a running guest was given. It keeps this until it boots again. */
+/** A running guest was given this virtual hardware, and keeps it until it boots again. */
 export interface GuestMachine {
   readonly machineType: "q35" | "microvm";
   /** Major and minor version of the hypervisor that it booted on. */
@@ -277,7 +277,7 @@ export interface VmCheck {
   readonly serviceId: string;
   readonly serviceName: string;
   readonly isPassing: boolean;
-  /** Why not, for example "connection refused" or "status 503". */
+  /** Explains why the check fails, for example "connection refused" or "status 503". */
   readonly message: string;
   /** It has passed or failed since this time. */
   readonly timeMs: number;

@@ -65,7 +65,7 @@ export function grantDevices(devices: readonly Device[], tools: FindToolOptions)
   return { wrapper: [...unshare, ...shell], groups: [] };
 }
 
-/** Whether `grantDevices` can give a program this device. It can only be `closed` in a user namespace. */
+/** Returns whether `grantDevices` can give a program this device. It can only be `closed` in a user namespace. */
 export function readDeviceState(device: Device): "usable" | "missing" | "closed" {
   const mode = statSync(`/dev/${device}`, { throwIfNoEntry: false })?.mode;
   if (mode === undefined) return "missing";

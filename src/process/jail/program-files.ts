@@ -45,7 +45,7 @@ export function planReadableFiles(
 }
 
 /**
- * What Node.js reads to run one of our programs: one file of the bundle, or the sources.
+ * Returns the files that Node.js reads to run one of our programs: one file of the bundle, or the sources.
  * @throws BlixardError TOOL_FAILED if they were installed with a umask such as 077
  */
 export function filesOfEntry(entryPath: string): readonly string[] {

@@ -62,7 +62,7 @@ export function checkHolding(
   if (held + more > limit) throw holdingExceeded(request, holding, { held, more, limit });
 }
 
-/** What the project's quota leaves. Infinite without a quota. */
+/** Returns how much the project's quota leaves, or infinity if it has none. */
 export function roomOf(view: StoreView, project: string, holding: keyof Holdings): number {
   const spec = specOf(view, project);
   const limit = (spec && holdingQuotasOf(spec)[holding]) ?? Number.POSITIVE_INFINITY;
@@ -98,7 +98,7 @@ export function checkImport(view: StoreView, image: ProjectObject, sentBytes: nu
 export const dataHoldings = {
   keptBytes: (view: StoreView, project: string): number =>
     trashBytesOf(view, project) + (view.vmKeptBytes.get(project) ?? 0),
-  /** With their whole size: which backup stores a chunk that several share changes with every prune. */
+  /** Each backup counts with its whole size, because every prune changes which backup stores a shared chunk. */
   backupBytes: (view: StoreView, project: string): number =>
     [...view.objects(backupTargetKind, { project })]
       .flatMap(({ metadata }) => [...(view.backups.inTargets.get(metadata.id)?.values() ?? [])])

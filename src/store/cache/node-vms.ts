@@ -1,4 +1,4 @@
-/** What each node was told to do with each VM, and what it last reported about it. */
+/** Indexes each node's assignment for each VM, and the status that the node last reported for it. */
 import { setIn, setOrDelete } from "#base/maps.ts";
 import { isOutdated } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";

@@ -1,4 +1,4 @@
-/** Which projects exist, and to which one an object belongs. */
+/** Tracks which projects exist, and to which one an object belongs. */
 import { allKinds } from "#kinds/all-kinds.ts";
 import { projectKind } from "#kinds/project.ts";
 import type { Node } from "#model/cluster/node.ts";

@@ -76,11 +76,11 @@ export interface StoreView extends KindView {
   /** Finds a VM of the project by ID, otherwise by name. Default: the default project. */
   findVm(nameOrId: string, project?: string): Vm | undefined;
   vms(): IteratorObject<Vm>;
-  /** What the VMs of each project hold, whether they run or not. Projects without VMs are missing. */
+  /** Sums up the resources of each project's VMs, whether they run or not. Projects without VMs are missing. */
   readonly vmUsage: ReadonlyMap<string, VmShare>;
   /** The sum of `keptBytesOfVm` in each project. */
   readonly vmKeptBytes: ReadonlyMap<string, number>;
-  /** What a write of this value would add to the records of its project. */
+  /** Returns how much a write of this value would add to the records of its project. */
   growthOfRecord(key: string, value: Uint8Array): Pick<Holdings, "objectCount" | "recordBytes">;
 
   assignment(nodeId: string, vmId: string): Versioned<VmAssignment> | undefined;
@@ -90,7 +90,7 @@ export interface StoreView extends KindView {
   readonly vmIdsWithTrash: ReadonlySet<string>;
   assignmentsOf(nodeId: string): ReadonlyMap<string, Versioned<VmAssignment>>;
   status(nodeId: string, vmId: string): Versioned<ReportedVmStatus> | undefined;
-  /** Whether the node has reported that the VM has left it, since the last request. It may keep older disks. */
+  /** Returns whether the node has reported since the last request that the VM has left it. It may keep older disks. */
   hasRemoved(nodeId: string, vmId: string): boolean;
   /** Reports of VMs on nodes without an assignment. */
   orphans(): IteratorObject<Orphan>;

@@ -149,7 +149,7 @@ export function isOnlyReported({ state }: TrashItem): boolean {
   return state === "orphaned" || state === "found";
 }
 
-/** What only a node has reported does not count, because any node could invent it. */
+/** Disks that only a node has reported do not count, because any node could invent them. */
 export function trashBytesOf(view: StoreView, project: string): number {
   return trashOf(view, project).reduce(
     (sum, entry) =>

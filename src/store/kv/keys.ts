@@ -96,7 +96,7 @@ export const kindPrefix = (kind: RecordKind): string => `${STORE_PREFIX}${kind}$
 
 export interface ParsedKey {
   readonly kind: RecordKind;
-  /** What follows the kind, separated by "/". */
+  /** These parts follow the kind in the key, separated by "/". */
   readonly parts: readonly string[];
 }
 

@@ -24,7 +24,7 @@ import {
   unchanged,
 } from "../writes/transaction-parts.ts";
 
-/** What the leader changes in one transaction. */
+/** The leader makes these changes in one transaction. */
 export interface JobChange {
   /** Returns the same job to change nothing at all. */
   job(current: BackupJob): BackupJob;

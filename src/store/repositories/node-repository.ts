@@ -67,7 +67,7 @@ export interface ChangeNodePolicy {
   readonly change: NodePolicyChange;
   readonly operationId: string;
   readonly timeMs: number;
-  /** Who requested it, as in the audit log. */
+  /** Names the caller as the audit log does. */
   readonly caller: string;
   readonly trace: TraceContext | undefined;
   /** May throw to refuse the change. A repeated request still gets the first response. */

@@ -36,7 +36,7 @@ export function createStatusRepository(
   store: KeyValueStore,
   lastReport: (nodeId: string, vmId: string) => Versioned<ReportedVmStatus> | undefined = () => undefined,
 ): StatusRepository {
-  /** Whether the stored report is newer than this one. */
+  /** Returns whether the stored report is newer than this one. */
   async function isOvertaken(last: ReportedVmStatus, status: NodeReport, order: ReportOrder, options?: CallOptions) {
     const stored = last.order;
     // This comes before the epoch, which goes back when the store is recovered.

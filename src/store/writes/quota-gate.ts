@@ -29,7 +29,7 @@ import { objectKey, quotaGuardKey } from "../kv/keys.ts";
 import { combine, getKey, type RevisionCompare, unchanged } from "./transaction-parts.ts";
 
 /**
- * Like `KeyValueStore.transact`. It fails only because of the transaction's own comparisons.
+ * Works like `KeyValueStore.transact`. It fails only because of the transaction's own comparisons.
  * @throws BlixardError QUOTA_EXCEEDED, OBJECT_NOT_FOUND, STORE_*
  */
 export type QuotaGate = (growth: Growth, transaction: Transaction, options?: CallOptions) => Promise<TransactionResult>;
@@ -170,7 +170,7 @@ export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptio
         view = await catchUp(stored.modRevision);
       }
       if (hasQuota(findQuotas(view, project))) return enqueue(growth, transaction, options?.signal);
-      // What the project keeps may have a quota nevertheless.
+      // The project may still have a quota on its holdings, such as kept data.
       checkQuota(view, growth);
       const result = await transactIf([projectUnchanged(view, project)], transaction, options);
       if (result !== undefined) return result;

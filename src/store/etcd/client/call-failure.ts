@@ -90,7 +90,7 @@ export function classifyFailure(error: unknown): CallFailure {
   return { code: "STORE_UNAVAILABLE", withoutEffect: false, transient: true, cause: error };
 }
 
-/** Whether the response exceeded this client's limit. Request less then. */
+/** Returns whether the response exceeded this client's limit. If so, request less. */
 export function isAnswerTooLarge(error: unknown): boolean {
   return isServiceError(error) && error.code === status.RESOURCE_EXHAUSTED && /larger than max/.test(error.details);
 }

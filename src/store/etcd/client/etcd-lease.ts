@@ -18,7 +18,7 @@ type EtcdLeases = Pick<KeyValueStore, "grantLease" | "renewLease" | "revokeLease
 
 type RenewalStream = ClientDuplexStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 
-/** One for each node of a large cluster. A busy server has many renewals at once, and must not get more work for that. */
+/** This allows one stream per node of a large cluster. A busy server's many renewals must not cause it extra work. */
 const MAXIMUM_IDLE_STREAMS = 1024;
 
 export function createEtcdLeases(environment: RetryEnvironment): EtcdLeases {

@@ -19,7 +19,7 @@ import type { EtcdMaintenance } from "./etcd-maintenance.ts";
 
 export interface CandidateMember {
   readonly endpoint: EtcdEndpoint;
-  /** Through a connection that has no other endpoint. */
+  /** Its calls use a connection that has no other endpoint. */
   readonly maintenance: Pick<EtcdMaintenance, "checkServing">;
 }
 

@@ -14,7 +14,7 @@ export interface AuthorityReloaderOptions {
   readonly takeTurn: TakeTurn;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** How long the next member waits after a restart. Default: until every node has sent a heartbeat. */
+  /** The next member waits this long after a restart. Default: until every node has sent a heartbeat. */
   readonly restMs?: number;
 }
 

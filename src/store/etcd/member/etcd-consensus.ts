@@ -11,7 +11,7 @@ export interface EtcdConsensusOptions extends MemberAccess {
 
 export interface EtcdConsensus extends Consensus {
   /**
-   * Whether this node's member is no longer the leader. False if no other member can lead. @throws BlixardError STORE_*
+   * Returns whether this node's member no longer leads: false if no other member can. @throws BlixardError STORE_*
    */
   handOverLeadership(signal: AbortSignal): Promise<boolean>;
 }

@@ -118,8 +118,8 @@ export function diagnoseMemberEnd(
 }
 
 /**
- * Whether no other start can succeed until somebody restarts the node. Most problems of a machine pass, or somebody
- * repairs them: a full disk, wrong permissions, a package that is being upgraded.
+ * Returns whether every further start will fail until somebody restarts the node. Most problems of a machine pass, or
+ * somebody repairs them: a full disk, wrong permissions, a package that is being upgraded.
  * @param hasFailedToStart the member did not serve with this data
  */
 export function isFinalProblem({ code }: BlixardError, hasFailedToStart: boolean): boolean {

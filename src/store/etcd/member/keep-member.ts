@@ -20,7 +20,7 @@ export interface MemberExit {
   readonly pid: number;
   readonly code: number | undefined;
   readonly error: BlixardError;
-  /** Whether it will be restarted. */
+  /** True if the member will be restarted. */
   readonly restarting: boolean;
 }
 

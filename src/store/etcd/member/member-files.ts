@@ -143,7 +143,7 @@ async function readOptional(path: string): Promise<string | undefined> {
   }
 }
 
-/** Like `toStorageError`, but a file instead of a directory (or the reverse) means a damaged store. */
+/** Works like `toStorageError`, but a file instead of a directory (or the reverse) means a damaged store. */
 export function toDirectoryError(path: string, cause: unknown): BlixardError {
   const code = systemCodeOf(cause);
   if (code === "EEXIST" || code === "ENOTDIR" || code === "EISDIR") {

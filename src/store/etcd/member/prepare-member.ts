@@ -62,14 +62,14 @@ export interface PreparedMember {
   readonly version: EtcdVersion;
   /** Resolves when it serves requests. After an error, no process is left. @throws BlixardError why it does not serve */
   launch(signal: AbortSignal): Promise<RunningMember>;
-  /** Why a process that had served ended by itself. */
+  /** Explains why a process that had served ended by itself. */
   explainExit(exit: ExitStatus): Promise<BlixardError>;
   /**
    * From the next launch on, the member listens for others. Resolves with false if it already does.
    * @throws BlixardError CONFIG_INVALID without `peers`
    */
   openToPeers(): Promise<boolean>;
-  /** Whether its peers' certificate authorities were replaced since the launch, which is when it reads them. */
+  /** Returns whether its peers' certificate authorities were replaced since the launch, when it read them. */
   hasOldAuthorities(): Promise<boolean>;
   close(): void;
 }

@@ -86,7 +86,7 @@ async function createRecoveredMember(options: RecoverMemberOptions, workDir: str
   }
 }
 
-/** Whether others could join the member. */
+/** Returns whether the member was open for others to join. The copy is not. */
 async function copyOwnMember(dataDir: string, workDir: string): Promise<boolean> {
   const own = memberPathsIn(dataDir);
   const work = memberPathsIn(workDir);

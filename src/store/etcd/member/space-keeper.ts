@@ -67,7 +67,7 @@ export function createSpaceKeeper(options: SpaceKeeperOptions): Repetition {
     }
   }
 
-  /** Whether an attempt was made. @throws if the member does not respond */
+  /** Returns whether an attempt was made. @throws if the member does not respond */
   async function freeSpace(signal: AbortSignal): Promise<boolean> {
     const status = await maintenance.status(signal);
     if (status.alarms.includes("NOSPACE")) {

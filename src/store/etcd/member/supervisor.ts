@@ -23,7 +23,7 @@ export interface EtcdSupervisor extends AsyncDisposable {
    * @throws BlixardError CONFIG_INVALID without `peers`; STORE_UNAVAILABLE, then retry
    */
   openToPeers(): Promise<void>;
-  /** Whether its peers' certificate authorities were replaced since it started, which is when it reads them. */
+  /** Returns whether its peers' certificate authorities were replaced since it started, when it read them. */
   hasOldAuthorities(): Promise<boolean>;
   /** Restarts the member. Resolves when it is ready. @throws BlixardError STORE_UNAVAILABLE; restarting continues */
   restart(): Promise<void>;
