@@ -1,6 +1,6 @@
 /**
- * What servers need from the node of a VM for backups. `backup/node-backups.ts` implements it for this node, and
- * `peer/remote-backups.ts` for others. `NodeBackupService` describes the methods.
+ * Declares what servers need from the node of a VM for backups. `backup/node-backups.ts` implements it for this node,
+ * and `peer/remote-backups.ts` for others. `NodeBackupService` describes the methods.
  */
 import type { Transfer, TransferReport } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import type { ExportVmResponse } from "#gen/api/blixard/v1/backup_pb.ts";

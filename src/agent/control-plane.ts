@@ -65,7 +65,7 @@ export interface ControlPlane {
   changeDiskCopy(vmId: string, change: DiskCopyChange): Promise<boolean>;
   /** This node has done its part for a volume. The answer says whether that still counts. */
   changeVolume(change: VolumeChange): Promise<boolean>;
-  /** Where this node sends what it has of the serial log of a VM that is not here. */
+  /** Returns where this node sends its parts of the serial log of a VM that is not here. */
   findLogDestination(vmId: string): Promise<LogDestination>;
   /** @throws BlixardError IMAGE_NOT_FOUND */
   resolveImage(qualifiedName: string): Promise<ImageManifest>;

@@ -1,5 +1,5 @@
 /**
- * What the API needs from the node of a VM. The agent implements it for the VMs of its own node, and
+ * Declares what the API needs from the node of a VM. The agent implements it for the VMs of its own node, and
  * `peer/remote-machines.ts` for those of another node. Every method throws VM_NOT_ON_NODE if the VM is not there.
  */
 import type { NodeUsage, UsagePoint, VmUsage } from "#model/usage.ts";
@@ -54,7 +54,7 @@ export interface Guests {
   files(vmId: string, user: string | undefined): GuestFiles;
 }
 
-/** What one node has measured. Histories are oldest first, without the steps that have no figures. */
+/** Reads the usage that one node has measured. Histories are oldest first, without the steps that have no figures. */
 export interface UsageReader {
   /** Without the VMs that have no guest here, or whose hypervisor hangs. */
   currentVms(vmIds: ReadonlySet<string>, signal: AbortSignal): Promise<readonly VmUsage[]>;

@@ -1,6 +1,6 @@
 /**
- * What a worker gets for one call. It reaches its target, and the disks and files of that call. The daemon opens those,
- * and passes their descriptors. The worker has no path to anything else of the node.
+ * Builds a worker's jail for one call. The worker reaches its target, and the disks and files of that call. The daemon
+ * opens those, and passes their descriptors. The worker has no path to anything else of the node.
  */
 import { chmod, chown, open, stat } from "node:fs/promises";
 import { resolve } from "node:path";

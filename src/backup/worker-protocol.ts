@@ -29,7 +29,7 @@ export interface WorkerRequest {
   readonly task: WorkerTask;
 }
 
-/** What the worker cannot find out in the jail. */
+/** The daemon passes these values, because the worker cannot find them out in the jail. */
 export interface WorkerGrant {
   readonly holder: LockHolder;
   /** The worker's descriptors, by the paths in its task. */

@@ -30,7 +30,7 @@ type Crash = z.output<typeof crashSchema>;
 
 /** The code of every command for a fault of Blixard. */
 const EXIT_CODE = 3;
-/** What no destination has taken by then goes to the spool. */
+/** Telemetry that no destination has accepted after this time goes to the spool. */
 const EXPORT_TIMEOUT_MS = 2_000;
 const EXIT_LIMIT_MS = 8_000;
 const MAXIMUM_TEXT_LENGTH = 4_000;

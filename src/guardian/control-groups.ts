@@ -29,7 +29,7 @@ export interface ControlGroup {
   add(pid: number): Promise<void>;
   /** Its memory limit stays. */
   setLimits(limits: GroupLimits): Promise<void>;
-  /** Whether the kernel has killed one of its processes for memory. */
+  /** Returns where memory was short if the kernel has killed one of the group's processes for it. */
   readMemoryKill(): Promise<MemoryKill | undefined>;
 }
 
@@ -39,7 +39,7 @@ interface GuestName {
 }
 
 export interface GroupHost {
-  /** Where the hierarchy is mounted. */
+  /** The hierarchy of control groups is mounted here. */
   readonly root: string;
   /** Content of /proc/self/cgroup. */
   readonly membership: string;

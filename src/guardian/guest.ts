@@ -30,7 +30,7 @@ export interface Guest {
   end(reason: ExitReason, timeouts: StopTimeouts): void;
 }
 
-/** How long a guest may take to end. */
+/** Limits the time that a guest may take to end. */
 export interface StopTimeouts {
   /** The time that it gets after it was asked to shut down. Default 0: it is not asked. */
   readonly powerOffMs?: number;

@@ -18,7 +18,7 @@ import { matchObject } from "./json-object.ts";
 export const PROTOCOL_VERSION = 1;
 export const MAXIMUM_LINE_BYTES = 256 * 1024;
 
-/** Why the guardian ended the guest, or what it found. Empty if the guest ended by itself. */
+/** The guardian ended a guest, or found it ended, for one of these reasons. Empty means that it ended by itself. */
 export const exitReasons = [
   "",
   "forced",
@@ -64,7 +64,7 @@ export interface GuestCommand {
 export interface PowerOff {
   readonly channel: string;
   readonly line: string;
-  /** How long the guest may take. Default: as long as the guardian waits. */
+  /** The guest has this long to power off. Default: as long as the guardian waits. */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -102,14 +102,14 @@ export type GuardianRequest =
 export const controllers = ["cpu", "memory"] as const;
 export type Controller = (typeof controllers)[number];
 
-/** Which limits a guardian can enforce. */
+/** Lists the controllers with which a guardian can enforce limits. */
 export interface GroupSupport {
   readonly controllers: readonly Controller[];
-  /** Why others are missing. */
+  /** Explains why other controllers are missing. */
   readonly reason: string;
 }
 
-/** Where memory was short: in the guest's own control group, or on the host. */
+/** Memory was short either in the guest's own control group, or on the host. */
 export type MemoryKill = "own_limit" | "host";
 
 export interface GuestExit {
@@ -136,7 +136,7 @@ export interface GuestReport {
   readonly identity: ProcessIdentity | undefined;
   /** Undefined while the guest runs. Kept until it is acknowledged. */
   readonly exit: GuestExit | undefined;
-  /** What a running guest has written to stderr, at most 4 KiB. */
+  /** Holds at most the last 4 KiB that a running guest has written to stderr. */
   readonly stderrTail?: string | undefined;
 }
 

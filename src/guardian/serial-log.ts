@@ -99,7 +99,7 @@ export async function openSerialLog(dir: string, limits: SerialLogLimits): Promi
   const pathOf = (offset: number): string => join(dir, `serial-${offset}.log`);
   let file: FileHandle | undefined;
   const last = segments.at(-1);
-  /** Where the current segment begins. Undefined: the last one is full, or output was lost after it. */
+  /** The current segment begins here. It is undefined if the last one is full, or output was lost after it. */
   let startOffset = last !== undefined && last.sizeBytes < limits.segmentBytes ? last.startOffset : undefined;
 
   async function openSegment(): Promise<FileHandle> {

@@ -13,7 +13,7 @@ import { isUnchanged, markUnchanged } from "#process/unchanged-file.ts";
 import { type ImageFolder, pathIn } from "./image-folder.ts";
 import { chunksOf, isSha256 } from "./manifest.ts";
 
-/** Whether the file exists with this size. Its content was checked when it was created. */
+/** Returns whether the file exists with this size. Its content was checked when it was created. */
 export async function hasFile(folder: ImageFolder, file: ImageFile): Promise<boolean> {
   const path = pathIn(folder, "files", file.sha256);
   const facts = await unlessMissing(stat(path)).catch(throwStorageError);

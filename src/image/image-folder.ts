@@ -1,4 +1,4 @@
-/** What the functions that store images need of their node. `image-store.ts` describes the folder. */
+/** Declares what the functions that store images need of their node. `image-store.ts` describes the folder. */
 import { chmod, mkdir, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";

@@ -13,7 +13,7 @@ export interface ImageHeaderInput {
   readonly commandLine?: string | undefined;
   readonly guestAgent?: boolean | undefined;
   readonly operationId: string;
-  /** What the quota of the project leaves. No step of the import stores more. Default: no limit. */
+  /** The project's quota leaves this many bytes. No step of the import stores more. Default: no limit. */
   readonly roomBytes?: number | undefined;
 }
 

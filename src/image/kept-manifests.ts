@@ -24,7 +24,7 @@ export function keyOfImage(image: ImageReference): string {
   return `${image.digest.replace("sha256:", "")}.${qualifiedName(image).replace("/", "~")}`;
 }
 
-/** What a hold on the image must name: its copy here, its files and their chunks. */
+/** Returns the names that a hold on the image must have: its copy here, its files and their chunks. */
 export function namesOfImage(image: ImageManifest): readonly string[] {
   return [keyOfImage(image), ...image.files.flatMap(({ sha256, chunkSha256 }) => [sha256, ...chunkSha256])];
 }

@@ -1,4 +1,4 @@
-/** How files are split into chunks, and what the digest of an image covers. */
+/** Defines how files are split into chunks, and what the digest of an image covers. */
 import { createHash } from "node:crypto";
 import type { ImageFile, ImageManifest } from "#model/image/image.ts";
 

@@ -14,11 +14,11 @@ import { connectTap, prepareTap, removeTap, saveConnections } from "./router/rou
 export interface ConnectGuestsOptions {
   /** The keys are IDs. */
   readonly networks: ReadonlyMap<string, KeptNetwork>;
-  /** What the cluster says about the VM. */
+  /** Returns the cluster's record of the VM as a member of its network. */
   readonly memberOf: (vmId: string) => NetworkMember | undefined;
   /** Resolves when any network has next been brought up to date. */
   readonly nextUpdate: () => Promise<void>;
-  /** Why this node cannot have networks, or undefined. */
+  /** Returns why this node cannot have networks, or undefined. */
   readonly unsupported: () => string | undefined;
   readonly edge: Edge | undefined;
   readonly clock: Clock;

@@ -47,7 +47,7 @@ export interface NetworkPlaneOptions {
   readonly telemetry: Telemetry;
   /** The namespace that has the tunnel's address. Default: that of this process. */
   readonly hostNamespacePath?: string;
-  /** How often damage is looked for. Default 10 s. */
+  /** The node looks for damage at this interval. Default 10 s. */
   readonly checkIntervalMs?: number;
 }
 

@@ -18,7 +18,7 @@ export interface GuestInterfaces {
    * @throws BlixardError NETWORK_UNAVAILABLE, TOOL_FAILED
    */
   connect(vmId: string, connections?: string): Promise<void>;
-  /** What another node must know to continue the connections of a halted guest. Changes nothing. */
+  /** Returns the state that another node needs to continue the connections of a halted guest. Changes nothing. */
   saveConnections(vmId: string): Promise<string>;
   /**
    * Call this for a guest that boots. Otherwise, what an earlier guest left open would count against its limits for
@@ -35,7 +35,7 @@ export interface PreparedInterface {
   readonly lease: GuestLease;
 }
 
-/** What DHCP tells the guest. The gateway is also its name server. */
+/** The guest gets these values by DHCP. The gateway is also its name server. */
 export interface GuestLease {
   readonly address: string;
   readonly netmask: string;

@@ -47,7 +47,7 @@ export class KeptNetwork {
   view: NetworkView;
   /** Undefined until it has a namespace. */
   open: OpenNetwork | undefined;
-  /** Why the last change has failed, and what to do. */
+  /** Explains why the last change failed, and suggests a fix. */
   problem: string | undefined;
   /** The result of the last regular check. */
   reading: RouterReading | undefined;

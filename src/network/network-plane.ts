@@ -56,9 +56,9 @@ export interface NetworkChange {
 /** The changed values by ID. Undefined: it is gone. */
 export type Changed<Value> = ReadonlyMap<string, Value | undefined>;
 
-/** What one node sees of a network. */
+/** Describes a network as one node sees it. */
 export interface NetworkReport {
-  /** What does not work on this node, and what to do. */
+  /** Each text describes a problem on this node and its fix. */
   readonly problems: readonly string[];
   /**
    * The flows of the last minutes, to and from guests on this node. Only the node that decided about a flow reports it.
@@ -87,7 +87,7 @@ export interface PathReport {
   readonly nodeId: string;
   /** `blocked`: no packet arrives. `small_mtu`: only small ones do. */
   readonly state: "good" | "blocked" | "small_mtu";
-  /** What was seen, and what to do. */
+  /** Describes the finding, and suggests a fix. */
   readonly message: string;
 }
 

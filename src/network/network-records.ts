@@ -1,6 +1,6 @@
 /**
- * What the next daemon must know to serve this node's guests before it reaches the cluster. The kernel has the rest.
- * The files are in the run directory, because they describe namespaces, which end with the machine.
+ * Records what the next daemon must know to serve this node's guests before it reaches the cluster. The kernel has the
+ * rest. The files are in the run directory, because they describe namespaces, which end with the machine.
  */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";

@@ -60,8 +60,8 @@ export interface HeldMembership extends Pick<JoinOptions, "invitation" | "now"> 
 }
 
 /**
- * Whether the node's cluster refuses its certificate, although this has not expired: the cluster has removed the node, or
- * has lost or restored its store. False if it does not answer.
+ * Returns whether the node's cluster refuses its certificate, although this has not expired: the cluster has removed
+ * the node, or has lost or restored its store. Returns false if the cluster does not answer.
  */
 export async function isRefused({ invitation, now, clusterId, material }: HeldMembership): Promise<boolean> {
   try {

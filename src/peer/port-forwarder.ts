@@ -25,8 +25,8 @@ export interface PortForwarderOptions {
   /** Ports that this node itself needs, now or later. */
   readonly reservedPorts: readonly OwnPorts[];
   /**
-   * Whether another node (by the `host:port` of its API) runs on this machine. Its guests' ports are then available
-   * here already.
+   * Returns whether another node (by the `host:port` of its API) runs on this machine. Its guests' ports are then
+   * available here already.
    */
   readonly isSameMachine: (address: string) => boolean;
   readonly clock: Clock;

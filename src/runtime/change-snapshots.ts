@@ -25,7 +25,7 @@ export interface SnapshotDisks {
   readRecord(): Promise<SnapshotRecord>;
   /** The record is durable when this resolves. */
   writeRecord(record: SnapshotRecord): Promise<void>;
-  /** Whether a guest uses the disks, or continues with them later. */
+  /** Returns whether a guest uses the disks, or continues with them later. */
   readState(): Promise<DisksState>;
   /** Names of the disks that exist. */
   list(): Promise<readonly string[]>;
@@ -35,7 +35,7 @@ export interface SnapshotDisks {
   contains(disk: string, tag: string): Promise<boolean>;
   /** Repeating it has no further effect. */
   restore(tag: string, disks: readonly string[]): Promise<void>;
-  /** Whether no disk has it any more. Some, or all, may not have had it. */
+  /** Returns whether the snapshot is gone from all disks. Some, or all, may never have had it. */
   discard(tag: string): Promise<boolean>;
 }
 

@@ -35,7 +35,7 @@ export interface VolumeRestoreRequest {
 
 export interface ReadRequest {
   readonly vmId: string;
-  /** Those that are attached. A VM that got one while it was stopped has not taken its file yet. */
+  /** These volumes are attached. A VM that got one while it was stopped has not taken its file yet. */
   readonly volumes?: readonly VolumeDisk[] | undefined;
   /** The root disk was made from this image. */
   readonly image: MaterializedImage;

@@ -1,5 +1,5 @@
 /**
- * What the node can do inside a guest, through Blixard's agent. It needs no network, user or key.
+ * Declares what the node can do inside a guest, through Blixard's agent. It needs no network, user or key.
  *
  * Every stream has its own flow control, so one that nobody reads holds up no other. A stream never repeats or loses
  * bytes: it goes on, or ends with GUEST_STREAM_INTERRUPTED. That happens when the guest moves, is suspended or ends, and when
@@ -126,7 +126,7 @@ export interface GuestFigures {
   /** Averages over 1, 5 and 15 minutes. */
   readonly load: readonly [number, number, number];
   readonly memory: { readonly totalBytes: number; readonly availableBytes: number };
-  /** Those on disks, each once, at most 16. Paths are as commands see them. */
+  /** Lists at most 16 file systems on disks, each once. Paths are as commands see them. */
   readonly fileSystems: readonly GuestFileSystem[];
   /** Totals of its network cards. Absent: unknown. */
   readonly network?: { readonly receivedBytes: number; readonly sentBytes: number } | undefined;

@@ -1,4 +1,4 @@
-/** Where a runtime keeps the serial logs of VMs. `model/vm/vm-log.ts` names the files, and `agent/log/` uses them. */
+/** Declares where a runtime keeps serial logs. `model/vm/vm-log.ts` names the files, and `agent/log/` uses them. */
 import { unlessAborted } from "#base/waiting.ts";
 import { type StoredLogFile, vmLogLimits } from "#model/vm/vm-log.ts";
 

@@ -13,7 +13,7 @@ export const VOLUME_CHANNEL = 1001;
 export const MEMORY_CHANNEL = 0;
 export const CONNECTIONS_CHANNEL = 1;
 
-/** How to reach a copy of a VM's disks. */
+/** A node reaches the copy of a VM's disks by this route. */
 export interface CopyRoute {
   /** Waits for the copy name this trace, in which the copy began. */
   readonly trace?: TraceContext | undefined;

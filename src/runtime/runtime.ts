@@ -28,11 +28,11 @@ export interface RuntimeCapabilities {
   readonly driver: RuntimeDriver;
   readonly accelerator: Accelerator;
   readonly acceleratorReason: string;
-  /** Whether a guest ran with KVM. Undefined: not tested, because KVM is disabled. */
+  /** True if a guest ran with KVM. It is undefined if KVM is disabled, and so was not tested. */
   readonly kvmUsable: boolean | undefined;
   /** The host could have KVM, but guests are emulated. */
   readonly lacksKvm?: boolean;
-  /** Which limits of guests do not apply, and why. Absent or empty: all apply. */
+  /** Names the limits of guests that do not apply, with the reason. It is absent or empty if all apply. */
   readonly missingLimits?: string | undefined;
   readonly hypervisorVersion: string;
   /** Absent: unknown. */
@@ -85,7 +85,7 @@ export interface CopyRequest extends Pick<
   readonly seedSetIds?: readonly string[];
 }
 
-/** What a guest needs to continue on another host. */
+/** A guest needs this state to continue on another host. */
 export type GuestState = Pick<SavedGuest, "machine" | "bootMs">;
 
 export interface Runtime {
@@ -114,7 +114,7 @@ export interface Runtime {
   /** The copy becomes the disks of a guest that has arrived. The other host can no longer write to it. */
   closeCopy(vmId: string): Promise<void>;
   /**
-   * What is wrong with the files of a copy. Undefined: nothing. A damaged copy accepts no more writes.
+   * Returns what is wrong with the files of a copy, or undefined. A damaged copy accepts no more writes.
    * @param when `start`: a guest is about to start from it, so the check may take longer, and ends all writes
    */
   checkCopy(vmId: string, when: "idle" | "start", onlyDisk?: string): Promise<string | undefined>;
@@ -139,7 +139,7 @@ export interface Runtime {
    * @throws BlixardError VM_STATE_CONFLICT, HYPERVISOR_FAILED, DISK_FULL
    */
   suspend(vmId: string): Promise<void>;
-  /** Whether a memory is saved from which the next launch continues. */
+  /** Returns whether the guest's memory is saved, so that the next launch continues from it. */
   isSuspended(vmId: string): Promise<boolean>;
   /** The oldest comes first. */
   listSnapshots(vmId: string): Promise<readonly VmSnapshot[]>;
@@ -205,7 +205,7 @@ export interface Machine {
   readonly startTimeMs: number;
   readonly pid: number | undefined;
   readonly publishedPorts: readonly PublishedPort[];
-  /** What the guest was given. Absent: unknown. */
+  /** The guest was given this virtual hardware. It is absent if that is unknown. */
   readonly hardware?: SavedMachine | undefined;
   /** The guest has an agent, or a port that must answer. If it does not report, its boot has failed. */
   readonly mustReport: boolean;
@@ -277,8 +277,8 @@ export interface MachineDiskCopy {
     signal: AbortSignal,
   ): Promise<number>;
   /**
-   * As `begin`, for a copy that is to replace the complete one. Both get every write, also after a failure, until `begin`
-   * says which one stays. The snapshots must not change meanwhile.
+   * Works like `begin`, for a copy that is to replace the complete one. Both get every write, also after a failure,
+   * until `begin` says which one stays. The snapshots must not change meanwhile.
    */
   beginNext(route: CopyRoute, options: { readonly isRepair?: boolean }, signal: AbortSignal): Promise<number>;
   /** As `keep`, for that copy. */
@@ -295,7 +295,7 @@ export interface MachineDiskCopy {
   scrub(options: { readonly isUrgent: boolean }, signal: AbortSignal): Promise<readonly DiskDifference[]>;
   /** Call this after the guest has ended. Undefined: the copy may differ, as after a crash. */
   atRest(): Promise<CopyAtRest | undefined>;
-  /** Whether `end` may have something to do. */
+  /** Returns whether `end` may have something to do. */
   wasBegun(): Promise<boolean>;
   /** Rejects when the other host has not confirmed a write for too long, or when the signal is aborted. */
   keep(signal: AbortSignal): Promise<never>;
@@ -316,7 +316,7 @@ export type MachineEvent =
       readonly boot: GuestBoot | undefined;
       readonly timeMs: number;
     }
-  /** With a fault: the guest resumes automatically when the fault is over. */
+  /** If `fault` is set, the guest resumes automatically when the fault is over. */
   | { readonly kind: "paused"; readonly timeMs: number; readonly fault?: DiskFault }
   | { readonly kind: "resumed"; readonly timeMs: number }
   /** Writes of the guest have waited until now for the copy of its disks on this node. */

@@ -14,7 +14,7 @@ export interface Volumes extends VolumeFiles {
   sendStaged(vmId: string, disk: VolumeDisk, copy: CopyRoute, signal: AbortSignal): Promise<void>;
   /** Makes a staged file one of the disks. It has no effect if there is none. */
   adopt(vmId: string, disk: VolumeDisk): Promise<void>;
-  /** How large the VM's running machine has it. Undefined: it has no such disk. */
+  /** Returns the size that the disk has in the VM's running machine, or undefined if that has no such disk. */
   pluggedBytes(vmId: string, disk: VolumeDisk): Promise<number | undefined>;
   /**
    * Gives the running machine the disk, or its new size. If it has a copy, that must be complete.

@@ -50,7 +50,7 @@ export interface TransferEnvironment {
   readonly telemetry: Telemetry;
 }
 
-/** What both directions have. */
+/** Backups and restores both work with these values. */
 interface Work {
   readonly job: BackupJob;
   readonly access: TargetAccess;

@@ -1,5 +1,5 @@
 /**
- * What happened to a guest lately, for the spans that it sends afterwards: boots and commands that they belong to, and
+ * Records a guest's recent events for the spans that it sends afterwards: boots and commands that they belong to, and
  * what the host did meanwhile. Callers give the host's times; results have the guest's. Pure.
  */
 import type { TraceContext } from "#base/trace-context.ts";

@@ -60,7 +60,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   /** The lease was lost, and the steps after a registration are not complete yet. */
   let isAway = false;
   /**
-   * Whether the cluster has recorded the node as fenced. VMs of a fenced node move automatically, so the deadline is
+   * True if the cluster has recorded the node as fenced. VMs of a fenced node move automatically, so the deadline is
    * set before the cluster knows, and removed after.
    */
   let isKnownAsFenced = false;

@@ -54,7 +54,7 @@ export function createNodeNetworks({ nodeId, plane, objects, clock }: NodeNetwor
   let servicesByNetwork = new Map<string, NetworkService[]>();
   /** The services of each member, as the plane has them. Members without any have no entry. */
   const servedIds = new Map<string, string>();
-  /** When VMs of this node left their last service. */
+  /** Records when each VM of this node left its last service. */
   const leftAtMs = new Map<string, number>();
   const checks = new Map<string, readonly VmCheck[]>();
   const listeners = new Set<Parameters<NodeServices["onChecks"]>[0]>();

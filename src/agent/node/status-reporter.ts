@@ -43,7 +43,7 @@ export function createStatusReporter(options: StatusReporterOptions): StatusRepo
   const stopped = new AbortController();
   let idle: PromiseWithResolvers<void> | undefined;
   let sequence = 0;
-  /** Why reports were put back. Undefined again when one is stored, or none is left. */
+  /** Holds the error for which reports were put back, until one is stored or none is left. */
   let failure: { readonly error: unknown } | undefined;
   const warning = "the control plane does not accept status reports; they stay queued";
   const loop = telemetry.tasks.repeat(

@@ -1,4 +1,4 @@
-/** How the state of a VM changes on the node that has the copy of its disks. Pure. */
+/** Updates the state of a VM on the node that has the copy of its disks. Pure. */
 import type { Moment } from "#base/clock.ts";
 import { hasSameContent } from "#base/same-content.ts";
 import { COPY_DAMAGED, COPY_UNUSABLE } from "#model/vm/vm-disk-sets.ts";

@@ -1,4 +1,4 @@
-/** How the state of a VM changes when its guest ends, and the restart policy decides what follows. Pure. */
+/** Updates the state of a VM when its guest ends. The restart policy decides what follows. Pure. */
 import type { Moment } from "#base/clock.ts";
 import { cannotBoot, judgeReboot, planRestart } from "#model/vm/restart-policy.ts";
 import { exitMeanings, isCleanExit, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
@@ -91,7 +91,7 @@ export interface GuestEnd {
   readonly downForMs: number;
 }
 
-/** What a launch by the restart policy recovers from. */
+/** Returns the guest's end that a launch by the restart policy recovers from. */
 export function endBeforeLaunch({ rest }: VmObservation, monotonicMs: number): GuestEnd | undefined {
   return rest?.kind === "waiting" ? { exit: rest.exit, downForMs: monotonicMs - rest.endedAtMs } : undefined;
 }

@@ -1,4 +1,4 @@
-/** How the state of a VM changes with its machine: from its launch to its stop, by steps and by events. Pure. */
+/** Updates the state of a VM with the steps and events of its machine, from its launch to its stop. Pure. */
 import type { Moment } from "#base/clock.ts";
 import { exitMeanings, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
 import { limitsOf, type VmLimits } from "#model/vm/vm-limits.ts";

@@ -1,4 +1,4 @@
-/** How the state of a VM changes while its guest leaves this node, or comes to it. Pure. */
+/** Updates the state of a VM while its guest migrates from or to this node. Pure. */
 import type { Moment } from "#base/clock.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { GUEST_ARRIVED, GUEST_SENT, MIGRATION_FAILED } from "#model/vm/vm-migration.ts";

@@ -83,8 +83,8 @@ export function planVmStep(goal: VmGoal, observed: VmObservation, nowMs: number)
 }
 
 /**
- * Whether a new goal interrupts the current step. A launch is cancelled if the VM should no longer run. A graceful stop
- * is forced if a user requests it. Waiting for a volume gives way to any request. All other steps are completed first.
+ * Returns whether a new goal interrupts the current step. A launch is cancelled if the VM should no longer run. A user
+ * can force a graceful stop. Waiting for a volume gives way to any request. All other steps are completed first.
  */
 export function supersedes(goal: VmGoal, underWay: VmAction): boolean {
   const wantsMachine = goal.kind === "assigned" && wantsGuest(goal.assignment);

@@ -45,16 +45,16 @@ export interface MachineObservation {
   readonly readiness: ReadinessSource | undefined;
   readonly publishedPorts: readonly PublishedPort[];
   readonly hardware?: SavedMachine | undefined;
-  /** What does not work as it should, although the guest runs. */
+  /** These problems do not keep the guest from running. */
   readonly warnings?: readonly string[] | undefined;
   /** This one of the warnings ends when the limits change. */
   readonly cpuLimitWarning?: string | undefined;
 }
 
-/** What the runtime knows about a machine. */
+/** The runtime supplies these fields of a machine. */
 export type NewMachine = Pick<MachineObservation, "instanceId" | "startTimeMs" | "publishedPorts" | "hardware">;
 
-/** Why the VM has no machine although it should run. */
+/** Explains why the VM has no machine although it should run. */
 export type Rest =
   /** The node restarts it automatically. */
   | {
@@ -73,7 +73,7 @@ export interface FollowedVolumes {
   readonly reports: readonly VolumeReport[];
   /** The VM had this machine then. */
   readonly instanceId: string | undefined;
-  /** What has failed, and is tried again at `retryAtMs`. */
+  /** The work that had these problems is retried at `retryAtMs`. */
   readonly problems: readonly string[];
   readonly failures: number;
   readonly retryAtMs: number | undefined;
@@ -91,7 +91,7 @@ export interface VmObservation {
   readonly reboots: number;
   /** Number of exits without a healthy period in between. */
   readonly consecutiveEnds: number;
-  /** How many of them were reboots. */
+  /** This many of those exits were reboots. */
   readonly consecutiveReboots: number;
   /** A guest has started here, so the VM's disks must exist. */
   readonly hasDisks: boolean;
@@ -112,7 +112,7 @@ export interface VmObservation {
   readonly isOffered: boolean;
   /** Epoch of the last migration that failed. The assignment may still contain it for a moment. */
   readonly failedMigration: number;
-  /** How long the guest was halted when it migrated to this node. */
+  /** The guest was halted for this long when it migrated to this node. */
   readonly migrationPauseMs?: number | undefined;
   /** The disks are a copy of those on another node, and are checked again at this time. Undefined: they are not ready. */
   readonly copyCheckAtMs: number | undefined;
@@ -249,7 +249,7 @@ export function vmKept(observed: VmObservation, nowMs: number): VmObservation {
   };
 }
 
-/** Whether the VM is a known orphan whose machine has not changed since. */
+/** Returns whether the VM is a known orphan whose machine has not changed since. */
 export function isKept({ reason, state, machine }: VmObservation): boolean {
   return reason === ORPHANED && state === stateOfMachine(machine);
 }
@@ -258,7 +258,7 @@ function stateOfMachine(machine: MachineObservation | undefined): VmState {
   return machine === undefined ? "stopped" : stateOfPhase[machine.phase];
 }
 
-/** Unless the machine is being stopped. */
+/** Maps a machine's phase to the VM's state. It does not apply while the machine is being stopped. */
 export const stateOfPhase = {
   booting: "starting",
   ready: "running",

@@ -1,4 +1,4 @@
-/** What a node knows about the volumes of a VM, and when it has to look at them again. Pure. */
+/** Tracks what a node knows about the volumes of a VM, and when it has to check them again. Pure. */
 import { backoffMs } from "#base/waiting.ts";
 import type { VmDisk, VolumeReport } from "#model/vm/vm-disk.ts";
 import type { VmAssignment, VmSpec } from "#model/vm/vm.ts";

@@ -71,7 +71,7 @@ export async function keepForgottenDisks(disks: DiskSets, assignment: VmAssignme
   await disks.writeLabel(vmId, { id: newDiskSetId(set.id, recoveryTimeMs), hasRun: true });
 }
 
-/** What remains in the VM's directory afterwards is worth nothing. */
+/** Makes the active disk set idle. Any files that then remain in the VM's directory are worthless. */
 export async function deactivateDisks(disks: DiskSets, { vmId, diskSets }: VmAssignment): Promise<void> {
   if (!(await disks.hasDisks(vmId))) return;
   const idle = await disks.listIdle(vmId);

@@ -13,7 +13,7 @@ import { ownTrace } from "./vm-operation.ts";
 
 const RETRY = { initialMs: 50, maximumMs: 2_000 };
 
-/** How this node reaches the copy on another one. */
+/** Returns the route from this node to the copy on another one. */
 export function routeTo(
   { peerNodes }: Pick<VmEnvironment, "peerNodes">,
   vmId: string,

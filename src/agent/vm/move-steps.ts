@@ -249,7 +249,7 @@ async function prepareReceiver(
 }
 
 /**
- * Whether the VM stays on this node. Until there is an answer, the guest may already run on the other one.
+ * Returns whether the VM stays on this node. Until there is an answer, the guest may already run on the other one.
  * @throws the reason of `stopped`
  */
 async function endMigration(

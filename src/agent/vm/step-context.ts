@@ -1,4 +1,4 @@
-/** What each step of a VM's plan works on: the VM, as its supervisor holds it, and the ports of the node. */
+/** Each step of a VM's plan works on this context: the VM, as its supervisor holds it, and the ports of the node. */
 import { BlixardError } from "#base/errors.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import { unlessAborted } from "#base/waiting.ts";
@@ -15,7 +15,7 @@ import type { VmLife } from "./vm-status.ts";
 export interface SupervisedVm {
   readonly life: VmLife;
   readonly machine: Machine | undefined;
-  /** What another node has said about the guest that it will send. */
+  /** Another node has described the guest that it will send in this offer. */
   readonly offer: GuestOffer | undefined;
   /** Aborted when the supervisor stops. It then no longer waits for the step. */
   readonly stopped: AbortSignal;

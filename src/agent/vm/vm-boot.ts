@@ -20,7 +20,7 @@ import { errorType } from "./vm-telemetry.ts";
 export interface BootAttempt {
   /** Context of `vm.start`: the parent of all work on this attempt. The guest gets it, too. */
   readonly context: TraceContext;
-  /** Until the guest is ready or the attempt has failed. After that, neither has an effect. */
+  /** True until the guest is ready or the attempt has failed. After that, `ready` and `failed` have no effect. */
   readonly isOpen: boolean;
   launched(machine: Machine): void;
   /** Records the guest's boot. */

@@ -28,7 +28,7 @@ export interface VmEnvironment extends Pick<GuestSignalsEnvironment, "openGuestE
   readonly clock: Clock;
   /** A new ID for each run of a guest. */
   readonly newInstanceId: () => string;
-  /** Between two comparisons of a VM's disks with their copy. */
+  /** A VM's disks are compared with their copy at this interval. */
   readonly scrubIntervalMs: number;
   readonly launches: LaunchGate;
   /** Resolves when this node no longer forwards the ports that a guest will listen on. */

@@ -9,7 +9,7 @@ import type { ReadinessSource, VmAssignment } from "#model/vm/vm.ts";
 import type { ManualSpan, SpanLink } from "#telemetry/port.ts";
 import { errorType, type VmTelemetry } from "./vm-telemetry.ts";
 
-/** Where the span of a step belongs. */
+/** Places the span of a step in a trace. */
 export interface StepTrace {
   readonly operationId?: string;
   /** null: a separate trace. */
@@ -19,7 +19,7 @@ export interface StepTrace {
 
 export interface OperationOutcome {
   readonly error?: unknown;
-  /** How it is known that the VM is ready. */
+  /** This source showed that the VM is ready. */
   readonly readiness?: ReadinessSource | undefined;
 }
 
@@ -27,7 +27,7 @@ export interface OperationTracker {
   /** An assignment requests something new. It replaces an older operation. */
   begin(assignment: VmAssignment, nowMs: number): void;
   readonly context: TraceContext | undefined;
-  /** Where the spans of the steps for this assignment belong. */
+  /** Returns the parent and the links for the spans of this assignment's steps. */
   traceOf(assignment: VmAssignment): StepTrace;
   /** All operations up to this generation are complete. */
   settle(generation: number, nowMs: number, outcome: OperationOutcome): void;

@@ -12,7 +12,7 @@ export interface VmLife {
   readonly vmId: string;
   readonly goal: VmGoal;
   readonly observed: VmObservation;
-  /** What the node has of the VM, if the control plane has no record of it. */
+  /** It is set if the node keeps something of the VM, but the control plane has no record of it. */
   readonly orphan: KeptVm | undefined;
   /** The last results of the services' health checks. */
   readonly checks?: readonly VmCheck[] | undefined;
@@ -91,7 +91,7 @@ export function isWorthReporting({ goal, observed }: VmLife, reported: VmStatus 
   return observed.removed ? reported?.orphan !== undefined : isKept(observed);
 }
 
-/** Whether a report would change nothing. The stored status has more fields, such as its order. */
+/** Returns whether a report would change nothing. The stored status has more fields, such as its order. */
 export function isKnown(status: VmStatus, stored: VmStatus): boolean {
   const fields = Object.keys(status) as (keyof VmStatus)[];
   return fields.every((field) => hasSameContent(status[field], stored[field]));

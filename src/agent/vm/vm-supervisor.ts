@@ -84,7 +84,7 @@ export interface VmSupervisorOptions {
   readonly vmId: string;
   readonly goal: VmGoal;
   readonly observation: VmObservation;
-  /** What an earlier daemon left on the host. */
+  /** An earlier daemon left this machine on the host. */
   readonly recovered: RecoveredMachine | undefined;
   /** Last status that the control plane has. */
   readonly reported: VmStatus | undefined;

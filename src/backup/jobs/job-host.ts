@@ -1,4 +1,4 @@
-/** What a job needs of its node. A worker in the jail sees none of it, so it gets all of it from the daemon. */
+/** Declares what a job needs of its node. A jailed worker sees none of it, so the daemon provides all of it. */
 import { hash } from "node:crypto";
 import { readlinkSync } from "node:fs";
 import { open, rename, rm } from "node:fs/promises";

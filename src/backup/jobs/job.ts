@@ -1,4 +1,4 @@
-/** What each job has. */
+/** Declares the context that every backup job runs in. */
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { Repository } from "../format/repository.ts";

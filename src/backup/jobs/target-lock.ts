@@ -14,7 +14,7 @@ import type { TargetObjects } from "../stores/target-objects.ts";
 import type { Job } from "./job.ts";
 
 export interface TargetLock extends AsyncDisposable {
-  /** Whether a job of the other kind runs. @throws as `confirm` */
+  /** Returns whether a job of the other kind runs. @throws as `confirm` */
   hasOpponent(): Promise<boolean>;
   /** Does not ask the target. @throws BlixardError BACKUP_INTERRUPTED if others may soon take it for abandoned */
   requireFresh(): void;
@@ -26,7 +26,7 @@ const LOCKS = "locks";
 const RENEWAL_MS = 30_000;
 const VALID_MS = 5 * 60_000;
 export const ABANDONED_MS = 15 * 60_000;
-/** For a process that is known to have ended: by then, its last requests have arrived or are lost. */
+/** The lock of an ended process is abandoned at this age: by then, its last requests have arrived or are lost. */
 const SETTLED_MS = RENEWAL_MS + 90_000;
 const LOCK_NAME = /^(backup|prune)-([0-9a-f]{16})-(\d+)-(\d+)-[0-9a-f]{16}$/;
 

@@ -1,6 +1,6 @@
 /**
- * What the engine needs of a target: named objects that are written completely or not at all, and that every reader
- * sees afterwards. It needs no conditional writes and no renaming.
+ * The engine needs a target to hold named objects that are written completely or not at all, and that every reader sees
+ * afterwards. It needs no conditional writes and no renaming.
  */
 import { BlixardError } from "#base/errors.ts";
 
@@ -19,7 +19,7 @@ export interface ObjectStore extends Disposable {
   delete(key: string, signal: AbortSignal): Promise<void>;
   /** The objects directly in a folder, which is "" for the target itself. @param cursor `next` of the previous page */
   list(folder: string, cursor: string | undefined, signal: AbortSignal): Promise<ObjectPage>;
-  /** Whether a target lies above this one. Absent for folders, whose workers see nothing above them. */
+  /** Returns whether a target lies above this one. Folders lack it, because their workers see nothing above them. */
   isInOtherTarget?(signal: AbortSignal): Promise<boolean>;
   /** All that this store has changed or seen will be the same after a power failure. */
   flush(signal: AbortSignal): Promise<void>;

@@ -15,7 +15,7 @@ export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote"> {
   listFolders(folder: string): Promise<readonly string[] | undefined>;
   isInOtherTarget(): Promise<boolean>;
   flush(): Promise<void>;
-  /** Whether a change of such a key got no answer, so that it may still take effect. */
+  /** Returns whether a change of such a key got no answer, so that it may still take effect. */
   isUnsettled(isRelevant: (method: "put" | "delete", key: string) => boolean): boolean;
   /** Tries once, and briefly, even if the job was cancelled. */
   discard(key: string): Promise<void>;

@@ -108,7 +108,7 @@ export function parseDefaultInterface(routes: string): string | undefined {
   return defaults[0]?.[0];
 }
 
-/** Whether two nodes (by the `host:port` of their APIs) run on the same machine. Loopback addresses always do. */
+/** Returns whether two nodes, given as `host:port` of their APIs, share a machine. Loopback addresses always do. */
 export function isSameMachine(left: string, right: string): boolean {
   const [leftHost, rightHost] = [left, right].map((address) => address.slice(0, address.lastIndexOf(":")));
   return (

@@ -1,6 +1,6 @@
 /**
- * How the parts of this node reach the cluster, in any role: its certificate, its connections to other nodes, and its
- * servers. All of these outlive a change of role. While the node is a server, its store says which keys are accepted.
+ * Connects this node to the cluster, in any role. It holds the node's certificate, its connections to other nodes, and
+ * its servers, which all outlive a change of role. While the node is a server, its store says which keys are accepted.
  */
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";

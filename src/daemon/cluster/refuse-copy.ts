@@ -36,7 +36,7 @@ export async function refuseCopy(node: NodeIdentity & Pick<NodeEnvironment, "con
   if ((await Promise.all(answers)).includes(true)) throw nodeRunsElsewhere(nodeId);
 }
 
-/** Whether a node of the cluster listens there: this one, or any if `nodeId` is undefined. */
+/** Returns whether a node of the cluster listens at the address: the one with `nodeId`, or any if that is undefined. */
 export async function isNodeAt(
   address: ServerAddress,
   material: TrustMaterial,

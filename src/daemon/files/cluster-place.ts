@@ -66,7 +66,7 @@ export async function readJoinAddress(dataDir: string): Promise<string | undefin
   return existsSync(path) ? (await readFile(path, "utf8")).trim() : undefined;
 }
 
-/** Whether the node's cluster has ever had another node. That may be an agent, which `readServers` does not list. */
+/** Returns whether the cluster has ever had another node. That may be an agent, which `readServers` does not list. */
 export function hasHadOtherNodes(dataDir: string): boolean {
   return existsSync(fileIn(dataDir));
 }

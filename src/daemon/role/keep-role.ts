@@ -34,7 +34,7 @@ export interface Role {
 }
 
 /**
- * How long a server's start waits for its member, so that a usual restart does not change the role twice. After the
+ * A server's start waits this long for its member, so that a usual restart does not change the role twice. After the
  * daemon was killed, guests end 12 s after the last heartbeat.
  */
 const PATIENCE_MS = 4_000;

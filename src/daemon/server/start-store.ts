@@ -58,7 +58,7 @@ export interface NodeStore {
   readonly choice: MemberEndpoints | undefined;
   /** Undefined for an external store. */
   readonly reloadAuthorities?: ReloadAuthorities;
-  /** Why this node's own member does not run, for example because its disk is full. */
+  /** Returns the error that keeps this node's own member from running, for example a full disk. */
   readonly memberFailure: () => BlixardError | undefined;
 }
 

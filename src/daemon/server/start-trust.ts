@@ -100,8 +100,8 @@ function createCertificateLoader(
   authorities: ClusterAuthorities,
 ) {
   /**
-   * Whether a certificate from an earlier start is still valid. The store may have been replaced or restored, and the
-   * machine may have another address since. There may also be new authorities.
+   * Returns whether a certificate from an earlier start is still valid. The store may have been replaced or restored,
+   * and the machine may have another address since. There may also be new authorities.
    */
   const isOwn = (name: "node" | "peer", { certificatePem, authoritiesPem: trusted }: TrustMaterial): boolean => {
     const certificate = new X509Certificate(certificatePem);

@@ -162,7 +162,7 @@ async function writeLayout(layout: string, config: OciConfig, layers: readonly P
   await writeFile(join(layout, "oci-layout"), '{"imageLayoutVersion":"1.0.0"}');
 }
 
-/** What umoci makes of the image's config: see the OCI runtime specification. */
+/** umoci converts the image's config to this form, which the OCI runtime specification defines. */
 const processSchema = z.object({
   user: omittable(z.object({ uid: omittable(z.int()), gid: omittable(z.int()) })),
   args: omittable(z.array(z.string())),

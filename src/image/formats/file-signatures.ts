@@ -6,7 +6,7 @@
 export interface Likeness {
   /** The file's type, with an article: "a zip archive". */
   readonly what: string;
-  /** What to do with it, as a full sentence. */
+  /** Suggests what to do with such a file, in a full sentence. */
   readonly hint: string;
 }
 
@@ -40,8 +40,8 @@ const ISO_HINT =
   "An ISO image installs a system or starts a live one. Import an installed disk, such as a distribution's cloud image.";
 
 /**
- * Where the first frame with data begins. zstd and lz4 files may start with frames of metadata; `pzstd` always writes
- * one. Beyond the given bytes if the metadata is longer.
+ * Returns where the first frame with data begins. zstd and lz4 files may start with frames of metadata; `pzstd` always
+ * writes one. The offset is beyond the given bytes if the metadata is longer.
  */
 export function skipMetadataFrames(start: Buffer): number {
   let offset = 0;

@@ -31,7 +31,7 @@ export function virtualBytesOfQcow2(start: Buffer): number {
   return Number(start.readBigUInt64BE(24));
 }
 
-/** Why the image is refused, or undefined. `start`: the first 64 KiB, or the whole file if it is shorter. */
+/** Returns why the image is refused, or undefined. `start` has the first 64 KiB, or all of a shorter file. */
 export function refuseQcow2(start: Buffer): DiskRefusal | undefined {
   if (start.length < HEADER_V2_BYTES) return broken("its header is cut off");
   const version = start.readUInt32BE(4);

@@ -16,7 +16,7 @@ export interface TarEntry {
   readonly modifiedSeconds: number;
   /** Size of the unpacked file. Larger than its content in the archive if the file is sparse. */
   readonly unpackedBytes: number;
-  /** Where the content belongs in a sparse file. Undefined: the content is the whole file. */
+  /** The content fills these regions of a sparse file. Undefined: the content is the whole file. */
   readonly regions: readonly Region[] | undefined;
   /** The content in the archive. What is not read is skipped. */
   readonly content: AsyncIterable<Uint8Array>;

@@ -1,7 +1,7 @@
 /**
- * What the private networks of a node need besides the kernel: DNS, DHCP, health checks, egress, published services and
- * floating addresses. Each is a program that outlives the daemon. The daemon only tells them what the cluster wants, and
- * starts them again.
+ * Runs what the private networks of a node need besides the kernel: DNS, DHCP, health checks, egress, published
+ * services and floating addresses. Each is a program that outlives the daemon. The daemon only tells them what the
+ * cluster wants, and starts them again.
  *
  *   update ─► journals in RUN_DIR/edge/NETWORK/PROGRAM/ ─► programs ─► control sockets ─► checks, problems, metrics
  */
@@ -22,7 +22,7 @@ export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "probeP
   attach(namespace: EdgeNamespace): void;
   /** Ends the programs, which would keep the namespace alive. Idempotent. @throws errors of the file system */
   detach(networkId: string): Promise<void>;
-  /** Whether the guest runs on this node. Only then is it checked. */
+  /** Records whether the guest runs on this node. Only then is it checked. */
   setRunning(vmId: string, isRunning: boolean): void;
   report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingServiceIds">>;
 }

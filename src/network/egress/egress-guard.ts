@@ -166,7 +166,7 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
   };
 }
 
-/** Where a user namespace has few IDs, programs share a group. It then gets only the ranges that all of them have. */
+/** Programs share a group if the user namespace has few IDs. The group gets only the ranges that all of them have. */
 function rangesByGroup(programs: Iterable<EgressProgram>): ReadonlyMap<number, readonly string[]> {
   const groups = [...Map.groupBy(programs, ({ groupId }) => groupId)].map(([groupId, members]) => {
     const common = members[0]?.ranges.filter((range) => members.every(({ ranges }) => ranges.includes(range)));

@@ -30,7 +30,7 @@ export type ToolsIn = (
   whileValid?: (run: () => Promise<string>) => Promise<string>,
 ) => NetworkTools;
 
-/** What all parts of the data plane need of their node. */
+/** All parts of the data plane need these from their node. */
 export interface NetworkHost extends Pick<Telemetry, "logger" | "tasks"> {
   /** It has the records of namespaces and networks. */
   readonly directory: string;

@@ -1,5 +1,5 @@
 /**
- * What carries the networks of a node to other nodes. Each part exists only while a network needs it.
+ * Tunnels carry the networks of a node to other nodes. Each part exists only while a network needs it.
  *
  *   without encryption   network ── VXLAN socket on the host, behind a table that admits only nodes
  *   with encryption      network ── VXLAN socket in a namespace of its own ── WireGuard socket on the host
@@ -27,7 +27,7 @@ export interface Tunnels {
 export interface TunnelsOptions extends NetworkHost {
   readonly nodeId: string;
   readonly neighbors: () => Neighbors;
-  /** Whether this node has a network of that kind. */
+  /** Returns whether this node has a network of that kind. */
   readonly isNeeded: (isEncrypted: boolean) => boolean;
   /** The UDP port of VXLAN. */
   readonly port: number;

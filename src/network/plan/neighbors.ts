@@ -1,4 +1,4 @@
-/** What nodes call each other inside the tunnels. Every node derives the same values from the list of nodes. Pure. */
+/** Derives the addresses of nodes inside the tunnels. Every node gets the same values from the list of nodes. Pure. */
 import { createHash } from "node:crypto";
 import type { NetworkPeer, TunnelEndpoint } from "#model/network/network.ts";
 

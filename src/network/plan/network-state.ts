@@ -1,4 +1,4 @@
-/** What the cluster wants, sorted by network. No effects. */
+/** Holds the cluster's desired state, grouped by network. It has no side effects. */
 import { isDeepStrictEqual } from "node:util";
 import type {
   NetworkMember,

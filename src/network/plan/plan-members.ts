@@ -1,4 +1,4 @@
-/** What the kernel must know about each VM of a network, and the commands that lead from one state to the next. Pure. */
+/** Plans the kernel's entries for each VM of a network, and the commands that lead from one state to the next. Pure. */
 import { GUEST_MTU_BYTES, type NetworkMember, type Selector } from "#model/network/network.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { guestMacAddress, TAP_ADDRESS, tapNameOf } from "../guest-interface.ts";

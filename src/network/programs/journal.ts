@@ -1,7 +1,7 @@
 /**
- * What a program must know, as a map in a file. The daemon appends one line for each change, so a change costs the same
- * in a large network as in a small one. A program that starts again reads the file, and needs neither the daemon nor
- * the store. The file is not synced, because no program survives a reboot.
+ * Keeps a program's data as a map in a file. The daemon appends one line for each change, so a change costs the same in
+ * a large network as in a small one. A program that starts again reads the file, and needs neither the daemon nor the
+ * store. The file is not synced, because no program survives a reboot.
  */
 import { appendFileSync, closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, statSync } from "node:fs";
 import { replaceVolatileFileSync } from "#process/durable-file.ts";

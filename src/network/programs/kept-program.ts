@@ -23,7 +23,7 @@ import { askProgram, type ProgramStatus, statusSchema } from "./control-socket.t
 import { JOURNAL_NAME } from "./role.ts";
 
 export interface KeptProgram {
-  /** Why it does not run, and what to do. */
+  /** Returns why the program does not run, with a fix. */
   problem(): string | undefined;
   /** Makes the program read its journal. Undefined if it does not answer. */
   readStatus(): Promise<ProgramStatus | undefined>;

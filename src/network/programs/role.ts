@@ -1,4 +1,4 @@
-/** What a program of a network does. `edge/main.ts` runs one role in each process. */
+/** Declares the role that a program of a network has. `edge/main.ts` runs one role in each process. */
 import type { Question } from "./control-socket.ts";
 
 export interface Role<Value> {

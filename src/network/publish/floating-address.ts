@@ -138,7 +138,7 @@ export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<Floating
     problem = canServe
       ? undefined
       : `this node does not take ${address}, because its proxy reaches no VM of the service`;
-    // What it has seen before a freeze no longer counts.
+    // Observations from before a freeze of this process no longer count.
     if (step === "release" || (isHolding && !lease.isValid())) return lease.change(() => undefined);
     if (step === "claim") {
       await lease.change(() => lan.interfaceName);

@@ -35,7 +35,7 @@ const BATCH = { size: 16, pauseMs: 20 };
 
 export function createPathProbes(namespacePath: string, search: FindToolOptions, clock: Clock): PathProbes {
   let opening: Promise<Socket> | undefined;
-  /** One for each round in progress: the largest answer by address. */
+  /** Each round in progress has a map with the largest answer by address. */
   const rounds = new Set<Map<string, number>>();
 
   async function open(): Promise<Socket> {

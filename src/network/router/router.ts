@@ -119,7 +119,7 @@ export async function syncRouter(router: Router): Promise<void> {
   const links = planLinks(view, self);
 
   const departed = await releaseDeparted(router, changes);
-  // What is there may come from another version, or may have been changed.
+  // Updating can fail if another version made the existing table, or somebody changed it. It is then replaced.
   if (!(await succeeds(namespace.nft(planTable(filter, elements, reading.objects))))) {
     await namespace.nft(planTable(filter, elements, undefined));
   }
@@ -180,7 +180,7 @@ export async function updateRouter(
   return changes;
 }
 
-/** What differs from what the kernel was told, or undefined. */
+/** Names the part of the router that differs from what the kernel was told, or returns undefined. */
 export function findDamage(router: Router, reading: RouterReading): string | undefined {
   const { filter, entries } = router;
   if (filter === undefined) return undefined;

@@ -9,7 +9,7 @@ export interface ServiceTargets {
   choose(service: NetworkService, blockedNodeIds: ReadonlySet<string>): TargetChoice;
   /** Forgets all other services. */
   keepOnly(services: ReadonlyMap<string, NetworkService>): void;
-  /** Whether targets were chosen for it before. */
+  /** Returns whether targets were chosen for the service before. */
   has(serviceId: string): boolean;
 }
 

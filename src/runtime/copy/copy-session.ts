@@ -58,7 +58,7 @@ export interface CopySession extends Disposable {
     request: SessionRequest,
     options?: { data?: Buffer; timeoutMs?: number | undefined },
   ): Promise<Required<Pick<SessionAnswer, "data">> & SessionAnswer>;
-  /** In both directions. */
+  /** Counts the bytes of both directions. */
   readonly transferredBytes: number;
 }
 

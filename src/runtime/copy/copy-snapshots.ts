@@ -7,7 +7,7 @@ import type { SnapshotDisks } from "../change-snapshots.ts";
 import { sendRecord, SNAPSHOT_TIMEOUT_MS } from "./catch-up.ts";
 import type { CopySession } from "./copy-session.ts";
 
-/** What has to be done while a guest runs. */
+/** A copy needs these steps while its guest runs. */
 export interface RunningCopy {
   /** Halts the guest for `work`, during which QEMU does not mirror. */
   whileDetached(work: () => Promise<void>): Promise<void>;

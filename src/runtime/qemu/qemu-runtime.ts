@@ -74,7 +74,7 @@ export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir
   readonly egressGuard: EgressGuard | undefined;
   /** No guest gets them. */
   readonly ownPorts: readonly OwnPorts[];
-  /** Where other nodes reach the copies of disks that this one keeps. */
+  /** Other nodes reach the disk copies that this node keeps on these ports. */
   readonly copyPorts: CopyPorts;
   /** Memory that no VM gets: it is for the node, the system and the hypervisors. Default 0. */
   readonly reservedMemoryBytes?: number;
@@ -91,7 +91,7 @@ export interface QemuRuntime extends Runtime {
   host(): Promise<OfferingHost>;
 }
 
-/** What a runtime has once it knows its host. Each part holds its own state. */
+/** A runtime creates these parts once it knows its host. Each part holds its own state. */
 interface RuntimeParts {
   readonly vmsDir: string;
   readonly host: LaunchHost;
@@ -267,7 +267,7 @@ async function recover(parts: RuntimeParts): Promise<readonly RecoveredMachine[]
   const recovered = await machines.recover(client, parts.probes.takeOut(await client.list()));
   await parts.backups.recover();
   for (const { vmId } of recovered) {
-    // What fails is repeated before the next start or change.
+    // If this fails, it is repeated before the next start or change.
     const warning = "could not complete a change of a VM's snapshots";
     tasks.run({ name: "vm_snapshots", vmId, warning }, () => inOrder(vmId, () => recoverSnapshots(parts, vmId)));
     // If this fails, the next template of the guest or its removal does it.

@@ -20,7 +20,7 @@ const MAXIMUM_PREPARATION_MS = 2 * 3_600_000;
 const RETRY = { initialMs: 125, maximumMs: 1000 };
 const DIFFERING_BYTES = 4096;
 
-/** What the steps of one copy share. */
+/** The steps of one copy share this state. */
 interface Copying {
   readonly daemon: Daemon;
   readonly guest: Guest;

@@ -15,7 +15,7 @@ export interface OpenDisk extends Omit<GuestDisk, "content"> {
   content: number;
 }
 
-/** As in `qemu/copy/mirror-state.ts`. While a guest has one, its writes complete only when the copy has them. */
+/** Simulates `qemu/copy/mirror-state.ts`. While a guest has a mirror, writes complete only when the copy has them. */
 export interface Mirror {
   readonly epoch: number;
   isComplete: boolean;

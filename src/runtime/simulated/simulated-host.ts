@@ -126,12 +126,12 @@ export interface SimulatedHost {
   losePower(): void;
   /** The guardian ends with all guests. The disks lose nothing. */
   loseGuardian(): void;
-  /** What a backup reads from this part. @throws BlixardError BACKUP_INTERRUPTED if the reading has given way */
+  /** Reads this part as a backup does. @throws BlixardError BACKUP_INTERRUPTED if the reading has given way */
   readPart(part: PartSource): number;
   writePart(part: PartDestination, content: number): void;
   /** Other hosts call this for the writes of their guests. It returns false if the permission has ended. */
   writeCopy(vmId: string, key: string, writes: readonly DiskWrite[]): boolean;
-  /** As `Runtime.keptVmIds`. */
+  /** Works like `Runtime.keptVmIds`. */
   keptVmIds(): readonly string[];
   readonly logFiles: MemoryLogFiles;
 }

@@ -5,7 +5,7 @@ import type { DiskReading } from "../../disk-backups.ts";
 /** Disposing of it may be repeated. */
 export interface HeldDisks
   extends Pick<DiskReading, "timeMs" | "guest" | "parts" | "hint" | "commit">, AsyncDisposable {
-  /** Why the disks were taken away. Undefined: they were not. */
+  /** Returns why the disks were taken away, or undefined if they were not. */
   readonly lost: () => BlixardError | undefined;
 }
 

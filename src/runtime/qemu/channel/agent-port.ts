@@ -34,7 +34,7 @@ import {
   type PortConnection,
 } from "./port-connection.ts";
 
-/** How many streams of each kind may be open. The guest has room for their sum. */
+/** This many streams of each kind may be open. The guest has room for their sum. */
 export const streamLimits = { process: 128, connection: 64, request: 16 } as const;
 
 export interface StreamRequest {

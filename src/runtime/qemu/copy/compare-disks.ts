@@ -18,7 +18,7 @@ export interface ComparedDisk {
   readonly name: string;
   readonly source: BlockDevice;
   readonly session: CopySession;
-  /** As `RelayLink.whileLocked`. */
+  /** Works like `RelayLink.whileLocked`. */
   readonly whileLocked: (range: ByteRange, work: () => Promise<void>) => Promise<readonly ByteRange[]>;
 }
 
@@ -32,7 +32,7 @@ const DIGEST_BYTES = 16;
 const MAXIMUM_SUSPECTS = 10_000;
 const ZEROS = Buffer.alloc(LARGE_BLOCK_BYTES);
 
-/** For a source to which nobody writes. */
+/** A source to which nobody writes needs no lock. */
 export const withoutLock: ComparedDisk["whileLocked"] = async (_range, work) => (await work(), []);
 
 /** Makes the copy equal to the source. */

@@ -30,7 +30,7 @@ export interface ServedDisk {
   readonly base: { readonly path: string; readonly format: DiskFormat } | undefined;
 }
 
-/** Where the servers of copies listen. Each disk has a port of its own. */
+/** The servers of copies listen on these ports. Each disk has a port of its own. */
 export interface CopyPorts {
   readonly host: string;
   readonly first: number;
@@ -129,7 +129,7 @@ async function spawnServer(
     reads,
     starts: [program],
   });
-  // For those who read `ps`.
+  // The description shows in `ps` which VM the server belongs to.
   const description = `--description=${directory.root}`;
   const child = await spawnProcess({
     ...jailed,

@@ -1,4 +1,4 @@
-/** What a daemon does for a relay: it starts it again, gets tickets for it, and finds out for how long writes wait. */
+/** Looks after a relay for the daemon: restarts it, gets tickets for it, and finds out how long writes wait. */
 import type { Clock } from "#base/clock.ts";
 import { causeChain } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
@@ -9,11 +9,11 @@ import { openCopySession } from "../../copy/copy-session.ts";
 import type { RelayLink, RelayStatus } from "./relay-link.ts";
 
 export interface RelayFeed {
-  /** Since when writes have been waiting, or the relay has been away. 0: neither. */
+  /** Writes have been waiting, or the relay has been away, for this long. It is 0 if neither applies. */
   readonly waitingMs: number;
   /** It has a connection for each disk. */
   readonly isConnected: boolean;
-  /** Why it has none. It may be empty. */
+  /** Explains why a connection is missing. It may be empty. */
   readonly problem: string;
   /** The servers have just ended, so it is worth asking at once. */
   hurry(): void;
@@ -40,7 +40,7 @@ export function feedRelay(options: RelayFeedOptions, signal: AbortSignal): Relay
   const task = { name: "disk_copy", vmId, signal } as const;
   const wake = createWakeSignal(clock);
   let status: RelayStatus | undefined;
-  /** When the relay last answered. */
+  /** The relay last answered at this time. */
   let statusAtMs = clock.monotonicMs();
   let problem = "";
   let attempts = 0;

@@ -121,7 +121,7 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
       // No write waits for a host that cannot be reached at all.
       await awaitConnections(feed, options, either);
       await note(false);
-      // What is equal stays so only after the relay has heard of this copy.
+      // Compared ranges stay equal only if the relay already knows this copy, so open it first.
       await targets.openRelay(either);
       await targets.compareDisks(route, session, either, sendDifferences);
       await requireComplete();

@@ -1,4 +1,4 @@
-/** What QEMU does for a copy: one job for each disk that passes the guest's writes on, and exports by which disks are read. */
+/** Manages QEMU's part of a copy: a job for each disk that forwards the guest's writes, and exports to read disks. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import type { Clock } from "#base/clock.ts";
@@ -80,7 +80,7 @@ export async function startJobs(host: MirrorHost, disks: readonly MirroredDisk[]
   }
 }
 
-/** Whether they have nothing left to copy. @throws BlixardError HYPERVISOR_FAILED if QEMU has ended one */
+/** Returns whether the jobs have nothing left to copy. @throws BlixardError HYPERVISOR_FAILED if QEMU has ended one */
 export async function checkJobs(host: MirrorHost, diskCount: number): Promise<boolean> {
   const own = await listJobs(host);
   const broken = own.find(({ status }) => status === "concluded" || status === "aborting");
@@ -149,7 +149,7 @@ export async function readDisk(
   };
 }
 
-/** Also those of an earlier daemon. QEMU keeps a disk open until they are gone. */
+/** Also removes the exports of an earlier daemon. QEMU keeps a disk open until they are gone. */
 export async function removeExports({ execute, clock }: MirrorHost): Promise<void> {
   const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
   while (clock.monotonicMs() < untilMs) {

@@ -1,4 +1,4 @@
-/** How far the copy of one guest's disks is. A file says that to the next daemon, and to the machine of the next start. */
+/** Tracks the progress of one guest's disk copy. A file keeps it for the next daemon and for the VM's next start. */
 import { statSync } from "node:fs";
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** What `mirror-disks.ts` does through the relay for one copy, whether that is the complete one or the next. */
+/** Drives the relay for `mirror-disks.ts`, for one copy: either the complete one or the next. */
 import { createSlots } from "#base/slots.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { NOT_NEEDED } from "#base/waiting.ts";

@@ -12,14 +12,14 @@ import type { Clock } from "#base/clock.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 
 export interface RelayDisk {
-  /** After the handshake. The previous connection of QEMU ends, and with it those to the servers. */
+  /** Call it after the handshake. It ends QEMU's previous connection, and with it those to the servers. */
   serve(qemu: Duplex): void;
   /** A request succeeds when all these copies have confirmed it. While there is none, it waits. */
   setTargets(epochs: readonly number[]): void;
-  /** After the handshake. Sends everything that waits for this copy. It need not be a target yet. */
+  /** Call it after the handshake. It sends everything that waits for this copy, which need not be a target yet. */
   connect(epoch: number, server: Duplex): void;
   isConnected(epoch: number): boolean;
-  /** For how long the oldest request has been waiting for this copy. 0: none waits. */
+  /** Returns how long the oldest request has been waiting for this copy, or 0 if none waits. */
   waitingMs(epoch: number): number;
   /** Keeps new writes to this range from one copy. The function sends them, and returns all that were under way meanwhile. */
   lock(epoch: number, range: ByteRange): () => readonly ByteRange[];
@@ -53,7 +53,7 @@ const MAXIMUM_WRITE_BYTES = 2 ** 25;
 const MAXIMUM_TOUCHED = 1024;
 
 export function createRelayDisk({ clock, onConfirmed, onProblem }: RelayDiskOptions): RelayDisk {
-  /** By cookie, oldest first. */
+  /** The keys are the requests' cookies, and the oldest request comes first. */
   const requests = new Map<bigint, Request>();
   let qemu: Duplex | undefined;
   let targets: ReadonlySet<number> = new Set();

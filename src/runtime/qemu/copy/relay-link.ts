@@ -44,7 +44,7 @@ const statusSchema = z.object({
   waitingMs: z.number(),
   isConnected: z.boolean(),
   needTickets: disksSchema,
-  /** Why the last connection or write has failed. Empty: a write has succeeded since. */
+  /** Explains why the last connection or write failed. It is empty if a write has succeeded since. */
   problem: z.string(),
   /** Long waits that have ended since the last status. */
   waits: z.array(z.object({ startTimeMs: z.number(), timeMs: z.number() })),
@@ -99,7 +99,7 @@ export async function startRelay(
   }
 }
 
-/** Whether a relay was started, and `endRelay` has not been called since. */
+/** Returns whether a relay was started, and `endRelay` has not been called since. */
 export function hasRelay(root: string): Promise<boolean> {
   return exists(join(root, RECORD));
 }
@@ -114,7 +114,7 @@ async function killRelay(root: string): Promise<void> {
   if (record !== undefined) await endProcess(record.relay, { graceMs: 0 });
 }
 
-/** Also of a relay that has crashed. Undefined: this QEMU has none. That of the VM's previous QEMU may not have ended yet. */
+/** Returns the settings of this QEMU's relay, even after a crash. It ignores a relay of the VM's previous QEMU. */
 export async function readRelaySettings(root: string, qemu: ProcessIdentity): Promise<RelaySettings | undefined> {
   const record = await readRecord(root);
   return record && isSameProcess(record.hypervisor, qemu) ? record.settings : undefined;

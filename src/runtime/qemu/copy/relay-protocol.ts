@@ -1,4 +1,4 @@
-/** What a daemon and a relay say to each other: lines of JSON, one answer for each command. */
+/** Defines the protocol between a daemon and a relay: lines of JSON, with one answer for each command. */
 import type { ByteRange } from "#nbd/nbd-client.ts";
 import type { Ticket } from "./secure-nbd.ts";
 
@@ -19,10 +19,10 @@ export type RelayCommand =
   | { readonly kind: "unlock" }
   | { readonly kind: "release" };
 
-/** What the relay inherits: two sockets that listen, and /proc/PID/stat of the QEMU with which it ends. */
+/** The relay inherits two listening sockets, and /proc/PID/stat of the QEMU with which it ends. */
 export const DESCRIPTORS = { control: 3, qemu: 4, hypervisorStat: 5 };
 
-/** In QEMU's working directory. */
+/** The path is relative to QEMU's working directory. */
 export const QEMU_SOCKET = "copy.sock";
-/** In the VM's directory. */
+/** The path is relative to the VM's directory. */
 export const CONTROL_SOCKET = "relay.sock";

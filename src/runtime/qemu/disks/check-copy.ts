@@ -46,7 +46,7 @@ export async function forgetSizes(directory: VmDirectory): Promise<void> {
   );
 }
 
-/** What is wrong with the copy. Undefined: nothing. Without a record, only a directory that is gone is noticed. */
+/** Returns what is wrong with the copy, or undefined. Without a record, it notices only a missing directory. */
 export async function checkCopy(directory: VmDirectory, onlyDisk?: string): Promise<string | undefined> {
   const recorded = await readRecord(directory);
   if (recorded === undefined) {
@@ -71,8 +71,8 @@ export async function checkCopy(directory: VmDirectory, onlyDisk?: string): Prom
 }
 
 /**
- * What is wrong with the tables of the files, to which nobody may write. A file may have lost what it got after the last
- * record. QEMU would open it and read zeros.
+ * Returns what is wrong with the tables of the files. Nobody may write to them meanwhile. A file may have lost what it
+ * got after the last record. QEMU would open it and read zeros.
  * @throws as `runQemuImg`
  */
 export async function checkTables(files: VmFiles, onlyDisk?: string): Promise<string | undefined> {

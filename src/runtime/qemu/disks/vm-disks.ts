@@ -171,7 +171,7 @@ export async function createDisk(
   });
 }
 
-// In the qcow2 header: the magic number "QFI\xfb", and the disk's size at byte 24, big-endian.
+// A qcow2 header begins with the magic number "QFI\xfb", and has the disk's size at byte 24, big-endian.
 export const QCOW2_MAGIC = 0x514649fb;
 
 export async function readVirtualSize(path: string, format: "raw" | "qcow2"): Promise<number> {

@@ -75,7 +75,7 @@ export function createVolumeFiles(vmsDir: string): Omit<VolumeFiles, "send" | "r
   };
 }
 
-/** What an interrupted transfer has left there need not be sent again. */
+/** Data that an interrupted transfer has left at this path need not be sent again. */
 export async function incomingPathOf(vmsDir: string, file: VolumeFile): Promise<string> {
   await makeFolder(vmsDir);
   return `${pathOf(vmsDir, file)}.incoming`;

@@ -128,7 +128,7 @@ export class AgentLink implements GuestChannel {
     });
   }
 
-  /** Whether the guest has accepted. */
+  /** Returns whether the guest has accepted the request. */
   async powerOff(timeoutMs: number): Promise<boolean> {
     const { expectsAgent, machine } = this.#options.note;
     if (!expectsAgent) return false;
@@ -228,7 +228,7 @@ export class AgentLink implements GuestChannel {
     return { hypervisorStartTimeMs: this.#options.beginTimeMs(), receivedTimeMs: this.#options.clock.now() };
   }
 
-  /** What a session leaves undone, the next one repeats. */
+  /** The next session repeats any step that this one leaves undone. */
   async #begin(session: AgentSession): Promise<void> {
     const { note, readiness, onSsh, onRenewalFailed, warn } = this.#options;
     const isRenewal = this.#origin === "private" && !readiness.isReady;

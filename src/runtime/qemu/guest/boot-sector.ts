@@ -21,7 +21,7 @@ const SECTOR_BYTES = 512;
 const COMPLAINTS =
   /(?:not a bootable disk|Missing operating system|Operating system not found|Invalid partition table|Non-system disk)[^\n]*\s*$/i;
 
-/** Whether there is nothing to boot. False as soon as something boots. @throws the signal's reason */
+/** Returns true if there is nothing to boot, and false as soon as something boots. @throws the signal's reason */
 export async function watchBootSector(options: BootSectorWatchOptions, signal: AbortSignal): Promise<boolean> {
   for (const delayMs of LOOK_AFTER_MS) {
     await options.clock.delay(delayMs, signal);

@@ -52,7 +52,7 @@ export interface GuestPauseOptions {
   readonly execute: Execute;
   /** Names of the disks, in the order of the block nodes. */
   readonly disks: readonly string[];
-  /** Whether the file system of the disks has enough free space for the guest to continue. */
+  /** Returns whether the file system of the disks has enough free space for the guest to continue. */
   readonly hasRoom: () => Promise<boolean>;
   /** Called each time before the virtual CPUs run, except after `whileFrozen`. */
   readonly beforeRunning: () => Promise<void>;

@@ -1,5 +1,5 @@
 /**
- * Whether a guest is paused, as a value, and how events change that. Pure. `guest-pause.ts` has the effects.
+ * Models whether a guest is paused, and how events change that. Pure. `guest-pause.ts` has the effects.
  *
  *   running ──halted──► paused ──continued──► running
  *   running ──halted after a disk fault──► blocked ──a retry succeeds──► running

@@ -53,7 +53,7 @@ async function isAccepted(options: PortWatchOptions, signal: AbortSignal): Promi
 
 const UNCONNECTED: ReadonlySet<string> = new Set(["HOST_FORWARD", "SYN_SENT", "SYN_RCVD", "CLOSED", "LISTEN"]);
 
-/** Whether the guest has accepted a connection to this port. */
+/** Returns whether the guest has accepted a connection to this port. */
 export function isConnected(network: string, guestPort: number): boolean {
   const connections = network.matchAll(/^\s*TCP\[(\w+)\]\s+\d+\s+\S+\s+\d+\s+(\S+)\s+(\d+)\s/gm);
   // With egress, the list also has the connections that the guest has opened.

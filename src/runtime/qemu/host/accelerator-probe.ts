@@ -30,7 +30,7 @@ export interface ProbeGuestOptions {
 
 export interface KvmVerdict {
   readonly usable: boolean;
-  /** For example "probe guest ran in 43 ms". */
+  /** Explains the verdict, for example "probe guest ran in 43 ms". */
   readonly reason: string;
   /**
    * `no_answer`: this says nothing about KVM, because the host may be busy. `missing`, `refused`: QEMU could not open the
@@ -39,7 +39,7 @@ export interface KvmVerdict {
   readonly problem?: "no_answer" | "missing" | "refused" | "emulated" | "broken";
 }
 
-/** How the probe guest ended. */
+/** Describes how the probe guest ended. */
 export interface ProbeRun {
   readonly exitCode: number | undefined;
   /** Output on the debug console: one letter for each successful step. */

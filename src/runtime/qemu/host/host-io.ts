@@ -20,7 +20,7 @@ const ZFS_AND_BTRFS = [0x2fc12fc1, 0x9123683e];
 const PROBE_TIMEOUT_MS = 20_000;
 
 /**
- * What fails is not used.
+ * A feature whose probe fails is not used.
  * @param directory on the file system of the disks
  * @param qemu QEMU's command, confined like a guest
  */

@@ -1,4 +1,4 @@
-/** Which QEMU this is, and whether it is new enough. */
+/** Reads the version of QEMU, and checks that it is new enough. */
 import { stat } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";

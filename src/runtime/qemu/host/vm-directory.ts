@@ -43,13 +43,13 @@ export function vmDirectoryOf(vmsDir: string, vmId: string) {
     save: join(root, "save"),
     /** Disks that are being restored from a backup. */
     restore: join(root, "restore"),
-    /** Which snapshots the disks contain, and what is left to do to them. */
+    /** Lists the snapshots that the disks contain, and the work that is left to do on them. */
     snapshots: join(root, "snapshots.json"),
     /** Describes the owner of the disks. */
     description: join(root, "vm.json"),
     /** The same for the copy of disks whose VM is on another node. Without the store, such a copy is not a VM. */
     copyDescription: join(root, "copy.json"),
-    /** Which files the copy consists of. */
+    /** Lists the files of the copy. */
     copyFiles: join(root, "copy-files.json"),
     /** It is beside `root`, and has a directory for each idle disk set of the VM. */
     older: `${root}${OLDER_SUFFIX}`,

@@ -111,7 +111,7 @@ export function planAdoption(
   return origin === "other_host" ? "kill" : "begin";
 }
 
-/** Whether a channel that the guest opened while no daemon listened could show that it is ready. */
+/** Returns whether a channel that the guest opened while no daemon listened could show that it is ready. */
 export function awaitsChannel(state: MachineState): boolean {
   const { note, ready } = state;
   return ready === undefined && originOf(state) !== "template" && (note.mayReport || note.expectsSsh);
@@ -131,7 +131,7 @@ const origins = {
   arriving: "other_host",
 } as const;
 
-/** Where the guest's memory comes from. */
+/** Returns where the guest's memory comes from. */
 function originOf({ note }: MachineState): (typeof origins)[keyof typeof origins] {
   return origins[note.machine.plan.memory?.kind ?? "none"];
 }

@@ -70,7 +70,7 @@ async function readNetwork({ vmId, pid, note }: MeasuredMachine): Promise<Machin
   return parseTapBytes(await readOrEmpty(`/proc/${pid}/net/dev`), tapNameOf(vmId));
 }
 
-/** What the tap sends, the guest receives. @param interfaces the text of /proc/net/dev */
+/** The guest receives the bytes that the tap sends. @param interfaces the text of /proc/net/dev */
 export function parseTapBytes(interfaces: string, tapName: string): MachineUsage["network"] {
   const [, sent, received] = new RegExp(String.raw`\b${tapName}: *(\d+)(?: +\d+){7} +(\d+)`).exec(interfaces) ?? [];
   return sent === undefined ? undefined : { receivedBytes: Number(received), sentBytes: Number(sent) };

@@ -1,4 +1,4 @@
-/** How the program of a container image ended, from the guest's last line on the agent's port. Pure. */
+/** Reads how the program of a container image ended from the guest's last line on the agent's port. Pure. */
 import { constants } from "node:os";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";

@@ -203,7 +203,7 @@ function requireTunDevice(): void {
   });
 }
 
-/** Whether it succeeded. Idempotent. */
+/** Returns whether it succeeded. Repeating it has no further effect. */
 export async function attachToBridge(tapName: string, bridge: string, tools: FindToolOptions): Promise<boolean> {
   const { code } = await runIp(tools, `link set dev ${tapName} master ${bridge}\n`);
   return code === 0;

@@ -70,7 +70,7 @@ export function planContinuedMachine({ capabilities }: MachineHost, saved: BareM
   return { ...saved, cpu: processor === undefined ? saved.cpu : planContinuedCpu(processor, saved), tscKhz };
 }
 
-/** How this host's QEMU continues a saved guest. */
+/** Plans how this host's QEMU continues a saved guest. */
 export function planContinuation(
   saved: Pick<SavedMachine, "hypervisorVersion">,
   { capabilities }: Pick<MachineHost, "capabilities">,
@@ -84,7 +84,7 @@ export function planContinuation(
   };
 }
 
-/** Why the guest cannot continue on this host. Empty: it can. */
+/** Returns the reasons why the guest cannot continue on this host, or none if it can. */
 export function findDifferences(saved: BareMachine, { capabilities }: MachineHost): readonly string[] {
   const { accelerator, hypervisorVersion, tscKhz = 0 } = capabilities;
   if (saved.accelerator !== accelerator) return compare("accelerator", saved.accelerator, accelerator);

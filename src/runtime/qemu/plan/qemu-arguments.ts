@@ -116,7 +116,7 @@ function stateFileArguments(plan: QemuPlan): readonly string[] {
   return ["-add-fd", `fd=${descriptorOf(plan, "devices")},set=${STATE_FILE_SET}`];
 }
 
-/** Where QEMU finds the saved state of its guest. */
+/** Returns the address from which QEMU reads the saved state of its guest. */
 export function stateAddress(plan: QemuPlan): string {
   return plan.opensStateFiles === true ? `file:/dev/fdset/${STATE_FILE_SET}` : `fd:${descriptorOf(plan, "devices")}`;
 }

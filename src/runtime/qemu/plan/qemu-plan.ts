@@ -58,8 +58,8 @@ export interface QemuPlan {
 }
 
 /**
- * Where the memory of the saved guest is. `state`: in its state. `private`: in a file that other guests share, which
- * their writes do not change. `arriving`: on another host, which sends it.
+ * The memory of a saved guest is in its state (`state`), in a file that other guests share and that their writes do not
+ * change (`private`), or on another host, which sends it (`arriving`).
  */
 export type SavedMemory =
   | { readonly kind: "state" | "arriving" | "private" }

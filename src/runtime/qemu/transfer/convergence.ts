@@ -39,7 +39,7 @@ export interface Convergence {
   /** The number of these passes that ended while the guest was slowed down as far as possible. */
   readonly throttledPasses: number;
   readonly allowedPauseMs: number;
-  /** Why the migration is given up. */
+  /** It is set, with the reason, when the migration is given up. */
   readonly failure?: string;
 }
 
