@@ -69,7 +69,7 @@ export interface ApiTcpOptions {
   readonly tokenFile: string;
   /** Host names of this node, in addition to IP addresses and `localhost`. */
   readonly allowedHosts?: readonly string[];
-  /** Whether calls without TLS are accepted from other machines. Default false. */
+  /** If true, other machines may call without TLS. Default false. */
   readonly plainFromAnywhere?: boolean;
   /** Absent: no TLS. */
   readonly tls?: TlsFrontOptions;

@@ -21,7 +21,7 @@ export async function confirm({ io, signal }: CommandContext, loss: string, isCo
   if (!/^y(es)?$/i.test(answer.trim())) throw new BlixardError("CANCELLED", "nothing was changed");
 }
 
-/** For commands that delete data. Scripts are not asked, because the trash lets them undo it. */
+/** Commands that delete data have these options. Scripts are not asked, because the trash lets them undo it. */
 export const deletionOptions = {
   purge: flag("Delete the data for good. Otherwise, it stays in the trash for a day."),
   yes: flag("Do not ask.", { short: "y" }),

@@ -2,7 +2,7 @@
 import { choiceOption, flag, textOption } from "./command.ts";
 import { outputFormats } from "./output/printer.ts";
 
-/** Which node to call. */
+/** These options select the node to call. */
 export const connectionOptions = {
   context: textOption(
     "NAME",

@@ -3,7 +3,7 @@ import { suggest } from "#config/suggest.ts";
 import { firstWords, verbsAfter } from "./all-commands.ts";
 import { usageError } from "./usage-error.ts";
 
-/** What docker, kubectl, virsh, incus, multipass and others call these verbs. */
+/** docker, kubectl, virsh, incus, multipass and others use these words for our verbs. */
 const OTHER_WORDS: Readonly<Record<string, readonly string[]>> = {
   create: ["add", "launch", "new", "run", "up"],
   delete: ["destroy", "remove", "rm", "undefine"],

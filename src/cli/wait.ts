@@ -1,4 +1,4 @@
-/** How every command waits: the options, the progress on stderr, and the errors. `followStates` keeps it going. */
+/** Implements waiting for all commands: the options, the progress on stderr, and the errors. It uses `followStates`. */
 import type { CallOptions } from "@connectrpc/connect";
 import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
 import { formatDuration } from "#base/quantity.ts";

@@ -37,7 +37,7 @@ export interface Call {
   readonly transport: Transport;
   /** The options for Connect. The signal is aborted when the call has ended. */
   readonly options: { readonly signal: AbortSignal; readonly headers: Record<string, string> };
-  /** What to throw for an error of this call. */
+  /** Converts an error of this call to the error to throw. */
   explain(error: unknown): unknown;
   end(): void;
 }

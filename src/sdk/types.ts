@@ -169,11 +169,11 @@ export interface FileInfo {
 export interface BlixardError extends Error {
   /** A stable code, such as `VM_NOT_FOUND` or `GUEST_FILE_NOT_FOUND`. */
   readonly code: string;
-  /** What to do next. */
+  /** Suggests the next step. */
   readonly hint: string | undefined;
 }
 
-/** What the module exports besides types. */
+/** The module exports these values besides its types. */
 export interface Exports {
   /** Rejects if no node is found. The first call opens the connection. */
   connect(this: void, options?: ConnectOptions): Promise<Blixard>;

@@ -179,7 +179,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
   };
 }
 
-/** What all signals need. */
+/** All signals are built on these parts. */
 type Foundation = ReturnType<typeof createFoundation>;
 
 /** The logger and the tracer are created later. Only errors of metrics and running tasks need them. */

@@ -13,7 +13,7 @@ export type GuestSignal = "traces" | "metrics" | "logs";
 export const MAXIMUM_GUEST_REQUEST_BYTES = 4 * 1024 * 1024;
 
 export interface GuestTelemetry {
-  /** What each VM may send in the long run. */
+  /** Each VM may send at this rate in the long run. */
   readonly bytesPerSecond: number;
   /** Call it once for each machine. */
   open(source: GuestSource): GuestInlet;
@@ -43,7 +43,7 @@ export interface Interruption {
   readonly kind: "halted" | "waited" | "throttled";
   readonly startTimeMs: number;
   readonly endTimeMs: number;
-  /** How much of this time was lost, from 0 to 1. Default 1. */
+  /** The guest lost this share of the time, from 0 to 1. Default 1. */
   readonly share?: number;
   /** The reason as people read it: "node-2 was drained". */
   readonly reason: string;

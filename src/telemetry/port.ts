@@ -214,7 +214,7 @@ export interface SpanOptions<D extends SpanDescriptor> {
   readonly name?: string;
   /** Default: the active span. `null` starts a new trace. */
   readonly parent?: TraceContext | null;
-  /** With `parent: null`: baggage for the new trace, as returned by `extract`. */
+  /** With `parent: null`, the new trace gets this baggage, as returned by `extract`. */
   readonly baggage?: string | undefined;
   readonly links?: readonly SpanLink[];
   /** Whose share of the recorder this span and its descendants in this process use. It is not exported. */

@@ -66,16 +66,16 @@ export interface SpoolOptions {
   readonly directory: string;
   /** Limit per signal. The oldest data is dropped first. Default 256 MiB. */
   readonly maximumBytes: number;
-  /** Also buffer metrics. Without this, they continue as cumulative points. Default false. */
+  /** If true, the spool also buffers metrics. Otherwise, they continue as cumulative points. Default false. */
   readonly replayMetrics: boolean;
 }
 
 /**
- * Which measurements become exemplars. Source: OTEL_METRICS_EXEMPLAR_FILTER; `trace_based`: those in exported spans.
+ * Selects which measurements become exemplars, from OTEL_METRICS_EXEMPLAR_FILTER. `trace_based` means exported spans.
  */
 export type ExemplarFilter = "trace_based" | "always_on" | "always_off";
 
-/** How exceptions are recorded. Source: OTEL_SEMCONV_EXCEPTION_SIGNAL_OPT_IN: `logs`, and `logs/dup` for both. */
+/** Selects how exceptions are recorded. OTEL_SEMCONV_EXCEPTION_SIGNAL_OPT_IN sets `logs`, or `logs/dup` for both. */
 export type ExceptionSignal = "logs" | "span_events" | "both";
 
 export interface ResourceOptions {
@@ -143,7 +143,7 @@ export interface MetricsOptions {
   readonly runtimeMetrics: boolean;
   readonly destinations: readonly OtlpOptions[];
   readonly exemplars?: ExemplarFilter;
-  /** Also record exponential buckets for histograms. Default true. */
+  /** If true, histograms also record exponential buckets. Default true. */
   readonly exponentialHistograms?: boolean | undefined;
   /** Default 10,000. */
   readonly exportIntervalMs?: number;

@@ -1,4 +1,4 @@
-/** What people read about backups, in the terminal and in the browser. Pure. */
+/** Formats the texts about backups for the terminal and the browser. Pure. */
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupCheck, VmBackups } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -25,14 +25,14 @@ export function backupsText(backups: VmBackups | undefined, nowMs: number): stri
     .join("; ");
 }
 
-/** In the reader's time zone: `03:00` within the last day, otherwise `2026-12-24 03:00`. */
+/** Formats a time in the reader's zone: `03:00` within the last day, otherwise `2026-12-24 03:00`. */
 function clockText(time: Timestamp | undefined, nowMs: number): string {
   const timeMs = timestampMs(time) ?? 0;
   const local = new Date(timeMs - new Date(timeMs).getTimezoneOffset() * 60_000).toISOString();
   return local.slice(nowMs - timeMs < DAY_MS ? 11 : 0, 16).replace("T", " ");
 }
 
-/** For a table: the strongest thing that is known about the backup. */
+/** Returns the most significant result of the backup's checks, for a table. */
 export function checksText({ dataCheck, bootCheck }: Backup): string {
   if (dataCheck?.failure) return "damaged";
   if (bootCheck?.failure) return "does not boot";

@@ -1,4 +1,4 @@
-/** What people read about the cluster, in the terminal and in the browser. */
+/** Formats the cluster's texts for the terminal and the browser. */
 import type { ClusterMember, ControlLoop, GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
 
 /** A new server that has not reported yet. Undefined if another one is missing, too. */

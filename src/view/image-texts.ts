@@ -1,4 +1,4 @@
-/** What people read about images, templates and snapshots, in the terminal and in the browser. */
+/** Formats the texts about images, templates and snapshots for the terminal and the browser. */
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type Image, ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
 import type { Template } from "#gen/api/blixard/v1/template_pb.ts";
@@ -12,7 +12,6 @@ export function machineText({ machine }: Template): string {
     : `${machine.machineType}, QEMU ${machine.hypervisorVersion}, ${machine.accelerator}`;
 }
 
-/** How long the guest had booted. */
 export function bootText({ bootDuration }: Template): string {
   return bootDuration === undefined ? "" : shortDuration(durationMs(bootDuration));
 }
@@ -32,7 +31,7 @@ const guests: Readonly<Record<SnapshotGuest, string>> = {
   [SnapshotGuest.FROZEN]: "running, file systems complete",
 };
 
-/** What the guest did when its disks were saved. */
+/** Names the state that the guest was in when its disks were saved. */
 export function snapshotGuestText({ guest }: VmSnapshot): string {
   return guests[guest] ?? "";
 }

@@ -144,7 +144,7 @@ function edgesOf({ flows, services }: MapSubjects): readonly Edge[] {
 function assignColumns(names: ReadonlySet<string>, edges: readonly Edge[]): (name: string) => number {
   const order: string[] = [];
   const visited = new Set<string>();
-  // What works decides the direction. A refused connection may then lead backwards.
+  // Only working connections decide the direction. A refused connection may then lead backwards.
   const working = edges.filter(({ kind }) => kind !== "refused");
   const visit = (name: string): void => {
     if (visited.has(name)) return;
@@ -152,7 +152,7 @@ function assignColumns(names: ReadonlySet<string>, edges: readonly Edge[]): (nam
     for (const { source, target } of working) if (source === name) visit(target);
     order.unshift(name);
   };
-  // Where nothing else decides, those that are visited last are on the left.
+  // If nothing else decides, the names that are visited last are on the left.
   const rank = (name: string): number => (name === OUTSIDE ? 2 : Number(edges.some(({ source }) => source === name)));
   for (const name of [...names].toSorted().toSorted((left, right) => rank(left) - rank(right))) visit(name);
   const columns = new Map<string, number>();

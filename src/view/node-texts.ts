@@ -1,4 +1,4 @@
-/** What people read about a node, in the terminal and in the browser. */
+/** Formats a node's texts for the terminal and the browser. */
 import type { Duration } from "@bufbuild/protobuf/wkt";
 import type { GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { type Node, NodeState, type SwitchOff, type SwitchOffObstacle } from "#gen/api/blixard/v1/node_pb.ts";
@@ -16,7 +16,7 @@ export function healthOf(node: Node): "good" | "limited" | "lost" {
   return isUp(node) && node.schedulable && !node.lacksKvm ? "good" : "limited";
 }
 
-/** Why it is down, or else why it runs guests as it does. */
+/** Explains why the node is down, or else why it runs guests as it does. */
 export function whyInState(node: Node): string {
   if (isUp(node)) return [node.acceleratorReason, node.missingLimits].filter((text) => text !== "").join("; ");
   if (node.state === NodeState.STOPPED) return "its daemon was stopped, and is expected back within a minute";
@@ -83,7 +83,7 @@ export function obstacleText({ message, hint }: SwitchOffObstacle): string {
   return hint === "" ? message : `${message}. ${hint}`;
 }
 
-/** What is in the way, and what the cluster lacks while the machine is off. */
+/** Lists the obstacles, then what the cluster lacks while the machine is off. */
 export function switchOffDetails({ obstacles, warnings }: SwitchOff): readonly string[] {
   return [...obstacles.map(obstacleText), ...warnings];
 }

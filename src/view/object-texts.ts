@@ -1,4 +1,4 @@
-/** What people read about an object of any kind, in the terminal and in the browser. Pure. */
+/** Formats the texts about an object of any kind for the terminal and the browser. Pure. */
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { type Kind, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";

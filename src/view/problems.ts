@@ -1,4 +1,4 @@
-/** What needs somebody's attention, with its reason: the most urgent first. Pure. */
+/** Lists the problems that need attention, with their reasons, the most urgent first. Pure. */
 import type { GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
 import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
 import { type Vm, type VmTrouble, VmTroubleKind } from "#gen/api/blixard/v1/vm_pb.ts";

@@ -1,6 +1,6 @@
 /** Times in steps that do not change all the time. */
 
-/** How long ago something happened: `just now`, `40 s ago`, `3 h ago`. */
+/** Formats how long ago something happened: `just now`, `40 s ago`, `3 h ago`. */
 export function timeAgo(timeMs: number, nowMs: number): string {
   const seconds = Math.round((nowMs - timeMs) / 1000);
   // Clocks differ a little.
@@ -8,7 +8,7 @@ export function timeAgo(timeMs: number, nowMs: number): string {
   return seconds < 10 ? "just now" : `${amountOfTime(seconds)} ago`;
 }
 
-/** How long something has lasted: `for 3 h`. */
+/** Formats how long something has lasted: `for 3 h`. */
 export function timeFor(timeMs: number, nowMs: number): string {
   return `for ${amountOfTime(Math.max(0, Math.round((nowMs - timeMs) / 1000)))}`;
 }

@@ -1,4 +1,4 @@
-/** What people read about the trash, in the terminal and in the browser. */
+/** Formats the texts about the trash for the terminal and the browser. */
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { timestampText } from "./time.ts";
 

@@ -1,4 +1,4 @@
-/** What the charts of a VM or node show, and where events are marked on them. Pure. */
+/** Computes the charts of a VM or node, and where events are marked on them. Pure. */
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { Usage } from "#gen/api/blixard/v1/usage_pb.ts";
 import { timestampMs } from "./time.ts";

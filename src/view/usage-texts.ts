@@ -1,8 +1,8 @@
-/** What VMs and nodes use, for humans. The texts are empty for figures that are not known. */
+/** Formats the usage of VMs and nodes for humans. The texts are empty for figures that are not known. */
 import { approximateSize } from "#base/quantity.ts";
 import type { FileSystemUsage, GetVmUsageResponse } from "#gen/api/blixard/v1/usage_pb.ts";
 
-/** As in top: 100% is one CPU. */
+/** As in top, 100% is one CPU. */
 export function cpuText(cpus: number | undefined): string {
   return cpus === undefined ? "" : `${(cpus * 100).toFixed(cpus < 0.0995 ? 1 : 0)}%`;
 }

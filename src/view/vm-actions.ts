@@ -1,4 +1,4 @@
-/** What people can do with a VM in its state, and what happens then. Pure. */
+/** Lists the actions that a VM's state allows, and their consequences. Pure. */
 import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 
 export type VmActionName = "start" | "resume" | "restart" | "migrate" | "stop" | "delete";
@@ -6,7 +6,7 @@ export type VmActionName = "start" | "resume" | "restart" | "migrate" | "stop" |
 export interface VmAction {
   readonly name: VmActionName;
   readonly title: string;
-  /** What it does, as a question's explanation. Undefined if nothing can be lost: then nobody is asked. */
+  /** The confirmation dialog shows this text. It is undefined if nothing can be lost, and then nobody is asked. */
   readonly consequence: string | undefined;
 }
 
@@ -52,7 +52,7 @@ export function vmActions({ status }: Vm): readonly VmAction[] {
   return [...(actionsByState[status?.state ?? VmState.UNSPECIFIED] ?? []), actions.delete];
 }
 
-/** What can be done with some of the VMs, and with which. The others are left as they are. */
+/** Returns each action that applies to some of the VMs, with those VMs. The others are left as they are. */
 export function actionsOfSeveral(vms: readonly Vm[]): readonly (readonly [VmAction, readonly Vm[]])[] {
   const targets = new Map(Object.values(actions).map((action): [VmAction, Vm[]] => [action, []]));
   for (const vm of vms) for (const action of vmActions(vm)) targets.get(action)?.push(vm);

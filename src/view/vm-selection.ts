@@ -1,4 +1,4 @@
-/** Which VMs a list shows, and in which order. The address of the page contains it, so links show the same. Pure. */
+/** Selects and sorts the VMs of a list. The page's address holds the selection, so links show the same list. Pure. */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { type SearchVmsRequest, type SearchVmsRequestSchema, VmOrder, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { stateName } from "./vm-texts.ts";
@@ -29,7 +29,7 @@ export const allVms: VmSelection = { text: "", state: "", node: "", sort: "name"
 
 export type VmSearch = Exclude<MessageInitShape<typeof SearchVmsRequestSchema>, SearchVmsRequest>;
 
-/** What it does not know gets its default. */
+/** A missing or unknown value gets its default. */
 export function parseSelection(search: string): VmSelection {
   const given = new URLSearchParams(search);
   const sort = given.get("sort") ?? "";

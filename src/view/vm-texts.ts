@@ -1,4 +1,4 @@
-/** What people read about a VM, in the terminal and in the browser. */
+/** Formats a VM's texts for the terminal and the browser. */
 import { durationMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { DiskSet } from "#gen/api/blixard/v1/disk_set_pb.ts";
 import {

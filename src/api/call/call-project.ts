@@ -58,7 +58,7 @@ export function enterProject(request: CallRequest, call: Call | undefined, proje
   return changeRequest(request, enter);
 }
 
-/** Why a call that has begun must end, now that its caller has other roles. */
+/** Returns a refusal if a call in progress must end because its caller now has other roles. */
 export function recheckProject(call: Call, before: Principal): Refusal | undefined {
   const { selection, rules, latestPrincipal: now } = call;
   try {

@@ -47,7 +47,7 @@ export interface Call {
   readonly abort: AbortController;
   /** If set before the body is read, the call is refused with this error. */
   readonly refusal: Refusal | undefined;
-  /** Why it would be refused now. Access can be revoked during a call. */
+  /** Returns a refusal if the call would be refused now. Access can be revoked during a call. */
   readonly recheck: () => Refusal | undefined;
   /** Only calls that carry the bytes of guests are paced. */
   readonly pace: Pace | undefined;

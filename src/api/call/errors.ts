@@ -65,7 +65,7 @@ export function toConnectError(error: unknown): ConnectError {
   return shown;
 }
 
-/** Whether details were hidden from the caller. */
+/** Returns whether the error's details are hidden from the caller. */
 export function isUnexpected(error: unknown): boolean {
   return !(error instanceof ConnectError) && explain(error) === undefined;
 }

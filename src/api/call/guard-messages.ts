@@ -14,7 +14,7 @@ export interface GuardOptions {
   readonly schema: DescMessage;
   readonly framing: BodyFraming;
   readonly isJson: boolean;
-  /** Whether a body without message headers is compressed. */
+  /** True if a body without message headers is compressed. */
   readonly isCompressed: boolean;
   /** Longer messages are not checked, because Connect refuses them. */
   readonly maximumMessageBytes: number;

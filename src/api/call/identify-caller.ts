@@ -21,7 +21,7 @@ export const identifyOnSocket: IdentifyCaller = (_request, { requiredRole }) => 
 };
 
 export interface TcpPolicy extends GuardPolicy, ForwardingPolicy {
-  /** Whether calls without TLS are accepted from other machines. */
+  /** If true, other machines may call without TLS. */
   readonly plainFromAnywhere: boolean;
 }
 
@@ -44,7 +44,7 @@ export function identifyOnTcp(token: Secret, policy: TcpPolicy, certified: Certi
 }
 
 interface ReadCaller extends Omit<Caller, "listener"> {
-  /** Why the certificate is not valid. */
+  /** It is set if the certificate is not valid. */
   readonly invalid?: BlixardError;
 }
 

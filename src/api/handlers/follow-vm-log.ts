@@ -8,7 +8,7 @@ import type { LogChunk, Machines, ReadLogOptions } from "#agent/machines.ts";
 
 export interface FollowVmLogOptions {
   readonly vmId: string;
-  /** How much of the stored log comes first. */
+  /** This much of the stored log is sent first. */
   readonly tail: { readonly tailBytes: number; readonly tailLines?: number };
   readonly machinesOf: (vmId: string) => Pick<Machines, "readLog">;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;

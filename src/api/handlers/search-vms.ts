@@ -24,7 +24,7 @@ const MAXIMUM_TEXT_LENGTH = 256;
 const VMS_PER_STEP = 500;
 const VMS_OF_TROUBLE = 3;
 
-/** What needs attention comes first. */
+/** VMs that need attention come first. */
 const stateRanks: Readonly<Record<VmState, number>> = {
   failed: 0,
   lost: 1,
@@ -42,7 +42,7 @@ const stateRanks: Readonly<Record<VmState, number>> = {
 export interface Candidates {
   /** The VMs are in any order, because the cache gives them much faster than by name. */
   readonly vms: readonly Vm[];
-  /** Whether the caller may see it, and the request's filter matches. */
+  /** Returns whether the caller may see the VM, and the request's filter matches it. */
   readonly matches: (vm: Vm) => boolean;
   readonly turns: Turns;
 }

@@ -60,7 +60,7 @@ async function readToken(path: string, onOpen: (() => void) | undefined): Promis
   return new Secret(text);
 }
 
-/** Whether an `Authorization` header contains the token, in constant time. */
+/** Checks in constant time whether an `Authorization` header contains the token. */
 export function isAuthorized(authorization: string | undefined, token: Secret): boolean {
   const given = /^Bearer +(\S+)$/i.exec(authorization ?? "")?.[1];
   // Nodes send none with their many calls.

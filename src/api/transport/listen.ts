@@ -115,7 +115,7 @@ function describeListenError(error: unknown, { host, port }: { host: string; por
   });
 }
 
-/** Whether a process accepts connections on a socket. A dead daemon's socket still exists, but nobody accepts. */
+/** Returns whether a process accepts connections on a socket. A dead daemon's socket file still exists. */
 async function isAlive(path: string): Promise<boolean> {
   return await new Promise((resolve) => {
     const socket = connect({ path });

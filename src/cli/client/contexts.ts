@@ -187,7 +187,7 @@ export function findOverride(environment: Environment) {
   return overrides.find(({ variable }) => environment[variable] !== undefined);
 }
 
-/** What commands call after the current context was changed. */
+/** Describes which cluster commands will call, after the current context was changed. */
 export function describeTarget(current: string, environment: Environment): string {
   const override = findOverride(environment);
   if (override === undefined || override.context === current) return `commands call ${current} from now on`;

@@ -40,7 +40,7 @@ type Endpoint =
   | ({ readonly kind: "cluster" } & ClusterServers & Partial<Login>);
 
 interface Login {
-  /** Where the certificate is stored. */
+  /** The certificate is stored in this context. */
   readonly context: string;
   /** Stores the present servers for later commands. Resolves with the list to use. */
   readonly saveServers: (servers: readonly string[], refusedKeys: readonly string[]) => Promise<readonly string[]>;

@@ -36,7 +36,7 @@ export interface FollowOptions {
   readonly intervalMs?: number | undefined;
   /** Ends the sentence "It is unknown whether …". */
   readonly question: string;
-  /** What to do after the silence. */
+  /** The error for a node that stays silent gets this hint. */
   readonly hint: string;
   /** A call has failed, and another one follows. It should go to another server, if there is one. */
   readonly onFailure: (failure: BlixardError) => void;

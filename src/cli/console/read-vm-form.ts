@@ -20,7 +20,7 @@ interface Entry {
   readonly field: VmFieldName | undefined;
 }
 
-/** What is not a field of a VM, and options that would read a file or a variable. */
+/** The form defines these itself: they are not fields of a VM, or their options would read a file or a variable. */
 const ownDefinitions: Readonly<Record<string, OptionDefinition>> = {
   name: option("web-1", "Lower-case letters, digits and '-'.", parseVmName),
   command: repeated("WORD", `${vmFields.command.summary}.`, anyText),

@@ -16,7 +16,7 @@ export interface HttpGetOptions {
   /** Environment, for HTTP_PROXY, HTTPS_PROXY and NO_PROXY. */
   readonly environment: Environment;
   readonly signal: AbortSignal;
-  /** Value of the header `Authorization`. Not sent to other hosts after a redirect. */
+  /** It is sent as the header `Authorization`, but not to other hosts after a redirect. */
   readonly authorization?: string | undefined;
   /** Statuses from 400 on that are returned instead of thrown. */
   readonly accepts?: readonly number[];

@@ -62,7 +62,7 @@ async function openContent(directory: string) {
 }
 
 /**
- * Whether any process has this ID, even if it is another one by now. Daemons use `isAlive` in src/process/identity.ts.
+ * Returns whether any process has this ID, even another one by now. Daemons use `isAlive` in src/process/identity.ts.
  */
 function isRunning(pid: number): boolean {
   if (!Number.isInteger(pid) || pid <= 0) return false;

@@ -41,7 +41,7 @@ export function fileKey(name: string, value: FileValue, description: string, fie
   return { ...value, name, field, description };
 }
 
-/** What looks like a reference gets a second `$`, so that it is read as it is. */
+/** Text that looks like a reference gets a second `$`, so that it is read literally. */
 function writeText(value: string): string {
   return quote(value.replaceAll(/\$\{(?:env|file):[^}]*\}/g, (reference) => `$${reference}`));
 }

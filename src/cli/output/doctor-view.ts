@@ -62,7 +62,7 @@ export async function showDiagnosis(
 function createView({ width = Infinity, style = plainStyle }: TableLayout, { stepWidth, hasSignals }: DoctorColumns) {
   const shownFixes = new Set<string>();
   let lastTarget: string | undefined;
-  /** Whether test data was sent that the user can look for. */
+  /** True once test data was sent that the user can look for. */
   let hasSent = false;
 
   function checkLines(check: TelemetryCheck): readonly string[] {

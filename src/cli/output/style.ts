@@ -14,7 +14,7 @@ export function chooseStyle(stream: { readonly isTerminal: boolean }, environmen
   return stream.isTerminal && !refused ? colouredStyle : plainStyle;
 }
 
-/** Whether box-drawing characters can be shown. Only a locale without UTF-8 prevents this. */
+/** Returns whether box-drawing characters can be shown. Only a locale without UTF-8 prevents this. */
 export function supportsUnicode(environment: Environment): boolean {
   const locale = environment["LC_ALL"] || environment["LC_CTYPE"] || environment["LANG"] || "";
   return locale === "" || /utf-?8/i.test(locale);

@@ -176,7 +176,7 @@ export class CommandTrace {
     return [...this.#finished, own];
   }
 
-  /** Whether there are spans to send. */
+  /** True if there are spans to send. */
   get hasCalls(): boolean {
     return this.#open.size > 0 || this.#finished.some(({ isStep }) => !isStep);
   }

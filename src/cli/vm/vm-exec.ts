@@ -69,7 +69,7 @@ export async function execInGuest(
   }
 }
 
-/** Whether SSH is the only way. */
+/** Returns whether the guest has no agent, so that only SSH can reach it. */
 export function lacksAgent(error: unknown): boolean {
   return fromRpcError(error).code === "GUEST_AGENT_MISSING";
 }

@@ -22,7 +22,7 @@ export type DoctorStep =
   | "cardinality"
   | "deadline";
 
-/** What every doctor reports. */
+/** Every doctor reports its checks in this form. */
 export interface Check extends Omit<Verdict, "finding"> {
   readonly target: string;
   readonly step: string;

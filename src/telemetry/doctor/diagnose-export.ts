@@ -9,14 +9,14 @@ type Failure = Extract<SendOutcome, { readonly errorType: string }>;
 
 const UNAUTHENTICATED = new Set(["401", "403", "407", "UNAUTHENTICATED", "PERMISSION_DENIED"]);
 const DELTA = /delta|temporality/i;
-/** How Tempo, Loki and Mimir report a request without a tenant. The status code varies. */
+/** Tempo, Loki and Mimir answer a request without a tenant with this text. The status code varies. */
 const NO_TENANT = /\bno org id\b/i;
 /** With TLS 1.3, the server reports this only after the handshake. */
 const CLIENT_CERTIFICATE = /alert (certificate required|bad certificate|unknown ca)/i;
 /** Proxies say this in their gRPC status if the server behind them does not speak gRPC. */
 const GRPC_GOT_HTTP = /HTTP status code|content-type|content type/i;
 
-/** Whether the request arrived in the intended protocol. */
+/** Checks that the request arrived in the intended protocol. */
 export function diagnoseSend(observation: SendObservation, subject: Subject): Verdict {
   const { outcome } = observation;
   if (!isFailure(outcome) || UNAUTHENTICATED.has(outcome.errorType))
@@ -45,7 +45,7 @@ export function diagnoseSend(observation: SendObservation, subject: Subject): Ve
     : ok(`sent to ${subject.origin}`);
 }
 
-/** Whether the credentials (or their absence) are accepted. */
+/** Checks that the credentials (or their absence) are accepted. */
 export function diagnoseAuthentication({ outcome, authorization }: SendObservation, subject: Subject): Verdict {
   if (isFailure(outcome) && NO_TENANT.test(outcome.reason)) return found("tenant_missing", outcome.reason, subject);
   if (!isFailure(outcome) || !UNAUTHENTICATED.has(outcome.errorType)) {
@@ -87,7 +87,7 @@ const headerProblems: Readonly<Partial<Record<HeaderShape, { readonly seen: stri
   },
 };
 
-/** Whether the test data was accepted. */
+/** Checks that the test data was accepted. */
 export function diagnoseAcknowledgement(observation: SendObservation, subject: Subject): Verdict {
   const { outcome, delta } = observation;
   if (outcome.kind === "accepted") {
@@ -114,12 +114,12 @@ export function isFailure(outcome: SendOutcome): outcome is Failure {
   return "errorType" in outcome;
 }
 
-/** Whether it is still unclear which protocol the port uses. */
+/** Returns whether it is still unclear which protocol the port uses. */
 export function leavesProtocolOpen(outcome: SendOutcome): boolean {
   return isFailure(outcome) && !/^\d{3}$/.test(outcome.errorType) && !UNAUTHENTICATED.has(outcome.errorType);
 }
 
-/** Whether gRPC was sent to an HTTP port. The next question is then which paths it has. */
+/** Returns whether gRPC was sent to an HTTP port. The next question is then which paths it has. */
 export function hasMetHttp(
   { outcome, portProtocol, application }: SendObservation,
   subject: SubjectOfProtocol,
@@ -177,7 +177,7 @@ function signalPaths({ signals }: Subject): string {
 
 /** Path of Prometheus's OTLP receiver. */
 export const PROMETHEUS_BASE = "/api/v1/otlp";
-/** How Prometheus reports that its receiver is disabled. */
+/** Prometheus answers with this text when its receiver is disabled. */
 const SWITCHED_OFF = /needs to be enabled with (--[a-z0-9.-]+)/;
 
 const TWO_SIGNAL_PATHS = /(?:\/v1\/(?:traces|metrics|logs)){2}$/;

@@ -10,15 +10,14 @@ export type CheckOutcome = "ok" | "warning" | "failed" | "skipped";
 /** Result, finding and fix. */
 export interface Verdict {
   readonly outcome: CheckOutcome;
-  /** What was found, for humans. Contains no secrets. */
+  /** Describes the finding for humans. It contains no secrets. */
   readonly message: string;
   /** Absent if there is no problem. */
   readonly finding?: FindingId;
-  /** What to do. */
   readonly fix?: string;
 }
 
-/** What the fix is about: a destination, or the part of it that the check concerns. */
+/** A fix refers to this subject: a destination, or the part of it that the check concerns. */
 export interface Subject {
   /** Signals that are sent there. */
   readonly signals: readonly OtlpSignal[];

@@ -15,7 +15,7 @@ export interface SmallRequest {
   readonly headers?: Readonly<Record<string, string>>;
   /** Trusted certificate authorities in PEM. Default: those of the system. */
   readonly certificateAuthorities?: string | undefined;
-  /** Only for servers that are certainly ours. */
+  /** Set it only for servers that are certainly ours. */
   readonly trustAnyCertificate?: boolean;
   /** Default: none. */
   readonly proxy?: Proxy | undefined;

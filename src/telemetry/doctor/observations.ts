@@ -66,7 +66,7 @@ export interface SendObservation {
   readonly authorization: HeaderShape;
   /** The protocol that was negotiated (ALPN), if the connection uses TLS. */
   readonly application?: string | undefined;
-  /** Only probed if the reason of a failure was unclear. */
+  /** It is probed only if the reason of a failure was unclear. */
   readonly portProtocol?: PortProtocol;
   /** Response of other paths to an empty request. Probed after a 404, or when gRPC reached an HTTP port. */
   readonly paths?: PathObservation;
@@ -74,10 +74,10 @@ export interface SendObservation {
   readonly delta: boolean;
 }
 
-/** Whether a path accepts requests. `silent`: no response in time. */
+/** Records whether a path accepts requests. `silent` means that no response came in time. */
 export type PathAnswer = "there" | "missing" | "silent";
 
-/** Only paths that were probed. */
+/** Contains only the paths that were probed. */
 export interface PathObservation {
   /** `/v1/<signal>`, if the exporter uses gRPC. */
   readonly own?: PathAnswer | undefined;

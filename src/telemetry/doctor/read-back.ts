@@ -132,7 +132,7 @@ function pathsOf({ kind, canary: { id: canaryId, traceId, timeMs } }: ReadBackOp
 /** Responses that show that this is another kind of server: Go's 404 text, or a web page. */
 const NO_SUCH_PATH = /^\s*(404 page not found|<)/i;
 
-/** Whether the response can come from the expected backend. */
+/** Returns whether the response has a form that the expected backend could have sent. */
 export function isOfBackend(kind: BackendKind, { statusCode, body }: SmallResponse): boolean {
   // A refusal by a proxy says nothing about the backend.
   if (statusCode !== 200 && statusCode !== 404) return true;

@@ -17,7 +17,6 @@ export class ChunkWriter {
     this.#buffer = Buffer.allocUnsafeSlow(chunkBytes);
   }
 
-  /** Whether there are full chunks. */
   get hasFull(): boolean {
     return this.#full.length > 0;
   }

@@ -20,7 +20,7 @@ interface Offer {
   readonly type: string;
   /** Parameters that a range may contain. If present, they must match. */
   readonly parameters: Readonly<Record<string, string>>;
-  /** Whether a range must contain all of them. */
+  /** If true, a range must contain all of these parameters. */
   readonly strict?: boolean;
 }
 

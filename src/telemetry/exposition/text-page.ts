@@ -30,7 +30,7 @@ class FamilyText {
   readonly #page: PageFamily;
   /** The name without `_total` and `_info`. */
   readonly #baseName: string;
-  /** Whether the text stored on the series can be used. */
+  /** True if the text stored on the series can be used. */
   readonly #plain: boolean;
   readonly #openMetrics: boolean;
   readonly #created: boolean;
@@ -140,7 +140,7 @@ function textType(type: PageFamily["type"]): string {
   return type === "info" || type === "stateset" ? "gauge" : type;
 }
 
-/** Only the IDs, which need 63 characters including their names. 128 are allowed. */
+/** Writes only the IDs, which need 63 characters including their names. 128 are allowed. */
 function exemplarText({ traceId, spanId, value, timeMs }: Exemplar): string {
   const labels = traceId === "" ? "" : `trace_id="${traceId}",span_id="${spanId}"`;
   return ` # {${labels}} ${formatValue(value)} ${timeMs / 1000}\n`;

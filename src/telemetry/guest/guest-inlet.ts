@@ -79,7 +79,7 @@ const dropTexts: Readonly<Record<DropReason, string>> = {
   invalid_id: "a trace ID or a span ID is not valid",
 };
 
-/** What the sources of one machine's telemetry share: its rate, its limits, and the way to the destinations. */
+/** The sources of one machine's telemetry share this pipeline: its rate, its limits, and its destinations. */
 function openPipeline(environment: InletEnvironment, source: GuestSource) {
   const { bytesPerSecond, routes, clock } = environment;
   const identity = { ...vmAttributes(source), "blixard.node.id": environment.nodeId };

@@ -24,7 +24,7 @@ export class JsonReader {
     this.#text = bytes.toString("latin1");
   }
 
-  /** Whether these characters come next. If so, they are read. */
+  /** Consumes these characters if they come next, and returns whether they did. */
   take(text: string): boolean {
     this.#skipWhitespace();
     for (let index = 0; index < text.length; index++) {
@@ -34,7 +34,7 @@ export class JsonReader {
     return true;
   }
 
-  /** Whether an open object or array has another member. If not, its end is read. */
+  /** Returns whether an open object or array has another member. If not, it consumes the closing bracket. */
   hasMember(end: "}" | "]", isFirst: boolean): boolean {
     if (this.take(end)) return false;
     if (isFirst || this.take(",")) return true;

@@ -37,7 +37,7 @@ export function* readSpanHeads(request: Buffer): Generator<SpanHead> {
   }
 }
 
-/** Only its service, and its VM if a guest sent it. */
+/** Reads only the resource's service, and its VM if a guest sent it. */
 function resourceOf(group: WireReader): SpanResource {
   const attributes = { "service.name": "" };
   if (!group.find(1)) return { attributes };

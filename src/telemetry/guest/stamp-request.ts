@@ -35,7 +35,7 @@ export interface Stamp {
   /** The host's Unix time in ms. */
   readonly nowMs: number;
   readonly causes: readonly GuestCause[];
-  /** Whether the VM may have this series. `weight`: the number of series that a backend makes of it. */
+  /** Returns whether the VM may have this series. `weight` is the number of series that a backend makes of it. */
   readonly admitSeries: (key: string, weight: number) => boolean;
 }
 
@@ -89,7 +89,7 @@ export function* stampRequest(signal: GuestSignal, bytes: Buffer, stamp: Stamp):
   return { bytes: writer.take(), items, dropped, removedAttributes, startTimeMs, endTimeMs };
 }
 
-/** How far the fields of one message have been copied. */
+/** Tracks how far the fields of one message have been copied. */
 interface Walk {
   readonly rule: MessageRule;
   readonly reader: WireReader;
@@ -119,7 +119,7 @@ class RequestCopy {
   #resources = 0;
   #messages = 0;
   #values = 0;
-  /** What the series of the current point has in common with others. */
+  /** The series of the current point shares these parts with other series. */
   readonly #series = { resource: "", scope: "", metric: "", isReserved: false };
 
   constructor(writer: ProtobufWriter, stamp: Stamp, isMetrics: boolean) {

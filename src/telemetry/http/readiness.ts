@@ -1,10 +1,10 @@
-/** Whether a node is ready and, if not, what it waits for. */
+/** Reports whether a node is ready and, if not, what it waits for. */
 
 export interface ReadinessCheck {
   /** Lower-case, e.g. `store`. */
   readonly name: string;
   readonly ready: boolean;
-  /** What it waits for, for humans. */
+  /** Describes for humans what the check waits for. */
   readonly message?: string;
 }
 

@@ -31,13 +31,13 @@ export interface LoggerOptions {
   readonly onDropped?: (what: LogDrop, count: number) => void;
 }
 
-/** What was dropped: attributes, or repeated records. */
+/** The logger drops either attributes or repeated records. */
 export type LogDrop = "attributes" | "records";
 
 export interface LoggerRuntime extends Logger {
   setLevel(level: LogLevel): void;
   level(): LogLevel;
-  /** Whether records of this level are logged. */
+  /** Returns whether records of this level are logged. */
   passes(level: LogLevel): boolean;
   /** Logs a summary of dropped messages that were not reported yet. */
   flush(): void;

@@ -40,7 +40,7 @@ export function forecastCardinality(report: CardinalityReport, options: Forecast
 
 function forecastMetric(metric: MetricCardinality, options: ForecastOptions): CardinalityForecast {
   const { series, limit, perVm } = metric;
-  // Without any VM to measure: the minimum per VM.
+  // If there is no VM to measure, assume the minimum of one series per VM.
   const seriesPerVm = perVm ? Math.max(1, options.vms === 0 ? 0 : series / options.vms) : 0;
   return {
     seriesWithAdditionalVms: series + Math.ceil(seriesPerVm * options.additionalVms),

@@ -26,7 +26,7 @@ export interface MetricCardinality {
   readonly overflows: number;
   /** Attributes of the series, sorted by number of distinct values, highest first. */
   readonly attributes: readonly AttributeCardinality[];
-  /** Whether each VM has its own series. */
+  /** True if each VM has its own series. */
   readonly perVm: boolean;
 }
 

@@ -17,7 +17,7 @@ export interface ExemplarSource {
   readonly filter: ExemplarFilter;
   /** The active span. */
   readonly active: () => TraceContext | undefined;
-  /** Whether the trace is exported even though it was not sampled. */
+  /** Returns whether the trace is exported even though it was not sampled. */
   readonly isPromoted: (traceId: string) => boolean;
 }
 
@@ -102,7 +102,7 @@ export class SeriesExemplars {
     if (this.#keeper.source.isPromoted(context.traceId)) this.offer(place, value, context);
   }
 
-  /** Whether unconfirmed measurements remain. */
+  /** Returns whether unconfirmed measurements remain. */
   confirm(): boolean {
     let waits = false;
     for (let place = 0; place < this.#waiting.length; place++) waits = this.#settle(place) || waits;

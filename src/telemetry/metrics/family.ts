@@ -35,7 +35,7 @@ export interface FamilyContext {
 const OVERFLOW_KEY = "overflow";
 const overflowAttributes: readonly SeriesAttribute[] = [["otel.metric.overflow", true]];
 
-/** Whether the series contains all that exceeded the limit of its metric. */
+/** Returns whether this series collects the measurements beyond its metric's limit of series. */
 export function isOverflow(series: { readonly key: string }): boolean {
   return series.key === OVERFLOW_KEY;
 }

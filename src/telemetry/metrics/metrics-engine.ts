@@ -36,7 +36,7 @@ export interface MetricsEngineOptions {
   readonly seriesLimit?: number | undefined;
   /** Limits for single metrics, by name. */
   readonly seriesLimits?: Readonly<Record<string, number>> | undefined;
-  /** Also record exponential buckets for histograms. Default true. */
+  /** If true, histograms also record exponential buckets. Default true. */
   readonly exponentialHistograms?: boolean | undefined;
   /** Maximum number of ended series to remember for readers. Default 250,000. */
   readonly maximumEnded?: number;

@@ -14,7 +14,7 @@ import type { Proxy } from "#config/proxy.ts";
 
 type Place = Pick<Destination, "host" | "port" | "proxy" | "secure" | "tls" | "protocol">;
 
-/** Whether the proxy forwards the requests themselves, which it does for plain HTTP. */
+/** Returns whether the proxy forwards the requests themselves, which it does for plain HTTP. */
 export function isForwarded<D extends Place>(destination: D): destination is D & { readonly proxy: Proxy } {
   return destination.protocol !== "grpc" && !destination.secure && destination.proxy?.forwards === true;
 }
@@ -67,7 +67,7 @@ export function addressRequest(place: Place, path: string) {
   return { path: `${originOf(place)}${path}`, headers: proxyHeaders(place.proxy) };
 }
 
-/** Whether the port answers a TLS handshake, even with a refusal. The certificate does not matter. */
+/** Returns whether the port answers a TLS handshake, even with a refusal. The certificate does not matter. */
 export async function answersTls(place: Place, signal: AbortSignal): Promise<boolean> {
   try {
     (await openTls(place, { applications: ["h2", "http/1.1"], verify: false }, signal)).destroy();

@@ -192,7 +192,7 @@ function explanationOf(response: IncomingMessage, body: Buffer): string {
   return text.trim().slice(0, MAXIMUM_EXPLANATION_LENGTH);
 }
 
-/** Whether the connection was closed without a response. */
+/** Returns whether the connection was closed without a response. */
 export function isReset(error: unknown): boolean {
   return problemOfConnection(describeError(error)) === "connection_reset";
 }

@@ -166,7 +166,7 @@ const grpcProblems: Readonly<Record<number, NetworkProblem>> = {
   [status.OUT_OF_RANGE]: "request_refused",
 };
 
-/** What our client has seen of a response that has no usable gRPC status. */
+/** Holds the details that our client has seen of a response without a usable gRPC status. */
 export interface OddResponse {
   readonly httpStatus?: number;
   /** The length of a message that exceeds the limit. */

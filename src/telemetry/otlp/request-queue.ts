@@ -9,7 +9,7 @@ import { type ItemOrigin, openGroup } from "./encode/encode-common.ts";
 import { type EncodedRequest, MAXIMUM_REQUEST_BYTES, type RequestLimits } from "./encode/encoded-request.ts";
 import { ProtobufWriter } from "./encode/protobuf-writer.ts";
 
-/** How the items of a signal are encoded. */
+/** Encodes the items of one signal. */
 export interface ItemEncoding<T> {
   originOf(item: T): ItemOrigin;
   /** Writes the item as this field of its group. */

@@ -173,7 +173,7 @@ export function createSignalSender(options: SignalSenderOptions): SignalSender {
   let givenUp = false;
   /** Number of consecutive new requests that could not be delivered. */
   let failures = 0;
-  /** With a spool and a destination that is down: time of the next attempt. */
+  /** While the destination is down and there is a spool, the next attempt waits until this time. */
   let nextAttemptMs = Number.NEGATIVE_INFINITY;
   let takenRequests = 0;
   const attempts = createAttempts(options, aborted.signal, () => {

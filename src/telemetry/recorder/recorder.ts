@@ -22,7 +22,7 @@ export interface RecordedTrace {
   readonly spans: readonly RecordedSpan[];
   /** Number of spans of this trace that did not fit. */
   readonly droppedSpans: number;
-  /** Whether the trace is exported over OTLP, as far as this node knows. */
+  /** True if the trace is exported over OTLP, as far as this node knows. */
   readonly exported: boolean;
 }
 
@@ -59,7 +59,7 @@ export interface RecordingPipeline extends SpanRecorder {
   record(span: RecordedSpan, sampled: boolean, caller?: string): void;
   /** Promotes the trace if the span names a VM with a trace rule. */
   applyRules(traceId: string, attributes: Readonly<Record<string, unknown>>): void;
-  /** Whether an error, a slow span or a rule caused this trace to be exported. */
+  /** Returns whether an error, a slow span or a rule caused this trace to be exported. */
   isPromoted(traceId: string): boolean;
 }
 

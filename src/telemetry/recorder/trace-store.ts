@@ -62,7 +62,7 @@ export function createTraceStore(limits: TraceStoreLimits): TraceStore {
   const total = { spans: 0, bytes: 0 };
   let droppedSpans = 0;
 
-  /** As a part of the limit that it is closest to. */
+  /** Returns the used share of the limit on spans or of that on bytes, whichever is higher. */
   const fillOf = (spans: number, bytes: number): number =>
     Math.max(spans / limits.maximumSpans, bytes / limits.maximumBytes);
   const fillOfShelf = ({ brief, long }: Shelf): number => fillOf(brief.spans + long.spans, brief.bytes + long.bytes);

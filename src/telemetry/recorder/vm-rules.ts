@@ -14,7 +14,7 @@ export interface VmTraceRule {
 
 export interface VmRules {
   set(rules: readonly VmTraceRule[]): void;
-  /** Whether an active rule applies to the VM in these span attributes. */
+  /** Returns whether an active rule applies to the VM in these span attributes. */
   matches(attributes: Readonly<Record<string, unknown>>): boolean;
 }
 

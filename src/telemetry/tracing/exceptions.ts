@@ -21,7 +21,7 @@ import { errorMessageOf, errorTypeOf } from "../error-attributes.ts";
 export interface ExceptionsOptions {
   /** Default `logs`. While no logs are exported, also span events. */
   readonly signal: ExceptionSignal | undefined;
-  /** Whether a destination accepts log records now. */
+  /** Returns whether a destination accepts log records now. */
   readonly logsLeave: () => boolean;
   /** Receives a log record. */
   readonly emit: (record: LogRecord) => unknown;

@@ -34,7 +34,7 @@ export interface SpanParent {
   readonly isRemote: boolean;
 }
 
-/** What all spans of a tracer share. */
+/** All spans of a tracer share this environment. */
 export interface SpanEnvironment {
   readonly limits: Required<SpanLimits>;
   /** Unix time in ms with fractions. */
@@ -71,7 +71,7 @@ export function createOwnContext(options: {
   return context;
 }
 
-/** Whether the context belongs to a span of this process that has not ended. */
+/** Returns whether the context belongs to a span of this process that has not ended. */
 export function isOpen(context: TraceContext): boolean {
   return OWN_SPAN in context && (context as OwnContext)[OWN_SPAN].isOpen;
 }

@@ -1,4 +1,4 @@
-/** What the browser lets the console's files do. */
+/** Sets the headers that limit what the browser lets the console's files do. */
 
 const common = {
   "cross-origin-opener-policy": "same-origin",

@@ -1,6 +1,6 @@
 /**
- * Who may use the console. The terminal shows a link with a key that works once. The page exchanges it for the key of a
- * session, and sends that with every call.
+ * Decides who may use the console. The terminal shows a link with a key that works once. The page exchanges it for the
+ * key of a session, and sends that with every call.
  */
 import { createHash } from "node:crypto";
 

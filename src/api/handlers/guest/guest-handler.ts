@@ -112,7 +112,7 @@ async function collectOutput(responses: AsyncIterable<ExecResponse>, pace: Pace 
   for await (const { event } of responses) {
     if (event.case === "stdout" || event.case === "stderr") {
       outputs[event.case].add(event.value);
-      // What exceeds the limit is dropped, so no reader would ever slow the command down.
+      // Output beyond the limit is dropped, so no reader would ever slow the command down.
       await pace?.(event.value.length);
     }
     // The loop goes on to the end, because a node closes connections on which many calls are cancelled.

@@ -77,7 +77,7 @@ export const apply = defineCommand({
     const pruning = { ...header, deferPruning: false };
     if (header.deferPruning && isUnfinished(plan)) plan = await run.apply(pruning);
     if (header.prune && (wait || isUnfinished(plan))) {
-      // What they use can only be deleted when they are gone.
+      // The objects that pruned VMs use can only be deleted when those VMs are gone.
       if ((await awaitDeletions(context, plan.unsettledVms, timeout)) && isUnfinished(plan))
         plan = await run.apply(pruning);
     }

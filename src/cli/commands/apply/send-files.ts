@@ -1,4 +1,4 @@
-/** What `diff` and `apply` share: their options, the request, and its problems as places in the files. */
+/** `diff` and `apply` share this code: their options, the request, and its problems as places in the files. */
 import { hash } from "node:crypto";
 import { hostname } from "node:os";
 import { basename, resolve } from "node:path";

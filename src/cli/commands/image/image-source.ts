@@ -56,7 +56,7 @@ export interface ImageToSend {
 
 const firmwares = { bios: DiskFirmwareEnum.BIOS, uefi: DiskFirmwareEnum.UEFI } as const;
 
-/** Whether anything of an image was given. */
+/** Returns whether any file or checksum of an image was given. */
 export function hasSource({ kernel, initrd, disk, sha256, sha512 }: ImageToSend): boolean {
   return [kernel, initrd, disk, sha256, sha512].some((option) => option !== undefined);
 }

@@ -164,7 +164,7 @@ async function createMany(context: CommandContext, many: CreateMany): Promise<vo
   parseOperationId(numbered(count).operationId);
   let answered = 0;
   try {
-    // What is wrong with the first is wrong with all, for example an unknown image.
+    // An error of the first VM, such as an unknown image, would repeat for all others.
     const first = await createVm(numbered(1));
     await changeSeveralVms(context, {
       goal: request.stopped ? "stopped" : "running",

@@ -1,4 +1,4 @@
-/** What all commands that change VMs do: a call, then an optional wait. */
+/** Runs the steps that all commands that change VMs share: a call, then an optional wait. */
 import type { DescMessage, Message } from "@bufbuild/protobuf";
 import type { Client } from "@connectrpc/connect";
 import { ListVmsResponseSchema, type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";

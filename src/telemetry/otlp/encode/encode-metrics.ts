@@ -68,7 +68,7 @@ const POINTS_BETWEEN_PAUSES = 1_024;
 /** Field of `Metric` that contains the points. */
 const DATA_FIELD = { gauge: 5, counter: 7, updowncounter: 7, info: 7, stateset: 7, histogram: 9 } as const;
 const EXPONENTIAL_DATA_FIELD = 10;
-/** What requests and points need in addition to attributes and buckets. */
+/** Requests and points need this much space in addition to attributes and buckets. */
 const ENVELOPE_BYTES = 4_096;
 const BYTES_PER_BUCKET = 128;
 

@@ -14,7 +14,7 @@ export class WireReader {
   /** Number of the current field. */
   field = 0;
   wireType = 0;
-  /** Where the current field begins, with its tag. */
+  /** The current field begins at this offset, with its tag. */
   tagStart = 0;
   /** The value of the current field, without its length. */
   start = 0;
@@ -93,7 +93,7 @@ export class WireReader {
   }
 }
 
-/** Where the varint at `start` ends. @throws MalformedError if it is cut off, or has more than 64 bits */
+/** Returns the end of the varint at `start`. @throws MalformedError if it is cut off, or has more than 64 bits */
 export function varintEnd(bytes: Buffer, start: number, limit: number): number {
   for (let at = start; at < limit; at++) {
     const byte = bytes[at] ?? 0;

@@ -18,7 +18,7 @@ const SHOWN_JOBS = 5;
 
 interface Known {
   readonly backups: Listed<Backup>;
-  /** Why targets could not be read. */
+  /** These explain why targets could not be read. */
   readonly problems: readonly string[];
   readonly jobs: readonly BackupJob[];
 }

@@ -17,7 +17,7 @@ const REPEAT_DELAY_MS = 2_000;
 export interface Loading<T> {
   /** The last answer. It stays while newer ones fail. */
   readonly value: T | undefined;
-  /** Why the value is missing, or not up to date. */
+  /** This error explains why the value is missing, or not up to date. */
   readonly failure: BlixardError | undefined;
 }
 

@@ -73,7 +73,7 @@ export function createNodeCalls(project: string, onSessionEnd: () => void) {
 
 /** Gives the error the message, hint and code that the CLI shows. */
 export function toFailure(error: unknown): BlixardError {
-  // What `fetch` throws if nobody listens.
+  // `fetch` throws a TypeError if nobody listens.
   if (ConnectError.from(error).cause instanceof TypeError) {
     return new BlixardError("NODE_UNREACHABLE", "the console's server does not answer", {
       hint: "Start it again with `blixard ui`, and open its link.",

@@ -1,4 +1,4 @@
-/** What VMs start from: images, and templates. */
+/** Shows the images and templates that VMs start from. */
 import type { ComponentChildren } from "preact";
 import type { CatalogImage, Image } from "#gen/api/blixard/v1/image_pb.ts";
 import type { Template } from "#gen/api/blixard/v1/template_pb.ts";

@@ -1,4 +1,4 @@
-/** What happens in a private network: a map, its flows, why one is refused, and what does not work on its nodes. */
+/** Shows a private network's map and flows, why a flow is refused, and the problems on its nodes. */
 import { isMessage } from "@bufbuild/protobuf";
 import { useMemo, useState } from "preact/hooks";
 import type { Flow, InspectNetworkResponse } from "#gen/api/blixard/v1/connection_pb.ts";

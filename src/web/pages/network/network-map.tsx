@@ -58,7 +58,7 @@ export function MapPicture({ map }: { readonly map: NetworkMap }) {
 interface LineProps {
   readonly link: MapLink;
   readonly offset: number;
-  /** Where its label is, from 0 at the left end of its first curve to 1 at the right one. */
+  /** Positions the label, from 0 at the left end of the line's first curve to 1 at its right end. */
   readonly labelAt: number;
   readonly isFaint: boolean;
 }

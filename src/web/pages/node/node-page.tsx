@@ -157,7 +157,7 @@ function NodeHeader({ node, summary, onChange }: NodeProps & { readonly summary:
   );
 }
 
-/** Whether the machine of a drained node can be switched off, and why not. */
+/** Shows whether the machine of a drained node can be switched off, and if not, why. */
 function Drain({ id }: { readonly id: string }) {
   const { value, failure } = usePolled(({ nodes }, call) => nodes.getDrain({ node: id }, call));
   // An earlier answer must not go on saying that the machine can be switched off.

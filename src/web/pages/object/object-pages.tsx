@@ -57,7 +57,7 @@ export function ObjectsPage({ kind }: { readonly kind: Kind }) {
 interface ObjectPageProps {
   readonly kind: Kind;
   readonly name: string;
-  /** What only this kind shows. */
+  /** Only the page of this kind shows these details. */
   readonly details: ComponentChildren;
 }
 
@@ -66,7 +66,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
     intervalMs: INTERVAL_MS,
   });
   const changes = useChanges(() => navigate(objectPath(kind)));
-  // What was known about an object is of no use when it has been deleted.
+  // Drop the last known value once the object has been deleted.
   const object = failure?.code === "OBJECT_NOT_FOUND" ? undefined : value;
   const noun = nounOf(kind.name);
   const deleting = ({ metadata }: ObjectOf): Change => ({

@@ -1,4 +1,4 @@
-/** What needs attention, then the VMs and the nodes. */
+/** Shows the problems that need attention, then the VMs and the nodes. */
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { VmUsage } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { SummarizeVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";

@@ -1,4 +1,4 @@
-/** Who did what, when and why: the answer of `blixard explain`, newest first. */
+/** Shows the answer of `blixard explain`, newest first: who did what, when and why. */
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import { tracePath } from "#view/paths.ts";
 import type { Loading } from "../data/live-data.ts";

@@ -1,4 +1,4 @@
-/** What the terminal's frame sends to its page. The page sends it output, or "focus". */
+/** Declares the messages from the terminal's frame to its page. The page sends the frame output, or "focus". */
 import type { TerminalRequest } from "../../terminal-protocol.ts";
 
 export type FrameMessage =

@@ -1,4 +1,4 @@
-/** How much of what a VM or node has is used now. */
+/** Shows how much of its resources a VM or node uses now. */
 import type { ComponentChildren } from "preact";
 import { bytesText, cpuText } from "#view/usage-texts.ts";
 import { Bar } from "../parts/parts.tsx";

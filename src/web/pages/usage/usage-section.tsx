@@ -1,4 +1,4 @@
-/** What a VM or node has used in the last hours, with its events marked on every chart. */
+/** Shows the usage of a VM or node in the last hours, with its events marked on every chart. */
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";

@@ -76,7 +76,7 @@ function presentUsage({ current, fileSystems }: GetVmUsageResponse) {
   );
 }
 
-/** Why each node was not suitable. */
+/** Shows why each node was not suitable. */
 function Refusals({ vm }: { readonly vm: Vm }) {
   const refusals = groupRefusals(vm.status?.refusals ?? []);
   if (refusals.length === 0) return null;
