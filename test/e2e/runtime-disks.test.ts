@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { findCacheDir } from "#config/paths.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
+import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
 import type { LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
 import {
   createQemuScene,
@@ -111,6 +112,37 @@ describe("a guest's disks", () => {
     await waitFor("the old root disk is deleted", () => !existsSync(kept));
     await second.shutdown({ timeoutMs: 0, force: true });
     await runtime.remove(request.vmId);
+  });
+
+  it("can be added to an adopted guest that has another disk at the same SCSI target", async () => {
+    const earlier = await scene.startRuntime();
+    const ownDisk = (name: string, slot: number): VolumeDisk => ({
+      ...{ name, sizeBytes: MEBIBYTE, kind: "persistent" },
+      volume: { id: "", slot, copies: 0, state: "attached", sourceSetId: "", nextSetId: name, timeMs: 0 },
+    });
+    const request = launchRequest(image);
+    const { vmId } = request;
+    async function add({ volumes }: Runtime, disk: VolumeDisk): Promise<void> {
+      await volumes.stage(vmId, disk);
+      await volumes.plug(vmId, disk);
+      await volumes.mount(vmId, disk);
+    }
+    await boot(earlier.runtime, request);
+    await add(earlier.runtime, ownDisk("forgotten", 0));
+    await earlier.runtime.stop();
+
+    // A recovered store does not know the first disk, so it gives its target out again.
+    const { runtime } = await scene.startRuntime();
+    const [found] = await runtime.recover();
+    assert.ok(found?.kind === "running");
+    assert.equal((await nextEvent(found.machine.events[Symbol.asyncIterator]())).kind, "ready");
+    await add(runtime, ownDisk("second", 0));
+    await add(runtime, ownDisk("third", 1));
+    const list = "for d in /sys/bus/scsi/devices/0:*; do echo ${d##*/} $(tail -c +5 $d/vpd_pg80); done";
+    const seen = await runInGuest(runtime, found.machine, list);
+    assert.match(seen, /0:0:0:0 forgotten\r\n0:0:1:0 second\r\n0:0:2:0 third\r\n/);
+    await found.machine.shutdown({ timeoutMs: 0, force: true });
+    await runtime.remove(vmId);
   });
 
   it("can need UEFI, and the log shows the firmware's output", async () => {

@@ -44,7 +44,7 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
   // A caller may stop waiting for the guest, and ask again.
   const inOrder = createVmQueues();
   const tell = (verb: "add" | "remove") => (vmId: string, disk: VmDisk) =>
-    inOrder(vmId, () => tellGuest(machineOf(vmId).guest, parts().host.clock, verb, disk));
+    inOrder(vmId, () => tellGuest(machineOf(vmId), parts().host.clock, verb, disk));
   return {
     ...createVolumeFiles(vmsDir),
     ...createFileTransfer(vmsDir),

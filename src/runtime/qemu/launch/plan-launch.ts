@@ -116,7 +116,7 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),
     hasReadyCommand: spec.readyCommand !== "",
     hasContainerSettings: containerSettings(spec) !== undefined,
-    guestDisks: spec.disks.map(guestDiskWord),
+    guestDisks: spec.disks.map((disk, index) => guestDiskWord(disk, disk.volume?.slot ?? index)),
     hasBaggage: hardware.hasBaggage,
     hasSeed: hasSeed(request),
     keepsOtlpPorts: spec.guestAgent === false || spec.guestTelemetry === "off",

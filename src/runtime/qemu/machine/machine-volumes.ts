@@ -16,6 +16,11 @@ export interface MachineVolumes {
   readonly note: InstanceNote;
   /** Asks QEMU for them. */
   refresh(): Promise<void>;
+  /**
+   * Returns the SCSI target that the disk has, or would get. That is the store's choice, unless the machine uses it
+   * otherwise: a recovered store may have forgotten a disk, or know it at another target.
+   */
+  slotOf(disk: VmDisk): number;
   /** 0: a daemon ended halfway. Undefined: the machine has nothing of it. */
   pluggedBytes(disk: VolumeDisk): Promise<number | undefined>;
   plug(disk: VolumeDisk): Promise<void>;
@@ -48,7 +53,13 @@ export function createMachineVolumes(launched: InstanceNote, execute: Execute, c
       const property = { path: `/machine/peripheral/${id}`, property: "scsi-id" };
       if (await hasDevice(id)) plugged.push({ name, slot: await query(execute, "qom-get", property) });
     }
-    saved = { ...launched.machine.saved, ...slotsOf(plugged) };
+    saved = { ...launched.machine.saved, diskSlots: [], ...slotsOf(plugged) };
+  }
+
+  function slotOf({ name, volume }: VmDisk): number {
+    const { diskSlots = [] } = saved;
+    if (diskSlots.includes(name)) return diskSlots.indexOf(name);
+    return volume === undefined || diskSlots[volume.slot] ? [...diskSlots, ""].indexOf("") : volume.slot;
   }
 
   return {
@@ -65,14 +76,15 @@ export function createMachineVolumes(launched: InstanceNote, execute: Execute, c
       },
     },
     refresh,
+    slotOf,
     async pluggedBytes(disk) {
       const sizeBytes = await nodeBytes(disk);
       return sizeBytes === undefined || (await hasDevice(nodeOfDisk(disk.name))) ? sizeBytes : 0;
     },
     async plug(disk) {
       const { plan } = launched.machine;
-      const { name, sizeBytes: size, volume } = disk;
-      const { node, device } = planVolumeDevice(plan, { name, fileName: diskFileName(name), slot: volume.slot });
+      const { name, sizeBytes: size } = disk;
+      const { node, device } = planVolumeDevice(plan, { name, fileName: diskFileName(name), slot: slotOf(disk) });
       if ((await nodeBytes(disk)) === undefined) await execute("blockdev-add", node);
       await refresh();
       if (((await nodeBytes(disk)) ?? 0) < size) await execute("block_resize", { "node-name": device.id, size });
@@ -99,12 +111,13 @@ export function createMachineVolumes(launched: InstanceNote, execute: Execute, c
  * @throws BlixardError GUEST_*
  */
 export async function tellGuest(
-  guest: GuestChannel,
+  { guest, volumes }: { readonly guest: GuestChannel; readonly volumes: MachineVolumes },
   clock: Clock,
   verb: "add" | "remove",
   disk: VmDisk,
 ): Promise<void> {
-  const command = { argv: ["/bin/blixard-disks", verb, guestDiskWord(disk)], isOutsideContainer: true };
+  const word = guestDiskWord(disk, volumes.slotOf(disk));
+  const command = { argv: ["/bin/blixard-disks", verb, word], isOutsideContainer: true };
   const isOptional = disk.path === undefined;
   try {
     await withDeadline(clock, GUEST_TIMEOUT_MS, undefined, async (signal) => {

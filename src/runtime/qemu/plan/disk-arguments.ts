@@ -60,8 +60,8 @@ export function volumeArguments(plan: QemuPlan, disk: QemuDisk): string[] {
 }
 
 /** `NAME:SLOT:PATH`, as `images/demo/disks` reads it. */
-export function guestDiskWord({ name, volume, path }: VmDisk, index = 0): string {
-  return [name, volume?.slot ?? index, path].join(":");
+export function guestDiskWord({ name, path }: VmDisk, slot: number): string {
+  return [name, slot, path].join(":");
 }
 
 /** Appends the disk thread to the options of a device, if the machine has one. */
