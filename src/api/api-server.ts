@@ -130,6 +130,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     const front = createHttpFront({
       ...parts,
       limits,
+      clock,
       onRequest(request, response, connection) {
         const isForServers = routes.byPath.get(pathOf(request))?.rules.requiredRole === "server";
         const answer = (): void => {

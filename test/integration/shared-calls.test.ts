@@ -79,7 +79,8 @@ test("a stranger who takes every call that strangers get keeps nobody from loggi
 
 test("a stranger who cancels too many calls does not get the connections of users closed", async (context) => {
   const limits = { maximumCalls: 20_000, maximumStreamingCalls: 20_000 };
-  const { api, bob, open } = await start(context, { limits });
+  // Time stands still. Otherwise, a busy machine would cancel the calls so slowly that they stay within the rate.
+  const { api, bob, open } = await start(context, { limits, monotonicMs: () => 0 });
   const begin = (session: ClientHttp2Session, path: string) =>
     Promise.all(Array.from({ length: 100 }, () => beginCall(session, path)));
   const own = open(bob);

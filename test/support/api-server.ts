@@ -93,6 +93,8 @@ export interface ApiFixtureOptions extends BackupFixtureOptions {
   /** Of another fixture: both are then servers of one cluster. */
   readonly store?: MemoryKeyValueStore;
   readonly limits?: Partial<ApiLimits>;
+  /** The server measures its rates with this clock. Default: the real one. */
+  readonly monotonicMs?: () => number;
   readonly machines?: Machines;
   readonly guests?: Guests;
   readonly usage?: UsageReader;
@@ -272,7 +274,7 @@ export async function startApi(
     tcp: { host: "127.0.0.1", port: 0, tokenFile: join(directory, "token"), ...(tls === undefined ? {} : { tls }) },
     services: createServices({ ...fixture, ...trust, clock, ownAddress, writeVm, withinQuota, delivery }, options),
     telemetry,
-    clock,
+    clock: { ...clock, ...(options.monotonicMs && { monotonicMs: options.monotonicMs }) },
     projects: () => projectDirectoryOf(cache.snapshot()),
     serverAddresses: options.serverAddresses ?? (() => []),
     ...(options.limits === undefined ? {} : { limits: options.limits }),

@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { ConnectRouter, Interceptor, ServiceImpl } from "@connectrpc/connect";
 import { connectNodeAdapter } from "@connectrpc/connect-node";
+import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createHttpFront, type HttpFront } from "../../src/api/transport/http-front.ts";
 import { ENDPOINTS_FILE, resolveRunDirectory } from "#config/paths.ts";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
@@ -98,7 +99,7 @@ export class FakeNode implements AsyncDisposable {
       ...{ maximumHeaderBytes: 65_536, headerTimeoutMs: 60_000, idleTimeoutMs: 60_000 },
     };
     const onRequest = connectNodeAdapter({ routes: (router) => this.#addRoutes(router, this.#services) });
-    return createHttpFront({ limits, onRequest, onOverload: () => undefined });
+    return createHttpFront({ limits, clock: createSystemClock(), onRequest, onOverload: () => undefined });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -89,6 +89,7 @@ export function createOtlpReceiver({ inlet, bytesPerSecond, clock, tasks }: Otlp
       headerTimeoutMs: IDLE_TIMEOUT_MS,
       idleTimeoutMs: IDLE_TIMEOUT_MS,
     },
+    clock,
     host: "localhost",
     onRequest: (request, response) => void tasks.run({ name: "guest_telemetry" }, () => serve(request, response)),
     onOverload: () => inlet.countRefusal("rate_limited"),

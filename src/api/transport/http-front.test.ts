@@ -4,6 +4,7 @@ import { type ClientHttp2Session, connect as connectHttp2, constants } from "nod
 import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
 import { connect } from "node:tls";
+import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
@@ -24,6 +25,7 @@ test("when many nodes give up their calls to a slow server at once, they keep th
       headerTimeoutMs: 60_000,
       idleTimeoutMs: 60_000,
     },
+    clock: createManualClock(),
     tls: createTlsFront({ material: () => server, identify }, [], createMemoryTelemetry().logger),
     // The answer begins, and never ends.
     onRequest: (_request, response) => void ("stream" in response && response.writeHead(200)),

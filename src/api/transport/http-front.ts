@@ -16,6 +16,7 @@ import {
 } from "node:http2";
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import type { Clock } from "#base/clock.ts";
 import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import {
   type ConnectionLimits,
@@ -38,6 +39,7 @@ export interface HttpFrontLimits extends ConnectionLimits {
 
 export interface HttpFrontOptions {
   readonly limits: HttpFrontLimits;
+  readonly clock: Pick<Clock, "monotonicMs">;
   /**
    * Replaces the host in requests. On a Unix socket, the host has no meaning and may be invalid: gRPC's C core sends
    * the percent-encoded path of the socket.
@@ -76,7 +78,7 @@ const RESET_BURST = 500;
 const MAXIMUM_HEADERS = 100;
 
 export function createHttpFront(options: HttpFrontOptions): HttpFront {
-  const { limits, host, onRequest, onOverload } = options;
+  const { limits, clock, host, onRequest, onOverload } = options;
   const { http1, http2 } = createHttpServers(limits);
   const connections = createHttpConnections(limits, onOverload);
   const bySocket = new WeakMap<Duplex, HttpConnection>();
@@ -100,7 +102,7 @@ export function createHttpFront(options: HttpFrontOptions): HttpFront {
     const connection = bySession.get(session);
     if (connection === undefined || connection.isNode) return;
     const rate = resets.getOrInsertComputed(nameOfHolder(connection.holder), () =>
-      createTokenBucket(RESET_BURST, RESETS_PER_SECOND, () => performance.now()),
+      createTokenBucket(RESET_BURST, RESETS_PER_SECOND, () => clock.monotonicMs()),
     );
     if (rate.take() || session.destroyed) return;
     onOverload(connection.address);
