@@ -74,6 +74,7 @@ export interface GuardianClientOptions {
 const REQUEST_TIMEOUT_MS = 10_000;
 // Limit for a list of all guests with metadata and last output.
 const MAXIMUM_REPLY_BYTES = 256 * 1024 * 1024;
+const MAXIMUM_FIRST_MESSAGE_BYTES = 64 * 1024;
 
 /** @throws BlixardError GUARDIAN_UNAVAILABLE */
 export async function connectGuardian(options: GuardianClientOptions): Promise<GuardianClient> {
@@ -181,8 +182,10 @@ export async function readFirstMessage(stream: Readable, timeoutMs: number): Pro
     for (let chunk = stream.read(); chunk !== null; chunk = stream.read()) {
       bytes = Buffer.concat([bytes, chunk]);
       const end = bytes.indexOf("\n");
-      if (end === -1) continue;
+      const isTooLong = (end === -1 ? bytes.length : end) > MAXIMUM_FIRST_MESSAGE_BYTES;
+      if (end === -1 && !isTooLong) continue;
       stream.off("readable", onReadable);
+      if (isTooLong) return reject(unavailable("the guardian's answer is too long"));
       if (end + 1 < bytes.length) stream.unshift(bytes.subarray(end + 1));
       return resolve(bytes.toString("utf8", 0, end));
     }

@@ -79,3 +79,11 @@ test("a daemon that was killed in the middle of a line does no harm", () => {
   rmSync(path);
   assert.equal(program.read(), false);
 });
+
+test("a line that is too long is left out, and the lines after it are read", () => {
+  const path = newPath();
+  appendFileSync(path, `["${"a".repeat(2 ** 20)}",1]\n["b",2]\n`);
+  const program = follow(path);
+  program.read();
+  for (const values of [program.values, openJournal(path).entries]) assert.deepEqual([...values.values()], [2]);
+});

@@ -5,6 +5,7 @@
  */
 import { appendFileSync, closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, statSync } from "node:fs";
 import { replaceVolatileFileSync } from "#process/durable-file.ts";
+import { createLineSplitter } from "#process/line-splitter.ts";
 
 export interface Journal<Value> {
   /** They include what an earlier daemon has written. */
@@ -16,12 +17,13 @@ export interface Journal<Value> {
 }
 
 const SPARE_LINES = 100;
+const MAXIMUM_LINE_BYTES = 2 ** 20;
 
 /** Continues the file, if it exists. */
 export function openJournal<Value>(path: string): Journal<Value> {
   const values = new Map<string, Value>();
-  const text = existsSync(path) ? readFileSync(path, "utf8") : "";
-  for (const [key, value] of parseLines<Value>(text)) put(values, key, value ?? undefined);
+  const written = existsSync(path) ? readFileSync(path) : Buffer.alloc(0);
+  for (const [key, value] of parseLines<Value>(written)) put(values, key, value ?? undefined);
   const changed = new Set<string>();
   // Undefined: the last line may be incomplete, so the file must be written again.
   let lineCount: number | undefined;
@@ -76,7 +78,7 @@ export function followJournal<Value>(path: string, onChange: (key: string, value
     const added = Buffer.alloc(fstatSync(file.descriptor).size - file.position);
     readSync(file.descriptor, added, 0, added.length, file.position);
     file.position += added.lastIndexOf("\n") + 1;
-    for (const [key, value] of parseLines<Value>(added.toString())) {
+    for (const [key, value] of parseLines<Value>(added)) {
       if (value === null) keys.delete(key);
       else keys.add(key);
       onChange(key, value ?? undefined);
@@ -88,9 +90,10 @@ export function followJournal<Value>(path: string, onChange: (key: string, value
   return { read };
 }
 
-/** Leaves out a last line that is incomplete. Null deletes the key. */
-function parseLines<Value>(text: string): readonly [key: string, value: Value | null][] {
-  const lines = text.split("\n").slice(0, -1);
+/** Leaves out lines that are too long, and a last one that is incomplete. Null deletes the key. */
+function parseLines<Value>(bytes: Buffer): readonly [key: string, value: Value | null][] {
+  const lines: string[] = [];
+  createLineSplitter({ maximumBytes: MAXIMUM_LINE_BYTES, onLine: (line) => lines.push(line) }).push(bytes);
   return lines.map((line) => JSON.parse(line) as [string, Value | null]);
 }
 
