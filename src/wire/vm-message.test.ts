@@ -4,6 +4,7 @@ import { toBinary } from "@bufbuild/protobuf";
 import { VmSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import { doneReportOf, firstVolumesOf } from "#model/vm/vm-volumes.ts";
 import { aPlacement } from "#test/support/placement-fixtures.ts";
 import { aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import { vmToMessage } from "./vm-message.ts";
@@ -64,4 +65,17 @@ test("a VM can be sent whatever number of restarts its node reports", () => {
   const message = vmToMessage({ ...vm, placement, status: aStatus({ restarts: most, reboots: most }) });
   assert.equal(message.status?.restarts, most);
   assert.doesNotThrow(() => toBinary(VmSchema, message));
+});
+
+test("the problems of a VM's disks are among its warnings, unless they are about an earlier size", () => {
+  const spec = aSpec({ disks: ["a", "b", "c"].map((name) => ({ name, sizeBytes: 2 ** 21, kind: "ephemeral" })) });
+  const disks = firstVolumesOf(spec);
+  const changes = [{}, { problem: "it is busy" }, { problem: "it was busy", sizeBytes: 2 ** 20 }];
+  const volumes = disks.map((disk, index) => ({ ...doneReportOf(disk), ...changes[index] }));
+  const message = vmToMessage({
+    intent: { ...vm.intent, spec },
+    placement: aPlacement({ volumes: disks }),
+    status: aStatus({ warnings: ["no balloon"], volumes }),
+  });
+  assert.deepEqual(message.status?.warnings, ["no balloon", "disk b: it is busy"]);
 });

@@ -19,7 +19,7 @@ import { requestFieldName } from "#model/vm/vm-fields.ts";
 import { needsStop } from "#model/vm/vm-intent.ts";
 import { differingFields, findRootChange } from "#model/vm/vm-update.ts";
 import { creationOf, statusWithHistory } from "#model/vm/vm-history.ts";
-import { areVolumesSettled, effectiveSpecOf, isOwn, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { areVolumesSettled, effectiveSpecOf, isOwn, volumeDisksOf, warningsOf } from "#model/vm/vm-volumes.ts";
 import { timeToMessage, traceCodec } from "./common-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
 import { vmSpecToReply } from "./vm-spec-codec.ts";
@@ -46,7 +46,7 @@ export function listedVmToMessage(vm: Vm): VmMessage {
   const { intent, placement, status } = vm;
   const effective = effectiveSpecOf(vm);
   const { move, migration, diskCopy, nextDiskCopy } = placement ?? {};
-  const current = statusWithHistory({ intent, placement, status });
+  const current = { ...statusWithHistory({ intent, placement, status }), warnings: warningsOf(vm) };
   const isWaiting = status.state === "pending" && placement !== undefined;
   const shown = vmStatusToMessage(isWaiting ? { ...current, refusals: placement.refusals } : current);
   return create(VmSchema, {
@@ -116,7 +116,7 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   for (const [key, value] of Object.entries(spec.labels)) bytes += 8 + key.length + 3 * value.length;
   bytes += 3 * (status.message.length + (status.lastExit?.detail.length ?? 0));
   if (status.machine !== undefined) bytes += 32 + status.machine.cpu.length;
-  for (const warning of status.warnings ?? []) bytes += 4 + 3 * warning.length;
+  for (const warning of warningsOf({ intent, placement, status })) bytes += 4 + 3 * warning.length;
   bytes += 3 * (placement?.migration?.failure.length ?? 0);
   for (const { nodeId, reason } of olderDisksOf(placement)) bytes += 200 + nodeId.length + 3 * reason.length;
   for (const check of status.checks ?? []) bytes += 64 + check.serviceName.length + 3 * check.message.length;

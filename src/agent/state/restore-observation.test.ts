@@ -79,6 +79,13 @@ describe("a restarted daemon", () => {
     assert.equal(nextStep(status({}), machine()), "none");
   });
 
+  test("keeps the warnings of a machine, also if one of its volumes has a problem", () => {
+    const failed = { isDone: false, isPassing: false, problem: "it is busy" };
+    const volumes = [{ id: "", nextSetId: "data", state: "attached", sizeBytes: 1, ...failed }] as const;
+    const observed = restoreObservation(assigned, status({ warnings: ["no balloon"], volumes }), machine(), now);
+    assert.deepEqual(observed.machine?.warnings, ["no balloon"]);
+  });
+
   test("waits for the report of a guest whose start was never reported", () => {
     assert.equal(nextStep(undefined, machine()), "wait");
     assert.equal(nextStep(status({ state: "preparing", startTimeMs: undefined }), machine()), "wait");

@@ -141,15 +141,10 @@ function withMachine(
       readiness: phase === "booting" ? undefined : status?.readiness,
       publishedPorts: machine.publishedPorts,
       hardware: machine.hardware,
-      warnings: sameStart ? machineWarningsOf(status) : undefined,
+      warnings: sameStart ? status.warnings : undefined,
       cpuLimitWarning: sameStart ? status.cpuLimitWarning : undefined,
     },
   };
-}
-
-/** The last warnings of a status are the problems of its volumes, which the node finds out again. */
-function machineWarningsOf({ warnings, volumes = [] }: VmStatus): VmStatus["warnings"] {
-  return warnings?.slice(0, warnings.length - volumes.filter(({ problem }) => problem !== "").length);
 }
 
 function phaseOf(status: VmStatus): MachineObservation["phase"] {

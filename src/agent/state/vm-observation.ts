@@ -73,9 +73,8 @@ export interface FollowedVolumes {
   readonly reports: readonly VolumeReport[];
   /** The VM had this machine then. */
   readonly instanceId: string | undefined;
-  /** What has failed, and is tried again at `retryAtMs`. */
-  readonly problems: readonly string[];
   readonly failures: number;
+  /** Disks whose reports have a problem are tried again at this time. */
   readonly retryAtMs: number | undefined;
 }
 

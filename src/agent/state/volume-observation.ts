@@ -15,7 +15,7 @@ export const WAITING_FOR_VOLUME = "waiting_for_volume";
 const RETRY = { initialMs: 250, maximumMs: 10_000 };
 
 /** Undefined if it is about another machine than the present one. */
-export function followedVolumes({ volumes, machine }: VmObservation): FollowedVolumes | undefined {
+function followedVolumes({ volumes, machine }: VmObservation): FollowedVolumes | undefined {
   return volumes?.instanceId === machine?.instanceId ? volumes : undefined;
 }
 
@@ -45,7 +45,7 @@ export function needsMount(observed: VmObservation, disk: VolumeDisk): boolean {
 export function withMachineVolumes(observed: VmObservation, reports: readonly VolumeReport[] = []): VmObservation {
   if (reports.length === 0) return observed;
   const { instanceId } = observed.machine ?? {};
-  return { ...observed, volumes: { reports, instanceId, problems: [], failures: 0, retryAtMs: 0 } };
+  return { ...observed, volumes: { reports, instanceId, failures: 0, retryAtMs: 0 } };
 }
 
 /** The store hears of the other steps from the node's own transaction, so they need no status. */
@@ -57,11 +57,11 @@ export function volumeReportsOf(observed: VmObservation): readonly VolumeReport[
 export function volumesFollowed(
   observed: VmObservation,
   spec: VmSpec,
-  result: Pick<FollowedVolumes, "reports" | "instanceId" | "problems">,
+  result: Pick<FollowedVolumes, "reports" | "instanceId">,
   nowMs: number,
 ): VmObservation {
   const earlier = observed.volumes !== undefined && isAbout(observed.volumes, spec) ? observed.volumes.failures : 0;
-  const hasFailed = result.problems.length > 0;
+  const hasFailed = result.reports.some(({ problem }) => problem !== "");
   const retryAtMs = hasFailed ? nowMs + backoffMs(earlier, RETRY) : undefined;
   const { machine } = observed;
   return {

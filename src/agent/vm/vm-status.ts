@@ -6,7 +6,7 @@ import { isKept, type VmObservation } from "../state/vm-observation.ts";
 import { resourcesOf } from "#model/cluster/vm-resources.ts";
 import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import { followedVolumes, volumeReportsOf } from "../state/volume-observation.ts";
+import { volumeReportsOf } from "../state/volume-observation.ts";
 
 export interface VmLife {
   readonly vmId: string;
@@ -39,7 +39,6 @@ export function olderDiskBytesOf({ goal: { assignment }, observed }: VmLife): nu
 export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, checks }: VmLife): VmStatus {
   const { machine, rest } = observed;
   const hardware = machine?.hardware;
-  const { problems = [] } = followedVolumes(observed) ?? {};
   const volumes = volumeReportsOf(observed);
   const isOrphan = goal.kind === "orphaned";
   return {
@@ -52,7 +51,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
       hypervisorVersion: hardware.hypervisorVersion,
       cpu: hardware.cpu,
     },
-    warnings: problems.length === 0 ? machine?.warnings : [...(machine?.warnings ?? []), ...problems],
+    warnings: machine?.warnings,
     cpuLimitWarning: machine?.cpuLimitWarning,
     volumes: volumes.length === 0 ? undefined : volumes,
     migrationPauseMs: observed.migrationPauseMs,

@@ -6,6 +6,7 @@ import type { VmAssignment } from "#model/vm/vm.ts";
 import type { VmDisk, VolumeReport } from "#model/vm/vm-disk.ts";
 import {
   describeVmDisk,
+  diskProblemsOf,
   doneReportOf,
   isLeaving,
   isOwn,
@@ -36,19 +37,17 @@ export async function followVolumes(
   const { spec, vmId } = assignment;
   const instanceId = vm.machine?.instanceId;
   const reports: VolumeReport[] = [];
-  const problems: string[] = [];
-  for (const disk of volumeDisksOf(spec).toSorted(outerFirst)) {
+  const disks = volumeDisksOf(spec);
+  for (const disk of disks.toSorted(outerFirst)) {
     const failure = await followDisk(context, assignment, disk, signal);
     if (failure !== undefined && signal.aborted) return;
     reports.push({ ...doneReportOf(disk), ...failure });
-    if (failure !== undefined) problems.push(`${describeVmDisk(disk)}: ${failure.problem}`);
   }
-  for (const problem of new Set(problems).difference(new Set(vm.life.observed.volumes?.problems))) {
+  const known = new Set(diskProblemsOf(disks, vm.life.observed.volumes?.reports));
+  for (const problem of new Set(diskProblemsOf(disks, reports)).difference(known)) {
     environment.vmTelemetry.telemetry.logger.warn(problem, { "blixard.vm.id": vmId });
   }
-  vm.observe(
-    volumesFollowed(vm.life.observed, spec, { reports, instanceId, problems }, environment.clock.monotonicMs()),
-  );
+  vm.observe(volumesFollowed(vm.life.observed, spec, { reports, instanceId }, environment.clock.monotonicMs()));
 }
 
 type DiskFailure = Pick<VolumeReport, "isDone" | "isPassing" | "problem">;

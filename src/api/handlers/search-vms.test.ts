@@ -4,6 +4,7 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { SearchVmsRequestSchema, VmOrder, VmState, VmTroubleKind } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import { doneReportOf, firstVolumesOf } from "#model/vm/vm-volumes.ts";
 import { aDiskSet } from "#test/support/placement-fixtures.ts";
 import { aSpec } from "#test/support/store-fixtures.ts";
 import { aStoredVm, type VmParts } from "#test/support/stored-vm.ts";
@@ -101,11 +102,14 @@ test("a VM has a trouble only if somebody should look at it", async () => {
   } as const;
   const scrub = { timeMs: 0, differences: [{ disk: "root", bytes: 4_096 }] };
   const refusals = [{ nodeId: "node-1", reason: "insufficient_memory", message: "is full" }] as const;
+  const volumes = firstVolumesOf(aSpec({ disks: [{ name: "data", sizeBytes: 2 ** 20, kind: "ephemeral" }] }));
+  const reports = volumes.map((disk) => ({ ...doneReportOf(disk), problem: "it is busy" }));
   const cases: readonly (readonly [VmTroubleKind | undefined, VmParts])[] = [
     [undefined, { status: { state: "pending" } }],
     [VmTroubleKind.WAITS_FOR_NODE, { status: { state: "pending" }, placement: { refusals } }],
     [VmTroubleKind.WAITS_FOR_RESTART, { status: { nextRestartTimeMs: 1 } }],
     [VmTroubleKind.WARNING, { status: { warnings: ["no balloon"] } }],
+    [VmTroubleKind.WARNING, { placement: { volumes }, status: { volumes: reports } }],
     [undefined, { placement: { migration: { ...move, failure: "it was cancelled", isCancelled: true } } }],
     [VmTroubleKind.NOT_MOVED, { placement: { migration: { ...move, failure: "node-2 is lost" } } }],
     [

@@ -12,6 +12,7 @@ import {
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { invalid } from "#model/names.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import { warningsOf } from "#model/vm/vm-volumes.ts";
 import type { Vm, VmState } from "#model/vm/vm.ts";
 import { compareStrings, createSortedSet } from "#store/cache/sorted-set.ts";
 import { compareNames as compareVmNames } from "#store/cache/vm-index.ts";
@@ -173,7 +174,8 @@ export async function summarizeVms(candidates: Candidates): Promise<SummarizeVms
 }
 
 /** Undefined if nobody needs to look at the VM. */
-function troubleOf({ status, placement }: Vm): VmTroubleKind | undefined {
+function troubleOf(vm: Vm): VmTroubleKind | undefined {
+  const { status, placement } = vm;
   const { migration, diskCopy, refusals = [] } = placement ?? {};
   if (status.state === "failed") return VmTroubleKind.FAILED;
   if (status.state === "lost") return VmTroubleKind.LOST;
@@ -181,6 +183,6 @@ function troubleOf({ status, placement }: Vm): VmTroubleKind | undefined {
   if (status.state === "pending" && refusals.length > 0) return VmTroubleKind.WAITS_FOR_NODE;
   if (diskCopy?.state === "complete" && diskCopy.scrub?.differences.length) return VmTroubleKind.COPIES_DIFFER;
   if (migration?.failure && migration.isCancelled !== true) return VmTroubleKind.NOT_MOVED;
-  if (status.warnings?.length) return VmTroubleKind.WARNING;
+  if (warningsOf(vm).length > 0) return VmTroubleKind.WARNING;
   return olderDisksOf(placement).some(({ state }) => state === "found") ? VmTroubleKind.UNKNOWN_DISKS : undefined;
 }

@@ -165,6 +165,21 @@ export function findVolumeReport(
   return report?.state === volume.state && report.sizeBytes === sizeBytes ? report : undefined;
 }
 
+/** Returns a sentence for each disk whose report has a problem. */
+export function diskProblemsOf(disks: readonly VolumeDisk[], volumes: VmStatus["volumes"]): readonly string[] {
+  return disks.flatMap((disk) => {
+    const problem = findVolumeReport({ volumes }, disk)?.problem;
+    return problem ? `${describeVmDisk(disk)}: ${problem}` : [];
+  });
+}
+
+/** Users see the problems of a VM's disks after the warnings of its machine. */
+export function warningsOf(vm: Vm): readonly string[] {
+  const { warnings = [], volumes } = vm.status;
+  const hasProblem = volumes?.some(({ problem }) => problem !== "");
+  return hasProblem ? [...warnings, ...diskProblemsOf(volumesOf(vm), volumes)] : warnings;
+}
+
 /** The guest has exactly the volumes that its user wants. Only then can it be saved or moved. */
 export function areVolumesSettled(vm: Vm): boolean {
   return volumesOf(vm).every((disk) => isSettled(vm, disk));
