@@ -82,8 +82,16 @@ export function requireFreeVolume(view: KindView, volume: VolumeObject): void {
   throw new BlixardError("VM_STATE_CONFLICT", `volume ${volume.metadata.name} is lost: ${message}`, { field: FIELD });
 }
 
+/** Call this if the VM's volumes are about to change. @throws BlixardError VM_STATE_CONFLICT */
+export function refuseVolumesOfSuspended(vm: Vm): void {
+  if (!isSuspended(vm) && !vm.status.hasSavedMemory) return;
+  const { name } = vm.intent;
+  const hint = `Its saved memory expects the disks that it has. Continue it first: \`blixard vm resume ${name} --wait\`.`;
+  throw conflict(`VM ${name} is suspended, so its volumes cannot change`, hint);
+}
+
 function checkChange(vm: Vm, next: VmIntent): void {
-  const { intent, placement, status } = vm;
+  const { intent, placement } = vm;
   const { name } = intent;
   const spec = effectiveSpecOf({ intent: next, placement });
   for (const disk of volumesOf(vm).filter(hasArrived)) if (!isOwn(disk)) checkArrivedVolume(disk, next);
@@ -91,10 +99,7 @@ function checkChange(vm: Vm, next: VmIntent): void {
     throw conflict(`VM ${name} would have more than ${MAXIMUM_DISKS} disks`, "Wait until its volumes are detached.");
   }
   if (hasSameContent(intent.spec.volumes, next.spec.volumes)) return;
-  if (isSuspended(vm) || status.hasSavedMemory) {
-    const hint = `Its saved memory expects the disks that it has. Continue it first: \`blixard vm resume ${name} --wait\`.`;
-    throw conflict(`VM ${name} is suspended, so its volumes cannot change`, hint);
-  }
+  refuseVolumesOfSuspended(vm);
   const mayRunUnfenced = placement?.nodeId !== undefined && !isStopped(vm) && !mayStartElsewhere(effectiveSpecOf(vm));
   if (!mayRunUnfenced || spec.diskCopies === 1) return;
   throw conflict(

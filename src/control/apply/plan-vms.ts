@@ -30,13 +30,13 @@ import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts"
 import { createPortClaims, publisherOfService } from "../scheduler/port-claims.ts";
 import { requireSamePolicies } from "../vm/keep-policies.ts";
 import { stateConflict } from "../vm/operation-legality.ts";
-import { planSettings, planVmUpdate } from "../vm/plan-vm-update.ts";
+import { planSettings, planVmUpdate, selectImmediate } from "../vm/plan-vm-update.ts";
 import { checkUserData } from "../vm/user-data.ts";
 import { findUsedImage } from "./plan-images.ts";
 import type { QuotaCheck } from "./plan-quotas.ts";
 import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
 import { volumeKind } from "#kinds/volume.ts";
-import { requireFreeVolume } from "#kinds/volume-changes.ts";
+import { refuseVolumesOfSuspended, requireFreeVolume } from "#kinds/volume-changes.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { usageOfVm } from "#model/quota.ts";
 
@@ -159,6 +159,8 @@ function planChange(
     requireHostAccess(planning, values, before.spec);
     requireSamePolicies(view, planning.principal, intent, values.labels);
     if (!planning.swapVolumes) refuseSwap(intent, settings.spec);
+    // The plan of the update does not see volumes that this apply has yet to create.
+    if (changed.includes("volumes")) refuseVolumesOfSuspended(vm);
     claimAddress(planning, target, intent, settings);
     claimVolumes(planning, target, intent, settings);
     if (image === undefined) planSettings(intent, settings, { replaceRootDisk, timeMs });
@@ -174,9 +176,10 @@ function planChange(
       await vms.updateVm({ ...named, ...whole, secretReferences: referencesOf(planning, declared) }, signal);
     if (wasStopped !== declared.stopped) await vms.changeVm(wasStopped ? "start" : "stop", named, signal);
   };
+  const immediate = selectImmediate(changed, vm, settings);
   return stepFor("update", target, write, {
     fields: [
-      ...changed.map((name) => fieldChangeOf(name, before, settings)),
+      ...changed.map((name) => fieldChangeOf(name, vm, immediate.includes(name), settings)),
       ...(wasStopped === declared.stopped ? [] : [{ name: "stopped", cost: "at-once" }]),
     ],
     before: showFields(before.spec, changed, wasStopped),
@@ -251,10 +254,13 @@ function losesRootDisk(intent: VmIntent, next: VmSettings): boolean {
   );
 }
 
-function fieldChangeOf(name: VmFieldName, before: VmSettings, after: VmSettings) {
+function fieldChangeOf(name: VmFieldName, { intent }: Vm, isImmediate: boolean, after: VmSettings) {
+  const before = wantedSettings(intent);
   const variables = name === "environment" ? differingVariables(before.spec.environment, after.spec.environment) : [];
   // It can only change together with the image.
-  const cost = costOf(name === "rootDisk" ? "image" : name, before, after);
+  const needsRoot = costOf(name === "rootDisk" ? "image" : name, before, after) === "new-root-disk";
+  const soon = name === "volumes" && intent.desiredState === "paused" ? "resume" : "at-once";
+  const cost = isImmediate ? soon : needsRoot ? "new-root-disk" : "next-start";
   return { name: requestFieldName(name), cost, secret: secretFields.includes(name), variables };
 }
 

@@ -94,7 +94,8 @@ export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): Updat
   return { ...active, spec: { ...spec, ...immediate }, pending: next };
 }
 
-function selectImmediate(fields: readonly VmFieldName[], vm: Vm, next: VmSettings): readonly VmFieldName[] {
+/** Returns the fields that an update changes without a start. */
+export function selectImmediate(fields: readonly VmFieldName[], vm: Vm, next: VmSettings): readonly VmFieldName[] {
   // Saved memory expects the disks that it had, and a paused guest cannot take new ones.
   const keepsDisks = vm.intent.desiredState === "paused" || isSuspended(vm) || vm.status.hasSavedMemory;
   const atOnce = fields.filter(

@@ -12,6 +12,7 @@ const marks: Readonly<Record<string, readonly [string, "green" | "yellow" | "red
 };
 const costTexts: Readonly<Record<string, string>> = {
   "at-once": "at once",
+  resume: "when the VM is resumed",
   "next-start": "at the next start",
   "new-root-disk": "new root disk at the next start",
 };

@@ -494,7 +494,7 @@ export type FieldChange = Message<"blixard.v1.FieldChange"> & {
   name: string;
 
   /**
-   * When it has an effect: "at-once", "next-start" or "new-root-disk".
+   * When it has an effect: "at-once", "resume" (of a paused VM), "next-start" or "new-root-disk".
    *
    * @generated from field: string cost = 2;
    */
