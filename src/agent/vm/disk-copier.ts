@@ -9,7 +9,6 @@
  *
  * The same holds for a next copy: it gets every write and every snapshot until the store has said that it has ended.
  */
-import { outgoingCopyOf } from "#model/vm/disk-copy.ts";
 import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/errors.ts";
 import { hasDifferences } from "#model/vm/vm-disk-sets.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
@@ -19,6 +18,7 @@ import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
 import type { CopyAtRest, Machine } from "#runtime/runtime.ts";
 import { createCopyKeeper, routeTo } from "./copy-keeper.ts";
+import { createCountedCopies } from "./counted-copies.ts";
 import { type CopiedMachine, createDiskScrubber } from "./disk-scrubber.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 
@@ -49,11 +49,6 @@ interface CopyTask extends CopiedMachine {
   readonly next: VmDiskCopy | undefined;
 }
 
-interface Why {
-  readonly reason: string;
-  readonly hasFailed?: boolean;
-}
-
 const COPY_FAILURES: ReadonlySet<ErrorCode> = new Set([
   "NODE_UNREACHABLE",
   "HYPERVISOR_FAILED",
@@ -70,10 +65,6 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   let over = new AbortController();
   /** All work on the machine's copies, one after the other. */
   let last: Promise<void> = Promise.resolve();
-  /** Copies up to this epoch have ended, although an assignment may still contain them. */
-  let endedEpoch = 0;
-  /** The same for next copies. */
-  let abandonedEpoch = 0;
   let failedEpoch = 0;
   let diskChanges: Promise<unknown> = Promise.resolve();
   const changed = createWakeSignal(clock);
@@ -82,11 +73,12 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   let pauses = 0;
   const keeper = createCopyKeeper(environment);
   const scrubber = createDiskScrubber(environment, keeper.ask);
+  const copies = createCountedCopies({ assignment: () => assignment, ask: keeper.ask, onAbandoned: update });
 
   function plan(): CopyTask | undefined {
-    const copy = assignment === undefined ? undefined : outgoingCopyOf(assignment);
+    const copy = copies.present();
     if (assignment === undefined || machine === undefined || copy === undefined) return undefined;
-    return copy.epoch > endedEpoch && pauses === 0 ? { assignment, copy, next: nextCopy(), machine } : undefined;
+    return pauses === 0 ? { assignment, copy, next: copies.next(), machine } : undefined;
   }
 
   function update(isNewMachine = false): void {
@@ -145,7 +137,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       failedEpoch = copy.epoch;
       const reason = causeChain(error).join(": ");
       const hasFailed = toBlixardError(error).code !== "VM_STATE_CONFLICT";
-      if (!(await succeeds(forgetCopies(current.assignment, reason, signal, hasFailed)))) return;
+      if (!(await succeeds(copies.forget(current.assignment, reason, signal, hasFailed)))) return;
       await endJobs(target);
       keeper.logEnd(current, reason);
     }
@@ -159,51 +151,14 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     } catch (error) {
       signal.throwIfAborted();
       const reason = causeChain(error).join(": ");
-      if (await abandon(next.machine.vmId, next.copy, { reason, hasFailed: true }, signal)) keeper.logEnd(next, reason);
+      if (await copies.abandon(next.machine.vmId, next.copy, { reason, hasFailed: true }, signal))
+        keeper.logEnd(next, reason);
     }
-  }
-
-  /** @returns false if it is too late, because it has become the copy */
-  async function abandon(vmId: string, { epoch }: VmDiskCopy, why: Why, signal: AbortSignal): Promise<boolean> {
-    if (!(await keeper.ask(vmId, { kind: "abandoned", epoch, ...why }, signal))) return false;
-    abandonedEpoch = Math.max(abandonedEpoch, epoch);
-    update();
-    return true;
-  }
-
-  /** Returns the complete copy, after making sure that no request which is under way replaces it. */
-  async function settleCopy(vmId: string, reason: string, signal: AbortSignal): Promise<VmDiskCopy | undefined> {
-    const next = nextCopy();
-    return next === undefined || (await abandon(vmId, next, { reason }, signal)) ? completeCopy() : next;
-  }
-
-  function nextCopy(): VmDiskCopy | undefined {
-    const next = assignment?.nextDiskCopy;
-    return next !== undefined && next.epoch > Math.max(abandonedEpoch, endedEpoch) ? next : undefined;
-  }
-
-  async function forgetCopies(
-    from: VmAssignment,
-    reason: string,
-    signal: AbortSignal,
-    hasFailed = false,
-  ): Promise<void> {
-    if (from.spec.diskCopies === 1) return;
-    const known = (assignment?.nextDiskCopy ?? assignment?.diskCopy)?.epoch ?? 0;
-    if (!(await keeper.ask(from.vmId, { kind: "ended", epoch: from.epoch, reason, hasFailed }, signal))) {
-      throw new BlixardError("VM_NOT_ON_NODE", `VM ${from.vmName} has another node now`);
-    }
-    endedEpoch = Math.max(endedEpoch, known);
-  }
-
-  function completeCopy(): VmDiskCopy | undefined {
-    const copy = assignment && outgoingCopyOf(assignment);
-    return copy?.state === "complete" && copy.epoch > endedEpoch ? copy : undefined;
   }
 
   async function without<T>(reason: string, work: () => Promise<T>): Promise<T> {
     if (assignment === undefined || assignment.spec.diskCopies === 1) return last.then(work);
-    await forgetCopies(assignment, reason, stopped);
+    await copies.forget(assignment, reason, stopped);
     pauses++;
     update();
     await last;
@@ -228,7 +183,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     async change(what, work) {
       if (assignment === undefined) return without(what, work);
       const { vmId } = assignment;
-      const settled = settleCopy(vmId, `${what} interrupted it`, stopped);
+      const settled = copies.settle(vmId, `${what} interrupted it`, stopped);
       const attempt = settled.then((copy) => copy && unlessCopyFails(work(routeTo(environment, vmId, copy))));
       diskChanges = succeeds(Promise.allSettled([diskChanges, attempt]));
       const done = await attempt;
@@ -239,7 +194,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       const either = AbortSignal.any([signal, stopped]);
       while (isUnderWay() && !either.aborted) await changed.wait(either);
       either.throwIfAborted();
-      if (completeCopy()?.epoch === epoch) return;
+      if (copies.complete()?.epoch === epoch) return;
       throw new BlixardError("VM_STATE_CONFLICT", `the copy of its disks on ${toNodeId} has ended`);
     },
     async prepareLaunch(from, signal) {
@@ -247,14 +202,14 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       // Whatever this launch does to the disks, the next one must not rely on the same guest.
       writer = undefined;
       const reason = "the guest was started again";
-      const copy = await settleCopy(from.vmId, reason, signal);
+      const copy = await copies.settle(from.vmId, reason, signal);
       const isEqual = copy !== undefined && copy.epoch !== failedEpoch && !hasDifferences(copy);
       if (isEqual && atRest?.epoch === copy.epoch) return atRest;
-      await forgetCopies(from, reason, signal);
+      await copies.forget(from, reason, signal);
       return undefined;
     },
     async end(reason) {
-      if (assignment !== undefined) await forgetCopies(assignment, reason, stopped);
+      if (assignment !== undefined) await copies.forget(assignment, reason, stopped);
       update();
     },
     without,
