@@ -494,7 +494,8 @@ export type FieldChange = Message<"blixard.v1.FieldChange"> & {
   name: string;
 
   /**
-   * The change takes effect "at-once", at the "next-start", or with a "new-root-disk".
+   * The change takes effect "at-once", when a paused VM is resumed ("resume"), at the "next-start", or with a
+   * "new-root-disk".
    *
    * @generated from field: string cost = 2;
    */

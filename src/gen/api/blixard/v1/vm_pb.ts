@@ -1273,7 +1273,8 @@ export type VmStatus = Message<"blixard.v1.VmStatus"> & {
   machine?: GuestMachine | undefined;
 
   /**
-   * Each warning describes a problem that does not keep the guest from running. There are at most 4.
+   * Each warning describes a problem that does not keep the guest from running. There are at most 4, and one
+   * more for each disk that has a problem.
    *
    * @generated from field: repeated string warnings = 21;
    */
