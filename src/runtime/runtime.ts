@@ -173,7 +173,7 @@ export interface DiskSets {
   writeLabel(vmId: string, label: DiskLabel): Promise<void>;
   /** Says whether the VM's directory contains a disk. */
   hasDisks(vmId: string): Promise<boolean>;
-  /** Returns the names of these disks. */
+  /** Returns the names of these disks. A file that a volume has replaced counts as the disk `NAME.replaced`. */
   listDisks(vmId: string): Promise<readonly string[]>;
   /** Moves the VM's directory away, as the idle set with this ID. The VM must have no machine. */
   deactivate(vmId: string, setId: string): Promise<void>;

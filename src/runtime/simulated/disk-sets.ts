@@ -26,7 +26,12 @@ export function createDiskSets(daemon: Daemon, endWrites: (vmId: string) => Prom
       files.directoryOf(vmId).label = label;
     },
     hasDisks: (vmId) => daemon.wait("call").then(() => diskNamesOf(files.vms.get(vmId)).length > 0),
-    listDisks: (vmId) => daemon.wait("call").then(() => diskNamesOf(files.vms.get(vmId))),
+    async listDisks(vmId) {
+      await daemon.wait("call");
+      const directory = files.vms.get(vmId);
+      const replaced = directory?.files.keys().filter((name) => name.endsWith(".replaced")) ?? [];
+      return [...diskNamesOf(directory), ...replaced];
+    },
     async deactivate(vmId, setId) {
       await endWrites(vmId);
       if (guests.has(vmId)) onEvent({ kind: "misused", message: `the disks of VM ${vmId} become idle while it runs` });

@@ -249,3 +249,20 @@ for (const fault of ["hears nothing more", "restarts"] as const) {
     assert.partialDeepStrictEqual(await listOlderDisks(scene, "db"), [{ nodeId: first.id, unknown: true }]);
   });
 }
+
+scenario("a move keeps the file of a forgotten volume that its VM has got again", TWO, async (scene) => {
+  const attach = () => scene.settle(scene.vms.updateVm({ vm: "db", spec: { volumes: ["data"] } }));
+  const { nodeId } = await scene.createVm("db", WITH_DISK);
+  const recover = await saveStore(scene);
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  await attach();
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  await scene.change("restart", "db");
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  await attach();
+  await scene.settle(scene.vms.migrateVm({ vm: "db" }));
+  await scene.pass();
+  await scene.expectVm("db", { state: "running", nodeId: scene.otherThan(scene.machine(nodeId)).id });
+  assert.partialDeepStrictEqual(await listOlderDisks(scene, "db"), [{ nodeId, unknown: true }]);
+});

@@ -12,6 +12,7 @@ import { removeTree } from "#process/foreign-folder.ts";
 import type { DiskLabel, DiskSets } from "../../runtime.ts";
 import { LABEL_FILE, type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
 import { diskNameOf, exists, withStorageErrors } from "./vm-disks.ts";
+import { replacedNameOf } from "./volume-files.ts";
 
 /** @param endWrites resolves when no process writes to a copy of the VM's disks any more */
 export function createDiskSets(vmsDir: string, endWrites: (vmId: string) => Promise<void>): DiskSets {
@@ -25,7 +26,10 @@ export function createDiskSets(vmsDir: string, endWrites: (vmId: string) => Prom
         await replaceDurableFile(join(root, LABEL_FILE), `${JSON.stringify(label)}\n`);
       }),
     hasDisks: async (vmId) => hasDisks(directoryOf(vmId)),
-    listDisks: async (vmId) => (await namesIn(directoryOf(vmId).guest)).flatMap((name) => diskNameOf(name) ?? []),
+    async listDisks(vmId) {
+      const names = await namesIn(directoryOf(vmId).guest);
+      return names.flatMap((name) => diskNameOf(name) ?? replacedNameOf(name) ?? []);
+    },
     async deactivate(vmId, setId) {
       const { root, older } = directoryOf(vmId);
       await endWrites(vmId);

@@ -21,12 +21,15 @@ import {
   createDisk,
   diskFileName,
   diskMissing,
+  diskNameOf,
   ensureFile,
   exists,
   makeDisksDirectory,
   replaceFile,
   withStorageErrors,
 } from "./vm-disks.ts";
+
+const REPLACED = ".replaced";
 
 function fileNameOf({ volumeId, diskSetId }: VolumeFile): string {
   if (isObjectId(volumeId) && isDiskSetId(diskSetId)) return `${volumeId}-${diskSetId}.qcow2`;
@@ -138,9 +141,15 @@ export async function adoptStaged(files: VmFiles, disk: VolumeDisk): Promise<voi
   }
   await removeArrivals(files, (volume, name) => volume === disk.name && name !== stagedName(volume));
   // It is outdated, unless the store was restored from before the VM got it.
-  if (await exists(path)) await rename(path, `${path}.replaced`);
+  if (await exists(path)) await rename(path, path + REPLACED);
   await rename(staged, path);
   await syncDirectory(guest);
+}
+
+/** Returns `NAME.replaced` if this file is a disk that a volume has replaced. */
+export function replacedNameOf(fileName: string): string | undefined {
+  const name = fileName.endsWith(REPLACED) ? diskNameOf(fileName.slice(0, -REPLACED.length)) : undefined;
+  return name && name + REPLACED;
 }
 
 /** A volume is never replaced by an empty disk. For own disks, `ensureDisks` decides. @throws BlixardError DISK_MISSING */

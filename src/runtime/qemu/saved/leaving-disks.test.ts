@@ -14,6 +14,7 @@ import { launchRequest } from "#test/support/qemu-scene.ts";
 import { vmFilesIn } from "#test/support/vm-files.ts";
 import { changeSnapshots } from "../../change-snapshots.ts";
 import { inspectDisk, qemuImgOnDisk } from "../disks/confined-qemu-img.ts";
+import { createDiskSets } from "../disks/disk-sets.ts";
 import { replaceRootDisk } from "../disks/root-disk.ts";
 import { descriptionOf, writeVmDescription } from "../disks/vm-description.ts";
 import { createDisk, exists, readVirtualSize } from "../disks/vm-disks.ts";
@@ -146,10 +147,12 @@ test("a node that repeats an attach after it has deleted the volume's earlier fi
 });
 
 test("if a restored store has forgotten that the VM has a volume, attaching it again overwrites nothing", async (t) => {
-  const vm = await createVm(await createHost(t), "db");
+  const vmsDir = await createHost(t);
+  const vm = await createVm(vmsDir, "db");
   await vm.attach(0);
   await vm.write("data", 2);
   await vm.attach(0);
+  assert.ok((await createDiskSets(vmsDir, async () => {}).listDisks("db")).includes("data.replaced"));
   assert.equal(
     await readVirtualSize(join(vm.files.directory.guest, "disk-data.qcow2.replaced"), "qcow2"),
     2 * MEBIBYTE,
