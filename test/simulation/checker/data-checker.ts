@@ -13,6 +13,7 @@ import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { EMPTY, GARBAGE, type GuestDisk, type HostEvent } from "#runtime/simulated/simulated-host.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
+import { followDeletionOrders } from "./deletion-orders.ts";
 import {
   describeContents,
   isVolume,
@@ -49,6 +50,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
   const { history } = cluster;
   /** Each has the last write before its damage. */
   const damaged = new Map<LedgerDisk, number>();
+  const orders = followDeletionOrders(cluster);
   let holders = new Map<LedgerDisk, Holders>();
   let hasDayPassed = false;
   const mayHaveExpired = (disk: LedgerDisk): boolean => hasDayPassed && copiesWanted(cluster, disk) === 0;
@@ -105,6 +107,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
       if (mayHaveExpired(disk) && now.present === 0) disk.isGivenUp = true;
       if (earlier === undefined || !isWanted(disk) || mayHaveExpired(disk)) continue;
       if (damaged.has(disk) && isUnfinishedCopy(cluster, disk, what)) continue;
+      if (damaged.has(disk) && hasLostSuccessor(cluster, disk, orders.successorsOf(machine.id, what))) continue;
       const last = `${describeContents(disk.expected)} to ${disk.key}`;
       if (earlier.present > 0 && now.present === 0)
         history.violate(`${machine.id} has erased the last copy of ${last}`, disk.key, disk.vmId);
@@ -172,6 +175,12 @@ function checkGuests({ machines, history, wasRecovered }: SimulatedCluster): voi
 function isUnfinishedCopy(cluster: SimulatedCluster, { vmId }: LedgerDisk, path: string): boolean {
   const sets = cluster.view().placements.get(vmId)?.value.diskSets ?? [];
   return sets.some(({ id, hasData, hasRun }) => path.includes(id) && !hasData && !hasRun);
+}
+
+/** The disk had all its copies when the deletion was ordered, and a machine with one of them was destroyed since. */
+function hasLostSuccessor(cluster: SimulatedCluster, disk: LedgerDisk, successors: readonly string[]): boolean {
+  const isDestroyed = cluster.machines.some(({ id, power }) => power === "destroyed" && successors.includes(id));
+  return isDestroyed && new Set(successors).size >= copiesWanted(cluster, disk);
 }
 
 function contentsOf({ host }: SimulatedMachine): ReadonlySet<number> {

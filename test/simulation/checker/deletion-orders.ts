@@ -1,0 +1,39 @@
+/** The leader cannot take back the order to delete a disk set. So the checker judges it by what was known at that time. */
+import { dataOf, userOf, volumeKind } from "#kinds/volume.ts";
+import type { DiskSet } from "#model/disks/disk-set.ts";
+import type { SimulatedCluster } from "../world/cluster.ts";
+
+export interface DeletionOrders {
+  /** Returns the nodes that were alive and had the current data when this file became obsolete. */
+  successorsOf(nodeId: string, path: string): readonly string[];
+}
+
+export function followDeletionOrders(cluster: SimulatedCluster): DeletionOrders {
+  const orders = new Map<string, { readonly set: DiskSet; readonly successors: readonly string[] }>();
+
+  function record(sets: readonly DiskSet[], ofUser: readonly DiskSet[] = []): void {
+    for (const set of sets) {
+      const key = `${set.nodeId} ${set.id}`;
+      if (set.state !== "obsolete") orders.delete(key);
+      else orders.getOrInsertComputed(key, () => ({ set, successors: aliveHoldersOf([...sets, ...ofUser]) }));
+    }
+  }
+
+  function aliveHoldersOf(sets: readonly DiskSet[]): readonly string[] {
+    const current = sets.filter(({ state, nodeId }) => state === "current" && cluster.view().node(nodeId)?.alive);
+    return current.map(({ nodeId }) => nodeId);
+  }
+
+  cluster.observers.add({
+    onStoreChanged(vmIds) {
+      const view = cluster.view();
+      for (const vmId of vmIds) record(view.placements.get(vmId)?.value.diskSets ?? []);
+      for (const volume of view.objects(volumeKind))
+        record(dataOf(volume).diskSets, userOf(view, volume)?.vm.placement?.diskSets);
+    },
+  });
+  return {
+    successorsOf: (nodeId, path) =>
+      orders.values().find(({ set }) => set.nodeId === nodeId && path.includes(set.id))?.successors ?? [],
+  };
+}
