@@ -120,7 +120,15 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
     }
   }
 
-  cluster.observers.add({ onHostEvent });
+  /** The second copy of a volume that wants only one may be about to go, even if its user asks for two a moment later. */
+  function endProtections(): void {
+    for (const { metadata, spec } of cluster.view().objects(volumeKind)) {
+      const disk = ledger.disks.get(metadata.id);
+      if (disk !== undefined && spec.copies === 1) disk.protectedSince = undefined;
+    }
+  }
+
+  cluster.observers.add({ onHostEvent, onStoreChanged: endProtections });
   return {
     acceptDamage() {
       const before = holders;
