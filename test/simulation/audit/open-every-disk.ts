@@ -1,7 +1,7 @@
 /** Gives every disk to a guest, so that the checker sees its content. */
 import { type TrashItem, TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { statusOfVolume } from "#kinds/volume.ts";
+import { statusOfVolume, type VolumeObject } from "#kinds/volume.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { hasArrived, isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
@@ -58,17 +58,28 @@ export async function openEveryDisk(scene: Scene): Promise<void> {
   }
   // A paused VM lets a volume go only when it runs again.
   await settle(scene);
-  for (const [index, volume] of listVolumes(scene).entries()) {
-    if (statusOfVolume(cluster.view(), volume).state !== "detached") continue;
-    const { name, project } = volume.metadata;
-    await ask(scene, method.createVm, { name: `reader-${index}`, project, spec: { image: "small", volumes: [name] } });
-  }
-  await settle(scene);
+  await readDetachedVolumes(scene);
   const blocked = cluster
     .view()
     .vms()
     .filter((vm) => refused.has(vm.intent.id) || hasNoPlace(vm) || isHurt(scene, vm.intent.id));
   checkOpenDisks(scene, blocked.toArray());
+}
+
+/** Another volume can become detached meanwhile, when the lifetime of its VM ends. */
+async function readDetachedVolumes(scene: Scene): Promise<void> {
+  const tried = new Set<string>();
+  const isDue = (volume: VolumeObject): boolean =>
+    !tried.has(volume.metadata.id) && statusOfVolume(scene.cluster.view(), volume).state === "detached";
+  while (listVolumes(scene).some(isDue)) {
+    for (const { metadata } of listVolumes(scene).filter(isDue)) {
+      const { id, name, project } = metadata;
+      const spec = { image: "small", volumes: [name] };
+      await ask(scene, method.createVm, { name: `reader-${tried.size}`, project, spec });
+      tried.add(id);
+    }
+    await settle(scene);
+  }
 }
 
 /** @param blocked their settings or their damaged disks keep them from running */
