@@ -110,8 +110,10 @@ export function expireWithOwner(sets: readonly DiskSet[], expiryTimeMs: number |
   return sets.map((set) => (set.state === "found" || set.expiryTimeMs === PURGED ? set : { ...set, expiryTimeMs }));
 }
 
-/** This expiry has passed on every clock. */
+/** This expiry has passed on every clock. It means that a user has given the data up. */
 export const PURGED = 1;
+/** This one has passed, too. The store knows of no data that is worth keeping, but it may have forgotten some. */
+export const NOTHING_TO_KEEP = 2;
 
 /** A user gives the set up, whatever has run on it. */
 export function purgeDiskSet(set: DiskSet): DiskSet {

@@ -1,6 +1,6 @@
 /** Applies an accepted operation to what users want of a VM. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { PURGED, TRASH_MS } from "../disks/disk-set.ts";
+import { NOTHING_TO_KEEP, PURGED, TRASH_MS } from "../disks/disk-set.ts";
 import { mayStartElsewhere } from "./disk-copy.ts";
 import { hasLastingData } from "./vm-disk-sets.ts";
 import {
@@ -88,8 +88,8 @@ export function planIntentChange(current: VmIntent, operation: IntentOperation):
 function planDeletion(current: VmIntent, purge: boolean, timeMs: number): Partial<VmIntent> {
   // Until its restore has succeeded, it has nothing to protect.
   if (current.restoreJobId === undefined) requireUnprotected(current);
-  const goesToTrash = !purge && hasLastingData(current.spec);
-  return { purgeTimeMs: goesToTrash ? (current.purgeTimeMs ?? timeMs + TRASH_MS) : PURGED };
+  const expiryTimeMs = hasLastingData(current.spec) ? timeMs + TRASH_MS : NOTHING_TO_KEEP;
+  return { purgeTimeMs: purge ? PURGED : (current.purgeTimeMs ?? expiryTimeMs) };
 }
 
 /** @throws BlixardError DELETION_PROTECTED */

@@ -266,3 +266,14 @@ scenario("a move keeps the file of a forgotten volume that its VM has got again"
   await scene.expectVm("db", { state: "running", nodeId: scene.otherThan(scene.machine(nodeId)).id });
   assert.partialDeepStrictEqual(await listOlderDisks(scene, "db"), [{ nodeId, unknown: true }]);
 });
+
+scenario("the deletion of a VM keeps its only disk, which the store has forgotten", ONE, async (scene) => {
+  await scene.createVm("db");
+  const recover = await saveStore(scene);
+  await scene.settle(scene.vms.updateVm({ vm: "db", spec: WITH_DISK }));
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  await scene.change("restart", "db");
+  await scene.change("delete", "db");
+  assert.partialDeepStrictEqual(await listItems(scene, "found"), [{ name: "db" }]);
+});
