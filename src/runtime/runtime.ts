@@ -164,7 +164,10 @@ export interface Runtime {
 }
 
 /** A label lies beside the disks of a set. */
-export type DiskLabel = Pick<DiskSetReport, "id" | "hasRun">;
+export interface DiskLabel extends Pick<DiskSetReport, "id" | "hasRun"> {
+  /** No launch has made all disks of this set yet, so those that are missing were not lost. */
+  readonly isUnfinished?: true;
+}
 
 /** Keeps the disk sets of a VM on this host apart (`agent/vm/claim-disks.ts`). Every change is durable. */
 export interface DiskSets {

@@ -36,6 +36,7 @@ import type { AgentVm } from "../agent.ts";
 import { IMAGE_PART, imageRoles } from "../backups.ts";
 import type { ControlPlane } from "../control-plane.ts";
 import type { ImageSource } from "../image-source.ts";
+import { markDisksAsMade } from "../vm/claim-disks.ts";
 
 export interface TransferEnvironment {
   readonly nodeId: string;
@@ -179,6 +180,7 @@ async function restore(
   // Otherwise, the disks of a VM that was deleted meanwhile would stay.
   requireAssignment(environment, vmId);
   await disks.commit();
+  await markDisksAsMade(runtime.diskSets, vmId);
   return undefined;
 }
 

@@ -27,7 +27,8 @@ export async function activateDisks(disks: DiskSets, assignment: VmAssignment, h
   if (label?.id === set.id) return;
   if (label !== undefined && (await disks.hasDisks(vmId))) await disks.deactivate(vmId, label.id);
   if (!(await isIdle(disks, vmId, set))) {
-    await disks.writeLabel(vmId, { id: set.id, hasRun: role === "primary" && !set.hasData });
+    const isNew = role === "primary" && !set.hasData;
+    await disks.writeLabel(vmId, { id: set.id, hasRun: isNew, ...(isNew && !hasDisks && { isUnfinished: true }) });
   } else if (!hasDisks && !(await disks.hasDisks(vmId))) {
     await disks.activate(vmId, set.id);
   }
@@ -41,6 +42,17 @@ export async function markDisksAsRun(disks: DiskSets, assignment: VmAssignment):
   const label = await disks.readLabel(vmId);
   if (label === undefined ? await isIdle(disks, vmId, set) : label.hasRun) return;
   await disks.writeLabel(vmId, { id: (label ?? set).id, hasRun: true });
+}
+
+/** Returns whether the assigned set has had all its disks, as far as the store and its label know. */
+export async function areDisksMade(disks: DiskSets, assignment: VmAssignment): Promise<boolean> {
+  return assignedDiskSet(assignment)?.hasData === true && !(await disks.readLabel(assignment.vmId))?.isUnfinished;
+}
+
+/** Call this when a launch or a restore has made all disks in the VM's directory. */
+export async function markDisksAsMade(disks: DiskSets, vmId: string): Promise<void> {
+  const label = await disks.readLabel(vmId);
+  if (label?.isUnfinished) await disks.writeLabel(vmId, { id: label.id, hasRun: label.hasRun });
 }
 
 /**
@@ -101,9 +113,9 @@ export async function describeDiskSets(
   const reports = new Map<string, DiskSetReport>();
   for (const { id } of assignment?.diskSets ?? []) reports.set(id, { id, state: "missing", hasRun: false });
   const active = await disks.readLabel(vmId);
-  if (active !== undefined) reports.set(active.id, { ...active, state: "active" });
+  if (active !== undefined) reports.set(active.id, { id: active.id, hasRun: active.hasRun, state: "active" });
   reports.delete(inUse?.id ?? "");
-  for (const label of await disks.listIdle(vmId)) reports.set(label.id, { ...label, state: "idle" });
+  for (const { id, hasRun } of await disks.listIdle(vmId)) reports.set(id, { id, hasRun, state: "idle" });
   return [...reports.values()];
 }
 

@@ -1,6 +1,7 @@
 /** Executes one step of a VM's plan and applies its result to the state of the VM. */
 import { momentOf } from "#base/clock.ts";
 import { causeChain, toBlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import type { CopyAtRest } from "#runtime/runtime.ts";
@@ -27,7 +28,7 @@ import {
   suspendMachine,
 } from "./step-effects.ts";
 import { copyUnusable } from "../state/copy-observation.ts";
-import { assignedDiskSet, markDisksAsRun } from "./claim-disks.ts";
+import { areDisksMade, markDisksAsMade, markDisksAsRun } from "./claim-disks.ts";
 import { chooseDisks, followDiskSets, keepCopy, removeVm, useOwnDisks } from "./disk-steps.ts";
 import { awaitsVolume, volumeReportsOf, WAITING_FOR_VOLUME, withMachineVolumes } from "../state/volume-observation.ts";
 import { followVolumes } from "./volume-steps.ts";
@@ -93,7 +94,7 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   }
   const damage = await chooseDisks(context, assignment);
   if (damage !== undefined) return vm.observe(copyUnusable(vm.life.observed, assignment, damage, clock.now()));
-  const hasDisks = vm.life.observed.hasDisks || assignedDiskSet(assignment)?.hasData === true;
+  const hasDisks = vm.life.observed.hasDisks || (await areDisksMade(runtime.diskSets, assignment));
   // A restart gives up the saved memory. Otherwise, only the host knows whether an earlier start has used it.
   const mayContinue = hasDisks && assignment.operationKind !== "restart";
   const hasSavedMemory = mayContinue && (await unlessStopped(vm, runtime.isSuspended(vm.life.vmId)));
@@ -113,6 +114,8 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
     const booting = machineLaunched(observed, launched, bootTimeoutMs, momentOf(clock));
     vm.observe(withMachineVolumes(booting, volumeReportsOf(observed)));
     vm.attach(launched);
+    // The guest runs already. If this fails, the next launch repeats it.
+    await succeeds(markDisksAsMade(runtime.diskSets, assignment.vmId));
   } catch (error) {
     boot.failed(error, clock.now());
     // A cancelled launch leaves nothing behind. The plan decides what comes next.

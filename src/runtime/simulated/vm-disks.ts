@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import { withoutRoot } from "#model/vm/vm-snapshot.ts";
 import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { identityOf } from "../qemu/disks/root-disk.ts";
-import { descriptionOf, withMadeDisks } from "../qemu/disks/vm-description.ts";
+import { descriptionOf } from "../qemu/disks/vm-description.ts";
 import type { LaunchRequest } from "../runtime.ts";
 import type { OpenDisk } from "./guest.ts";
 import { lastDescriptionOf, ROOT, type VmDirectory } from "./host-files.ts";
@@ -53,16 +53,16 @@ export async function makeDisks(daemon: Daemon, request: LaunchRequest, signal: 
   const { files } = daemon.host;
   const hasNewRoot = arriving === undefined && (await replaceRootDisk(daemon, request));
   const before = lastDescriptionOf(files.vms.get(vmId));
-  async function describe(made: LaunchRequest): Promise<void> {
+  async function describe(): Promise<void> {
     await daemon.beforeChange();
-    files.directoryOf(vmId).description = descriptionOf(made);
+    files.directoryOf(vmId).description = descriptionOf(request);
   }
-  if (before === undefined) await describe(withMadeDisks(request));
+  if (before === undefined) await describe();
   if (arriving === undefined) for (const disk of volumeDisksOf(spec)) await requireVolume(daemon, vmId, disk);
   const isAdded = (name: string): boolean =>
     name === ROOT ? hasNewRoot : before !== undefined && !before.spec.disks.some((disk) => disk.name === name);
   await ensureDisks(daemon, request, ({ name, isPersistent }) => isPersistent && !isAdded(name), signal);
-  await describe(request);
+  await describe();
 }
 
 export async function forgetSuspension(daemon: Daemon, directory: VmDirectory | undefined): Promise<void> {

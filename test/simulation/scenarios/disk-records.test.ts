@@ -1,11 +1,14 @@
 /** The records of disk sets are outdated, or meet reports from another moment. No data may be lost through that. */
 import assert from "node:assert/strict";
 import { describe } from "node:test";
+import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import { TRASH_MS } from "#model/disks/disk-set.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { importRequests } from "../workload/object-operations.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { listItems, listOlderDisks, restoreFromTrash, saveStore } from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
@@ -276,4 +279,16 @@ scenario("the deletion of a VM keeps its only disk, which the store has forgotte
   await scene.change("restart", "db");
   await scene.change("delete", "db");
   assert.partialDeepStrictEqual(await listItems(scene, "found"), [{ name: "db" }]);
+});
+
+scenario("a VM that has a disk, but has never started, gets its others after a restore", ONE, async (scene) => {
+  await scene.client(ImageService).importImage(ReadableStream.from(importRequests("disk", "default")));
+  await scene.settle(scene.vms.createVm({ name: "db", spec: { image: "disk" }, stopped: true }));
+  await scene.settle(scene.vms.updateVm({ vm: "db", spec: WITH_DISK }));
+  // This makes the disk that has arrived one of the VM's files.
+  await Array.fromAsync(scene.client(BackupService).exportVm({ vm: "db" })).catch(() => undefined);
+  await scene.change("delete", "db");
+  await restoreFromTrash(scene, "db");
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "running" });
 });

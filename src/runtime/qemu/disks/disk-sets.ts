@@ -88,8 +88,10 @@ async function namesIn(directory: string): Promise<readonly string[]> {
 
 async function readLabel(root: string): Promise<DiskLabel | undefined> {
   try {
-    const { id, hasRun } = JSON.parse(await readFile(join(root, LABEL_FILE), "utf8")) as Record<string, unknown>;
-    return typeof id === "string" && isDiskSetId(id) ? { id, hasRun: hasRun !== false } : undefined;
+    const text = await readFile(join(root, LABEL_FILE), "utf8");
+    const { id, hasRun, isUnfinished } = JSON.parse(text) as Record<string, unknown>;
+    if (typeof id !== "string" || !isDiskSetId(id)) return undefined;
+    return { id, hasRun: hasRun !== false, ...(isUnfinished === true && { isUnfinished }) };
   } catch (error) {
     if (error instanceof SyntaxError || systemCodeOf(error) === "ENOENT") return undefined;
     throw error;

@@ -4,15 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
-import type { LaunchRequest } from "../../runtime.ts";
-import {
-  descriptionOf,
-  listKeptVmIds,
-  readKeptVm,
-  readLastDescription,
-  withMadeDisks,
-  writeVmDescription,
-} from "./vm-description.ts";
+import { listKeptVmIds, readKeptVm, writeVmDescription } from "./vm-description.ts";
 import { vmDirectoryOf } from "../host/vm-directory.ts";
 
 test("a VM's files identify it without the store", async () => {
@@ -46,15 +38,4 @@ test("disks without a readable description are kept, too", async () => {
   }
   await rm(directory.description);
   assert.notEqual(await readKeptVm(directory), undefined);
-});
-
-test("the description of a first launch can be read, also if the VM has two copies and no root disk", async () => {
-  await using temporary = await mkdtempDisposable(join(tmpdir(), "blixard-kept-"));
-  const directory = vmDirectoryOf(temporary.path, "vm-1");
-  await mkdir(directory.root);
-  const disks = [{ name: "data", sizeBytes: 2 ** 20, kind: "persistent" }] as const;
-  const spec = parseVmSpec({ image: "demo", disks, diskCopies: 2 });
-  const request = { project: "default", vmName: "db", spec, image: { digest: "sha256:ab" }, hasDisks: false };
-  await writeVmDescription(directory.description, descriptionOf(withMadeDisks(request as LaunchRequest)));
-  assert.deepEqual((await readLastDescription(directory))?.spec.disks, []);
 });

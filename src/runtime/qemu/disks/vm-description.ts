@@ -9,7 +9,7 @@ import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { isOwn } from "#model/vm/vm-volumes.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
-import type { CopyRequest, LaunchRequest } from "../../runtime.ts";
+import type { CopyRequest } from "../../runtime.ts";
 import { isVmId, OLDER_SUFFIX, type VmDirectory } from "../host/vm-directory.ts";
 
 const SCHEMA_VERSION = 1;
@@ -22,14 +22,6 @@ export function descriptionOf({
   rootResetTimeMs,
 }: Pick<CopyRequest, "project" | "vmName" | "spec" | "image" | "rootResetTimeMs">): VmDescription {
   return { project, vmName, spec: withoutVolumes(spec), imageDigest: image.digest, rootResetTimeMs };
-}
-
-/** A first launch may end before it has made all disks. Those that are missing then must not count as lost. */
-export function withMadeDisks(request: LaunchRequest): LaunchRequest {
-  const { spec, hasDisks } = request;
-  if (hasDisks) return request;
-  // A spec with two copies and no disk is invalid, so its description could not be read again.
-  return { ...request, spec: { ...spec, disks: spec.disks.filter((disk) => !isOwn(disk)), diskCopies: 1 } };
 }
 
 /** If the store is lost, so are the records of volumes. The VM that is adopted then has them as its own disks. */

@@ -19,7 +19,7 @@ import { buildCloudInitSeed } from "./cloud-init-seed.ts";
 import { containerSettings } from "../seed/container-settings.ts";
 import type { QemuDisk, QemuPlan } from "../plan/qemu-plan.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
-import { descriptionOf, readLastDescription, withMadeDisks, writeVmDescription } from "../disks/vm-description.ts";
+import { descriptionOf, readLastDescription, writeVmDescription } from "../disks/vm-description.ts";
 import { onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { hasEgress, type Launch, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
@@ -141,7 +141,7 @@ async function makeDisks(
   const place = { dir: directory.guest, user: host.confinement.userOf(vmId) };
   const before = await readLastDescription(directory);
   // Identifies the disks from the beginning. Later, it says which disks exist already.
-  if (before === undefined) await describeVm(directory, withMadeDisks(request));
+  if (before === undefined) await describeVm(directory, request);
   const hadDisk = ({ name }: VmDisk): boolean =>
     before === undefined || before.spec.disks.some((disk) => disk.name === name);
   const ensure = async (): Promise<readonly QemuDisk[]> => {
