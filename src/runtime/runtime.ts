@@ -117,7 +117,7 @@ export interface Runtime {
    * Returns what is wrong with the files of a copy, or undefined. A damaged copy accepts no more writes.
    * @param when `start`: a guest is about to start from it, so the check may take longer, and ends all writes
    */
-  checkCopy(vmId: string, when: "idle" | "start", onlyDisk?: string): Promise<string | undefined>;
+  checkCopy(vmId: string, when: "idle" | "start", onlyDisks?: readonly string[]): Promise<string | undefined>;
   readonly diskSets: DiskSets;
   readonly backups: DiskBackups;
   readonly volumes: Volumes;

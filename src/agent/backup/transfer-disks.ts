@@ -29,7 +29,7 @@ import type { VmAssignment } from "#model/vm/vm.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { isSender } from "#model/vm/vm-migration.ts";
 import { incomingCopyOf } from "#model/vm/disk-copy.ts";
-import { findAwaitedVolume, guestSpecOf, type VolumeDisk, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { diskNamesOf, findAwaitedVolume, guestSpecOf, type VolumeDisk, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import type { Runtime } from "#runtime/runtime.ts";
 import type { ActiveSpan, Telemetry } from "#telemetry/port.ts";
 import type { AgentVm } from "../agent.ts";
@@ -294,7 +294,7 @@ async function refuseDamagedCopy({ runtime }: TransferEnvironment, assignment: V
   const { vmId, vmName, desiredState, completion } = assignment;
   const staysDown = desiredState === "stopped" || completion !== undefined;
   if (!staysDown || (await runtime.diskSets.readLabel(vmId))?.hasRun !== false) return;
-  const damage = await runtime.checkCopy(vmId, "start");
+  const damage = await runtime.checkCopy(vmId, "start", diskNamesOf(assignment.spec));
   if (damage === undefined) return;
   throw new BlixardError("DISK_MISSING", `the copy of the disks of VM ${vmName} is damaged: ${damage}`, {
     hint: `Start it: \`blixard vm start ${vmName}\`. It then goes back to the disks on its previous node.`,

@@ -5,7 +5,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { type DiskSet, isLive, newDiskSetId, PURGED } from "#model/disks/disk-set.ts";
-import { copiedDisksOf } from "#model/vm/vm-volumes.ts";
+import { diskNamesOf } from "#model/vm/vm-volumes.ts";
 import type { DiskSetReport, VmAssignment } from "#model/vm/vm.ts";
 import type { DiskSets } from "#runtime/runtime.ts";
 
@@ -80,7 +80,7 @@ export async function keepForgottenDisks(disks: DiskSets, assignment: VmAssignme
   const label = await disks.readLabel(vmId);
   const set = diskSets.find(({ id }) => id === label?.id);
   if (set === undefined || !label?.hasRun || set.state === "found" || set.expiryTimeMs === PURGED) return false;
-  const known = new Set(["root", ...copiedDisksOf(spec).map(({ name }) => name)]);
+  const known = new Set(diskNamesOf(spec));
   if ((await disks.listDisks(vmId)).every((name) => known.has(name))) return false;
   await disks.writeLabel(vmId, { id: newDiskSetId(set.id, recoveryTimeMs), hasRun: true });
   return true;

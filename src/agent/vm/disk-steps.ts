@@ -5,6 +5,7 @@ import { causeChain, toBlixardError } from "#base/errors.ts";
 import { succeeds, unlessAborted } from "#base/waiting.ts";
 import { isLive, newDiskSetId } from "#model/disks/disk-set.ts";
 import { hasLastingData } from "#model/vm/vm-disk-sets.ts";
+import { diskNamesOf } from "#model/vm/vm-volumes.ts";
 import type { KeptVm, VmAssignment } from "#model/vm/vm.ts";
 import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import { copyDamaged, copyKept, isCopyPrepared } from "../state/copy-observation.ts";
@@ -95,7 +96,8 @@ export async function chooseDisks(context: StepContext, assignment: VmAssignment
   const mayBeCopy =
     spec.diskCopies > 1 && (hasDisks || assignedDiskSet(assignment)?.hasData === true) && lastExit === undefined;
   const isCopy = mayBeCopy && (await diskSets.readLabel(vmId))?.hasRun !== true;
-  return isCopy ? runtime.checkCopy(vmId, "start") : undefined;
+  // A damaged volume must not keep the VM from starting after it has left.
+  return isCopy ? runtime.checkCopy(vmId, "start", diskNamesOf(spec)) : undefined;
 }
 
 /** It happens before it is reported. After a crash in between, repeating it has no effect. */

@@ -157,7 +157,7 @@ async function release(context: StepContext, assignment: VmAssignment, disk: Vol
   const { vmId } = assignment;
   const isReleased = await runtime.volumes.has({ volumeId: disk.volume.id, diskSetId: disk.volume.nextSetId });
   const hasDamage = !isReleased && (await claimDisks(context, assignment)) !== undefined;
-  if (hasDamage && (await runtime.checkCopy(vmId, "start", disk.name)) !== undefined) return false;
+  if (hasDamage && (await runtime.checkCopy(vmId, "start", [disk.name])) !== undefined) return false;
   return runtime.volumes.release(vmId, disk);
 }
 

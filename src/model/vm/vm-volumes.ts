@@ -135,6 +135,11 @@ export function copiedDisksOf({ disks }: Pick<VmSpec, "disks">): readonly VmDisk
   return disks.filter(hasArrived);
 }
 
+/** Returns the names of the disks that the VM's disk set can have. */
+export function diskNamesOf(spec: Pick<VmSpec, "disks">): readonly string[] {
+  return ["root", ...copiedDisksOf(spec).map(({ name }) => name)];
+}
+
 /** A guest must not start without this volume. */
 export function findAwaitedVolume(spec: Pick<VmSpec, "disks">): VolumeDisk | undefined {
   return volumeDisksOf(spec).find((disk) => !hasArrived(disk));

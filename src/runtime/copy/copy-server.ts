@@ -24,9 +24,9 @@ export interface CopyServer {
 export interface CopyFiles {
   /** Makes the files, or brings them in line with the VM's volumes. @returns what answers requests from then on */
   prepare(request: CopyRequest, signal: AbortSignal): Promise<Answer>;
-  findDamage(vmId: string, onlyDisk: string | undefined): Promise<string | undefined>;
+  findDamage(vmId: string, onlyDisks: readonly string[] | undefined): Promise<string | undefined>;
   /** This check takes longer, and nobody may write meanwhile. */
-  checkTables?(vmId: string, onlyDisk: string | undefined): Promise<string | undefined>;
+  checkTables?(vmId: string, onlyDisks: readonly string[] | undefined): Promise<string | undefined>;
   /** No session is open any more. */
   onIdle?(vmId: string): void;
   endWrites(vmId: string): Promise<void>;
@@ -96,12 +96,12 @@ export function createCopyServer(files: CopyFiles): CopyServer {
         restIfIdle();
       });
     },
-    async check(vmId, when, onlyDisk) {
+    async check(vmId, when, onlyDisks) {
       // A request may be about to make a file smaller.
-      const damage = await inOrder(vmId, () => files.findDamage(vmId, onlyDisk));
+      const damage = await inOrder(vmId, () => files.findDamage(vmId, onlyDisks));
       if (damage === undefined && when === "idle") return undefined;
       await end(vmId);
-      return damage ?? files.checkTables?.(vmId, onlyDisk);
+      return damage ?? files.checkTables?.(vmId, onlyDisks);
     },
     end,
     close: (vmId) => end(vmId).then(() => files.forgetFiles(vmId)),

@@ -154,7 +154,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     keepCopy: async (request, signal) => parts().copies.keep(request, signal),
     openCopy: async (vmId) => parts().copies.open(vmId),
     closeCopy: async (vmId) => parts().copies.close(vmId),
-    checkCopy: async (vmId, when, onlyDisk) => parts().copies.check(vmId, when, onlyDisk),
+    checkCopy: async (vmId, when, onlyDisks) => parts().copies.check(vmId, when, onlyDisks),
     diskSets: createDiskSets(vmsDir, async (vmId) => {
       await parts().backups.interrupt(vmId, "a move");
       await parts().copies.end(vmId);

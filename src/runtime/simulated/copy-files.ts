@@ -27,17 +27,21 @@ export function createCopyFiles(daemon: Daemon): CopyFiles {
       await dropOtherFiles(daemon, copy, request);
       return (...asked) => daemon.wait("call").then(() => answer(daemon, copy, ...asked));
     },
-    findDamage: (vmId, onlyDisk) => daemon.wait("call").then(() => findDamage(host, vmId, onlyDisk)),
+    findDamage: (vmId, onlyDisks) => daemon.wait("call").then(() => findDamage(host, vmId, onlyDisks)),
     endWrites: (vmId) => daemon.wait("call").then(() => void host.copyServers.delete(vmId)),
     forgetFiles: async (vmId) => host.files.unlinkRecord(host.files.vms.get(vmId), "copyFiles"),
   };
 }
 
-function findDamage({ files, endsWithDaemon = false }: Host, vmId: string, onlyDisk?: string): string | undefined {
+function findDamage(
+  { files, endsWithDaemon = false }: Host,
+  vmId: string,
+  onlyDisks?: readonly string[],
+): string | undefined {
   const directory = files.vms.get(vmId);
   if (directory === undefined) return endsWithDaemon ? undefined : `vms/${vmId} is missing`;
   for (const [name, known] of directory.copyFiles ?? []) {
-    if (name !== (onlyDisk ?? name)) continue;
+    if (onlyDisks?.includes(name) === false) continue;
     const file = directory.files.get(name);
     if (file !== known) return `vms/${vmId}/${name} ${file === undefined ? "is missing" : "was replaced"}`;
     if (file.isCorrupt === true) return `vms/${vmId}/${name} was overwritten`;

@@ -2,7 +2,7 @@
 import { completeFilesOf, dataOf, volumeKind } from "#kinds/volume.ts";
 import { liveDisksOn } from "#model/vm/move-vm.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { EMPTY, GARBAGE } from "#runtime/simulated/simulated-host.ts";
+import { EMPTY } from "#runtime/simulated/simulated-host.ts";
 import { isVolume, isWanted, type LedgerDisk } from "../checker/ledger.ts";
 import { allDisksOf } from "../workload/disk-operations.ts";
 import type { Scene } from "../workload/operation.ts";
@@ -45,7 +45,7 @@ export function isHurt(scene: Scene, id: string): boolean {
   const { cluster, ledger, data } = scene;
   const vm = cluster.view().vm(id);
   if (vm !== undefined && (isOnDestroyedMachine(scene, vm) || hasItsDisksElsewhere(scene, vm))) return true;
-  if (vm !== undefined && (hasGoneBackToNothing(scene, vm) || hasGoneBackToDamage(scene, vm))) return true;
+  if (vm !== undefined && hasGoneBackToNothing(scene, vm)) return true;
   // The snapshot of the store may have VMs and volumes whose data was deleted or has moved since.
   const isOutdated = (disk: LedgerDisk): boolean => cluster.wasRecovered && (isVolume(disk) || !isWanted(disk));
   const disks = vm === undefined ? [ledger.disks.get(id) ?? []].flat() : allDisksOf(scene, vm);
@@ -74,13 +74,6 @@ function hasGoneBackToNothing({ cluster }: Scene, { intent, placement, status }:
   const setId = placement && liveDisksOn(placement, placement.nodeId)?.id;
   const exists = files.some(({ path }) => path.includes(`/${intent.id}/`) || path.includes(`/${setId}/`));
   return isChosen && status.reason === "start_failed" && !exists;
-}
-
-/** A user has chosen a damaged copy. It is refused as a whole, even if the damaged volume has left the VM since. */
-function hasGoneBackToDamage({ cluster }: Scene, { intent, placement, status }: Vm): boolean {
-  if (status.reason !== "copy_unusable" || placement?.move?.reason !== "older_disks") return false;
-  const files = cluster.machines.find(({ id }) => id === placement.nodeId)?.host.storedDisks() ?? [];
-  return files.some(({ path, content }) => path.includes(`/${intent.id}/`) && content === GARBAGE);
 }
 
 /** The checker follows a volume's files only after a guest has opened it. Until then, its backup has all its data. */

@@ -1,7 +1,7 @@
 /** A VM keeps its complete copy while its volumes change. The checkers fail each story in which a write is lost. */
 import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { listTrash } from "./recovery.ts";
+import { listTrash, restoreOlderDisks } from "./recovery.ts";
 import { contentsOn, type Scene, scenario } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
@@ -96,4 +96,19 @@ scenario("a user can stop a VM, and call the attach off, while the volume is sen
   await scene.settle(changes.detach(scene));
   await scene.expectVm("db", { diskCopy });
   assert.equal(second.host.storedDisks().length, 2, "it has the VM's own disk, and the volume's file");
+});
+
+scenario("a VM starts from its copy when the only damaged disk there has left it", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  await scene.change("stop", "db");
+  first.destroy();
+  for (const disk of second.host.storedDisks()) if (disk.path.endsWith("/data")) disk.corrupt();
+  scene.data.acceptDamage();
+  await scene.pass(FAILOVER_MS);
+  await scene.settle(scene.nodes.removeNode({ node: first.id, force: true }));
+  await restoreOlderDisks(scene, "db");
+  await scene.settle(changes.detach(scene));
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "running", nodeId: second.id });
 });

@@ -76,8 +76,8 @@ export function createCopyFiles(vmsDir: string, host: VmFiles["host"], ports: Co
       await withStorageErrors(() => dropOtherFiles(copy));
       return (...asked) => answer(copy, ...asked);
     },
-    findDamage: (vmId, onlyDisk) => checkCopy(filesOf(vmId).directory, onlyDisk),
-    checkTables: (vmId, onlyDisk) => checkTables(filesOf(vmId), onlyDisk),
+    findDamage: (vmId, onlyDisks) => checkCopy(filesOf(vmId).directory, onlyDisks),
+    checkTables: (vmId, onlyDisks) => checkTables(filesOf(vmId), onlyDisks),
     onIdle(vmId) {
       const writers = known.get(vmId);
       if (writers !== undefined) closeClients(writers);

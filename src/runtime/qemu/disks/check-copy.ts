@@ -47,14 +47,14 @@ export async function forgetSizes(directory: VmDirectory): Promise<void> {
 }
 
 /** Returns what is wrong with the copy, or undefined. Without a record, it notices only a missing directory. */
-export async function checkCopy(directory: VmDirectory, onlyDisk?: string): Promise<string | undefined> {
+export async function checkCopy(directory: VmDirectory, onlyDisks?: readonly string[]): Promise<string | undefined> {
   const recorded = await readRecord(directory);
   if (recorded === undefined) {
     const isThere = await succeeds(open(directory.guest).then((handle) => handle.close()));
     return isThere ? undefined : `${directory.guest} is missing`;
   }
   const files: CopyFile[] = [];
-  for (const known of select(recorded, onlyDisk)) {
+  for (const known of select(recorded, onlyDisks)) {
     const file = await inspect(directory, known.name).catch((error: unknown) => systemCodeOf(error) ?? "unknown");
     // These say nothing about the file.
     if (file === "EMFILE" || file === "ENFILE" || file === "ENOMEM") return undefined;
@@ -66,7 +66,7 @@ export async function checkCopy(directory: VmDirectory, onlyDisk?: string): Prom
   }
   const hasGrown = files.some(({ sizeBytes }, index) => sizeBytes !== recorded[index]?.sizeBytes);
   // On a full disk, the earlier sizes still serve.
-  if (hasGrown && onlyDisk === undefined) await succeeds(writeRecord(directory, files));
+  if (hasGrown && onlyDisks === undefined) await succeeds(writeRecord(directory, files));
   return undefined;
 }
 
@@ -75,8 +75,8 @@ export async function checkCopy(directory: VmDirectory, onlyDisk?: string): Prom
  * got after the last record. QEMU would open it and read zeros.
  * @throws as `runQemuImg`
  */
-export async function checkTables(files: VmFiles, onlyDisk?: string): Promise<string | undefined> {
-  for (const { name } of select((await readRecord(files.directory)) ?? [], onlyDisk)) {
+export async function checkTables(files: VmFiles, onlyDisks?: readonly string[]): Promise<string | undefined> {
+  for (const { name } of select((await readRecord(files.directory)) ?? [], onlyDisks)) {
     const { code, stderr } = await runQemuImg(files, ["check", "-q", "-U"], name);
     const path = join(files.directory.guest, name);
     if (code === CORRUPT) return `${path} is corrupt`;
@@ -85,8 +85,8 @@ export async function checkTables(files: VmFiles, onlyDisk?: string): Promise<st
   return undefined;
 }
 
-function select(files: readonly CopyFile[], onlyDisk: string | undefined): readonly CopyFile[] {
-  return files.filter(({ name }) => onlyDisk === undefined || name === diskFileName(onlyDisk));
+function select(files: readonly CopyFile[], onlyDisks: readonly string[] | undefined): readonly CopyFile[] {
+  return files.filter(({ name }) => onlyDisks?.map(diskFileName).includes(name) ?? true);
 }
 
 /** After a power failure, no file may be smaller than its record says. */
