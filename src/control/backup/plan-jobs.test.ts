@@ -18,7 +18,7 @@ test("a target that is never idle gets a pause for its prune, which never holds 
   const next = aJob("next", "backup");
   function runningAfter(minutes: number, ...jobs: readonly (typeof prune)[]): string {
     const backups = { activeJobs: new Map(jobs.map((job) => [job.id, job])) };
-    const view = { backups, vm: () => undefined } as unknown as KindView;
+    const view = { backups, vm: () => undefined, objectById: () => undefined } as unknown as KindView;
     return planRunningJobs(view, new Set(), minutes * MINUTE_MS)
       .map(({ id }) => id)
       .join(" ");
@@ -32,7 +32,7 @@ test("a target that is never idle gets a pause for its prune, which never holds 
 });
 
 test("a project whose jobs never end leaves half of the slots to the others", () => {
-  const onOneNode = () => undefined;
+  const onOneNode = () => ({ placement: { nodeId: "node-1" } });
   const onOwnNode = (vmId: string) => ({ placement: { nodeId: vmId } });
   for (const [kind, limit, vm] of [
     ["backup", jobLimits.backupsOnNode, onOneNode],
@@ -46,7 +46,8 @@ test("a project whose jobs never end leaves half of the slots to the others", ()
     const jobOf = (project: string, id: string) => ({ ...aJob(id, kind, { targetId: id }), project });
     const jobs = [...Array.from({ length: 200 }, (_, index) => jobOf("shop", `shop-${index}`)), jobOf("blog", "blog")];
     const backups = { activeJobs: new Map(jobs.map((job) => [job.id, job])) };
-    const running = planRunningJobs({ backups, vm } as unknown as KindView, new Set(), 0);
+    const view = { backups, vm, objectById: () => undefined } as unknown as KindView;
+    const running = planRunningJobs(view, new Set(), 0);
     assert.deepEqual([running.length, running.at(-1)?.project], [limit / 2 + 1, "blog"], kind);
   }
 });

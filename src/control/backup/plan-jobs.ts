@@ -15,9 +15,11 @@ import {
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { type BackupJobKind, hasEnded, kindOfJob, msOf } from "#kinds/backup-view.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
+import { volumeKind } from "#kinds/volume.ts";
 import { planExpiry, type RetainedBackup } from "#model/backup/plan-retention.ts";
 import { lastRunMs } from "#model/backup/schedule.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import { filesOf } from "./detached-volumes.ts";
 
 /** The policy's VMs that have had no turn since its last run. One that is still being backed up gets no second job. */
 export function planDueVms(view: KindView, policy: ObjectOf<BackupPolicy>, nowMs: number) {
@@ -88,8 +90,11 @@ export function planRunningJobs(view: KindView, begun: ReadonlySet<string>, nowM
 function needsOf(view: KindView, kind: BackupJobKind, job: BackupJob): Readonly<Record<string, number>> {
   switch (kind) {
     case "backup": {
-      const nodeId = view.vm(job.vmId)?.placement?.nodeId;
-      return { backups: jobLimits.backups, [`node ${nodeId}`]: jobLimits.backupsOnNode, [`vm ${job.vmId}`]: 1 };
+      const volume = view.objectById(volumeKind, job.vmId);
+      const nodeId = volume === undefined ? view.vm(job.vmId)?.placement?.nodeId : filesOf(volume)[0]?.nodeId;
+      // A job whose VM has no node yet must not hold up others.
+      const onNode = nodeId !== undefined && { [`node ${nodeId}`]: jobLimits.backupsOnNode };
+      return { backups: jobLimits.backups, ...onNode, [`vm ${job.vmId}`]: 1 };
     }
     case "restore":
       return { restores: jobLimits.restores };

@@ -13,7 +13,8 @@ import { putRecord } from "#store/writes/transaction-parts.ts";
 import type { Request } from "../workload/calls.ts";
 import { targetSpecOf } from "../workload/object-operations.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { scenario, type Scene } from "./scene.ts";
+import { addTarget } from "./backup-steps.ts";
+import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
 /** A file declares the VM `db` with the volume `pgdata`. The guest has written more since their backup. */
 async function withDatabase(scene: Scene) {
@@ -228,4 +229,16 @@ scenario("the restore of a volume fails as soon as its node is removed", async (
   await scene.nodes.removeNode({ node: machine.id, force: true });
   assert.match((await finish(job)).failure?.message ?? "", /was removed/);
   assert.deepEqual(await volumeNames(), ["pgdata"]);
+});
+
+scenario("the backup of a detached volume does not wait for those of VMs that have no node", async (scene) => {
+  const backups = await addTarget(scene);
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  await scene.createVm("db", { volumes: ["data"] });
+  await scene.purge("db");
+  for (const name of ["first", "second"]) {
+    await scene.createVm(name, { ...WITH_DISK, memoryBytes: 2n ** 40n });
+    await backups.begin(name);
+  }
+  await backups.make("data");
 });
