@@ -7,6 +7,7 @@ import {
   endNextDiskCopy,
   nextDiskCopyOf,
   refusedDiskCopy,
+  waitsForRetry,
 } from "#model/vm/disk-copy.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
@@ -66,7 +67,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     const pending = { ...pendingOf(view, intent), preferredNodeIds: [preferred] };
     // It is about to give the VM up. Another node would need all data.
     const isLeaving = pending.leavingNodeIds.includes(preferred);
-    if (isLeaving && timeMs - (placement.diskCopy?.timeMs ?? 0) < PATIENCE_MS) return undefined;
+    if (isLeaving && Math.abs(timeMs - (placement.diskCopy?.timeMs ?? 0)) < PATIENCE_MS) return undefined;
     const decision = plannerFor(view, from).place(pending);
     // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
     if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(one, from))) return undefined;
@@ -81,7 +82,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
       return { kind: "ended", placement: endDiskCopy(placement, { reason, timeMs }) };
     }
     const last = current === undefined ? placement.diskCopy : placement.nextDiskCopy;
-    if (timeMs < (last?.retryTimeMs ?? 0)) return undefined;
+    if (waitsForRetry(last, timeMs)) return undefined;
     const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
     return { kind: "begun", placement: beginDiskCopy(placement, route, timeMs) };
   };

@@ -133,6 +133,12 @@ export function nextScrubTimeMs({ timeMs, scrub, scrubRequestTimeMs }: VmDiskCop
   return scrubRequestTimeMs === undefined ? (scrub?.timeMs ?? timeMs) + intervalMs : 0;
 }
 
+/** A time beyond the longest delay comes from a clock that was wrong, and must not leave the VM without a copy. */
+export function waitsForRetry(ended: VmDiskCopy | undefined, nowMs: number): boolean {
+  const leftMs = (ended?.retryTimeMs ?? nowMs) - nowMs;
+  return leftMs > 0 && leftMs <= RETRY.maximumMs;
+}
+
 function countFailures(
   copy: VmDiskCopy,
   hasFailed: boolean,

@@ -5,6 +5,7 @@ import { succeeds } from "#base/waiting.ts";
 import { vmDiskCopyDiffering, vmDiskCopyMissing } from "#gen/telemetry/metrics.ts";
 import { COPY_CHANNEL } from "#runtime/other-hosts.ts";
 import { GARBAGE } from "#runtime/simulated/simulated-host.ts";
+import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
 import { deleteOlderDisks, listOlderDisks } from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_COPY } from "./scene.ts";
@@ -254,4 +255,19 @@ describe("a VM with a complete copy", () => {
     await scene.purge("db");
     assert.deepEqual(scene.holders(), []);
   });
+});
+
+scenario("a VM gets its copy soon after copies have failed while the clocks were ahead", async (scene) => {
+  const hourMs = 3_600_000;
+  await scene.createCopiedVm();
+  for (const machine of scene.machines) machine.stepClock(hourMs);
+  const placement = () => scene.cluster.view().findVm("db")?.placement;
+  for (const _ of [1, 2]) {
+    const { toNodeId, epoch } = await scene.until("a copy", () => completeDiskCopy(placement()));
+    scene.damage(scene.machine(toNodeId), "destroy");
+    await scene.until("its end", () => completeDiskCopy(placement())?.epoch !== epoch);
+  }
+  assert.ok(placement()?.diskCopy?.retryTimeMs);
+  for (const machine of scene.machines) machine.stepClock(-hourMs);
+  await scene.until("the next copy", () => completeDiskCopy(placement()), { limitMs: 60_000 });
 });
