@@ -4,12 +4,17 @@ import type { DiskSet } from "#model/disks/disk-set.ts";
 import type { SimulatedCluster } from "../world/cluster.ts";
 
 export interface DeletionOrders {
-  /** Returns the nodes that were alive and had the current data when this file became obsolete. */
-  successorsOf(nodeId: string, path: string): readonly string[];
+  /**
+   * Returns the nodes that were alive and had the disk's current data when the cluster gave this file up.
+   * @param key is that of the disk in the ledger
+   */
+  successorsOf(key: string, nodeId: string, path: string): readonly string[];
 }
 
 export function followDeletionOrders(cluster: SimulatedCluster): DeletionOrders {
   const orders = new Map<string, { readonly set: DiskSet; readonly successors: readonly string[] }>();
+  /** The idle sets of a VM keep the file of a volume that has left it, but nothing relies on that file any more. */
+  const departures = new Map<string, { readonly vmId: string; successors?: readonly string[] }>();
 
   function record(sets: readonly DiskSet[], ofUser: readonly DiskSet[] = []): void {
     for (const set of sets) {
@@ -28,12 +33,20 @@ export function followDeletionOrders(cluster: SimulatedCluster): DeletionOrders 
     onStoreChanged(vmIds) {
       const view = cluster.view();
       for (const vmId of vmIds) record(view.placements.get(vmId)?.value.diskSets ?? []);
-      for (const volume of view.objects(volumeKind))
-        record(dataOf(volume).diskSets, userOf(view, volume)?.vm.placement?.diskSets);
+      for (const volume of view.objects(volumeKind)) {
+        const { diskSets, vmId } = dataOf(volume);
+        record(diskSets, userOf(view, volume)?.vm.placement?.diskSets);
+        const departure = departures.get(volume.metadata.id);
+        if (vmId !== "") departures.set(volume.metadata.id, { vmId });
+        else if (departure !== undefined) departure.successors ??= aliveHoldersOf(diskSets);
+      }
     },
   });
   return {
-    successorsOf: (nodeId, path) =>
-      orders.values().find(({ set }) => set.nodeId === nodeId && path.includes(set.id))?.successors ?? [],
+    successorsOf(key, nodeId, path) {
+      const departure = departures.get(key);
+      if (departure?.successors !== undefined && path.includes(departure.vmId)) return departure.successors;
+      return orders.values().find(({ set }) => set.nodeId === nodeId && path.includes(set.id))?.successors ?? [];
+    },
   };
 }
