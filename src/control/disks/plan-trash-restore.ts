@@ -92,10 +92,9 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
   const diskSets = expireWithOwner(entry.placement.diskSets, undefined);
   const disks = diskSets.find(({ id, nodeId }) => id === set.id && nodeId === set.nodeId);
   const destination = { nodeId: set.nodeId, disks, epoch: nextEpoch(entry.placement), timeMs, move: undefined };
-  const { volumes } = entry.placement;
-  const { recoveryTimeMs } = entry.placement;
+  const { volumes, recoveryTimeMs, guestReports } = entry.placement;
   const placement = moveVm(
-    { ...newPlacement(intent.id, timeMs), diskSets, volumes, recoveryTimeMs },
+    { ...newPlacement(intent.id, timeMs), diskSets, volumes, recoveryTimeMs, guestReports },
     destination,
     undefined,
   );
