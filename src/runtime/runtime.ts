@@ -174,7 +174,7 @@ export interface DiskSets {
   /** Reads the label of the active set, which is in the VM's directory. */
   readLabel(vmId: string): Promise<DiskLabel | undefined>;
   writeLabel(vmId: string, label: DiskLabel): Promise<void>;
-  /** Says whether the VM's directory contains a disk. */
+  /** Says whether the VM's directory contains a disk. A staged volume counts, because the VM may have taken it. */
   hasDisks(vmId: string): Promise<boolean>;
   /** Returns the names of these disks. A file that a volume has replaced counts as the disk `NAME.replaced`. */
   listDisks(vmId: string): Promise<readonly string[]>;

@@ -25,12 +25,15 @@ export function createDiskSets(daemon: Daemon, endWrites: (vmId: string) => Prom
       await daemon.beforeChange();
       files.directoryOf(vmId).label = label;
     },
-    hasDisks: (vmId) => daemon.wait("call").then(() => diskNamesOf(files.vms.get(vmId)).length > 0),
+    async hasDisks(vmId) {
+      await daemon.wait("call");
+      const directory = files.vms.get(vmId);
+      return diskNamesOf(directory).length > 0 || namesEndingWith(directory, ".arriving").length > 0;
+    },
     async listDisks(vmId) {
       await daemon.wait("call");
       const directory = files.vms.get(vmId);
-      const replaced = directory?.files.keys().filter((name) => name.endsWith(".replaced")) ?? [];
-      return [...diskNamesOf(directory), ...replaced];
+      return [...diskNamesOf(directory), ...namesEndingWith(directory, ".replaced")];
     },
     async deactivate(vmId, setId) {
       await endWrites(vmId);
@@ -63,4 +66,8 @@ export async function removeDirectory(daemon: Daemon, parent: Map<string, VmDire
   }
   await daemon.wait("file");
   files.unlink(parent, path);
+}
+
+function namesEndingWith(directory: VmDirectory | undefined, suffix: string): readonly string[] {
+  return [...(directory?.files.keys() ?? [])].filter((name) => name.endsWith(suffix));
 }

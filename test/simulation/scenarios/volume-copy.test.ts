@@ -1,7 +1,7 @@
 /** A VM keeps its complete copy while its volumes change. The checkers fail each story in which a write is lost. */
 import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { listTrash, restoreOlderDisks } from "./recovery.ts";
+import { listOlderDisks, listTrash, restoreOlderDisks } from "./recovery.ts";
 import { contentsOn, type Scene, scenario } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
@@ -111,4 +111,24 @@ scenario("a VM starts from its copy when the only damaged disk there has left it
   await scene.settle(changes.detach(scene));
   await scene.change("start", "db");
   await scene.expectVm("db", { state: "running", nodeId: second.id });
+});
+
+scenario("a copy that ends just after it has got its only disk is kept", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  await scene.createVm("writer", { volumes: ["data"] });
+  await scene.purge("writer");
+  await scene.volumes.createVolume({ name: "other", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  const second = scene.machine((await scene.createVm("db", { volumes: ["other"] })).diskCopy?.nodeId);
+  await scene.change("stop", "db");
+  await scene.settle(scene.vms.updateVm({ vm: "db", spec: { volumes: ["data"] }, removedVolumes: ["other"] }));
+  const placement = () => scene.cluster.view().findVm("db")?.placement;
+  // No new copy begins before the guest is ready.
+  scene.quirks.silentGuests = true;
+  await scene.vms.startVm({ vm: "db" });
+  await scene.until("the attach", () => placement()?.volumes[0]?.volume.state === "attached", { stepMs: 1 });
+  second.killDaemon();
+  await scene.until("the end of the copy", () => placement()?.diskCopy?.state === "ended");
+  second.start();
+  await scene.pass();
+  assert.partialDeepStrictEqual(await listOlderDisks(scene, "db"), [{ nodeId: second.id }]);
 });

@@ -12,7 +12,7 @@ import { removeTree } from "#process/foreign-folder.ts";
 import type { DiskLabel, DiskSets } from "../../runtime.ts";
 import { LABEL_FILE, type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
 import { diskNameOf, exists, withStorageErrors } from "./vm-disks.ts";
-import { replacedNameOf } from "./volume-files.ts";
+import { isStagedFile, replacedNameOf } from "./volume-files.ts";
 
 /** @param endWrites resolves when no process writes to a copy of the VM's disks any more */
 export function createDiskSets(vmsDir: string, endWrites: (vmId: string) => Promise<void>): DiskSets {
@@ -68,7 +68,7 @@ export function createDiskSets(vmsDir: string, endWrites: (vmId: string) => Prom
 }
 
 async function hasDisks({ guest }: VmDirectory): Promise<boolean> {
-  return (await namesIn(guest)).some((name) => diskNameOf(name) !== undefined);
+  return (await namesIn(guest)).some((name) => diskNameOf(name) !== undefined || isStagedFile(name));
 }
 
 async function move(from: string, to: string): Promise<void> {

@@ -40,6 +40,7 @@ const folderOf = (vmsDir: string): string => join(vmsDir, ".volumes");
 const pathOf = (vmsDir: string, file: VolumeFile): string => join(folderOf(vmsDir), fileNameOf(file));
 /** Snapshots and guests leave a file with this name alone, because the volume may still go to another VM. */
 export const stagedName = (volume: string): string => `${volume}.arriving`;
+export const isStagedFile = (fileName: string): boolean => fileName.endsWith(`${stagedName("")}.qcow2`);
 export const pathOfDisk = ({ directory }: Pick<VmFiles, "directory">, name: string): string =>
   join(directory.guest, diskFileName(name));
 

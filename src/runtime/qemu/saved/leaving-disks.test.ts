@@ -158,3 +158,9 @@ test("if a restored store has forgotten that the VM has a volume, attaching it a
     2 * MEBIBYTE,
   );
 });
+
+test("a directory whose only data is a staged volume is kept as a disk set", async (t) => {
+  const vmsDir = await createHost(t);
+  await stageVolume(vmFilesIn(vmsDir, "db"), data(0), signal);
+  assert.equal(await createDiskSets(vmsDir, async () => {}).hasDisks("db"), true);
+});
