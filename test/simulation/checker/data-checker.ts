@@ -134,8 +134,12 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
     acceptDamage() {
       const before = holders;
       holders = countHolders(cluster, ledger);
-      for (const [disk, { present }] of holders)
-        if (present < (before.get(disk)?.present ?? 0)) damaged.set(disk, Math.max(...disk.past));
+      for (const [disk, now] of holders) {
+        const earlier = before.get(disk) ?? now;
+        if (now.present < earlier.present) damaged.set(disk, Math.max(...disk.past));
+        // The fault may have destroyed an older version, which was the second copy.
+        if (now.protected < earlier.protected) disk.protectedSince = undefined;
+      }
     },
     isDamaged: (disk) => damaged.has(disk),
     letTrashExpire: () => void (hasDayPassed = true),
