@@ -124,7 +124,8 @@ function isSameProject(view: StoreView, project: string, deleteTimeMs: number): 
 /** A VM that several nodes have reported is one item. What the others have is listed as soon as it has a record. */
 export function* listOrphans(view: StoreView): Generator<OrphanEntry> {
   const unknown = view.orphans().filter(({ vmId }) => !view.intents.has(vmId) && !view.trashedVms.has(vmId));
-  const rankOf = ({ state, orphan }: Orphan): number => (orphan?.description ? 2 : 0) + (state === "stopped" ? 0 : 1);
+  const rankOf = (report: Orphan): number =>
+    (report.orphan?.description ? 4 : 0) + (wasReceiving(report) ? 0 : 2) + (report.state === "stopped" ? 0 : 1);
   for (const [vmId, reports] of Map.groupBy(unknown, (status) => status.vmId)) {
     const orphan = reports.reduce((best, next) => (rankOf(next) > rankOf(best) ? next : best));
     const { description, diskBytes = 0 } = orphan.orphan ?? {};
@@ -142,6 +143,12 @@ export function* listOrphans(view: StoreView): Generator<OrphanEntry> {
     });
     yield { kind: "orphan", item, orphan };
   }
+}
+
+/** The guest has not run on this node, so its disks there may be outdated or incomplete. */
+function wasReceiving({ state, diskSets = [] }: Orphan): boolean {
+  if (state !== "stopped") return state === "migrating";
+  return diskSets.some((set) => set.state === "active" && !set.hasRun);
 }
 
 /** Any node could have invented this item. */
