@@ -27,7 +27,10 @@ export interface Volumes extends VolumeFiles {
   mount(vmId: string, disk: VmDisk): Promise<void>;
   /** @throws BlixardError GUEST_REQUEST_FAILED if a program still uses it */
   unmount(vmId: string, disk: VolumeDisk): Promise<void>;
-  /** Turns the disk, which no machine has, into the volume's new file. Resolves with whether this host has that. */
+  /**
+   * Turns the disk, which no machine has, into the volume's new file. Resolves with whether this host has that.
+   * The VM loses its saved memory, because others may change the volume before the VM comes back from the trash.
+   */
   release(vmId: string, disk: VolumeDisk): Promise<boolean>;
 }
 

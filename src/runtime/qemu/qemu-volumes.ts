@@ -11,10 +11,11 @@ import { inspectDisk, type VmFiles } from "./disks/confined-qemu-img.ts";
 import { prepareFileSystem } from "./disks/file-system.ts";
 import { readSnapshotRecord } from "./disks/snapshot-record.ts";
 import { describeDisk } from "./disks/vm-description.ts";
-import { withStorageErrors } from "./disks/vm-disks.ts";
+import { exists, withStorageErrors } from "./disks/vm-disks.ts";
 import {
   adoptStaged,
   createVolumeFiles,
+  pathOfDisk,
   releaseVolume,
   requireVolume,
   stagedName,
@@ -25,6 +26,7 @@ import type { LaunchHost } from "./machine/launch-host.ts";
 import { tellGuest } from "./machine/machine-volumes.ts";
 import type { QemuMachines } from "./qemu-machines.ts";
 import { openSnapshotDisks } from "./saved/snapshot-disks.ts";
+import { forgetSuspension } from "./saved/suspended-guest.ts";
 
 export interface QemuVolumesParts {
   readonly host: LaunchHost;
@@ -81,6 +83,8 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
         // A restore that a crash has interrupted needs the disk.
         if (machines.find(vmId) === undefined)
           await finishSnapshots(openSnapshotDisks({ ...files, host, machine: undefined }));
+        if (await exists(pathOfDisk(files, disk.name)))
+          await withStorageErrors(() => forgetSuspension(files.directory));
         return releaseVolume(files, disk);
       }),
   };

@@ -75,6 +75,7 @@ export function createVolumes(
     await adoptStaged(daemon, vmId, disk);
     await daemon.beforeChange();
     const directory = files.vms.get(vmId);
+    if (directory?.files.has(name) === true) directory.isSuspended = false;
     if (directory !== undefined) directory.record = withDiskTags(directory.record, name, []);
     await daemon.beforeChange();
     if (guests.get(vmId)?.openDisks.has(name) === true) {

@@ -1,7 +1,15 @@
 /** VMs come back from the trash after they were deleted or forgotten at an awkward moment. */
 import assert from "node:assert/strict";
-import { adoptOrphan, saveStore } from "./recovery.ts";
-import { scenario, WITH_DISK } from "./scene.ts";
+import { MEBIBYTE } from "../workload/operation.ts";
+import { adoptOrphan, restoreFromTrash, saveStore } from "./recovery.ts";
+import { type Scene, scenario, WITH_DISK } from "./scene.ts";
+
+const ONE = { nodes: 1 };
+
+async function createVmWithVolume(scene: Scene): Promise<void> {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  await scene.createVm("db", { ...WITH_DISK, volumes: ["data"] });
+}
 
 scenario("an orphan that was about to move is restored on the node of its guest", { servers: 1 }, async (scene) => {
   const server = scene.machine("node-1");
@@ -35,4 +43,16 @@ scenario("a stopped orphan is not restored from the disks of a move that has fai
   await scene.pass(80_000);
   await adoptOrphan(scene, "db");
   await scene.expectVm("db", { nodeId: first.id });
+});
+
+scenario("a suspended VM boots after a restore, because its volume has left it meanwhile", ONE, async (scene) => {
+  await createVmWithVolume(scene);
+  await scene.change("suspend", "db");
+  await scene.change("delete", "db");
+  await scene.createVm("other", { volumes: ["data"] });
+  await scene.change("delete", "other");
+  await restoreFromTrash(scene, "db");
+  const { boots } = scene;
+  await scene.change("start", "db");
+  assert.equal(scene.boots, boots + 1);
 });
