@@ -161,6 +161,8 @@ function intentFrom(view: StoreView, vmId: string, description: VmDescription, r
   return {
     ...newIntent(vmId, { ...restore, name, spec: values, desiredState: "stopped" }, plainImage),
     rootResetTimeMs: description.rootResetTimeMs,
+    // Its disks may come with saved memory, which only their node knows.
+    suspension: "earlier",
     operations: [vmOperationOf(restore, "adopt")],
   };
 }

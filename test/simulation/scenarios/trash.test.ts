@@ -56,3 +56,14 @@ scenario("a suspended VM boots after a restore, because its volume has left it m
   await scene.change("start", "db");
   assert.equal(scene.boots, boots + 1);
 });
+
+scenario("a VM that is still suspended after a restore keeps its settings, and can resume", ONE, async (scene) => {
+  const { spec } = await scene.createVm("db", WITH_DISK);
+  await scene.change("suspend", "db");
+  await scene.change("delete", "db");
+  await restoreFromTrash(scene, "db");
+  await scene.settle(scene.vms.updateVm({ vm: "db", spec: { memoryBytes: spec.memoryBytes * 2n } }));
+  await scene.expectVm("db", { reason: "suspended", spec: { memoryBytes: spec.memoryBytes } });
+  await scene.change("resume", "db");
+  await scene.expectVm("db", { state: "running" });
+});
