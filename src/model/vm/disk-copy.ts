@@ -15,7 +15,7 @@
  * transaction that calls it complete makes it the copy. It can end alone, and it ends whenever the complete copy does.
  */
 import { backoffMs } from "#base/waiting.ts";
-import { type Cause, type DiskSet, enterDiskState, isRestorable, PURGED } from "../disks/disk-set.ts";
+import { type Cause, type DiskSet, enterDiskState, isRestorable, NOTHING_TO_KEEP, PURGED } from "../disks/disk-set.ts";
 import { changeDisksOn, olderDisksOf, retireDisksOn } from "./vm-disk-sets.ts";
 import { type DiskDifference, nextEpoch, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
 import type { VmAssignment, VmSpec } from "./vm.ts";
@@ -153,8 +153,13 @@ function countFailures(
 /**
  * A store that was recovered may lack that the copy has ended, and also that it has become complete. A guest may have run
  * on any set since, so their nodes have to report that again.
+ * @param purgeTimeMs is that of a deleted VM. Its sets get it only when its volumes have left
  */
-export function distrustRecovered(placement: VmPlacement, { reason, timeMs }: Cause): VmPlacement {
+export function distrustRecovered(
+  placement: VmPlacement,
+  { reason, timeMs }: Cause,
+  purgeTimeMs = PURGED,
+): VmPlacement {
   const copy = currentDiskCopy(placement);
   const doubt = { reason: `${reason}, and the copy may be incomplete`, timeMs };
   const why = copy?.state === "complete" ? reason : doubt.reason;
@@ -166,7 +171,9 @@ export function distrustRecovered(placement: VmPlacement, { reason, timeMs }: Ca
     timeMs,
   );
   const ended = endDiskCopy(complete, { reason: why, timeMs });
-  const isUncertain = (set: DiskSet): boolean => isRestorable(set) || (set.expiryTimeMs ?? PURGED) !== PURGED;
+  const goesToTrash = purgeTimeMs > NOTHING_TO_KEEP;
+  const isUncertain = (set: DiskSet): boolean =>
+    isRestorable(set) || (set.expiryTimeMs === undefined ? goesToTrash : set.expiryTimeMs !== PURGED);
   const diskSets = ended.diskSets.map((set) => (isUncertain(set) ? { ...set, hasRun: false } : set));
   return { ...ended, diskSets, recoveryTimeMs: timeMs };
 }

@@ -97,8 +97,12 @@ export function createPlacementRepository(
       await keepDeletedVolumes(store);
       const { timeMs } = cause;
       for (const entry of (await store.range(kindPrefix("vms"))).entries) {
-        const { id } = vmIntentCodec.decode(entry).value;
-        if (await change(id, (placement) => ({ placement: distrustRecovered(placement, cause), timeMs }))) continue;
+        const { id, purgeTimeMs } = vmIntentCodec.decode(entry).value;
+        const distrust = (stored: VmPlacement) => ({
+          placement: distrustRecovered(stored, cause, purgeTimeMs),
+          timeMs,
+        });
+        if (await change(id, distrust)) continue;
         // The VM may have got its first node since.
         const placement = distrustRecovered(newPlacement(id, timeMs), cause);
         await store.transact({ compare: [], success: [putRecord(placementKey(id), placementCodec, placement)] });

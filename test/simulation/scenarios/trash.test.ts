@@ -1,7 +1,8 @@
 /** VMs come back from the trash after they were deleted or forgotten at an awkward moment. */
 import assert from "node:assert/strict";
+import { TRASH_MS } from "#model/disks/disk-set.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { adoptOrphan, restoreFromTrash, saveStore } from "./recovery.ts";
+import { adoptOrphan, listItems, restoreFromTrash, saveStore } from "./recovery.ts";
 import { type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1 };
@@ -66,4 +67,19 @@ scenario("a VM that is still suspended after a restore keeps its settings, and c
   await scene.expectVm("db", { reason: "suspended", spec: { memoryBytes: spec.memoryBytes } });
   await scene.change("resume", "db");
   await scene.expectVm("db", { state: "running" });
+});
+
+scenario("a store from the middle of a deletion keeps disks that were restored since", ONE, async (scene) => {
+  await createVmWithVolume(scene);
+  await scene.vms.deleteVm({ vm: "db" });
+  const recover = await saveStore(scene);
+  await scene.pass();
+  await restoreFromTrash(scene, "db");
+  await scene.change("start", "db");
+  await scene.change("stop", "db");
+  await recover();
+  await scene.pass(TRASH_MS);
+  for (const machine of scene.machines) machine.start();
+  await scene.pass(80_000);
+  assert.partialDeepStrictEqual(await listItems(scene, "found"), [{ name: "db" }]);
 });
