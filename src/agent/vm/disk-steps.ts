@@ -92,9 +92,10 @@ export async function chooseDisks(context: StepContext, assignment: VmAssignment
   const { diskSets } = runtime;
   const { vmId, spec } = assignment;
   const { hasDisks, lastExit } = vm.life.observed;
+  // The volume that needed the copy may have left since the failover.
+  const hadCopies = spec.diskCopies > 1 || (await diskSets.readLabel(vmId))?.hasRun === false;
   await useOwnDisks(context, assignment);
-  const mayBeCopy =
-    spec.diskCopies > 1 && (hasDisks || assignedDiskSet(assignment)?.hasData === true) && lastExit === undefined;
+  const mayBeCopy = hadCopies && (hasDisks || assignedDiskSet(assignment)?.hasData === true) && lastExit === undefined;
   const isCopy = mayBeCopy && (await diskSets.readLabel(vmId))?.hasRun !== true;
   // A damaged volume must not keep the VM from starting after it has left.
   return isCopy ? runtime.checkCopy(vmId, "start", diskNamesOf(spec)) : undefined;

@@ -132,3 +132,18 @@ scenario("a copy that ends just after it has got its only disk is kept", async (
   await scene.pass();
   assert.partialDeepStrictEqual(await listOlderDisks(scene, "db"), [{ nodeId: second.id }]);
 });
+
+scenario("a damaged copy is noticed although the volume that needed the copy has left", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"], diskCopies: 1 });
+  await scene.change("stop", "db");
+  first.powerOff();
+  await scene.pass(FAILOVER_MS);
+  for (const disk of second.host.storedDisks()) if (disk.path.endsWith("/own")) disk.corrupt();
+  scene.data.acceptDamage();
+  await scene.settle(changes.detach(scene));
+  await scene.change("start", "db");
+  first.start();
+  await scene.pass(FAILOVER_MS);
+  await scene.expectVm("db", { state: "running", nodeId: first.id });
+});
