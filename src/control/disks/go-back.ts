@@ -42,6 +42,9 @@ export function planReturn(view: StoreView, vm: Vm, timeMs: number): PlacementWr
   if (placement === undefined || isEnding(vm) || status.observedGeneration !== intent.generation) return undefined;
   const disks = disksToReturnTo(placement, status);
   if (disks === undefined || whyNoRoom(view, vm, disks) !== undefined) return undefined;
+  // A volume that has arrived since would be left behind.
+  if (volumesOf(vm).some((disk) => hasArrived(disk) && !isOwn(disk) && !disks.volumeIds.includes(disk.volume.id)))
+    return undefined;
   return planGoingBack(view, placement, disks, { timeMs, trace: undefined });
 }
 

@@ -147,3 +147,28 @@ scenario("a damaged copy is noticed although the volume that needed the copy has
   await scene.pass(FAILOVER_MS);
   await scene.expectVm("db", { state: "running", nodeId: first.id });
 });
+
+scenario("a VM does not return by itself to disks that lack a volume which it has taken since", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  await scene.volumes.createVolume({ name: "other", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  await scene.createVm("writer", { volumes: ["other"] });
+  await scene.purge("writer");
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  await scene.change("stop", "db");
+  await changes.detach(scene);
+  await scene.until("the file", async () => (await volumeOf(scene)).nodeIds.length === 1, { stepMs: 10 });
+  first.powerOff();
+  await scene.until("the failover", () => scene.cluster.view().findVm("db")?.placement?.nodeId === second.id, {
+    stepMs: 1,
+  });
+  for (const disk of second.host.storedDisks()) if (disk.path.endsWith("/data")) disk.corrupt();
+  scene.data.acceptDamage();
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "failed", nodeId: second.id });
+  await scene.settle(scene.volumes.updateVolume({ name: "data", spec: { copies: 1 } }));
+  await scene.settle(scene.vms.updateVm({ vm: "db", spec: { volumes: ["other"] } }));
+  first.start();
+  await scene.pass(FAILOVER_MS);
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "running", volumesSettled: true });
+});
