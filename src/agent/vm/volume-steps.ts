@@ -13,7 +13,8 @@ import {
   type VolumeDisk,
   volumeDisksOf,
 } from "#model/vm/vm-volumes.ts";
-import { needsMount, volumesFollowed } from "../state/volume-observation.ts";
+import { copyUnusable } from "../state/copy-observation.ts";
+import { needsMount, volumesFollowed, WAITING_FOR_VOLUME } from "../state/volume-observation.ts";
 import { markDisksAsRun } from "./claim-disks.ts";
 import { chooseDisks } from "./disk-steps.ts";
 import { type StepContext, unlessStopped } from "./step-context.ts";
@@ -111,8 +112,7 @@ async function followVolume(
         throw new BlixardError("VM_STATE_CONFLICT", `the guest has another disk named ${name}`, { hint });
       }
       const damage = await claimDisks(context, assignment);
-      if (damage !== undefined)
-        throw new BlixardError("DISK_MISSING", `the copy of the VM's disks is damaged: ${damage}`);
+      if (damage !== undefined) refuseArrival(context, assignment, damage);
       await volumes.stage(vmId, disk);
       const copy = await vm.copier.change(what, async (route) => {
         if (route !== undefined)
@@ -137,6 +137,14 @@ async function followVolume(
       if (await environment.changeVolume({ ...file, kind: "stored" })) return;
       throw new BlixardError("STORE_UNAVAILABLE", "the cluster has not recorded the file on this node");
   }
+}
+
+/** A start that waits for the disk fails as its launch would, so that the VM can go back to its older disks. */
+function refuseArrival({ vm, environment }: StepContext, assignment: VmAssignment, damage: string): never {
+  const { observed } = vm.life;
+  if (observed.reason === WAITING_FOR_VOLUME && !vm.stopped.aborted)
+    vm.observe(copyUnusable(observed, assignment, damage, environment.clock.now()));
+  throw new BlixardError("DISK_MISSING", `the copy of the VM's disks is damaged: ${damage}`);
 }
 
 function withPatience(clock: Clock, signal: AbortSignal, send: () => Promise<void>): Promise<void> {

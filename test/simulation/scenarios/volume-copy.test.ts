@@ -172,3 +172,19 @@ scenario("a VM does not return by itself to disks that lack a volume which it ha
   await scene.change("start", "db");
   await scene.expectVm("db", { state: "running", volumesSettled: true });
 });
+
+scenario("a VM goes back from a damaged copy although a new disk waits to arrive", async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  await scene.change("stop", "db");
+  first.powerOff();
+  await scene.pass(FAILOVER_MS);
+  scene.damage(second, "corrupt");
+  await scene.vms.updateVm({
+    vm: "db",
+    spec: { disks: [{ name: "more", sizeBytes: MEBIBYTE, kind: { case: "persistent", value: {} } }] },
+  });
+  await scene.change("start", "db");
+  first.start();
+  await scene.pass(FAILOVER_MS);
+  await scene.expectVm("db", { state: "running", nodeId: first.id, volumesSettled: true });
+});
