@@ -1,4 +1,5 @@
 /** Decides which VMs get a copy of their disks, on which node, and which copies are replaced or end. Pure. */
+import { completeFilesOf, dataOf, volumeKind } from "#kinds/volume.ts";
 import {
   beginDiskCopy,
   completeDiskCopy,
@@ -62,7 +63,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     if (status.state !== "running" || currentMigration(placement) !== undefined) return undefined;
     // Until it has restarted, its guest may have other disks than its settings say.
     if (status.observedRestartGeneration < intent.restartGeneration) return undefined;
-    if (!volumesOf(vm).every((disk) => isSettled(vm, disk) || isStuck(vm, disk))) return undefined;
+    if (!volumesOf(vm).every((disk) => isSettled(vm, disk) || isStuck(view, vm, disk))) return undefined;
     const preferred = nodeWithMostData(view, placement) ?? "";
     const pending = { ...pendingOf(view, intent), preferredNodeIds: [preferred] };
     // It is about to give the VM up. Another node would need all data.
@@ -88,9 +89,16 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
   };
 }
 
-/** The guest does not let the volume go. That can last for days, in which the VM needs a copy. */
-function isStuck({ status }: Vm, disk: VolumeDisk): boolean {
-  return disk.volume.state === "leaving" && findVolumeReport(status, disk)?.isDone === false;
+/**
+ * The guest does not let the volume go, or no node that has its file answers. That can last for days, in which the VM
+ * needs a copy.
+ */
+function isStuck(view: StoreView, { status }: Vm, disk: VolumeDisk): boolean {
+  if (disk.volume.state === "leaving") return findVolumeReport(status, disk)?.isDone === false;
+  const volume = view.objectById(volumeKind, disk.volume.id);
+  if (disk.volume.state !== "waiting" || volume === undefined) return false;
+  const data = dataOf(volume);
+  return data.hasData && !completeFilesOf(data).some(({ nodeId }) => view.node(nodeId)?.alive === true);
 }
 
 /** The complete copy is on a drained node, and nothing replaces it yet. */

@@ -188,3 +188,19 @@ scenario("a VM goes back from a damaged copy although a new disk waits to arrive
   await scene.pass(FAILOVER_MS);
   await scene.expectVm("db", { state: "running", nodeId: first.id, volumesSettled: true });
 });
+
+scenario("a VM gets a new copy while it waits for a volume whose node is lost", { nodes: 4 }, async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  const holder = scene.machine((await scene.createVm("writer", { volumes: ["data"] })).nodeId);
+  await scene.purge("writer");
+  holder.powerOff();
+  await scene.settle(changes.attach(scene));
+  second.powerOff();
+  await scene.pass(FAILOVER_MS);
+  const diskCopy = { state: "complete", nodeId: scene.otherThan(first, second, holder).id };
+  await scene.expectVm("db", { diskCopy });
+  holder.start();
+  await scene.pass(FAILOVER_MS);
+  await scene.expectVm("db", { volumesSettled: true, diskCopy });
+});
