@@ -132,3 +132,75 @@ scenario("a copy that ends just after it has got its only disk is kept", async (
   await scene.pass();
   assert.partialDeepStrictEqual(await listOlderDisks(scene, "db"), [{ nodeId: second.id }]);
 });
+
+scenario("a damaged copy is noticed although the volume that needed the copy has left", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"], diskCopies: 1 });
+  await scene.change("stop", "db");
+  first.powerOff();
+  await scene.pass(FAILOVER_MS);
+  for (const disk of second.host.storedDisks()) if (disk.path.endsWith("/own")) disk.corrupt();
+  scene.data.acceptDamage();
+  await scene.settle(changes.detach(scene));
+  await scene.change("start", "db");
+  first.start();
+  await scene.pass(FAILOVER_MS);
+  await scene.expectVm("db", { state: "running", nodeId: first.id });
+});
+
+scenario("a VM does not return by itself to disks that lack a volume which it has taken since", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  await scene.volumes.createVolume({ name: "other", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  await scene.createVm("writer", { volumes: ["other"] });
+  await scene.purge("writer");
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  await scene.change("stop", "db");
+  await changes.detach(scene);
+  await scene.until("the file", async () => (await volumeOf(scene)).nodeIds.length === 1, { stepMs: 10 });
+  first.powerOff();
+  await scene.until("the failover", () => scene.cluster.view().findVm("db")?.placement?.nodeId === second.id, {
+    stepMs: 1,
+  });
+  for (const disk of second.host.storedDisks()) if (disk.path.endsWith("/data")) disk.corrupt();
+  scene.data.acceptDamage();
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "failed", nodeId: second.id });
+  await scene.settle(scene.volumes.updateVolume({ name: "data", spec: { copies: 1 } }));
+  await scene.settle(scene.vms.updateVm({ vm: "db", spec: { volumes: ["other"] } }));
+  first.start();
+  await scene.pass(FAILOVER_MS);
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "running", volumesSettled: true });
+});
+
+scenario("a VM goes back from a damaged copy although a new disk waits to arrive", async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  await scene.change("stop", "db");
+  first.powerOff();
+  await scene.pass(FAILOVER_MS);
+  scene.damage(second, "corrupt");
+  await scene.vms.updateVm({
+    vm: "db",
+    spec: { disks: [{ name: "more", sizeBytes: MEBIBYTE, kind: { case: "persistent", value: {} } }] },
+  });
+  await scene.change("start", "db");
+  first.start();
+  await scene.pass(FAILOVER_MS);
+  await scene.expectVm("db", { state: "running", nodeId: first.id, volumesSettled: true });
+});
+
+scenario("a VM gets a new copy while it waits for a volume whose node is lost", { nodes: 4 }, async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  const holder = scene.machine((await scene.createVm("writer", { volumes: ["data"] })).nodeId);
+  await scene.purge("writer");
+  holder.powerOff();
+  await scene.settle(changes.attach(scene));
+  second.powerOff();
+  await scene.pass(FAILOVER_MS);
+  const diskCopy = { state: "complete", nodeId: scene.otherThan(first, second, holder).id };
+  await scene.expectVm("db", { diskCopy });
+  holder.start();
+  await scene.pass(FAILOVER_MS);
+  await scene.expectVm("db", { volumesSettled: true, diskCopy });
+});
