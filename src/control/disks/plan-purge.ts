@@ -37,8 +37,9 @@ export function planPurge(view: StoreView, entry: TrashEntry, operation: Admitte
   const { state } = view.vm(intent.id)?.status ?? {};
   // A deletion waits for as long as older disks may have a volume that is missing elsewhere.
   if (state !== "running" && state !== "paused" && !isBeingDeleted(intent)) throw mayBeLast(answer, state);
-  // The user accepts the guest as it is, even if it has not reported.
-  const placement = { ...entry.placement, diskSets: purge(entry.placement.diskSets), guestReports: false };
+  // The user accepts the guest as it is, even if it has not reported. A deleted VM has no guest to accept.
+  const guestReports = isBeingDeleted(intent) ? entry.placement.guestReports : false;
+  const placement = { ...entry.placement, diskSets: purge(entry.placement.diskSets), guestReports };
   return { kind: "vm", answer, write: { records: recordsOf(view, intent.id), placement, timeMs: operation.timeMs } };
 }
 
