@@ -20,7 +20,9 @@ import type { Tasks } from "#base/tasks.ts";
 import { digestOfImage } from "#image/manifest.ts";
 import { accessOf } from "#kinds/backup-target.ts";
 import { backupOf } from "#kinds/backup-view.ts";
+import { dataOf, type VolumeObject } from "#kinds/volume.ts";
 import type { BackupPart, PartSource, TargetAccess } from "#model/backup/archive.ts";
+import { isLive } from "#model/disks/disk-set.ts";
 import { type ImageManifest, imageOfVm, type MaterializedImage } from "#model/image/image.ts";
 import { diskBytesOfImage } from "#model/image/vm-from-image.ts";
 import { describe, invalid } from "#model/names.ts";
@@ -46,6 +48,7 @@ export interface TransferEnvironment {
   readonly images: ImageSource;
   readonly resolveImage: ControlPlane["resolveImage"];
   readonly findVm: (vmId: string) => AgentVm | undefined;
+  readonly findVolume: (volumeId: string) => VolumeObject | undefined;
   readonly clock: Clock;
   readonly tasks: Tasks;
   readonly telemetry: Telemetry;
@@ -222,7 +225,7 @@ async function backUpVolume(
 }
 
 async function restoreVolume(
-  { archive, runtime }: TransferEnvironment,
+  { archive, findVolume, nodeId, runtime }: TransferEnvironment,
   { job, access, call }: Work,
   volume: TransferredVolume,
 ): Promise<undefined> {
@@ -236,7 +239,12 @@ async function restoreVolume(
   await using disk = await runtime.backups.restoreVolume({ file, part, dataBytes }, call.signal);
   await archive.restore(access, { id: backup.id, parts: disk.parts }, call);
   await disk.commit();
-  return undefined;
+  // A transfer can outlive its job, and nobody else deletes a file whose record has ended.
+  const known = findVolume(volume.id);
+  const sets = known === undefined ? [] : dataOf(known).diskSets;
+  if (sets.some((set) => set.nodeId === nodeId && set.id === file.diskSetId && isLive(set))) return undefined;
+  await runtime.volumes.remove(file);
+  throw new BlixardError("BACKUP_INTERRUPTED", `${nodeId} has no record of the restored volume`);
 }
 
 /** @param wanted is empty for all disks */

@@ -17,6 +17,7 @@ import type { ImageStore } from "#image/image-store.ts";
 import type { NodeObjects } from "#agent/node/node-objects.ts";
 import { nodeAddressesKind } from "#kinds/network-members.ts";
 import { serviceKind } from "#kinds/service.ts";
+import { volumeKind } from "#kinds/volume.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { recentUsage } from "#model/usage.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
@@ -111,6 +112,7 @@ function startNodeBackups(
     images,
     resolveImage: (name) => link.controlPlane.resolveImage(name),
     findVm: (vmId) => agent.vms.find((vm) => vm.vmId === vmId),
+    findVolume: (volumeId) => objects.list(volumeKind).get(volumeId),
   });
   lifecycle.started("backups", () => backups.stop(), 5_000);
   return backups;
