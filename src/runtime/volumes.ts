@@ -10,6 +10,8 @@ export interface Volumes extends VolumeFiles {
    * launch, `adopt` or `plug` that names it. @throws BlixardError DISK_MISSING, DISK_FULL
    */
   stage(vmId: string, disk: VolumeDisk): Promise<void>;
+  /** Removes a staged file that would replace one of the VM's disks. */
+  unstage(vmId: string, disk: VolumeDisk): Promise<void>;
   /** Stages an equal file beside the complete copy. @throws BlixardError NODE_UNREACHABLE; the signal's reason */
   sendStaged(vmId: string, disk: VolumeDisk, copy: CopyRoute, signal: AbortSignal): Promise<void>;
   /** Makes a staged file one of the disks. It has no effect if there is none. */

@@ -167,7 +167,12 @@ async function restore(
   const assignment = requireAssignment(environment, vmId);
   const { vmName, project, spec, rootResetTimeMs } = assignment;
   // A store that was restored from a snapshot may repeat the job, although a guest has written to these disks since.
-  if ((await runtime.describe(vmId))?.description !== undefined) return undefined;
+  if ((await runtime.describe(vmId))?.description !== undefined) {
+    // The job's volumes may have arrived again, and their empty files would replace these disks.
+    for (const disk of attachedVolumes(assignment))
+      if (disk.volume.sourceSetId === "") await runtime.volumes.unstage(vmId, disk);
+    return undefined;
+  }
   const { image } = await provideImage(environment, assignment, call.signal);
   const backup = await archive.get(access, job.backupId, call);
   const newNames = new Map(Object.entries(job.restore?.volumes ?? {}));

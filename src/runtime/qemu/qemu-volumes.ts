@@ -19,6 +19,7 @@ import {
   requireVolume,
   stagedName,
   stageVolume,
+  unstageVolume,
 } from "./disks/volume-files.ts";
 import { vmDirectoryOf } from "./host/vm-directory.ts";
 import type { LaunchHost } from "./machine/launch-host.ts";
@@ -49,6 +50,8 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
     ...createVolumeFiles(vmsDir),
     ...createFileTransfer(vmsDir),
     stage: async (vmId, disk) => withDisks(vmId, REASON, () => stageVolume(filesOf(vmId), disk, NEVER)),
+    unstage: async (vmId, disk) =>
+      withDisks(vmId, REASON, () => withStorageErrors(() => unstageVolume(filesOf(vmId), disk))),
     async sendStaged(vmId, disk, copy, signal) {
       const files = filesOf(vmId);
       const name = stagedName(disk.name);

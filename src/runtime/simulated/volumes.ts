@@ -97,9 +97,16 @@ export function createVolumes(
     replaceFile(host, folder, `${name}.arriving`, file);
   }
 
+  async function unstage(vmId: string, { name }: VolumeDisk): Promise<void> {
+    await daemon.beforeChange();
+    const folder = files.vms.get(vmId)?.files;
+    if (folder?.has(name) === true) folder.delete(`${name}.arriving`);
+  }
+
   return {
     ...createVolumeFiles(daemon),
     stage: (vmId, disk) => withDisks(vmId, () => stage(vmId, disk)),
+    unstage: (vmId, disk) => withDisks(vmId, () => unstage(vmId, disk)),
     async sendStaged(vmId, disk, copy, signal) {
       await daemon.wait("transfer", signal);
       const { files: folder, record } = files.directoryOf(vmId);

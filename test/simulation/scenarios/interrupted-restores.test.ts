@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { addTarget } from "./backup-steps.ts";
+import { saveStore } from "./recovery.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
 /** The VM `db` has an own disk, the volume `data`, and a backup. */
@@ -26,4 +27,18 @@ scenario("the restore of a volume that is cancelled between two leaders leaves n
   assert.equal(await backups.result(job), "CANCELLED");
   await scene.pass(120_000);
   assert.deepEqual(writer.host.storedDisks(), []);
+});
+
+scenario("a restore that a recovered store repeats keeps what the guest has written to its volume", async (scene) => {
+  const backups = await withBackup(scene);
+  const job = await backups.restore("db", "copy");
+  await scene.until("its VM", () => scene.cluster.view().findVm("copy", "default"), { stepMs: 1 });
+  const recover = await saveStore(scene);
+  await scene.settle(backups.result(job));
+  const restored = scene.foundOn("data-2") ?? assert.fail("the guest has not started");
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  await scene.pass();
+  assert.equal(await backups.result(job), "succeeded");
+  assert.ok((scene.foundOn("data-2") ?? 0) > restored);
 });

@@ -113,6 +113,13 @@ export async function stageVolume(files: VmFiles, disk: VolumeDisk, signal: Abor
   await syncDirectory(directory.root);
 }
 
+/** Implements `Volumes.unstage`. */
+export async function unstageVolume(files: VmFiles, { name }: VolumeDisk): Promise<void> {
+  if (!(await exists(pathOfDisk(files, name)))) return;
+  await removeArrivals(files, (volume) => volume === name);
+  await syncDirectory(files.directory.guest);
+}
+
 /** It has no effect if the file exists. */
 export function ensureEmptyDisk({ vmId, directory, host }: VmFiles, name: string, sizeBytes: number): Promise<void> {
   const place = { dir: directory.guest, user: host.confinement.userOf(vmId) };
