@@ -124,6 +124,8 @@ async function bootCopy(run: JobRun): Promise<void> {
     if (state === "lost") throw new BlixardError("NODE_UNREACHABLE", `the node of the test was lost: ${message}`);
     if (intent.desiredState !== "running" || status.observedGeneration < intent.generation) return undefined;
     if (state === "running") return status;
+    // A recovered store may repeat the test. Then the last exit is that of an earlier guest.
+    if (state === "preparing" || state === "starting") return undefined;
     if (state !== "failed" && lastExit === undefined) return undefined;
     if (FAULTS_OF_HOST.has(lastExit?.cause))
       throw new BlixardError("BACKUP_INTERRUPTED", `the test could not run: ${message}`, { hint: "Try again." });

@@ -42,3 +42,16 @@ scenario("a restore that a recovered store repeats keeps what the guest has writ
   assert.equal(await backups.result(job), "succeeded");
   assert.ok((scene.foundOn("data-2") ?? 0) > restored);
 });
+
+scenario("a test that a recovered store repeats does not blame the backup for its earlier guest", async (scene) => {
+  const backups = await withBackup(scene);
+  const { boots } = scene;
+  const job = await backups.test("db");
+  await backups.halfDone(job);
+  const recover = await saveStore(scene);
+  await scene.until("its start", () => scene.boots > boots, { stepMs: 20 });
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  await scene.pass();
+  assert.equal(await backups.result(job), "succeeded");
+});
