@@ -29,7 +29,7 @@ import { planExpiredBackups } from "./plan-jobs.ts";
 import { planBackup } from "./plan-backup.ts";
 import { testOf } from "./plan-restore.ts";
 import { bringBackReplaced } from "./restored-volumes.ts";
-import { removeRestored, restoreBackup, testBackup } from "./run-restore.ts";
+import { mayBeComplete, removeRestored, restoreBackup, testBackup } from "./run-restore.ts";
 
 /** These say nothing about the job, which goes on when the store works again. */
 const STORE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
@@ -100,7 +100,7 @@ async function recordFailure(run: JobRun, error: unknown): Promise<void> {
   const { code, message } = toBlixardError(error);
   if (run.term.signal.aborted || STORE_TROUBLES.has(code)) throw error;
   // A failure would remove what now belongs to the user.
-  if (run.job.restore?.isComplete === true) throw error;
+  if (run.job.restore?.isComplete === true || mayBeComplete(run)) throw error;
   // Other failures, such as a lack of room, say nothing about the backup.
   const check = create(BackupCheckSchema, {
     time: timeOf(run.clock.now()),

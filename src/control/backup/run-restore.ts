@@ -11,6 +11,7 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { BackupCheckSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { minuteText, readyText, timeOf } from "#kinds/backup-view.ts";
+import { isGone } from "#model/cluster/node.ts";
 import { restoring } from "#model/cluster/join-vm.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
@@ -190,6 +191,14 @@ function isReadyForDisks({ intent, placement, status }: Vm): boolean {
   throw new BlixardError("RESOURCES_EXHAUSTED", `no node can take VM ${intent.name}: ${status.message}`, {
     hint: "Make room or add a node, and try again. A restore with --anywhere leaves out the VM's constraints.",
   });
+}
+
+/** A recovered store may have forgotten that the restore was complete, and only the VM's node can tell. */
+export function mayBeComplete(run: JobRun): boolean {
+  const view = run.cache.snapshot();
+  const { nodeId = "", recoveryTimeMs } = view.vm(vmIdOfJob(run))?.placement ?? {};
+  const node = view.node(nodeId);
+  return run.job.kind === "restore" && recoveryTimeMs !== undefined && node?.alive === false && !isGone(node);
 }
 
 /** Deletes what the job has created, and waits until it is gone. The image of a restore stays for the next attempt. */

@@ -1,7 +1,7 @@
 /** Restores and tests that a new leader or a recovered store finds half done. */
 import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { addTarget } from "./backup-steps.ts";
+import { addTarget, MINUTE_MS } from "./backup-steps.ts";
 import { saveStore } from "./recovery.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
@@ -53,5 +53,19 @@ scenario("a test that a recovered store repeats does not blame the backup for it
   await recover();
   for (const machine of scene.machines) machine.start();
   await scene.pass();
+  assert.equal(await backups.result(job), "succeeded");
+});
+
+scenario("a restore that a recovered store repeats waits for its node, however long that is away", async (scene) => {
+  const backups = await withBackup(scene);
+  const job = await backups.restore("db", "copy");
+  await backups.halfDone(job);
+  const recover = await saveStore(scene);
+  await scene.settle(backups.result(job));
+  const late = await scene.machineOf("copy");
+  await recover();
+  for (const machine of scene.machines) if (machine !== late) machine.start();
+  await scene.pass(11 * MINUTE_MS);
+  late.start();
   assert.equal(await backups.result(job), "succeeded");
 });
