@@ -171,6 +171,7 @@ async function restore(
     // The job's volumes may have arrived again, and their empty files would replace these disks.
     for (const disk of attachedVolumes(assignment))
       if (disk.volume.sourceSetId === "") await runtime.volumes.unstage(vmId, disk);
+    await markDisksAsMade(runtime.diskSets, vmId);
     return undefined;
   }
   const { image } = await provideImage(environment, assignment, call.signal);

@@ -46,7 +46,11 @@ export async function markDisksAsRun(disks: DiskSets, assignment: VmAssignment):
 
 /** Returns whether the assigned set has had all its disks, as far as the store and its label know. */
 export async function areDisksMade(disks: DiskSets, assignment: VmAssignment): Promise<boolean> {
-  return assignedDiskSet(assignment)?.hasData === true && !(await disks.readLabel(assignment.vmId))?.isUnfinished;
+  const set = assignedDiskSet(assignment);
+  if (set === undefined) return false;
+  const label = await disks.readLabel(assignment.vmId);
+  // Only the label knows that a restore has filled a new set.
+  return (set.hasData || (label?.id === set.id && label.hasRun)) && !label?.isUnfinished;
 }
 
 /** Call this when a launch or a restore has made all disks in the VM's directory. */

@@ -69,3 +69,26 @@ scenario("a restore that a recovered store repeats waits for its node, however l
   late.start();
   assert.equal(await backups.result(job), "succeeded");
 });
+
+scenario(
+  "a restored VM never gets empty disks, although its daemon crashed at the end of the restore",
+  async (scene) => {
+    const backups = await addTarget(scene);
+    await scene.createVm("db", WITH_DISK);
+    await backups.make("db");
+    const job = await backups.api.restoreBackup({ backup: { name: "db" }, name: "copy", stopped: true });
+    await backups.halfDone(job);
+    const { id, nodeId } = await scene.vm("copy");
+    const machine = scene.machine(nodeId);
+    const findDisk = () => machine.host.storedDisks().find(({ path }) => path === `vms/${id}/own`);
+    await scene.until("its disk", findDisk, { stepMs: 1 });
+    await scene.pass(4);
+    machine.killDaemon();
+    machine.start();
+    await scene.settle(backups.result(job));
+    findDisk()?.destroy();
+    scene.data.acceptDamage();
+    await scene.change("start", "copy");
+    await scene.expectVm("copy", { state: "failed" });
+  },
+);
