@@ -1,0 +1,94 @@
+/** Restores and tests that a new leader or a recovered store finds half done. */
+import assert from "node:assert/strict";
+import { MEBIBYTE } from "../workload/operation.ts";
+import { addTarget, MINUTE_MS } from "./backup-steps.ts";
+import { saveStore } from "./recovery.ts";
+import { scenario, type Scene, WITH_DISK } from "./scene.ts";
+
+/** The VM `db` has an own disk, the volume `data`, and a backup. */
+async function withBackup(scene: Scene) {
+  const backups = await addTarget(scene);
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  await scene.createVm("db", { ...WITH_DISK, volumes: ["data"] });
+  await backups.make("db");
+  return backups;
+}
+
+scenario("the restore of a volume that is cancelled between two leaders leaves no file", async (scene) => {
+  const backups = await withBackup(scene);
+  scene.cluster.targets.durationOf = (work) => (work === "transfer" ? 100_000 : 100);
+  const job = await backups.api.restoreBackup({ backup: { name: "db" }, volume: "data", name: "copy" });
+  await backups.halfDone(job);
+  const writer = scene.machine((await backups.job(job)).restore?.nodeId);
+  const others = scene.machines.filter((machine) => machine !== writer);
+  for (const machine of others) machine.killDaemon();
+  await backups.api.cancelBackupJob({ name: job.id });
+  for (const machine of others) machine.start();
+  assert.equal(await backups.result(job), "CANCELLED");
+  await scene.pass(120_000);
+  assert.deepEqual(writer.host.storedDisks(), []);
+});
+
+scenario("a restore that a recovered store repeats keeps what the guest has written to its volume", async (scene) => {
+  const backups = await withBackup(scene);
+  const job = await backups.restore("db", "copy");
+  await scene.until("its VM", () => scene.cluster.view().findVm("copy", "default"), { stepMs: 1 });
+  const recover = await saveStore(scene);
+  await scene.settle(backups.result(job));
+  const restored = scene.foundOn("data-2") ?? assert.fail("the guest has not started");
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  await scene.pass();
+  assert.equal(await backups.result(job), "succeeded");
+  assert.ok((scene.foundOn("data-2") ?? 0) > restored);
+});
+
+scenario("a test that a recovered store repeats does not blame the backup for its earlier guest", async (scene) => {
+  const backups = await withBackup(scene);
+  const { boots } = scene;
+  const job = await backups.test("db");
+  await backups.halfDone(job);
+  const recover = await saveStore(scene);
+  await scene.until("its start", () => scene.boots > boots, { stepMs: 20 });
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  await scene.pass();
+  assert.equal(await backups.result(job), "succeeded");
+});
+
+scenario("a restore that a recovered store repeats waits for its node, however long that is away", async (scene) => {
+  const backups = await withBackup(scene);
+  const job = await backups.restore("db", "copy");
+  await backups.halfDone(job);
+  const recover = await saveStore(scene);
+  await scene.settle(backups.result(job));
+  const late = await scene.machineOf("copy");
+  await recover();
+  for (const machine of scene.machines) if (machine !== late) machine.start();
+  await scene.pass(11 * MINUTE_MS);
+  late.start();
+  assert.equal(await backups.result(job), "succeeded");
+});
+
+scenario(
+  "a restored VM never gets empty disks, although its daemon crashed at the end of the restore",
+  async (scene) => {
+    const backups = await addTarget(scene);
+    await scene.createVm("db", WITH_DISK);
+    await backups.make("db");
+    const job = await backups.api.restoreBackup({ backup: { name: "db" }, name: "copy", stopped: true });
+    await backups.halfDone(job);
+    const { id, nodeId } = await scene.vm("copy");
+    const machine = scene.machine(nodeId);
+    const findDisk = () => machine.host.storedDisks().find(({ path }) => path === `vms/${id}/own`);
+    await scene.until("its disk", findDisk, { stepMs: 1 });
+    await scene.pass(4);
+    machine.killDaemon();
+    machine.start();
+    await scene.settle(backups.result(job));
+    findDisk()?.destroy();
+    scene.data.acceptDamage();
+    await scene.change("start", "copy");
+    await scene.expectVm("copy", { state: "failed" });
+  },
+);
