@@ -232,20 +232,6 @@ describe("the last good disks", () => {
     },
   );
 
-  scenario("stay if such a guest is silent after its VM has been in the trash", TWO, async (scene) => {
-    const { first } = await scene.createCopiedVm({ bootTimeout: { seconds: 30n } });
-    scene.quirks.silentGuests = true;
-    powerOff(first);
-    await scene.pass(30_000);
-    await scene.change("delete", "db");
-    first.start();
-    await restoreFromTrash(scene, "db");
-    await scene.change("start", "db");
-    await scene.until("a copy", async () => (await scene.vm("db")).diskCopy?.state === "complete");
-    await scene.pass();
-    assert.deepEqual(await nodesWithOlderDisks(scene), [first.id]);
-  });
-
   scenario("are named when their node is drained while the VM does not run", TWO, async (scene) => {
     const { first } = await loseBoth(scene);
     await scene.nodes.drainNode({ node: first.id });
@@ -386,4 +372,18 @@ describe("disks that a restored store does not know", () => {
       await scene.expectVm("db", { state: "running" });
     },
   );
+});
+
+scenario("older disks stay if a guest that used to report is silent after the trash", TWO, async (scene) => {
+  const { first } = await scene.createCopiedVm({ bootTimeout: { seconds: 30n } });
+  scene.quirks.silentGuests = true;
+  powerOff(first);
+  await scene.pass(30_000);
+  await scene.change("delete", "db");
+  first.start();
+  await restoreFromTrash(scene, "db");
+  await scene.change("start", "db");
+  await scene.until("a copy", async () => (await scene.vm("db")).diskCopy?.state === "complete");
+  await scene.pass();
+  assert.deepEqual(await nodesWithOlderDisks(scene), [first.id]);
 });
