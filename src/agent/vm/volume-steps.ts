@@ -107,10 +107,7 @@ async function followVolume(
     case "arriving": {
       // A recovered store has forgotten that the guest has this disk.
       if (isOwn(disk) && pluggedBytes !== undefined) return report("taken");
-      if (pluggedBytes !== undefined) {
-        const hint = "The cluster has no record of that disk. Save its data from within the guest, and restart the VM.";
-        throw new BlixardError("VM_STATE_CONFLICT", `the guest has another disk named ${name}`, { hint });
-      }
+      if (pluggedBytes !== undefined) throw hasForgottenDisk(name);
       const damage = await claimDisks(context, assignment);
       if (damage !== undefined) refuseArrival(context, assignment, damage);
       await volumes.stage(vmId, disk);
@@ -131,12 +128,19 @@ async function followVolume(
       }
       return report("unplugged");
     case "released":
+      // The guest has got the volume again, and would write to a file that must never change.
+      if (pluggedBytes !== undefined) throw hasForgottenDisk(name);
       // The copy may still have it. A user can go back to a copy that has ended.
       if (!(await release(context, assignment, disk)))
         return vm.copier.end(`volume ${name} is missing on the VM's node`);
       if (await environment.changeVolume({ ...file, kind: "stored" })) return;
       throw new BlixardError("STORE_UNAVAILABLE", "the cluster has not recorded the file on this node");
   }
+}
+
+function hasForgottenDisk(name: string): BlixardError {
+  const hint = "The cluster has no record of that disk. Save its data from within the guest, and restart the VM.";
+  return new BlixardError("VM_STATE_CONFLICT", `the guest has another disk named ${name}`, { hint });
 }
 
 /** A start that waits for the disk fails as its launch would, so that the VM can go back to its older disks. */

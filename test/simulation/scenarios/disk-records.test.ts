@@ -292,3 +292,17 @@ scenario("a VM that has a disk, but has never started, gets its others after a r
   await scene.change("start", "db");
   await scene.expectVm("db", { state: "running" });
 });
+
+scenario("a guest keeps a volume that it has got again since the store saw it leave", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  await scene.createCopiedVm({ volumes: ["data"] });
+  await scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] });
+  const volumes = () => scene.cluster.view().findVm("db")?.placement?.volumes ?? [];
+  await scene.until("the release", () => volumes().some(({ volume }) => volume.state === "released"), FINELY);
+  const recover = await scene.settle(saveStore(scene));
+  await scene.settle(scene.vms.updateVm({ vm: "db", spec: { volumes: ["data"] } }));
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  await scene.pass();
+  assert.match((await scene.vm("db")).warnings.join(), /the guest has another disk named data/);
+});
