@@ -106,6 +106,18 @@ export async function finishSnapshots(disks: SnapshotDisks): Promise<SnapshotRec
   return record;
 }
 
+/** Does the same before this disk leaves the VM. Damage to another disk must not keep it there. */
+export async function finishSnapshotsOf(disks: SnapshotDisks, name: string): Promise<void> {
+  const record = await disks.readRecord();
+  const { restoring } = record;
+  if (restoring?.disks.includes(name) === true) {
+    await disks.restore(restoring.tag, [name]);
+    const others = restoring.disks.filter((disk) => disk !== name);
+    await disks.writeRecord({ ...record, restoring: { ...restoring, disks: others } });
+  }
+  await succeeds(finishSnapshots(disks));
+}
+
 async function createSnapshot(
   disks: SnapshotDisks,
   before: SnapshotRecord,

@@ -2,7 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { withDiskTags } from "#model/vm/vm-snapshot.ts";
 import { isOwn, type VolumeDisk, type VolumeFile } from "#model/vm/vm-volumes.ts";
-import { finishSnapshots } from "../change-snapshots.ts";
+import { finishSnapshotsOf } from "../change-snapshots.ts";
 import { sendVolume } from "../copy/catch-up.ts";
 import { withDescribedDisk } from "../qemu/disks/vm-description.ts";
 import type { VolumeFiles, Volumes } from "../volumes.ts";
@@ -71,7 +71,7 @@ export function createVolumes(
   async function release(vmId: string, disk: VolumeDisk): Promise<boolean> {
     const { name, volume } = disk;
     const target = nameOf({ volumeId: volume.id, diskSetId: volume.nextSetId });
-    if (!guests.has(vmId)) await finishSnapshots(openSnapshotDisks(daemon, vmId));
+    if (!guests.has(vmId)) await finishSnapshotsOf(openSnapshotDisks(daemon, vmId), name);
     await adoptStaged(daemon, vmId, disk);
     await daemon.beforeChange();
     const directory = files.vms.get(vmId);

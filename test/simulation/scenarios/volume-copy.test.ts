@@ -1,8 +1,11 @@
 /** A VM keeps its complete copy while its volumes change. The checkers fail each story in which a write is lost. */
 import assert from "node:assert/strict";
+import { isDeepStrictEqual } from "node:util";
+import { succeeds } from "#base/waiting.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
+import { allowGoingBack } from "../workload/permits.ts";
 import { listOlderDisks, listTrash, restoreOlderDisks } from "./recovery.ts";
-import { contentsOn, type Scene, scenario } from "./scene.ts";
+import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
 
@@ -204,3 +207,24 @@ scenario("a VM gets a new copy while it waits for a volume whose node is lost", 
   await scene.pass(FAILOVER_MS);
   await scene.expectVm("db", { volumesSettled: true, diskCopy });
 });
+
+scenario(
+  "a volume can leave a VM whose other disk is too damaged to finish the restore of a snapshot",
+  async (scene) => {
+    await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+    const { nodeId } = await scene.createVm("db", { ...WITH_DISK, volumes: ["data"] });
+    await scene.vms.createVmSnapshot({ vm: "db", name: "before" });
+    await scene.change("stop", "db");
+    const machine = scene.machine(nodeId);
+    const contents = contentsOn(machine);
+    allowGoingBack([...scene.ledger.disks.values()]);
+    const restore = succeeds(scene.vms.restoreVmSnapshot({ vm: "db", name: "before" }));
+    await scene.until("its first disk", () => !isDeepStrictEqual(contentsOn(machine), contents), { stepMs: 1 });
+    machine.killDaemon();
+    for (const disk of machine.host.storedDisks()) if (disk.path.endsWith("/own")) disk.corrupt();
+    machine.start();
+    await scene.settle(restore);
+    await scene.settle(changes.detach(scene));
+    assert.equal((await volumeOf(scene)).state, "detached");
+  },
+);
