@@ -107,8 +107,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
       if (mayHaveExpired(disk) && now.present === 0) disk.isGivenUp = true;
       if (earlier === undefined || !isWanted(disk) || mayHaveExpired(disk)) continue;
       if (damaged.has(disk) && isUnfinishedCopy(cluster, disk, what)) continue;
-      if (hasLostSuccessor(cluster, disk, orders.successorsOf(disk.key, machine.id, what)))
-        continue;
+      if (hasLostSuccessor(cluster, disk, orders.successorsOf(disk.key, machine.id, what))) continue;
       const last = `${describeContents(disk.expected)} to ${disk.key}`;
       if (earlier.present > 0 && now.present === 0)
         history.violate(`${machine.id} has erased the last copy of ${last}`, disk.key, disk.vmId);
