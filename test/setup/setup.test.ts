@@ -40,9 +40,11 @@ after(() => {
 
 test("the setup survives a kill and a second run, fills the cache, and does not change the machine", async () => {
   const cacheDir = join(workDir, "cache");
+  const home = copyCheckout();
+  const start = (): Setup => startSetup({ BLIXARD_CACHE_DIR: cacheDir }, home);
   const before = describeMachine();
 
-  const killed = startSetup({ BLIXARD_CACHE_DIR: cacheDir });
+  const killed = start();
   await killed.says("unpacking");
   killGroup(killed.child);
   await killed.exitCode();
@@ -52,7 +54,7 @@ test("the setup survives a kill and a second run, fills the cache, and does not 
   const { size } = statSync(join(cacheDir, "downloads", damaged));
   writeFileSync(join(cacheDir, "downloads", damaged), Buffer.alloc(size));
 
-  const twins = [startSetup({ BLIXARD_CACHE_DIR: cacheDir }), startSetup({ BLIXARD_CACHE_DIR: cacheDir })];
+  const twins = [start(), start()];
   assert.deepEqual(await Promise.all(twins.map((twin) => twin.exitCode())), [0, 0]);
   const outputs = twins.map((twin) => twin.output());
   assert.equal(outputs.filter((text) => text.includes("another set-up is running")).length, 1, outputs.join("\n"));
@@ -74,8 +76,9 @@ test("the setup survives a kill and a second run, fills the cache, and does not 
   assert.match(readlinkSync(join(cacheDir, "kernel", "vmlinuz")), new RegExp(`vmlinuz-${release}$`));
   assert.ok(existsSync(join(cacheDir, "kernel", "modules", "kernel")));
   assert.deepEqual(readdirSync(cacheDir).toSorted(), ["generations", "guest", "kernel", "root", "setup.lock"]);
+  for (const built of ["images/demo/built/vmlinux", "dist/main.js"]) assert.ok(existsSync(join(home, built)), built);
 
-  const again = startSetup({ BLIXARD_CACHE_DIR: cacheDir });
+  const again = start();
   assert.equal(await again.exitCode(), 0);
   assert.match(again.output(), /^\[setup \S+ s\] nothing is missing\n$/);
 
@@ -143,6 +146,16 @@ describe("installing QEMU", () => {
   }
 });
 
+/** The setup replaces the demo image of its checkout. It needs a checkout of its own, because other tests boot ours. */
+function copyCheckout(): string {
+  const home = join(workDir, "checkout");
+  const filter = (path: string): boolean => path !== join(repositoryDir, "images", "demo", "built");
+  for (const name of ["images/demo", "scripts", "src", "package.json", "package-lock.json", "tsconfig.json"])
+    cpSync(join(repositoryDir, name), join(home, name), { recursive: true, filter });
+  symlinkSync(join(repositoryDir, "node_modules"), join(home, "node_modules"));
+  return home;
+}
+
 /** A checkout without dependencies, and a PATH with only the programs that the setup runs. */
 function createBareMachine(): { home: string; env: Record<string, string> } {
   const home = mkdtempSync(join(tmpdir(), "blixard-bare-"));
@@ -172,7 +185,7 @@ interface Setup {
 
 function startSetup(
   env: Record<string, string>,
-  home = repositoryDir,
+  home: string,
   identity: { uid?: number; gid?: number } = {},
   node = process.execPath,
 ): Setup {
