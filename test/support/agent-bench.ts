@@ -16,6 +16,7 @@ export interface AgentBench {
   readonly clock: ManualClock;
   readonly telemetry: MemoryTelemetry;
   readonly controlPlane: FakeControlPlane;
+  /** The agent uses this very object, so a test can replace its methods. */
   readonly runtime: Runtime;
   /** Fails if the VM has no guest. */
   guest(vmId: string): SimulatedGuest;
@@ -53,8 +54,6 @@ export function createAgentBench(
   const removed: string[] = [];
   const runtime: Runtime = {
     ...simulated,
-    // A test may replace it.
-    changeSnapshots: (...change) => simulated.changeSnapshots(...change),
     recover: async () => options.recovered ?? [],
     launch: async (request, signal) => {
       launches.push(request);
@@ -112,7 +111,7 @@ export function createAgentBench(
     clock,
     telemetry,
     controlPlane,
-    runtime: simulated,
+    runtime,
     guest: (vmId) => host.guests.get(vmId) ?? assert.fail(`VM ${vmId} has no guest`),
     launches,
     removed,

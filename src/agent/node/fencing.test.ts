@@ -76,10 +76,12 @@ describe("an agent of a cluster with other nodes", () => {
     bench.controlPlane.growCluster();
     await bench.start();
     bench.controlPlane.fail("heartbeat", new BlixardError("LEASE_LOST", "gone"));
-    bench.runtime.setDeadline = () => Promise.reject(new BlixardError("GUARDIAN_UNAVAILABLE", "no guardian"));
+    const noGuardian = new BlixardError("GUARDIAN_UNAVAILABLE", "no guardian");
+    const setDeadline = t.mock.method(bench.runtime, "setDeadline", () => Promise.reject(noGuardian));
     await bench.clock.advance(10_000);
     bench.controlPlane.fail("heartbeat", undefined);
-    bench.runtime.setDeadline = () => Promise.resolve();
+    assert.ok(setDeadline.mock.callCount() > 1, "it has lost several leases in a row");
+    setDeadline.mock.restore();
     await bench.clock.advance(10_000);
     bench.controlPlane.send({ kind: "snapshot", assignments: [anAssignment()], statuses: [] });
     await bench.clock.advance(10_000);

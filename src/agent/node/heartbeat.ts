@@ -21,7 +21,10 @@ export interface HeartbeatOptions {
   readonly registration: () => AgentRegistration;
   /** At the deadline, the guardian ends the guests that may start on another node, even if this process is dead. */
   readonly runtime: Pick<Runtime, "setDeadline">;
-  /** The lease was lost, and VMs may have moved to other nodes. The node registers again when this has resolved. */
+  /**
+   * The lease was lost, and VMs may have moved to other nodes. The node registers again when this has resolved. It is
+   * not called again before `onReturned`, even if the node loses further leases.
+   */
   readonly onLeaseLost: () => Promise<void>;
   readonly onGrant: (grant: LeaseGrant) => void;
   /** A heartbeat was confirmed, and the deadline of guests was extended. */
@@ -122,8 +125,8 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
       if (failure.code !== "LEASE_LOST" || leaseId === undefined) throw failure;
       if (misses === 1) telemetry.logger.warn(warning, {}, failure);
       leaseId = undefined;
+      if (!isAway) await options.onLeaseLost();
       isAway = true;
-      await options.onLeaseLost();
       return 0;
     }
     if (misses > 0) telemetry.logger.info(`heartbeats are confirmed again; ${misses} were missed`);
