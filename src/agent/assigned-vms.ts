@@ -87,7 +87,7 @@ export function createAssignedVms(environment: VmEnvironment): AssignedVms {
     logger.warn("found a VM that the cluster has no record of, and kept it; see `blixard trash list`", {
       "blixard.vm.id": vmId,
     });
-    supervise(vmId, { kind: "orphaned" }, observeOrphan(foundOnHost(vmId), clock.now()), status);
+    supervise(vmId, { kind: "orphaned" }, observeOrphan(foundOnHost(vmId), momentOf(clock)), status);
   }
 
   function foundOnHost(vmId: string): FoundOnHost {

@@ -43,8 +43,8 @@ export function restoreObservation(
 }
 
 /** A VM without a record in the control plane. Its guest has no boot timeout. */
-export function observeOrphan(found: FoundOnHost, nowMs: number): VmObservation {
-  const observed = newObservation(nowMs);
+export function observeOrphan(found: FoundOnHost, now: Moment): VmObservation {
+  const observed = newObservation(now.timeMs);
   if (found.kind !== "machine") return { ...observed, lastExit: found.kind === "exit" ? found.exit : undefined };
   const { instanceId, startTimeMs, publishedPorts } = found.machine;
   return {
@@ -55,7 +55,7 @@ export function observeOrphan(found: FoundOnHost, nowMs: number): VmObservation 
       startTimeMs,
       publishedPorts,
       phase: "ready",
-      readyAtMs: undefined,
+      readyAtMs: now.monotonicMs,
       bootTimeoutMs: Number.POSITIVE_INFINITY,
       bootUntilMs: Number.POSITIVE_INFINITY,
       readiness: undefined,

@@ -6,7 +6,7 @@ import { isKept, vmKept } from "./vm-observation.ts";
 
 test("an orphan whose disk is full is reported as paused", () => {
   const machine = { instanceId: "run", startTimeMs: 0, publishedPorts: [] };
-  const running = vmKept(observeOrphan({ kind: "machine", machine }, 0), 0);
+  const running = vmKept(observeOrphan({ kind: "machine", machine }, { timeMs: 0, monotonicMs: 0 }), 0);
   const blocked = machineBlocked(running, { reason: "disk_full", disk: "root", message: "No space left" }, 1);
   assert.deepEqual([running.state, isKept(running), isKept(blocked)], ["running", true, false]);
   const reported = vmKept(blocked, 1);

@@ -82,6 +82,16 @@ describe("a store without records of the VMs on its node", () => {
     },
   );
 
+  scenario("lets a user pause and resume a guest that was adopted", ONE, async (scene) => {
+    const forget = await prepareForgetting(scene);
+    await scene.createVm("web");
+    await forget();
+    await adoptOrphan(scene, "web");
+    await scene.change("pause", "web");
+    await scene.change("start", "web");
+    await scene.expectVm("web", { state: "running" });
+  });
+
   scenario("lets a user delete one completely", ONE, async (scene) => {
     const forget = await prepareForgetting(scene);
     const { id } = await scene.createVm("web");
