@@ -41,6 +41,8 @@ export interface DataChecker {
 interface Holders {
   readonly present: number;
   readonly protected: number;
+  /** One machine can have several files with a protected version. */
+  readonly protectedFiles: number;
 }
 
 /** Its user has agreed to an empty disk in its place. */
@@ -136,8 +138,8 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
       for (const [disk, now] of holders) {
         const earlier = before.get(disk) ?? now;
         if (now.present < earlier.present) damaged.set(disk, Math.max(...disk.past));
-        // The fault may have destroyed an older version, which was the second copy.
-        if (now.protected < earlier.protected) disk.protectedSince = undefined;
+        // The fault may have destroyed an older version, which was the second copy, or the successor of that version.
+        if (now.protectedFiles < earlier.protectedFiles) disk.protectedSince = undefined;
       }
     },
     isDamaged: (disk) => damaged.has(disk),
@@ -183,10 +185,13 @@ function checkGuests({ machines, history, wasRecovered }: SimulatedCluster): voi
   }
 }
 
-/** A simulated disk is one number, so a copy that has got the last write looks complete before it is. */
+/**
+ * A simulated disk is one number, so a copy that has got the last write looks complete before it is. The copy of a
+ * volume that a VM is getting counts only when the attach is complete.
+ */
 function isUnfinishedCopy(cluster: SimulatedCluster, { vmId }: LedgerDisk, path: string): boolean {
   const sets = cluster.view().placements.get(vmId)?.value.diskSets ?? [];
-  return sets.some(({ id, hasData, hasRun }) => path.includes(id) && !hasData && !hasRun);
+  return path.endsWith(".arriving") || sets.some(({ id, hasData, hasRun }) => path.includes(id) && !hasData && !hasRun);
 }
 
 /** The disk had all its copies when the deletion was ordered, and a machine with one of them was destroyed since. */
@@ -206,11 +211,15 @@ function countHolders({ machines }: SimulatedCluster, ledger: Ledger): Map<Ledge
     const { expected, past, protectedSince = Infinity } = disk;
     // A VM that was restored from a backup has the same content, but is no copy.
     const folder = isVolume(disk) ? "" : `vms/${disk.vmId}`;
-    const count = (matches: (content: number) => boolean): number =>
-      stored.filter((files) => files.some(({ path, content }) => matches(content) && path.startsWith(folder))).length;
+    const find = (matches: (content: number) => boolean) =>
+      stored
+        .map((files) => files.filter(({ path, content }) => matches(content) && path.startsWith(folder)))
+        .filter((files) => files.length > 0);
+    const versions = find((content) => content >= protectedSince && past.has(content));
     holders.set(disk, {
-      present: count((content) => expected.has(content)),
-      protected: count((content) => content >= protectedSince && past.has(content)),
+      present: find((content) => expected.has(content)).length,
+      protected: versions.length,
+      protectedFiles: versions.flat().length,
     });
   }
   return holders;
