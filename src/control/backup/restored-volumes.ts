@@ -103,10 +103,11 @@ export async function bringBackReplaced(run: JobRun): Promise<readonly string[]>
   return results;
 }
 
-/** Call it when the VM is gone. Nothing stays in the trash. */
+/** Call it when the VM is gone. Nothing stays in the trash, unless a guest may have written to it. */
 export async function removeVolumes(run: JobRun): Promise<void> {
   // Another VM may have taken one while it was still empty. Then it stays.
   for (const volume of createdVolumes(run)) await deleteVolume(run, volume).catch(unless("OBJECT_"));
+  if (run.job.restore?.mayBeComplete) return;
   for (const { metadata } of createdVolumes(run, TRASH))
     await run.trash.purge({ ...requestOf(run), item: metadata.id }, run.term.signal).catch(unless("OBJECT_"));
 }

@@ -40,6 +40,8 @@ const STORE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
   "NOT_LEADER",
 ]);
 const MAXIMUM_TEXT_LENGTH = 512;
+const KEPT_IN_TRASH =
+  "the store was recovered, so its disks are in `blixard trash list`. They may have new data, or none";
 
 const steps: Readonly<Record<BackupJobKind, (run: JobRun) => Promise<void>>> = {
   backup: backUp,
@@ -124,7 +126,8 @@ async function endAsFailed(run: JobRun): Promise<void> {
   const failure =
     run.job.failure ?? failureOf(new BlixardError("VM_NOT_FOUND", "the VM was deleted while the job ran"));
   const reason = [failure.message, ...(failure.detail?.causes ?? [])].join(": ");
-  const message = [reason, ...leftovers].join("; ");
+  const kept = run.job.restore?.mayBeComplete ? [KEPT_IN_TRASH] : [];
+  const message = [reason, ...leftovers, ...kept].join("; ");
   const end = { state: BackupJobState.FAILED, endTime: timeOf(run.clock.now()), failure, message };
   // A full target needs pruning most.
   await changeJob(run, { job: (job) => ({ ...job, ...end }), next: planNext(run) });

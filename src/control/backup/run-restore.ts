@@ -208,7 +208,7 @@ export async function removeRestored(run: JobRun): Promise<void> {
   const vmId = vmIdOfJob(run);
   await report(run, { message: "removes what it has created", totalBytes: 0n, doneBytes: 0n });
   const vm = cache.snapshot().vm(vmId);
-  if (vm !== undefined) await deleteRestoredVm(run, vm.intent, signal);
+  if (vm !== undefined) await deleteRestoredVm(run, vm.intent, signal, !job.restore?.mayBeComplete);
   await waitFor(run, signal, (view) => view.vm(vmId) === undefined || undefined);
   await removeVolumes(run);
   const image = cache
@@ -219,12 +219,17 @@ export async function removeRestored(run: JobRun): Promise<void> {
   await run.images.delete(image, signal).catch(unless("IMAGE_"));
 }
 
-export async function deleteRestoredVm({ vms }: Pick<JobRun, "vms">, intent: VmIntent, signal: AbortSignal) {
+export async function deleteRestoredVm(
+  { vms }: Pick<JobRun, "vms">,
+  intent: VmIntent,
+  signal: AbortSignal,
+  purge = true,
+) {
   const request = {
     vm: intent.id,
     project: intent.project,
     force: true,
-    purge: true,
+    purge,
     caller: `backup job ${intent.restoreJobId}`,
   };
   await vms.changeVm("delete", request, signal).catch(unless("VM_NOT_FOUND"));

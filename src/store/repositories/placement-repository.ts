@@ -10,9 +10,17 @@ import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmAssignment } from "#model/vm/vm.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
-import { assignmentKey, assignmentPrefix, kindPrefix, objectKey, placementKey, vmKey } from "../kv/keys.ts";
+import {
+  assignmentKey,
+  assignmentPrefix,
+  backupJobKey,
+  kindPrefix,
+  objectKey,
+  placementKey,
+  vmKey,
+} from "../kv/keys.ts";
 import type { LeaderTerm } from "../kv/leader-term.ts";
-import { assignmentCodec, objectCodec, placementCodec, vmIntentCodec } from "../records/codecs.ts";
+import { assignmentCodec, backupJobCodec, objectCodec, placementCodec, vmIntentCodec } from "../records/codecs.ts";
 import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../writes/control-batch.ts";
 import type { Answered, Operation } from "../writes/operations.ts";
 import { type PlacementWrite, toPlacementWrite, toVolumeWrite, type VmRecords } from "../writes/placement-write.ts";
@@ -95,6 +103,7 @@ export function createPlacementRepository(
     change,
     async distrustAll(cause) {
       await keepDeletedVolumes(store);
+      await distrustRestores(store);
       const { timeMs } = cause;
       for (const entry of (await store.range(kindPrefix("vms"))).entries) {
         const { id, purgeTimeMs } = vmIntentCodec.decode(entry).value;
@@ -119,6 +128,16 @@ async function keepDeletedVolumes(store: KeyValueStore): Promise<void> {
     const after = withData(before.value, { diskSets: expireWithOwner(dataOf(before.value).diskSets, undefined) });
     const { compare, operations } = toVolumeWrite({ before, after });
     await store.transact({ compare, success: operations });
+  }
+}
+
+/** They may have succeeded since the snapshot, and their guests may have written new data. */
+async function distrustRestores(store: KeyValueStore): Promise<void> {
+  for (const entry of (await store.range(backupJobKey(""))).entries) {
+    const job = backupJobCodec.decode(entry).value;
+    if (job.kind !== "restore" || job.restore === undefined || job.restore.isComplete || job.failure) continue;
+    const next = { ...job, restore: { ...job.restore, mayBeComplete: true } };
+    await store.transact({ compare: [], success: [putRecord(entry.key, backupJobCodec, next)] });
   }
 }
 

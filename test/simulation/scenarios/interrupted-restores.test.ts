@@ -1,8 +1,9 @@
 /** Restores and tests that a new leader or a recovered store finds half done. */
 import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
+import type { Spec } from "../workload/vm-operations.ts";
 import { addTarget, MINUTE_MS } from "./backup-steps.ts";
-import { saveStore } from "./recovery.ts";
+import { listTrash, restoreFromTrash, saveStore } from "./recovery.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
 /** The VM `db` has an own disk, the volume `data`, and a backup. */
@@ -92,3 +93,62 @@ scenario(
     await scene.expectVm("copy", { state: "failed" });
   },
 );
+
+/** The store forgets that the restore of `copy` is complete. That VM's node is still away afterwards. */
+async function forgetRestore(scene: Scene, spec: Spec) {
+  const backups = await addTarget(scene);
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  await scene.createVm("db", { ...spec, volumes: ["data"] });
+  await backups.make("db");
+  await scene.change("stop", "db");
+  const job = await backups.restore("db", "copy");
+  await backups.halfDone(job);
+  const recover = await saveStore(scene);
+  await scene.settle(backups.result(job));
+  const late = await scene.machineOf("copy");
+  const restored = scene.foundOn("data-2") ?? assert.fail("the guest has not started");
+  await recover();
+  for (const machine of scene.machines) if (machine !== late) machine.start();
+  await scene.pass();
+  return { backups, job, late, restored };
+}
+
+for (const way of ["cancelled", "deleted"]) {
+  scenario(`a VM whose restore a recovered store repeats goes to the trash if it is ${way}`, async (scene) => {
+    const { backups, job, late, restored } = await forgetRestore(scene, WITH_DISK);
+    if (way === "cancelled") await backups.api.cancelBackupJob({ name: job.id });
+    else await scene.vms.deleteVm({ vm: "copy" });
+    await scene.pass();
+    late.start();
+    await scene.settle(backups.result(job));
+    assert.deepEqual(await listTrash(scene), ["copy", "data-2"]);
+    assert.match((await backups.job(job)).message, /blixard trash list/);
+    await restoreFromTrash(scene, "data-2");
+    await restoreFromTrash(scene, "copy");
+    await scene.change("start", "copy");
+    await scene.expectVm("copy", { state: "running" });
+    assert.ok((scene.foundOn("data-2") ?? 0) > restored);
+  });
+}
+
+scenario("a volume whose restore a recovered store repeats keeps its new data if that is cancelled", async (scene) => {
+  const { backups, job, late, restored } = await forgetRestore(scene, {});
+  await backups.api.cancelBackupJob({ name: job.id });
+  late.start();
+  await scene.settle(backups.result(job));
+  await restoreFromTrash(scene, "data-2");
+  await scene.createVm("next", { volumes: ["data-2"] });
+  assert.ok((scene.foundOn("data-2") ?? 0) > restored);
+});
+
+scenario("half a restore that is cancelled after a recovery of the store never becomes a VM", async (scene) => {
+  const backups = await withBackup(scene);
+  const job = await backups.restore("db", "copy");
+  await backups.halfDone(job);
+  const recover = await saveStore(scene);
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  await backups.api.cancelBackupJob({ name: job.id });
+  assert.equal(await scene.settle(backups.result(job)), "CANCELLED");
+  assert.deepEqual([await scene.vmNames(), await listTrash(scene)], [["db"], ["data-2"]]);
+});
