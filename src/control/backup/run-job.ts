@@ -19,6 +19,7 @@ import { backupJobDuration } from "#gen/telemetry/metrics.ts";
 import { backupJob } from "#gen/telemetry/spans.ts";
 import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { succeeds } from "#base/waiting.ts";
 import { backupPolicyKind } from "#kinds/backup-policy.ts";
 import { type BackupJobKind, hasEnded, listedDisks, msOf, timeOf } from "#kinds/backup-view.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
@@ -120,6 +121,9 @@ async function recordFailure(run: JobRun, error: unknown): Promise<void> {
 }
 
 async function endAsFailed(run: JobRun): Promise<void> {
+  const { id, kind, nodeId } = run.job;
+  // An earlier leader may have left the transfer running. The job must also end if its node is away or removed.
+  if (kind === "backup" && nodeId !== "") await succeeds(Promise.try(() => run.nodes(nodeId).stopTransfer(id)));
   if (run.job.restore !== undefined) await removeRestored(run);
   const leftovers = await bringBackReplaced(run);
   // A restore does not succeed if its VM disappears at the last moment.

@@ -61,6 +61,21 @@ scenario("a new leader finds a backup still running, and a restarted node begins
   assert.equal((await backups.api.listBackups({ vm: "db" })).backups.length, 2);
 });
 
+scenario("a backup that is cancelled between two leaders does not appear", async (scene) => {
+  const backups = await addTarget(scene);
+  const leader = scene.machine((await scene.client(ClusterService).getClusterStatus({})).leaderNodeId);
+  await scene.nodes.cordonNode({ node: leader.id });
+  await scene.createVm("db", WITH_DISK);
+  scene.cluster.targets.durationOf = (work) => (work === "transfer" ? 100_000 : 100);
+  const job = await backups.begin("db");
+  await backups.halfDone(job);
+  leader.killDaemon();
+  await backups.api.cancelBackupJob({ name: job.id });
+  assert.equal(await backups.result(job), "CANCELLED");
+  await scene.pass(2 * MINUTE_MS);
+  assert.equal(backups.stored.size, 0);
+});
+
 scenario("a backup follows its VM to another node, and a node runs two at a time", async (scene) => {
   const backups = await addTarget(scene);
   const { nodeId } = await scene.createVm("db", { ...WITH_DISK, labels: { app: "db" } });
