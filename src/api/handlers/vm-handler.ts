@@ -3,7 +3,7 @@ import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { volumesOf } from "#model/vm/vm-volumes.ts";
 import { summarizeBackups } from "#control/backup/explain-backups.ts";
-import type { ChangeKind } from "#control/vm/operation-legality.ts";
+import { type ChangeKind, refuseWhileRestored } from "#control/vm/operation-legality.ts";
 import { callerWithFile, parseOrigin } from "#model/applied.ts";
 import { parseOperationId, parseSnapshotName } from "#model/names.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
@@ -140,6 +140,7 @@ function createMachineCalls({ machinesOf, cache, clock, newOperationId }: Server
       const operationId = parseOperationId(request.operationId) ?? newOperationId();
       const vm = find(request);
       const { intent } = vm;
+      refuseWhileRestored(`${kind} a snapshot of`, intent);
       // The node checks this too, but it may not have heard of a new volume yet.
       if (kind !== "delete") requireSteadyVolumes({ ...intent, disks: volumesOf(vm) });
       const wanted = { kind, name, operationId };

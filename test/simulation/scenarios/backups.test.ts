@@ -304,3 +304,15 @@ scenario("a restore on a new cluster waits until a large target has been read", 
   const backups = await addTarget(scene, { listingMs: 2 * MINUTE_MS });
   assert.equal(await backups.result(await backups.restore("db", "")), "succeeded");
 });
+
+scenario("the snapshots of a VM cannot change while it is restored or tests a backup", async (scene) => {
+  const backups = await addTarget(scene);
+  await scene.createVm("db", WITH_DISK);
+  await backups.make("db");
+  for (const job of [await backups.restore("db", "copy"), await backups.test("db")]) {
+    const vm = job.restore?.name ?? "";
+    await scene.until("its VM", () => scene.cluster.view().findVm(vm, "default"));
+    for (const verb of ["create", "restore", "delete"] as const)
+      await assert.rejects(scene.vms[`${verb}VmSnapshot`]({ vm, name: "early" }), /being restored from a backup/);
+  }
+});
