@@ -245,7 +245,9 @@ async function restoreVolume(
   await using disk = await runtime.backups.restoreVolume({ file, part, dataBytes }, call.signal);
   await archive.restore(access, { id: backup.id, parts: disk.parts }, call);
   await disk.commit();
-  // A transfer can outlive its job, and nobody else deletes a file whose record has ended.
+  // A transfer can outlive its job, and nobody else deletes a file whose record has ended. `disk-set.ts` allows this,
+  // because it removes only this transfer's unfinished work: the file did not exist when the transfer began, and no
+  // guest can get it before the transfer has reported it. So the file has nothing that the backup lacks.
   const known = findVolume(volume.id);
   const sets = known === undefined ? [] : dataOf(known).diskSets;
   if (sets.some((set) => set.nodeId === nodeId && set.id === file.diskSetId && isLive(set))) return undefined;

@@ -16,7 +16,8 @@
  * - If volumes were the only persistent disks of a deleted VM, its sets expire as soon as the volumes have left them.
  * - An attach moves the volume's file into the VM's set on the same node, so it is no longer a set of its own.
  * - A VM's copy drops the disk of a detached volume when the volume's own sets are complete (`vm-volumes.ts`).
- * - A node deletes a file that it has just restored from a backup, if the record of that file has ended meanwhile.
+ * - A node deletes a file that it has just restored from a backup, if that file has no live record any more. This is
+ *   case 1: the node has not reported the file as complete, so no guest has had it.
  * - A node keeps an obsolete set if a guest has run on it without the store's knowledge. The set becomes `found`.
  * - So does a set with a disk that a recovered store has forgotten, unless a user has purged it.
  */
