@@ -42,7 +42,7 @@ const STORE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
 ]);
 const MAXIMUM_TEXT_LENGTH = 512;
 const KEPT_IN_TRASH =
-  "the store was recovered, so its disks are in `blixard trash list`. They may have new data, or none";
+  "the store was recovered, so nothing is purged. Its disks in the trash may have new data, or none";
 
 const steps: Readonly<Record<BackupJobKind, (run: JobRun) => Promise<void>>> = {
   backup: backUp,

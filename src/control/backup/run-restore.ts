@@ -207,9 +207,11 @@ export async function removeRestored(run: JobRun): Promise<void> {
   const { signal } = run.term;
   const vmId = vmIdOfJob(run);
   await report(run, { message: "removes what it has created", totalBytes: 0n, doneBytes: 0n });
+  // A VM that a user has restored from the trash has the same ID, but no longer belongs to the job.
+  const isOwn = (vm: Vm | undefined): vm is Vm => vm?.intent.restoreJobId === job.id;
   const vm = cache.snapshot().vm(vmId);
-  if (vm !== undefined) await deleteRestoredVm(run, vm.intent, signal, !job.restore?.mayBeComplete);
-  await waitFor(run, signal, (view) => view.vm(vmId) === undefined || undefined);
+  if (isOwn(vm)) await deleteRestoredVm(run, vm.intent, signal, !job.restore?.mayBeComplete);
+  await waitFor(run, signal, (view) => !isOwn(view.vm(vmId)) || undefined);
   await removeVolumes(run);
   const image = cache
     .snapshot()

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import { addTarget, MINUTE_MS } from "./backup-steps.ts";
-import { listTrash, restoreFromTrash, saveStore } from "./recovery.ts";
+import { adoptOrphan, listTrash, restoreFromTrash, saveStore } from "./recovery.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
 /** The VM `db` has an own disk, the volume `data`, and a backup. */
@@ -122,7 +122,7 @@ for (const way of ["cancelled", "deleted"]) {
     late.start();
     await scene.settle(backups.result(job));
     assert.deepEqual(await listTrash(scene), ["copy", "data-2"]);
-    assert.match((await backups.job(job)).message, /blixard trash list/);
+    assert.match((await backups.job(job)).message, /nothing is purged/);
     await restoreFromTrash(scene, "data-2");
     await restoreFromTrash(scene, "copy");
     await scene.change("start", "copy");
@@ -151,4 +151,21 @@ scenario("half a restore that is cancelled after a recovery of the store never b
   await backups.api.cancelBackupJob({ name: job.id });
   assert.equal(await scene.settle(backups.result(job)), "CANCELLED");
   assert.deepEqual([await scene.vmNames(), await listTrash(scene)], [["db"], ["data-2"]]);
+});
+
+scenario("a restore that a recovered store repeats leaves its VM alone if a user has taken it back", async (scene) => {
+  const backups = await addTarget(scene);
+  await scene.createVm("db", WITH_DISK);
+  await backups.make("db");
+  const job = await backups.restore("db", "copy");
+  const recover = await saveStore(scene);
+  await scene.settle(backups.result(job));
+  await recover();
+  scene.cluster.targets.durationOf = () => 2 * MINUTE_MS;
+  for (const machine of scene.machines) machine.start();
+  await scene.pass();
+  await adoptOrphan(scene, "copy");
+  await backups.api.cancelBackupJob({ name: job.id });
+  assert.equal(await scene.settle(backups.result(job)), "CANCELLED");
+  await scene.expectVm("copy", { state: "running" });
 });
