@@ -203,6 +203,7 @@ export async function requireVolume(daemon: Daemon, vmId: string, disk: VolumeDi
 async function describeDisk(daemon: Daemon, vmId: string, name: string, disk: VolumeDisk | undefined): Promise<void> {
   await daemon.beforeChange();
   const directory = daemon.host.files.vms.get(vmId);
-  if (directory?.description === undefined) return;
-  directory.description = withDescribedDisk(directory.description, name, disk);
+  if (directory === undefined) return;
+  directory.description &&= withDescribedDisk(directory.description, name, disk);
+  directory.copyDescription &&= withDescribedDisk(directory.copyDescription, name, disk);
 }

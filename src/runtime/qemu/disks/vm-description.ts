@@ -33,9 +33,11 @@ export function withoutVolumes(spec: VmSpec): VmSpec {
 
 /** Records a volume that comes or goes between two launches. @param disk undefined: it has gone */
 export async function describeDisk(directory: VmDirectory, name: string, disk: VmDisk | undefined): Promise<void> {
-  const before = await readVmDescription(directory.description);
-  if (before === undefined) return;
-  await writeVmDescription(directory.description, withDescribedDisk(before, name, disk));
+  // A VM that has failed over has only the description of its copy until it starts.
+  for (const path of [directory.description, directory.copyDescription]) {
+    const before = await readVmDescription(path);
+    if (before !== undefined) await writeVmDescription(path, withDescribedDisk(before, name, disk));
+  }
 }
 
 export function withDescribedDisk(before: VmDescription, name: string, disk: VmDisk | undefined): VmDescription {
