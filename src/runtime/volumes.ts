@@ -1,6 +1,7 @@
 /** The files of volumes on this host, and their way to and from guests (`model/vm/vm-volumes.ts`). All can be repeated. */
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
 import type { CopySession, SessionAnswer, SessionRequest } from "./copy/copy-session.ts";
 import type { CopyRoute } from "./other-hosts.ts";
 
@@ -34,6 +35,11 @@ export interface Volumes extends VolumeFiles {
    * The VM loses its saved memory, because others may change the volume before the VM comes back from the trash.
    */
   release(vmId: string, disk: VolumeDisk): Promise<boolean>;
+  /**
+   * Removes the staged files of volumes that no longer arrive. If the VM has no machine, each disk that it has given up
+   * becomes `NAME.replaced`, and takes the saved memory along. Older disks have such files, and damaged volumes leave them.
+   */
+  setOthersAside(vmId: string, spec: Pick<VmSpec, "disks">): Promise<void>;
 }
 
 /** Detached volumes. A file is complete or absent, also after a crash. */

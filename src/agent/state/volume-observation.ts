@@ -72,6 +72,12 @@ export function volumesFollowed(
   };
 }
 
+/** The step may have staged a file. So another one follows, also if the VM's disks become what they were before. */
+export function volumesInterrupted(observed: VmObservation): VmObservation {
+  const none = { reports: [], instanceId: observed.machine?.instanceId, failures: 0 };
+  return { ...observed, volumes: { ...(followedVolumes(observed) ?? none), retryAtMs: 0 } };
+}
+
 export function awaitsVolume(
   observed: VmObservation,
   assignment: VmAssignment,

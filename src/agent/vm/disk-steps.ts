@@ -81,8 +81,15 @@ async function prepareCopy(context: StepContext, order: StepOrder, signal: Abort
 /** Disks from a copy or from the trash bring their snapshots along. */
 export async function useOwnDisks(context: StepContext, assignment: VmAssignment): Promise<void> {
   await activateDisks(context.environment.runtime.diskSets, assignment, context.vm.life.observed.hasDisks);
+  await setOtherFilesAside(context, assignment);
   await readDiskSets(context);
   await succeeds(readSnapshots(context));
+}
+
+/** A recovered store may have forgotten a disk that the VM has, so its files then stay as they are. */
+export async function setOtherFilesAside({ environment }: StepContext, assignment: VmAssignment): Promise<void> {
+  const { vmId, spec, recoveryTimeMs } = assignment;
+  if (recoveryTimeMs === undefined) await environment.runtime.volumes.setOthersAside(vmId, spec);
 }
 
 /** Call this before a launch. @returns what is wrong with the disks, if they are a copy on which no guest has run */

@@ -14,9 +14,9 @@ import {
   volumeDisksOf,
 } from "#model/vm/vm-volumes.ts";
 import { copyUnusable } from "../state/copy-observation.ts";
-import { needsMount, volumesFollowed, WAITING_FOR_VOLUME } from "../state/volume-observation.ts";
+import { needsMount, volumesFollowed, volumesInterrupted, WAITING_FOR_VOLUME } from "../state/volume-observation.ts";
 import { markDisksAsRun } from "./claim-disks.ts";
-import { chooseDisks } from "./disk-steps.ts";
+import { chooseDisks, setOtherFilesAside } from "./disk-steps.ts";
 import { type StepContext, unlessStopped } from "./step-context.ts";
 import type { StepOrder } from "./step-effects.ts";
 
@@ -39,9 +39,10 @@ export async function followVolumes(
   const instanceId = vm.machine?.instanceId;
   const reports: VolumeReport[] = [];
   const disks = volumeDisksOf(spec);
+  await unlessStopped(vm, setOtherFilesAside(context, assignment));
   for (const disk of disks.toSorted(outerFirst)) {
     const failure = await followDisk(context, assignment, disk, signal);
-    if (failure !== undefined && signal.aborted) return;
+    if (failure !== undefined && signal.aborted) return vm.observe(volumesInterrupted(vm.life.observed));
     reports.push({ ...doneReportOf(disk), ...failure });
   }
   const known = new Set(diskProblemsOf(disks, vm.life.observed.volumes?.reports));

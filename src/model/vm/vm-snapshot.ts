@@ -151,7 +151,10 @@ export function withDiskTags(record: SnapshotRecord, disk: string, tags: readonl
       ? { ...returned, disks: [disk, ...disks], image: undefined }
       : { ...returned, disks: [...disks, disk] };
   });
-  return { ...record, snapshots };
+  const { restoring } = record;
+  if (restoring === undefined || tags.includes(restoring.tag)) return { ...record, snapshots };
+  // An interrupted restore could never finish with this disk.
+  return { ...record, snapshots, restoring: { ...restoring, disks: restoring.disks.filter((name) => name !== disk) } };
 }
 
 /** @param image from which the root disk that leaves was made */

@@ -15,9 +15,12 @@ import { exists, withStorageErrors } from "./disks/vm-disks.ts";
 import {
   adoptStaged,
   createVolumeFiles,
+  findOtherDisks,
   pathOfDisk,
   releaseVolume,
+  removeArrivals,
   requireVolume,
+  setDiskAside,
   stagedName,
   stageVolume,
   unstageVolume,
@@ -89,6 +92,14 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
         if (await exists(pathOfDisk(files, disk.name)))
           await withStorageErrors(() => forgetSuspension(files.directory));
         return releaseVolume(files, disk);
+      }),
+    setOthersAside: async (vmId, spec) =>
+      withStorageErrors(async () => {
+        const files = filesOf(vmId);
+        await removeArrivals(files, (volume) => !spec.disks.some(({ name }) => name === volume));
+        if (parts().machines.find(vmId) !== undefined) return;
+        for (const name of await findOtherDisks(files, spec))
+          await withDisks(vmId, REASON, () => forgetSuspension(files.directory).then(() => setDiskAside(files, name)));
       }),
   };
 }

@@ -1,13 +1,20 @@
 /** The files of volumes, and their way to and from guests, as in `qemu/qemu-volumes.ts` and `qemu/disks/volume-files.ts`. */
 import { BlixardError } from "#base/errors.ts";
 import { withDiskTags } from "#model/vm/vm-snapshot.ts";
-import { isOwn, type VolumeDisk, type VolumeFile } from "#model/vm/vm-volumes.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
+import { diskNamesOf, isOwn, type VolumeDisk, type VolumeFile } from "#model/vm/vm-volumes.ts";
 import { finishSnapshotsOf } from "../change-snapshots.ts";
 import { sendVolume } from "../copy/catch-up.ts";
 import { withDescribedDisk } from "../qemu/disks/vm-description.ts";
 import type { VolumeFiles, Volumes } from "../volumes.ts";
 import type { Guest } from "./guest.ts";
-import type { DiskFile, DiskState } from "./host-files.ts";
+import {
+  type DiskFile,
+  diskNamesOf as diskFilesOf,
+  type DiskState,
+  lastDescriptionOf,
+  type VmDirectory,
+} from "./host-files.ts";
 import type { Daemon } from "./daemon.ts";
 import { diskMissing, type Host, requireUsable } from "./host-state.ts";
 import { openSession, sourceOf } from "./sessions.ts";
@@ -104,6 +111,33 @@ export function createVolumes(
     if (folder?.has(name) === true) folder.delete(`${name}.arriving`);
   }
 
+  async function setOthersAside(vmId: string, spec: Pick<VmSpec, "disks">): Promise<void> {
+    const directory = files.vms.get(vmId);
+    if (directory === undefined) return;
+    for (const name of directory.files.keys()) {
+      const [, volume] = /^(.+)\.arriving$/.exec(name) ?? [];
+      if (volume === undefined || spec.disks.some((disk) => disk.name === volume)) continue;
+      await daemon.wait("file");
+      if (files.unlink(directory.files, name)) onEvent({ kind: "erased", what: `vms/${vmId}/${name}` });
+    }
+    if (guests.has(vmId)) return;
+    const described = lastDescriptionOf(directory)?.spec.disks ?? [];
+    const names = new Set([...diskFilesOf(directory), ...described.map(({ name }) => name)]);
+    for (const name of names.difference(new Set(diskNamesOf(spec))))
+      await withDisks(vmId, () => setDiskAside(vmId, directory, name));
+  }
+
+  async function setDiskAside(vmId: string, directory: VmDirectory, name: string): Promise<void> {
+    await daemon.beforeChange();
+    directory.isSuspended = false;
+    directory.record = withDiskTags(directory.record, name, []);
+    await daemon.beforeChange();
+    const file = directory.files.get(name);
+    directory.files.delete(name);
+    if (file !== undefined) replaceFile(host, directory.files, `${name}.replaced`, file);
+    await describeDisk(daemon, vmId, name, undefined);
+  }
+
   return {
     ...createVolumeFiles(daemon),
     stage: (vmId, disk) => withDisks(vmId, () => stage(vmId, disk)),
@@ -126,6 +160,7 @@ export function createVolumes(
     mount: async (vmId) => tellGuest(vmId, () => undefined),
     unmount: async (vmId, { name }) => tellGuest(vmId, (guest) => guest.sync(name)),
     release: (vmId, disk) => withDisks(vmId, () => release(vmId, disk)),
+    setOthersAside,
   };
 }
 

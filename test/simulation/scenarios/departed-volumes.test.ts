@@ -1,6 +1,8 @@
 /** A volume that has left a VM, or has never arrived, has no effect on that VM any more. */
+import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { addTarget } from "./backup-steps.ts";
+import { restoreOlderDisks } from "./recovery.ts";
 import { type Scene, scenario } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
@@ -8,6 +10,58 @@ const FAILOVER_MS = 90_000;
 const createVolume = (scene: Scene) =>
   scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
 const detach = (scene: Scene) => scene.settle(scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] }));
+
+/** The VM fails over, gives its volume up there, and goes back to the disks that still have the volume's file. */
+async function goBackWithoutVolume(scene: Scene, verb: "stop" | "suspend"): Promise<void> {
+  await createVolume(scene);
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  await scene.change(verb, "db");
+  first.powerOff();
+  await scene.pass(FAILOVER_MS);
+  // A suspended VM has no complete copy, so it does not fail over by itself.
+  if (verb === "suspend") await restoreOlderDisks(scene, "db");
+  await scene.change("stop", "db");
+  await scene.expectVm("db", { nodeId: second.id });
+  await detach(scene);
+  first.start();
+  await scene.pass(FAILOVER_MS);
+  await restoreOlderDisks(scene, "db");
+  await scene.expectVm("db", { nodeId: first.id });
+}
+
+scenario("a new disk is empty although the VM went back to disks that had a volume with its name", async (scene) => {
+  await goBackWithoutVolume(scene, "stop");
+  const disks = [{ name: "data", sizeBytes: MEBIBYTE, kind: { case: "persistent", value: {} } } as const];
+  await scene.settle(scene.vms.updateVm({ vm: "db", spec: { disks } }));
+  await scene.change("start", "db");
+  assert.equal(scene.foundOn("data"), 0);
+});
+
+scenario("a VM boots from suspended older disks if their volume has left it meanwhile", async (scene) => {
+  await goBackWithoutVolume(scene, "suspend");
+  const { boots } = scene;
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "running" });
+  assert.equal(scene.boots, boots + 1);
+});
+
+for (const how of ["corrupt", "destroy"] as const) {
+  const volume = how === "corrupt" ? "damaged" : "missing";
+  scenario(`a stopped VM can be backed up after a ${volume} volume has left it`, async (scene) => {
+    const backups = await addTarget(scene);
+    await createVolume(scene);
+    const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+    await scene.change("stop", "db");
+    first.destroy();
+    for (const disk of second.host.storedDisks()) if (disk.path.endsWith("/data")) disk[how]();
+    scene.data.acceptDamage();
+    await scene.pass(FAILOVER_MS);
+    await scene.settle(scene.nodes.removeNode({ node: first.id, force: true }));
+    await restoreOlderDisks(scene, "db");
+    await detach(scene);
+    await backups.make("db");
+  });
+}
 
 scenario("a stopped VM can be backed up after it has failed over and given a volume up", async (scene) => {
   const backups = await addTarget(scene);
@@ -18,4 +72,20 @@ scenario("a stopped VM can be backed up after it has failed over and given a vol
   await scene.pass(FAILOVER_MS);
   await detach(scene);
   await backups.make("db");
+});
+
+scenario("an attach that is called off while the copy gets the volume leaves no file", async (scene) => {
+  await createVolume(scene);
+  await scene.createVm("writer", { volumes: ["data"] });
+  await scene.purge("writer");
+  await scene.createCopiedVm();
+  const arriving = () =>
+    scene.machines.flatMap(({ host }) => host.storedDisks()).filter(({ path }) => path.includes("/data."));
+  await scene.vms.updateVm({ vm: "db", spec: { volumes: ["data"] } });
+  await scene.until("the transfer", () => arriving().length > 0, { stepMs: 10 });
+  await detach(scene);
+  assert.deepEqual(
+    arriving().map(({ path }) => path),
+    [],
+  );
 });

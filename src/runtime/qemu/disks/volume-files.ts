@@ -9,14 +9,15 @@ import { unlessMissing } from "#base/system-error.ts";
 import { isDiskSetId } from "#model/disks/disk-set.ts";
 import { isObjectId } from "#model/names.ts";
 import { withDiskTags } from "#model/vm/vm-snapshot.ts";
-import { isOwn, type VolumeDisk, type VolumeFile } from "#model/vm/vm-volumes.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
+import { diskNamesOf, isOwn, type VolumeDisk, type VolumeFile } from "#model/vm/vm-volumes.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { VolumeFiles } from "../../volumes.ts";
 import type { VmFiles } from "./confined-qemu-img.ts";
 import { formatIfBlank } from "./file-system.ts";
 import { adoptSnapshots, changeSnapshotRecord } from "./snapshot-record.ts";
-import { describeDisk } from "./vm-description.ts";
+import { describeDisk, readLastDescription } from "./vm-description.ts";
 import {
   createDisk,
   diskFileName,
@@ -129,7 +130,7 @@ export function ensureEmptyDisk({ vmId, directory, host }: VmFiles, name: string
 
 /** Removes files that were made for the arrival of volumes. None of them is a disk. */
 export async function removeArrivals(files: VmFiles, isOver: (volume: string, name: string) => boolean): Promise<void> {
-  for (const fileName of await readdir(files.directory.guest)) {
+  for (const fileName of (await unlessMissing(readdir(files.directory.guest))) ?? []) {
     const [, name, volume = ""] = /^disk-(([^.]+)\.\w+)\.qcow2$/.exec(fileName) ?? [];
     if (name !== undefined && isOver(volume, name)) await rm(pathOfDisk(files, name), { force: true });
   }
@@ -185,4 +186,19 @@ export async function releaseVolume(files: VmFiles, disk: VolumeDisk): Promise<b
     await describeDisk(directory, name, undefined);
   });
   return exists(target);
+}
+
+/** Returns the names of the disks that the VM's directory has or describes, although the VM has given them up. */
+export async function findOtherDisks({ directory }: VmFiles, spec: Pick<VmSpec, "disks">): Promise<Set<string>> {
+  const fileNames = (await unlessMissing(readdir(directory.guest))) ?? [];
+  const described = (await readLastDescription(directory))?.spec.disks ?? [];
+  const names = [...fileNames.flatMap((fileName) => diskNameOf(fileName) ?? []), ...described.map(({ name }) => name)];
+  return new Set(names).difference(new Set(diskNamesOf(spec)));
+}
+
+export async function setDiskAside(files: VmFiles, name: string): Promise<void> {
+  const path = pathOfDisk(files, name);
+  await changeSnapshotRecord(files.directory, (record) => withDiskTags(record, name, []));
+  await unlessMissing(rename(path, path + REPLACED).then(() => syncDirectory(files.directory.guest)));
+  await describeDisk(files.directory, name, undefined);
 }

@@ -16,9 +16,17 @@ import { changeSnapshots } from "../../change-snapshots.ts";
 import { inspectDisk, qemuImgOnDisk } from "../disks/confined-qemu-img.ts";
 import { createDiskSets } from "../disks/disk-sets.ts";
 import { replaceRootDisk } from "../disks/root-disk.ts";
-import { descriptionOf, writeVmDescription } from "../disks/vm-description.ts";
+import { changeSnapshotRecord } from "../disks/snapshot-record.ts";
+import { describeDisk, descriptionOf, writeVmDescription } from "../disks/vm-description.ts";
 import { createDisk, exists, readVirtualSize } from "../disks/vm-disks.ts";
-import { createVolumeFiles, releaseVolume, requireVolume, stageVolume } from "../disks/volume-files.ts";
+import {
+  createVolumeFiles,
+  findOtherDisks,
+  releaseVolume,
+  requireVolume,
+  setDiskAside,
+  stageVolume,
+} from "../disks/volume-files.ts";
 import { openSnapshotDisks } from "./snapshot-disks.ts";
 
 const MEBIBYTE = 2 ** 20;
@@ -157,6 +165,23 @@ test("if a restored store has forgotten that the VM has a volume, attaching it a
     await readVirtualSize(join(vm.files.directory.guest, "disk-data.qcow2.replaced"), "qcow2"),
     2 * MEBIBYTE,
   );
+});
+
+test("a volume that the VM has given up is kept aside, and holds up no interrupted restore", async (t) => {
+  const vmsDir = await createHost(t);
+  const vm = await createVm(vmsDir, "db");
+  await vm.attach(0);
+  await describeDisk(vm.files.directory, "data", data(0));
+  await vm.snapshot("create", "before");
+  await vm.write("root", 2);
+  await changeSnapshotRecord(vm.files.directory, (record) => ({ ...record, restoring: record.snapshots[0] }));
+  assert.deepEqual([...(await findOtherDisks(vm.files, { disks: [data(0)] }))], []);
+  assert.deepEqual([...(await findOtherDisks(vm.files, { disks: [] }))], ["data"]);
+  for (const _ of [1, 2]) await setDiskAside(vm.files, "data");
+  assert.deepEqual([...(await findOtherDisks(vm.files, { disks: [] }))], []);
+  assert.ok((await createDiskSets(vmsDir, async () => {}).listDisks("db")).includes("data.replaced"));
+  await vm.snapshot("create", "after");
+  assert.equal(await vm.read("root"), 1);
 });
 
 test("a directory whose only data is a staged volume is kept as a disk set", async (t) => {
