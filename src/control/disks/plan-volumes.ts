@@ -110,7 +110,11 @@ function chooseNodes(
     data.diskSets.filter((file) => file.state === state).map(({ nodeId }) => nodeId);
   const isAwaited = user?.disk.volume.state === "waiting" || user?.disk.volume.state === "arriving";
   const own = view.node((isAwaited && user.vm.placement?.nodeId) || "");
-  const holders = [...nodesWith("current"), ...nodesWith("receiving")].filter((id) => isGoodNode(view.node(id)));
+  // The VM's node may be unable to reach it, and the VM gets no new copy before the volume has left.
+  const copy = user?.vm.placement?.diskCopy;
+  const lastResort = copy?.state === "ended" ? copy.toNodeId : undefined;
+  const receivers = nodesWith("receiving").filter((id) => id !== lastResort);
+  const holders = [...nodesWith("current"), ...receivers].filter((id) => isGoodNode(view.node(id)));
   const chosen = [...new Set([...(own?.alive === true ? [own.id] : []), ...holders])].slice(0, copies);
   if (chosen.length === copies) return chosen;
   const space = free();
@@ -122,12 +126,15 @@ function chooseNodes(
   const roomOf = ({ id }: Node): number => space.get(id) ?? 0;
   // It has reserved the space already.
   const hasCopy = ({ id }: Node): boolean => id === completeDiskCopy(user?.vm.placement)?.toNodeId;
+  const hasRoom = (node: Node): boolean =>
+    hasCopy(node) || nodesWith("receiving").includes(node.id) || roomOf(node) >= sizeBytes;
+  const rankOf = (node: Node): number => Number(hasCopy(node)) - Number(node.id === lastResort);
   const others = view
     .nodes()
     .filter((node) => isGoodNode(node) && !node.cordoned && node.apiAddress !== undefined)
     .filter((node) => node.driver === source?.driver)
-    .filter((node) => !chosen.includes(node.id) && (hasCopy(node) || roomOf(node) >= sizeBytes))
-    .toSorted((left, right) => Number(hasCopy(right)) - Number(hasCopy(left)) || roomOf(right) - roomOf(left))
+    .filter((node) => !chosen.includes(node.id) && hasRoom(node))
+    .toSorted((left, right) => rankOf(right) - rankOf(left) || roomOf(right) - roomOf(left))
     .slice(0, copies - chosen.length);
   for (const node of others) space.set(node.id, roomOf(node) - sizeBytes);
   return [...chosen, ...others.map(({ id }) => id)];

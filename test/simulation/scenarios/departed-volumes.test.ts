@@ -89,3 +89,24 @@ scenario("an attach that is called off while the copy gets the volume leaves no 
     [],
   );
 });
+
+scenario("a volume that leaves goes to another node if it cannot reach the node of the VM's copy", async (scene) => {
+  await createVolume(scene);
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  await scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] });
+  await scene.pass(1000);
+  scene.cluster.network.cut([first.id], [second.id]);
+  await scene.pass(FAILOVER_MS);
+  const { status } = await scene.volumes.getVolume({ name: "data" });
+  assert.partialDeepStrictEqual(status, { state: "detached", hasAllCopies: true });
+});
+
+scenario("a VM gets a new copy if a node is lost while it gets the volume that has left the VM", async (scene) => {
+  await createVolume(scene);
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  await scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] });
+  await scene.pass(1000);
+  second.powerOff();
+  await scene.pass(FAILOVER_MS);
+  await scene.expectVm("db", { diskCopy: { state: "complete", nodeId: scene.otherThan(first, second).id } });
+});
