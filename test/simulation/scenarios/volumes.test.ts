@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import { volumeCopyMissing, volumeSize } from "#gen/telemetry/metrics.ts";
 import { VOLUME_CHANNEL } from "#runtime/other-hosts.ts";
-import { STORE_PREFIX, vmKey } from "#store/kv/keys.ts";
+import { placementKey, STORE_PREFIX, vmKey } from "#store/kv/keys.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { allowGoingBack } from "../workload/permits.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
@@ -386,9 +386,10 @@ scenario("a snapshot of a stopped VM contains a new volume that no guest has had
   assert.deepEqual(snapshot?.disks.toSorted(), ["data", "own"]);
 });
 
-scenario("an attach takes four writes, and only the user's changes the VM's spec", { nodes: 1 }, async (scene) => {
-  await createDetached(scene, 1);
-  const { id } = await scene.createVm("db", WITH_DISK);
+/** Says which records each write of an attach changes. */
+async function writesOfAttach(scene: Scene, copies: number) {
+  await createDetached(scene, copies);
+  const { id } = await scene.createVm("db", { ...WITH_DISK, diskCopies: copies });
   const { store } = scene.cluster;
   const { revision: before } = await store.range(STORE_PREFIX);
   const written = new Map<bigint, string[]>();
@@ -403,11 +404,34 @@ scenario("an attach takes four writes, and only the user's changes the VM's spec
   }
   await Promise.all([watch(), scene.settle(attach(scene, "db")).then(() => over.abort())]);
   assert.equal((await volumeOf(scene)).state, "attached");
-  assert.deepEqual(
-    [...written.values()].map((keys) => keys.includes(vmKey(id))),
-    [true, false, false, false],
-  );
+  return [...written.values()].map((keys) => ({
+    hasSpec: keys.includes(vmKey(id)),
+    hasPlacement: keys.includes(placementKey(id)),
+    hasVolume: keys.some((key) => key.includes("/objects/volume/")),
+  }));
+}
+
+const USER = { hasSpec: true, hasPlacement: false, hasVolume: false };
+const ARRIVING = { hasSpec: false, hasPlacement: true, hasVolume: false };
+const ATTACHED = { hasSpec: false, hasPlacement: true, hasVolume: true };
+const STATUS = { hasSpec: false, hasPlacement: false, hasVolume: false };
+
+scenario("an attach takes four writes, and only the user's changes the VM's spec", { nodes: 1 }, async (scene) => {
+  assert.deepEqual(await writesOfAttach(scene, 1), [USER, ARRIVING, ATTACHED, STATUS]);
 });
+
+scenario(
+  "with two copies, an attach takes the same four writes, and three to clean up",
+  { nodes: 2 },
+  async (scene) => {
+    const writes = await writesOfAttach(scene, 2);
+    // The leader marks the earlier files as obsolete, and each node reports that its file is gone.
+    const steps = writes.filter(({ hasVolume, hasPlacement }) => hasPlacement || !hasVolume);
+    assert.deepEqual(steps, [USER, ARRIVING, ATTACHED, STATUS]);
+    assert.deepEqual(writes.slice(0, 3), [USER, ARRIVING, ATTACHED]);
+    assert.equal(writes.length, 7);
+  },
+);
 
 scenario("a volume leaves a VM whose copy is unusable because another of its disks is damaged", async (scene) => {
   await createVolume(scene, 2);
