@@ -99,8 +99,9 @@ export async function chooseDisks(context: StepContext, assignment: VmAssignment
   const { diskSets } = runtime;
   const { vmId, spec } = assignment;
   const { hasDisks, lastExit } = vm.life.observed;
-  // The volume that needed the copy may have left since the failover.
-  const hadCopies = spec.diskCopies > 1 || (await diskSets.readLabel(vmId))?.hasRun === false;
+  // The volume that needed the copy may have left since. A copy from the trash is still idle.
+  const labels = [await diskSets.readLabel(vmId), ...(await diskSets.listIdle(vmId))];
+  const hadCopies = spec.diskCopies > 1 || labels.some((label) => label?.hasRun === false);
   await useOwnDisks(context, assignment);
   const mayBeCopy = hadCopies && (hasDisks || assignedDiskSet(assignment)?.hasData === true) && lastExit === undefined;
   const isCopy = mayBeCopy && (await diskSets.readLabel(vmId))?.hasRun !== true;

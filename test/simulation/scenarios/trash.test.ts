@@ -1,5 +1,6 @@
 /** VMs come back from the trash after they were deleted or forgotten at an awkward moment. */
 import assert from "node:assert/strict";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { TRASH_MS } from "#model/disks/disk-set.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { adoptOrphan, listItems, restoreFromTrash, saveStore } from "./recovery.ts";
@@ -82,4 +83,24 @@ scenario("a store from the middle of a deletion keeps disks that were restored s
   for (const machine of scene.machines) machine.start();
   await scene.pass(80_000);
   assert.partialDeepStrictEqual(await listItems(scene, "found"), [{ name: "db" }]);
+});
+
+scenario("a VM that is restored onto a damaged copy does not start from it", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"], diskCopies: 1 });
+  await scene.change("stop", "db");
+  await scene.change("delete", "db");
+  await scene.settle(scene.volumes.deleteVolume({ name: "data" }));
+  first.powerOff();
+  await scene.pass(60_000);
+  await scene.settle(scene.nodes.removeNode({ node: first.id, force: true }));
+  for (const disk of second.host.storedDisks()) if (disk.path.endsWith("/own")) disk.corrupt();
+  scene.data.acceptDamage();
+  // The node learns of the restore and of the start at once, so the copy is still idle.
+  second.killDaemon();
+  await scene.client(TrashService).restoreFromTrash({ item: "db" });
+  await scene.vms.startVm({ vm: "db" });
+  second.start();
+  await scene.pass();
+  await scene.expectVm("db", { state: "failed", reason: "copy_unusable", nodeId: second.id });
 });
