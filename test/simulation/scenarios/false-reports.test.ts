@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { newDiskSetId } from "#model/disks/disk-set.ts";
 import { imagesOfNode } from "#control/access/node-rights.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { nameOf } from "#kinds/kind.ts";
 import { dataOf, volumeKind } from "#kinds/volume.ts";
 import { liveDisksOn } from "#model/vm/move-vm.ts";
@@ -136,4 +137,23 @@ scenario("the node of a VM cannot make its record grow without end", async (scen
     await report(scene, { vmId, epoch: 1, hasDisks: true, diskSets: [{ id, state: "idle", hasRun: true }] });
   }
   assert.equal(readPlacement().diskSets.length, 16);
+});
+
+scenario("a purge of invented disks of a deleted VM does not make its silent guest count as booted", async (scene) => {
+  await scene.nodes.cordonNode({ node: THIEF });
+  const { first } = await scene.createCopiedVm({ bootTimeout: { seconds: 30n } });
+  const { id: vmId } = await scene.vm("db");
+  const diskSets = [{ id: newDiskSetId(1), state: "idle", hasRun: true }] as const;
+  await report(scene, { vmId, epoch: 0, orphan: { description: undefined, diskBytes: 0 }, diskSets });
+  scene.quirks.silentGuests = true;
+  first.powerOff();
+  await scene.pass(30_000);
+  await scene.change("delete", "db");
+  first.start();
+  await scene.settle(scene.client(TrashService).purgeFromTrash({ item: diskSets[0].id }));
+  await restoreFromTrash(scene, "db");
+  await scene.change("start", "db");
+  await scene.until("a copy", async () => (await scene.vm("db")).diskCopy?.state === "complete");
+  await scene.pass();
+  assert.partialDeepStrictEqual(await listOlderDisks(scene, "db"), [{ nodeId: first.id }]);
 });
