@@ -15,7 +15,7 @@ import { moveVm, newPlacement } from "#model/vm/move-vm.ts";
 import { followDiskReports } from "#model/vm/vm-disk-sets.ts";
 import { parseDiskName } from "#model/vm/vm-disk.ts";
 import { nextEpoch } from "#model/vm/vm-placement.ts";
-import type { VmDescription, VmIntent } from "#model/vm/vm.ts";
+import type { VmDescription, VmIntent, VmSettings } from "#model/vm/vm.ts";
 import { findVm, lookUpImage } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { OrphanEntry, TrashEntry, VmEntry, VolumeEntry } from "#store/cache/trash-content.ts";
@@ -73,7 +73,9 @@ function restoreVolume(
     throw new BlixardError(code, message, { field: "newName", hint: OTHER_NAME });
   }
   const kept = withData(volume, { deletion: undefined, diskSets: expireWithOwner(dataOf(volume).diskSets, undefined) });
-  const after = { ...continueVolumeFrom(kept, set, timeMs), metadata: { ...volume.metadata, project, name } };
+  const appliedFrom = hasSameName(item, { project, name }) ? volume.metadata.appliedFrom : "";
+  const metadata = { ...volume.metadata, project, name, appliedFrom };
+  const after = { ...continueVolumeFrom(kept, set, timeMs), metadata };
   return { kind: "volume", answer: { ...item, name }, before: volume, after };
 }
 
@@ -82,8 +84,14 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
   const { timeMs } = restore;
   const { free, missing } = findOwnVolumes(view, deleted, restore.project);
   const spec = { ...deleted.spec, volumes: free };
+  const fresh = intentFrom(view, deleted.id, { ...deleted, vmName: deleted.name, spec }, restore);
+  const pending = pendingSettingsOf(deleted, fresh);
+  if (pending !== undefined) requireHostAccess({ principal: restore.principal, view }, pending.spec);
   const intent = {
-    ...intentFrom(view, deleted.id, { ...deleted, vmName: deleted.name, spec }, restore),
+    ...fresh,
+    pending,
+    appliedFrom: hasSameName(item, fresh) ? deleted.appliedFrom : undefined,
+    secretReferences: deleted.secretReferences,
     isNodeLossDefault: deleted.isNodeLossDefault,
     generation: deleted.generation + 1,
     origin: deleted.origin,
@@ -98,8 +106,22 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
     destination,
     undefined,
   );
-  const answer = { ...item, name: intent.name, missingVolumes: missing };
+  const droppedPendingSettings = deleted.pending !== undefined && pending === undefined;
+  const answer = { ...item, name: intent.name, missingVolumes: missing, droppedPendingSettings };
   return { kind: "vm", answer, intent, write: { records: recordsOf(view, intent.id), placement, timeMs } };
+}
+
+/** Another image may be gone by now, and a new root disk would erase the one that the user wants back. */
+function pendingSettingsOf({ pending, ...deleted }: VmIntent, restored: VmIntent): VmSettings | undefined {
+  if (pending?.imageDigest !== deleted.imageDigest || pending.rootResetTimeMs !== deleted.rootResetTimeMs)
+    return undefined;
+  const { image, volumes } = restored.spec;
+  return { ...pending, isImageShared: restored.isImageShared, spec: { ...pending.spec, image, volumes } };
+}
+
+/** A file owns only what keeps its name. It does not declare another one, so `apply --prune` would delete that. */
+function hasSameName(before: Pick<VmIntent, "project" | "name">, after: Pick<VmIntent, "project" | "name">): boolean {
+  return before.project === after.project && before.name === after.name;
 }
 
 /** It looks for them by ID, because another volume may have the name by now. The results are as in `spec.volumes`. */

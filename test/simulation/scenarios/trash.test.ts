@@ -1,7 +1,11 @@
 /** VMs come back from the trash after they were deleted or forgotten at an awkward moment. */
 import assert from "node:assert/strict";
+import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { TRASH_MS } from "#model/disks/disk-set.ts";
+import type { Request } from "../workload/calls.ts";
+import { importRequests } from "../workload/object-operations.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { adoptOrphan, listItems, restoreFromTrash, saveStore } from "./recovery.ts";
 import { type Scene, scenario, WITH_DISK } from "./scene.ts";
@@ -103,4 +107,63 @@ scenario("a VM that is restored onto a damaged copy does not start from it", asy
   second.start();
   await scene.pass();
   await scene.expectVm("db", { state: "failed", reason: "copy_unusable", nodeId: second.id });
+});
+
+scenario("a restored VM starts with the settings that were pending", ONE, async (scene) => {
+  await createVmWithVolume(scene);
+  await scene.settle(scene.vms.updateVm({ vm: "db", spec: { vcpus: 2 } }));
+  await scene.change("delete", "db");
+  await scene.settle(scene.volumes.deleteVolume({ name: "data" }));
+  await restoreFromTrash(scene, "db");
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "running", spec: { vcpus: 2 } });
+});
+
+scenario("a restore does not need a pending image, and says that it drops those settings", ONE, async (scene) => {
+  const images = scene.client(ImageService);
+  await images.importImage(ReadableStream.from(importRequests("disk", "default")));
+  await scene.createVm("db", WITH_DISK);
+  await scene.settle(scene.vms.updateVm({ vm: "db", spec: { image: "disk" } }));
+  await scene.change("delete", "db");
+  await images.deleteImage({ name: "disk" });
+  const { item } = await scene.settle(scene.client(TrashService).restoreFromTrash({ item: "db" }));
+  assert.partialDeepStrictEqual(item, { droppedPendingSettings: true });
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "running", spec: { image: "small" } });
+});
+
+scenario("a file still owns what is restored, unless that gets another name", ONE, async (scene) => {
+  const messages: Request<typeof ApplyService.method.apply>[] = [
+    { message: { case: "header", value: { name: "shop.toml", set: "shop" } } },
+    {
+      message: {
+        case: "declarations",
+        value: {
+          items: [
+            { name: "db", content: { case: "vm", value: { spec: { image: "small", ...WITH_DISK } } } },
+            {
+              name: "data",
+              content: { case: "object", value: { kind: "volume", spec: { sizeBytes: String(MEBIBYTE) } } },
+            },
+          ],
+        },
+      },
+    },
+  ];
+  await scene.settle(scene.client(ApplyService).apply(ReadableStream.from(messages)));
+  await scene.createVm("writer", { volumes: ["data"] });
+  await scene.purge("writer");
+  for (const [suffix, owner] of [
+    ["", "set shop"],
+    ["-old", ""],
+  ]) {
+    await scene.change("delete", "db");
+    await scene.settle(scene.volumes.deleteVolume({ name: "data" }));
+    for (const name of ["db", "data"]) await restoreFromTrash(scene, name, name + suffix);
+    const restored = [await scene.vm(`db${suffix}`), await scene.volumes.getVolume({ name: `data${suffix}` })];
+    assert.deepEqual(
+      restored.map(({ metadata }) => metadata?.appliedFrom),
+      [owner, owner],
+    );
+  }
 });
