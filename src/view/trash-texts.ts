@@ -26,7 +26,7 @@ export function keptDataText(data: Pick<TrashItem, "state" | "nodeIds" | "time" 
 /** Says what a user gives up with a restore. It is undefined if nothing is lost. */
 export function restoreLossText(item: TrashItem): string | undefined {
   const { kind, state, reason, time, nodeIds } = item;
-  if (state === "orphaned" || (state === "deleted" && reason === "")) return undefined;
+  if (state === "orphaned" || (state === "deleted" && reason === "")) return newerDataText(item);
   const sentences = [
     `This restores ${ownerText(item)} from its data on ${nodeIds[0]} (${reason}).`,
     state === "found"
@@ -40,6 +40,16 @@ export function restoreLossText(item: TrashItem): string | undefined {
     );
   }
   return sentences.join(" ");
+}
+
+function newerDataText(item: TrashItem): string | undefined {
+  const { nodeIds, foundNodeIds } = item;
+  if (foundNodeIds.length === 0) return undefined;
+  return [
+    `This restores ${ownerText(item)} from its data on ${nodeIds[0]}.`,
+    `Its other data on ${foundNodeIds.join(" and ")} may be newer.`,
+    "After the restore, the trash lists that as found, and you can restore it instead.",
+  ].join(" ");
 }
 
 const purgeRisks: Readonly<Record<string, string>> = {

@@ -23,6 +23,7 @@ const differing = { ...older, state: "differing" };
 const found = { ...older, id: "set-2", state: "found", nodeIds: ["node-3"] };
 const orphan = { ...deleted, state: "orphaned", reason: "it has no record" };
 const unnamed = { ...orphan, id: "vm-2", ownerId: "vm-2", name: "" };
+const doubtful = { ...orphan, foundNodeIds: ["node-2"] };
 const inShop = { ...orphan, id: "vm-3", ownerId: "vm-3", name: "cart", project: "shop" };
 const withoutYes = [{ terminal: true, input: ["\n"] }, { terminal: true }, { input: ["y\n"] }];
 
@@ -82,6 +83,12 @@ describe("trash restore", () => {
     assert.deepEqual((await run("restore --all-orphans --project shop", items)).calls, ["restore vm-3 shop"]);
   });
 
+  test("warns of an orphan whose other disks may be newer", async () => {
+    const { calls, io } = await run("restore --all-orphans", [doubtful]);
+    assert.deepEqual(calls, ["restore vm-1 default"]);
+    assert.match(io.errors, /VM web from its data on node-1\. Its other data on node-2 may be newer/);
+  });
+
   test("takes either one item or all orphans", async () => {
     for (const rest of ["", " web --all-orphans", " --all-orphans --as x", " --all-orphans --operation-id x"]) {
       assert.equal((await run(`restore${rest}`, [orphan])).exitCode, 2);
@@ -95,7 +102,14 @@ test("trash purge asks about a deleted item only on a terminal", async () => {
 });
 
 const risky = {
-  restore: [older, differing, found, { ...older, kind: "volume" }, { ...deleted, reason: "only older data is left" }],
+  restore: [
+    older,
+    differing,
+    found,
+    doubtful,
+    { ...older, kind: "volume" },
+    { ...deleted, reason: "only older data is left" },
+  ],
   purge: [older, differing, found, orphan],
 };
 

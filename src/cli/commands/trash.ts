@@ -130,6 +130,8 @@ async function restoreOrphans(context: CommandContext, selection: { readonly all
   const orphans = (await listItems(context, selection)).filter(({ state }) => state === "orphaned");
   if (orphans.length === 0 && printer.format === "table") await printer.lines(["There is no orphan to restore."]);
   for (const orphan of orphans) {
+    const doubt = restoreLossText(orphan);
+    if (doubt !== undefined && canRestore(orphan)) await printer.warn(doubt);
     if (canRestore(orphan)) await restore(context, { item: orphan.id, project: orphan.project });
     else await printer.warn(`${ownerText(orphan)} stays in the trash, because its settings are unknown`);
   }

@@ -80,7 +80,8 @@ function* listSets(
     .toSorted((left, right) => Number(isComplete(left)) - Number(isComplete(right)) || rankOf(left) - rankOf(right));
   const best = sets.at(-1);
   if (best === undefined) return;
-  const deleted = { id: owner.ownerId, state: "deleted", reason: "", timeMs: deleteTimeMs };
+  const foundNodeIds = [...new Set(single.map(({ nodeId }) => nodeId))];
+  const deleted = { id: owner.ownerId, state: "deleted", reason: "", timeMs: deleteTimeMs, foundNodeIds };
   if (!isReachable(best) || !isComplete(best))
     yield toListed(owner, sets, { ...deleted, reason: "no node of the cluster has its data" });
   else if (best.state === "current") yield toListed(owner, sets, deleted);
@@ -99,7 +100,13 @@ function isComplete(set: DiskSet): boolean {
 function toListed(
   owner: Owner,
   sets: readonly DiskSet[],
-  { id, state, reason, timeMs }: Cause & Pick<TrashItem, "id" | "state">,
+  {
+    id,
+    state,
+    reason,
+    timeMs,
+    foundNodeIds = [],
+  }: Cause & Pick<TrashItem, "id" | "state"> & { foundNodeIds?: string[] },
 ): Listed {
   const expiryTimeMs = sets.at(-1)?.expiryTimeMs;
   const nodeIds = [...new Set(sets.map(({ nodeId }) => nodeId).toReversed())];
@@ -109,6 +116,7 @@ function toListed(
     state,
     reason,
     nodeIds,
+    foundNodeIds,
     time: timeToMessage(timeMs),
   });
   if (expiryTimeMs !== undefined) item.purgeTime = timeToMessage(expiryTimeMs);
@@ -129,6 +137,8 @@ export function* listOrphans(view: StoreView): Generator<OrphanEntry> {
   for (const [vmId, reports] of Map.groupBy(unknown, (status) => status.vmId)) {
     const orphan = reports.reduce((best, next) => (rankOf(next) > rankOf(best) ? next : best));
     const { description, diskBytes = 0 } = orphan.orphan ?? {};
+    // Nothing says on which node the guest has run last.
+    const rivals = reports.filter((other) => other !== orphan && other.diskSets?.some(({ hasRun }) => hasRun));
     const item = create(TrashItemSchema, {
       kind: "vm",
       id: vmId,
@@ -139,6 +149,7 @@ export function* listOrphans(view: StoreView): Generator<OrphanEntry> {
       reason: `the cluster has no record of this VM, which is ${orphan.state}`,
       sizeBytes: BigInt(diskBytes),
       nodeIds: [orphan.nodeId],
+      foundNodeIds: rivals.map(({ nodeId }) => nodeId),
       time: timeToMessage(orphan.stateTimeMs),
     });
     yield { kind: "orphan", item, orphan };

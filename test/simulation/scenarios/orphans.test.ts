@@ -4,6 +4,7 @@ import { describe } from "node:test";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
+import { restoreLossText } from "#view/trash-texts.ts";
 import { giveUp } from "../workload/permits.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import {
@@ -213,3 +214,38 @@ for (const forgotten of ["stop", "restart"] as const) {
     },
   );
 }
+
+scenario("a user is warned before a restore takes one of two orphans on which guests have run", TWO, async (scene) => {
+  const forget = await prepareForgetting(scene);
+  const { first, second } = await scene.createCopiedVm();
+  first.powerOff();
+  await scene.pass(90_000);
+  await scene.change("stop", "db");
+  await forget();
+  const [item = assert.fail()] = await listItems(scene, "orphaned");
+  const other = item.nodeIds[0] === first.id ? second : first;
+  assert.match(restoreLossText(item) ?? "", new RegExp(`data on ${other.id} may be newer`));
+});
+
+scenario("the copy of an orphan causes no warning", TWO, async (scene) => {
+  const forget = await prepareForgetting(scene);
+  await scene.createCopiedVm();
+  await scene.change("stop", "db");
+  await forget();
+  assert.deepEqual((await listItems(scene, "orphaned")).map(restoreLossText), [undefined]);
+});
+
+scenario("a user is warned before a restore takes a deleted VM whose found disks are newer", TWO, async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  await scene.change("stop", "db");
+  const forget = await prepareForgetting(scene);
+  first.powerOff();
+  await scene.pass(90_000);
+  await scene.change("start", "db");
+  await scene.change("stop", "db");
+  await forget();
+  await scene.change("delete", "db");
+  assert.partialDeepStrictEqual(await listItems(scene, "found"), [{ nodeIds: [second.id] }]);
+  const [item = assert.fail()] = await listItems(scene, "deleted");
+  assert.match(restoreLossText(item) ?? "", new RegExp(`data on ${second.id} may be newer`));
+});
