@@ -6,8 +6,8 @@
  * data for longer. A set is deleted in these cases, and in no other:
  *
  * 1. It never became complete, and nobody writes to it any more.
- * 2. It is older, and its successor has proved good.
- * 3. It has expired: its owner was deleted a day ago, or a user has purged it.
+ * 2. It is older, and its successor has proved good: that has all its copies, and a VM has booted from it.
+ * 3. It has expired: its owner was deleted a day ago, or a user has purged it. A found set expires only by a purge.
  * 4. Its owner has more than eight older sets, and it is neither among the first four nor the last four.
  *
  * The rule has these limits:
@@ -56,6 +56,7 @@ export interface DiskSet {
   readonly reason: string;
   /** It has had this state since then. An older set lacks what was written later. */
   readonly timeMs: number;
+  /** Only a deletion of its owner or a purge sets it: to a time, to `PURGED`, or to `NOTHING_TO_KEEP`. */
   readonly expiryTimeMs?: number | undefined;
   /** Its files must exist. Otherwise, its node creates them. */
   readonly hasData: boolean;
@@ -114,7 +115,10 @@ export function expireWithOwner(sets: readonly DiskSet[], expiryTimeMs: number |
 
 /** This expiry has passed on every clock. It means that a user has given the data up. */
 export const PURGED = 1;
-/** This one has passed, too. The store knows of no data that is worth keeping, but it may have forgotten some. */
+/**
+ * This one has passed, too. A deleted VM gets it if it has no persistent disk of its own. Nobody has given data up, so a
+ * node still keeps a disk that a recovered store has forgotten.
+ */
 export const NOTHING_TO_KEEP = 2;
 
 /** A user gives the set up, whatever has run on it. */
