@@ -266,10 +266,11 @@ async function recover(parts: RuntimeParts): Promise<readonly RecoveredMachine[]
   const client = await host.client();
   const recovered = await machines.recover(client, parts.probes.takeOut(await client.list()));
   await parts.backups.recover();
-  for (const { vmId } of recovered) {
-    // If this fails, it is repeated before the next start or change.
+  for (const { vmId, kind } of recovered) {
+    // If this fails, it is repeated before the next start or change. A restore waits for those, which know the copy.
     const warning = "could not complete a change of a VM's snapshots";
-    tasks.run({ name: "vm_snapshots", vmId, warning }, () => inOrder(vmId, () => recoverSnapshots(parts, vmId)));
+    if (kind === "running")
+      tasks.run({ name: "vm_snapshots", vmId, warning }, () => inOrder(vmId, () => recoverSnapshots(parts, vmId)));
     // If this fails, the next template of the guest or its removal does it.
     const discard = (): Promise<void> => discardCapture(machines.find(vmId), vmDirectoryOf(vmsDir, vmId), host.clock);
     tasks.run({ name: "template", vmId }, () => captures(vmId, discard));

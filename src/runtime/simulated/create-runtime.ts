@@ -114,8 +114,8 @@ async function recover(parts: Parts): Promise<readonly RecoveredMachine[]> {
     if (guest.state === "arriving") guest.end("start_failed");
     else if (!guest.hasBegun) await beginGuest(daemon, guest);
   }
-  // If this fails, it is repeated before the next start or change.
-  for (const { vmId } of recovered) {
+  // If this fails, it is repeated before the next start or change. A restore waits for those, which know the copy.
+  for (const { vmId } of found) {
     inOrder(vmId, () => finishSnapshots(openSnapshotDisks(daemon, vmId))).catch(() => undefined);
   }
   return recovered;

@@ -1,0 +1,33 @@
+/** Snapshots meet crashes, copies and volumes. */
+import assert from "node:assert/strict";
+import { isDeepStrictEqual } from "node:util";
+import { succeeds } from "#base/waiting.ts";
+import { MEBIBYTE } from "../workload/operation.ts";
+import { allowGoingBack } from "../workload/permits.ts";
+import { contentsOn, type Scene, scenario } from "./scene.ts";
+
+const RESTORE = { vm: "db", name: "before", operationId: "the-restore" };
+
+/** The daemon of a stopped VM with a copy restarts when the first of its two disks is back at the snapshot. */
+async function interruptRestore(scene: Scene) {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  await scene.settle(scene.vms.createVmSnapshot({ vm: "db", name: "before" }));
+  await scene.change("stop", "db");
+  const contents = contentsOn(first);
+  allowGoingBack([...scene.ledger.disks.values()]);
+  const restore = succeeds(scene.vms.restoreVmSnapshot(RESTORE));
+  await scene.until("its first disk", () => !isDeepStrictEqual(contentsOn(first), contents), { stepMs: 1 });
+  first.killDaemon();
+  first.start();
+  await scene.settle(restore);
+  await scene.expectVm("db", { nodeId: first.id });
+  return { first, second };
+}
+
+scenario("a restore that is repeated after a crash also reaches the copy", async (scene) => {
+  const { first, second } = await interruptRestore(scene);
+  await scene.settle(scene.vms.restoreVmSnapshot(RESTORE));
+  assert.equal((await scene.vm("db")).diskCopy?.state, "complete");
+  assert.deepEqual(contentsOn(second), contentsOn(first));
+});
