@@ -137,9 +137,9 @@ export function planDeletion(record: SnapshotRecord, change: SnapshotChange, tim
 
 /** The disk has another file now, with these snapshots in it. Without tags, that also holds for a disk that has left. */
 export function withDiskTags(record: SnapshotRecord, disk: string, tags: readonly string[]): SnapshotRecord {
+  const without = (names: readonly string[]) => names.filter((name) => name !== disk);
   const snapshots = record.snapshots.map((snapshot) => {
     const { disks, missingDisks = [], tag } = snapshot;
-    const without = (names: readonly string[]) => names.filter((name) => name !== disk);
     if (!tags.includes(tag)) {
       return disks.includes(disk)
         ? { ...snapshot, disks: without(disks), missingDisks: [...missingDisks, disk] }
@@ -153,8 +153,8 @@ export function withDiskTags(record: SnapshotRecord, disk: string, tags: readonl
   });
   const { restoring } = record;
   if (restoring === undefined || tags.includes(restoring.tag)) return { ...record, snapshots };
-  // An interrupted restore could never finish with this disk.
-  return { ...record, snapshots, restoring: { ...restoring, disks: restoring.disks.filter((name) => name !== disk) } };
+  // Otherwise, the restore could never finish, and the VM could never start.
+  return { ...record, snapshots, restoring: { ...restoring, disks: without(restoring.disks) } };
 }
 
 /** @param image from which the root disk that leaves was made */

@@ -6,6 +6,7 @@ import { MEBIBYTE } from "../workload/operation.ts";
 import { allowGoingBack } from "../workload/permits.ts";
 import { contentsOn, type Scene, scenario } from "./scene.ts";
 
+const FAILOVER_MS = 90_000;
 const RESTORE = { vm: "db", name: "before", operationId: "the-restore" };
 
 /** The daemon of a stopped VM with a copy restarts when the first of its two disks is back at the snapshot. */
@@ -30,4 +31,13 @@ scenario("a restore that is repeated after a crash also reaches the copy", async
   await scene.settle(scene.vms.restoreVmSnapshot(RESTORE));
   assert.equal((await scene.vm("db")).diskCopy?.state, "complete");
   assert.deepEqual(contentsOn(second), contentsOn(first));
+});
+
+scenario("a VM starts from its copy although a volume has left since a restore was interrupted", async (scene) => {
+  const { first, second } = await interruptRestore(scene);
+  await scene.settle(scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] }));
+  first.powerOff();
+  await scene.pass(FAILOVER_MS);
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "running", nodeId: second.id });
 });

@@ -127,8 +127,8 @@ async function dropOtherFiles(copy: KeptCopy): Promise<void> {
   await removeArrivals(files, (volume) => isUnknown(incomingName(volume)));
   const fileNames = disks.map(({ name }) => diskFileName(name));
   for (const name of (await recordCopy(files.directory, fileNames)).flatMap((file) => diskNameOf(file) ?? [])) {
-    await rm(pathOfDisk(files, name), { force: true });
     await changeSnapshotRecord(files.directory, (record) => withDiskTags(record, name, []));
+    await rm(pathOfDisk(files, name), { force: true });
   }
 }
 
