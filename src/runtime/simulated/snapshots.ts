@@ -17,7 +17,8 @@ export function openSnapshotDisks(daemon: Daemon, vmId: string, around?: AroundS
   const list = (): string[] => diskNamesOf(files.vms.get(vmId));
 
   async function change(action: "take" | "discard", tag: string): Promise<void> {
-    if (guest === undefined) return changeFiles(daemon, vmId, list(), action, tag);
+    const atRest = list().filter((name) => guest?.openDisks.has(name) !== true);
+    if (guest === undefined) return changeFiles(daemon, vmId, atRest, action, tag);
     const here = (): Promise<void> =>
       daemon.betweenWrites(guest, () => {
         if (around === undefined && guest.mirror !== undefined) {
@@ -25,7 +26,8 @@ export function openSnapshotDisks(daemon: Daemon, vmId: string, around?: AroundS
         }
         for (const { file } of guest.openDisks.values()) changeFile(file, action, tag);
       });
-    return around === undefined ? here() : around(here, action, tag);
+    await (around === undefined ? here() : around(here, action, tag));
+    await changeFiles(daemon, vmId, atRest, action, tag);
   }
 
   return {

@@ -50,6 +50,8 @@ interface Quirks {
   refusedCopies?: boolean;
   /** Programs in guests use their volumes, so these cannot be unmounted. */
   busyVolumes?: boolean;
+  /** Running guests cannot get another disk. */
+  refusedPlugs?: boolean;
   /** Backups wait for this before they hold the disks. */
   beforeBackup?: Promise<void>;
 }
@@ -280,6 +282,7 @@ function withQuirks(runtime: Runtime, quirks: Quirks): Runtime {
     keepCopy: (...request) => (quirks.refusedCopies === true ? refuse() : runtime.keepCopy(...request)),
     volumes: {
       ...runtime.volumes,
+      plug: (...request) => (quirks.refusedPlugs === true ? refuse() : runtime.volumes.plug(...request)),
       async unmount(...request) {
         if (quirks.busyVolumes === true) throw new BlixardError("GUEST_REQUEST_FAILED", "the volume is busy");
         return runtime.volumes.unmount(...request);

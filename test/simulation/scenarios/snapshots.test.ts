@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { succeeds } from "#base/waiting.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { allowGoingBack } from "../workload/permits.ts";
-import { contentsOn, type Scene, scenario } from "./scene.ts";
+import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
 const RESTORE = { vm: "db", name: "before", operationId: "the-restore" };
@@ -40,4 +40,20 @@ scenario("a VM starts from its copy although a volume has left since a restore w
   await scene.pass(FAILOVER_MS);
   await scene.change("start", "db");
   await scene.expectVm("db", { state: "running", nodeId: second.id });
+});
+
+scenario("a snapshot can be restored although the guest had not got a new volume yet", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  await scene.createVm("db", WITH_DISK);
+  const machine = await scene.machineOf("db");
+  scene.quirks.refusedPlugs = true;
+  await scene.settle(scene.vms.updateVm({ vm: "db", spec: { volumes: ["data"] } }));
+  await scene.vms.createVmSnapshot({ vm: "db", name: "before" });
+  scene.quirks.refusedPlugs = false;
+  await scene.pass();
+  await scene.change("stop", "db");
+  const contents = contentsOn(machine);
+  allowGoingBack([...scene.ledger.disks.values()]);
+  await scene.vms.restoreVmSnapshot(RESTORE);
+  assert.equal(contentsOn(machine).filter((content) => contents.includes(content)).length, 0);
 });

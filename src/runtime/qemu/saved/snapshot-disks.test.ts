@@ -12,7 +12,7 @@ import { hasRoot } from "#test/support/capability.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { changeSnapshots } from "../../change-snapshots.ts";
 import { createConfinement } from "../host/confinement.ts";
-import { openSnapshotDisks } from "./snapshot-disks.ts";
+import { openSnapshotDisks, type SnapshotDisksOptions } from "./snapshot-disks.ts";
 import { type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
 
 const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
@@ -30,11 +30,11 @@ describe("snapshots of a stopped VM", () => {
   });
   afterEach(() => rm(root, { recursive: true, force: true }));
 
-  const open = () =>
+  const open = (machine?: SnapshotDisksOptions["machine"]) =>
     openSnapshotDisks({
       vmId: "vm",
       directory,
-      machine: undefined,
+      machine,
       host: {
         confinement: createConfinement({ tools, directories: undefined }),
         tools,
@@ -67,6 +67,16 @@ describe("snapshots of a stopped VM", () => {
     await run("qemu-img", "resize", "-q", disk, "10M");
     await change("restore", "one");
     assert.match(await run("qemu-img", "info", disk), /virtual size: 9 MiB/);
+  });
+
+  it("include a disk that the guest had not got when they were made", async () => {
+    await createDisks();
+    const snapshots = { take: async () => "running", discard: async () => {} };
+    const disks = open({ note: { disks: ["root"] }, snapshots } as unknown as SnapshotDisksOptions["machine"]);
+    await disks.take("one");
+    assert.deepEqual([await disks.contains("root", "one"), await disks.contains("data", "one")], [false, true]);
+    await disks.discard("one");
+    assert.equal(await disks.contains("data", "one"), false);
   });
 
   it("change nothing if the file of a disk was replaced", async () => {

@@ -19,7 +19,7 @@ export interface SnapshotDisksOptions {
   readonly vmId: string;
   readonly directory: VmDirectory;
   /** Undefined: no guest runs. */
-  readonly machine: Pick<QemuMachine, "snapshots"> | undefined;
+  readonly machine: Pick<QemuMachine, "snapshots" | "note"> | undefined;
   readonly host: Pick<LaunchHost, "confinement" | "tools" | "telemetry">;
   /** A guest whose disks have a copy needs this. */
   readonly around?: AroundSnapshot | undefined;
@@ -39,8 +39,11 @@ export function openSnapshotDisks({ vmId, directory, machine, host, around }: Sn
     return [...names.filter(isRoot), ...names.filter((name) => !isRoot(name))];
   }
 
+  /** A guest may lack some of the files, such as a volume that it has not got yet. Nobody writes to them. */
+  const listAtRest = async () => (await listDisks()).filter((disk) => !machine?.note.disks.includes(disk));
+
   async function discardAtRest(tag: string): Promise<void> {
-    for (const disk of await listDisks()) {
+    for (const disk of await listAtRest()) {
       if ((await tagsOf(disk)).includes(tag)) await qemuImg(["snapshot", "-d", tag], disk);
     }
   }
@@ -58,7 +61,7 @@ export function openSnapshotDisks({ vmId, directory, machine, host, around }: Sn
       let guest: SnapshotGuest = "stopped";
       await withStorageErrors(async () => {
         if (machine !== undefined) guest = await machine.snapshots.take(tag, around);
-        else for (const disk of await listDisks()) await qemuImg(["snapshot", "-c", tag], disk);
+        for (const disk of await listAtRest()) await qemuImg(["snapshot", "-c", tag], disk);
       });
       return guest;
     },
@@ -70,7 +73,8 @@ export function openSnapshotDisks({ vmId, directory, machine, host, around }: Sn
     },
     async discard(tag) {
       try {
-        await (machine === undefined ? discardAtRest(tag) : machine.snapshots.discard(tag, around));
+        await machine?.snapshots.discard(tag, around);
+        await discardAtRest(tag);
         return true;
       } catch (error) {
         const message = "a deleted snapshot still takes space; the next start or snapshot of the VM removes it";
