@@ -40,10 +40,7 @@ export async function recordCopy(directory: VmDirectory, names: readonly string[
 export async function forgetSizes(directory: VmDirectory): Promise<void> {
   const recorded = await readRecord(directory);
   if (recorded === undefined) return;
-  await writeRecord(
-    directory,
-    recorded.map((file) => ({ ...file, sizeBytes: 0 })),
-  );
+  await replaceDurableFile(directory.copyFiles, JSON.stringify(recorded.map((file) => ({ ...file, sizeBytes: 0 }))));
 }
 
 /** Returns what is wrong with the copy, or undefined. Without a record, it notices only a missing directory. */

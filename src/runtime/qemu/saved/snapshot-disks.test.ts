@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { mkdir, mkdtemp, rm, statfs, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, rm, statfs, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
@@ -11,6 +11,7 @@ import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { hasRoot } from "#test/support/capability.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { changeSnapshots } from "../../change-snapshots.ts";
+import { checkCopy, recordCopy } from "../disks/check-copy.ts";
 import { createConfinement } from "../host/confinement.ts";
 import { openSnapshotDisks, type SnapshotDisksOptions } from "./snapshot-disks.ts";
 import { type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
@@ -89,6 +90,28 @@ describe("snapshots of a stopped VM", () => {
     assert.match(await run("qemu-img", "info", root), /virtual size: 9 MiB/);
     await change("delete", "one");
     assert.deepEqual((await open().readRecord()).snapshots, []);
+  });
+
+  it("do not make a copy look truncated when a VM that has failed over goes back to a smaller disk", async () => {
+    await createDisks();
+    const data = join(directory.guest, "disk-data.qcow2");
+    await change("create", "one");
+    await run("qemu-img", "resize", "-q", data, "16M");
+    await run("qemu-io", "-c", "write 8M 4M", data);
+    await recordCopy(directory, files);
+    await change("restore", "one");
+    assert.equal(await checkCopy(directory), undefined);
+  });
+
+  it("do not hide that a copy was truncated", async () => {
+    await createDisks();
+    const data = join(directory.guest, "disk-data.qcow2");
+    await change("create", "one");
+    await run("qemu-io", "-c", "write 0 4M", data);
+    await recordCopy(directory, files);
+    await truncate(data, 2 ** 21);
+    await change("restore", "one");
+    assert.match((await checkCopy(directory)) ?? "", /was truncated$/);
   });
 
   it("leave nothing behind if the node's disk is full, and none is lost", async (test) => {

@@ -7,6 +7,7 @@ import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import type { SnapshotDisks } from "../../change-snapshots.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
+import { checkCopy, forgetSizes } from "../disks/check-copy.ts";
 import { inspectDisk, qemuImgOnDisk } from "../disks/confined-qemu-img.ts";
 import { readSnapshotRecord } from "../disks/snapshot-record.ts";
 import type { AroundSnapshot } from "../../copy/copy-snapshots.ts";
@@ -69,6 +70,8 @@ export function openSnapshotDisks({ vmId, directory, machine, host, around }: Sn
       return (await listDisks()).includes(disk) && (await tagsOf(disk)).includes(tag);
     },
     async restore(tag, disks) {
+      // The files may shrink. If they are a copy on which no guest has run yet, the start would call them truncated.
+      if ((await checkCopy(directory, await listDisks())) === undefined) await forgetSizes(directory);
       for (const disk of disks) await qemuImg(["snapshot", "-a", tag], disk);
     },
     async discard(tag) {
