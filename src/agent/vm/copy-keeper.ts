@@ -1,8 +1,8 @@
 /** Fills and watches one copy, and tells the store and the log of it. `disk-copier.ts` decides which one, and when it ends. */
 import { vmDiskCopyComplete, vmDiskCopyEnded } from "#gen/telemetry/events.ts";
 import { vmCopy } from "#gen/telemetry/spans.ts";
-import { BlixardError } from "#base/errors.ts";
-import { succeeds } from "#base/waiting.ts";
+import { BlixardError, withContext } from "#base/errors.ts";
+import { succeeds, withDeadline } from "#base/waiting.ts";
 import type { DiskCopyChange } from "#model/vm/disk-copy.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
@@ -12,6 +12,7 @@ import type { VmEnvironment } from "./vm-environment.ts";
 import { ownTrace } from "./vm-operation.ts";
 
 const RETRY = { initialMs: 50, maximumMs: 2_000 };
+const PING_TIMEOUT_MS = 20_000;
 
 /** Returns the route from this node to the copy on another one. */
 export function routeTo(
@@ -21,6 +22,20 @@ export function routeTo(
 ): CopyRoute {
   const host = copy.toAddress.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
   return { epoch: copy.epoch, nodeId: copy.toNodeId, host, connect: peerNodes.connect(vmId, copy) };
+}
+
+/** A new copy would wait for hours, because it cannot tell a cut link from a node that downloads the image. */
+export async function requireReachable(
+  { peerNodes, clock }: Pick<VmEnvironment, "peerNodes" | "clock">,
+  { toNodeId, toAddress }: Pick<VmDiskCopy, "toNodeId" | "toAddress">,
+  signal: AbortSignal,
+): Promise<void> {
+  await withDeadline(clock, PING_TIMEOUT_MS, signal, (over) => peerNodes.ping(toAddress, over)).catch(
+    (error: unknown) => {
+      signal.throwIfAborted();
+      throw withContext(error, `${toNodeId} cannot be reached`);
+    },
+  );
 }
 
 export function createCopyKeeper(environment: VmEnvironment) {
@@ -38,14 +53,14 @@ export function createCopyKeeper(environment: VmEnvironment) {
   ): Promise<void> {
     const { copy, machine } = current;
     const known = { isComplete: copy.state === "complete", isRepair: copy.isRepair === true, nextEpoch };
-    const sentBytes = await inSpan(current, (route) => machine.diskCopy.begin(route, known, signal));
+    const sentBytes = await inSpan(current, signal, (route) => machine.diskCopy.begin(route, known, signal));
     await together(signal, (until) => [machine.diskCopy.keep(until), whenFilled(sentBytes, until)]);
   }
 
   async function keepNext(next: CopiedMachine, signal: AbortSignal): Promise<void> {
     const { vmId, diskCopy } = next.machine;
     const isRepair = next.copy.isRepair === true;
-    const sentBytes = await inSpan(next, (route) => diskCopy.beginNext(route, { isRepair }, signal));
+    const sentBytes = await inSpan(next, signal, (route) => diskCopy.beginNext(route, { isRepair }, signal));
     await together(signal, (until) => [
       diskCopy.keepNext(routeTo(environment, vmId, next.copy), until),
       reportComplete(next, sentBytes, until),
@@ -56,10 +71,17 @@ export function createCopyKeeper(environment: VmEnvironment) {
     return { ...vmTelemetry.identify(copied.assignment), "blixard.vm.target_node": copied.copy.toNodeId };
   }
 
-  function inSpan(copied: CopiedMachine, begin: (route: CopyRoute) => Promise<number>): Promise<number> {
+  function inSpan(
+    copied: CopiedMachine,
+    signal: AbortSignal,
+    begin: (route: CopyRoute) => Promise<number>,
+  ): Promise<number> {
     const route = routeTo(environment, copied.machine.vmId, copied.copy);
     const span = { attributes: attributesOf(copied), ...ownTrace(copied.assignment) };
-    return telemetry.tracing.span(vmCopy, span, (own) => begin({ ...route, trace: own.context }));
+    return telemetry.tracing.span(vmCopy, span, async (own) => {
+      if (copied.copy.state !== "complete") await requireReachable(environment, copied.copy, signal);
+      return begin({ ...route, trace: own.context });
+    });
   }
 
   async function reportComplete(copied: CopiedMachine, sentBytes: number, signal: AbortSignal): Promise<void> {

@@ -24,7 +24,7 @@ import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
 import { continueMachine, publishPorts, receiveMachine, type StepOrder } from "./step-effects.ts";
 import { claimForTransfer, markDisksAsRun } from "./claim-disks.ts";
 import { readDiskSets, readSnapshots } from "./disk-steps.ts";
-import { routeTo } from "./copy-keeper.ts";
+import { requireReachable, routeTo } from "./copy-keeper.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { errorType } from "./vm-telemetry.ts";
 import { doneReportOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
@@ -167,11 +167,7 @@ async function sendGuest(
     const haltTimeMs = await telemetry.tracing.span(vmMigrate, { attributes, parent, links: trace.links }, async () => {
       const { state } = machine.migration;
       if (!mayMove) throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
-      // A copy would wait for hours, because it cannot tell this from a node that downloads the image.
-      await peerNodes.ping(migration.toAddress, signal).catch((error: unknown) => {
-        signal.throwIfAborted();
-        throw withContext(error, `${migration.toNodeId} could not take the guest`);
-      });
+      await requireReachable(environment, migration, signal);
       const snapshots = await environment.runtime.listSnapshots(vmId);
       const send = async (until: AbortSignal): Promise<number> => {
         await prepareReceiver(environment, vmId, migration, state, until);

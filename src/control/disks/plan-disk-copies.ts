@@ -32,6 +32,7 @@ export interface DiskCopyPlan {
 export type DiskCopyPlanner = (view: StoreView, vmId: string, timeMs: number) => DiskCopyPlan | undefined;
 
 const MAXIMUM_NAMED_NODES = 3;
+const MAXIMUM_PREFERRED_NODES = 16;
 const PATIENCE_MS = 5_000;
 
 export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanner {
@@ -64,10 +65,9 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     // Until it has restarted, its guest may have other disks than its settings say.
     if (status.observedRestartGeneration < intent.restartGeneration) return undefined;
     if (!volumesOf(vm).every((disk) => isSettled(vm, disk) || isStuck(view, vm, disk))) return undefined;
-    const preferred = nodeWithMostData(view, placement) ?? "";
-    const pending = { ...pendingOf(view, intent), preferredNodeIds: [preferred] };
+    const pending = { ...pendingOf(view, intent), preferredNodeIds: preferredNodesOf(view, placement) };
     // It is about to give the VM up. Another node would need all data.
-    const isLeaving = pending.leavingNodeIds.includes(preferred);
+    const isLeaving = pending.leavingNodeIds.includes(pending.preferredNodeIds[0] ?? "");
     if (isLeaving && Math.abs(timeMs - (placement.diskCopy?.timeMs ?? 0)) < PATIENCE_MS) return undefined;
     const decision = plannerFor(view, from).place(pending);
     // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
@@ -107,14 +107,20 @@ export function needsNextCopy(view: StoreView, placement: VmPlacement | undefine
   return node?.draining === true && node.alive && nextDiskCopyOf(placement) === undefined;
 }
 
-/** A copy there begins from older disks, so only differences are sent. Undefined also if copies keep failing. */
-function nodeWithMostData(view: StoreView, placement: VmPlacement): string | undefined {
-  if (((placement.nextDiskCopy ?? placement.diskCopy)?.failures ?? 0) > 1) return undefined;
+/**
+ * Returns the node with the VM's latest older disks, because only differences are sent to it. If copies keep failing,
+ * the nodes take turns instead: the VM's node may be unable to reach some of them.
+ */
+function preferredNodesOf(view: StoreView, placement: VmPlacement): readonly string[] {
+  const { failures = 0, toNodeId = "" } = placement.nextDiskCopy ?? placement.diskCopy ?? {};
   const isUsable = (nodeId: string): boolean => {
     const node = view.node(nodeId);
     return nodeId !== placement.nodeId && node?.alive === true && !node.cordoned;
   };
-  return olderDisksOf(placement).findLast(({ nodeId }) => isUsable(nodeId))?.nodeId;
+  const usableOf = (nodeIds: readonly string[]): readonly string[] => nodeIds.filter(isUsable);
+  if (failures <= 1) return usableOf(olderDisksOf(placement).map(({ nodeId }) => nodeId)).slice(-1);
+  const all = usableOf(view.nodes().map(({ id }) => id)).toSorted();
+  return [...all.filter((id) => id > toNodeId), ...all.filter((id) => id < toNodeId)].slice(0, MAXIMUM_PREFERRED_NODES);
 }
 
 function isAboutToFit({ nodeId, reason }: PlacementRefusal, from: Node): boolean {

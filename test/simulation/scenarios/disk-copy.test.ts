@@ -271,3 +271,16 @@ scenario("a VM gets its copy soon after copies have failed while the clocks were
   for (const machine of scene.machines) machine.stepClock(-hourMs);
   await scene.until("the next copy", () => completeDiskCopy(placement()), { limitMs: 60_000 });
 });
+
+scenario(
+  "a VM gets its copy on a node that its own can reach, although all nodes are alive",
+  { nodes: 4 },
+  async (scene) => {
+    const { first, second } = await scene.createCopiedVm();
+    const third = scene.otherThan(first, second);
+    const fourth = scene.otherThan(first, second, third);
+    scene.cluster.network.cut([first.id], [second.id, third.id]);
+    const copy = () => completeDiskCopy(scene.cluster.view().findVm("db")?.placement);
+    await scene.until("a new copy", () => copy()?.toNodeId === fourth.id, { limitMs: 180_000 });
+  },
+);

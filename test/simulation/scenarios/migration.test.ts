@@ -122,7 +122,7 @@ describe("a running VM", () => {
     scene.cluster.network.cut([from.id], [to.id]);
     await scene.vms.migrateVm({ vm: "web", node: to.id });
     await scene.pass(120_000);
-    assert.match(await failureOf(scene, "web"), /could not take the guest/);
+    assert.match(await failureOf(scene, "web"), /^node-2 cannot be reached/);
   });
 
   scenario("leaves a drained node without a stop, although its persistent disk is there", async (scene) => {
