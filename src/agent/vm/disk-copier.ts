@@ -41,6 +41,8 @@ export interface DiskCopier {
    * @param what names the change, such as "a change of the snapshots"
    */
   change<T>(what: string, work: (copy?: CopyRoute) => Promise<T>): Promise<T>;
+  /** Resolves when the changes that are under way have ended. */
+  awaitChanges(): Promise<unknown>;
   /** Resolves when this next copy has become the copy. @throws BlixardError VM_STATE_CONFLICT; the reason of `signal` */
   awaitReplacement(next: VmDiskCopy, signal: AbortSignal): Promise<void>;
 }
@@ -170,6 +172,14 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     }
   }
 
+  async function change<T>(what: string, work: (copy?: CopyRoute) => Promise<T>): Promise<T> {
+    if (assignment === undefined) return without(what, work);
+    const { vmId } = assignment;
+    const copy = await copies.settle(vmId, `${what} interrupted it`, stopped);
+    const done = copy && (await unlessCopyFails(work(routeTo(environment, vmId, copy))));
+    return done === undefined ? without(`it could not follow ${what}`, work) : done.result;
+  }
+
   return {
     follow(nextAssignment, nextMachine) {
       if (nextAssignment === assignment && nextMachine === machine) return;
@@ -180,15 +190,12 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       update(isNewMachine);
       changed.wake();
     },
-    async change(what, work) {
-      if (assignment === undefined) return without(what, work);
-      const { vmId } = assignment;
-      const settled = copies.settle(vmId, `${what} interrupted it`, stopped);
-      const attempt = settled.then((copy) => copy && unlessCopyFails(work(routeTo(environment, vmId, copy))));
-      diskChanges = succeeds(Promise.allSettled([diskChanges, attempt]));
-      const done = await attempt;
-      return done === undefined ? without(`it could not follow ${what}`, work) : done.result;
+    change(what, work) {
+      const result = change(what, work);
+      diskChanges = succeeds(Promise.allSettled([diskChanges, result]));
+      return result;
     },
+    awaitChanges: () => diskChanges,
     async awaitReplacement({ epoch, toNodeId }, signal) {
       const isUnderWay = (): boolean => machine !== undefined && assignment?.nextDiskCopy?.epoch === epoch;
       const either = AbortSignal.any([signal, stopped]);

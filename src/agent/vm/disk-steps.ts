@@ -116,6 +116,8 @@ export async function removeVm(context: StepContext, { assignment, trace }: Step
   const { diskSets } = runtime;
   const { vmId } = assignment;
   const remove = async (): Promise<void> => {
+    // A change that loses its disks halfway would fail, although it has had its effect.
+    await vm.copier.awaitChanges();
     await keepForgottenDisks(diskSets, assignment);
     await deactivateDisks(diskSets, assignment);
     // With this still set, the report of an idle set would mean that the store has forgotten a move.

@@ -24,9 +24,12 @@ export async function changeVmSnapshots(
   };
   return vmTelemetry.telemetry.tracing.span(vmSnapshot, { attributes }, async () => {
     checkSnapshotChange(assignment, change.kind);
-    for (const disk of volumeDisksOf(guestSpecOf(assignment.spec))) await runtime.volumes.adopt(assignment.vmId, disk);
+    const { vmId, spec } = assignment;
     // If it is repeated without the copy, the operation ID prevents a second change.
-    return copier.change("a change of the snapshots", (copy) => runtime.changeSnapshots(assignment.vmId, change, copy));
+    return copier.change("a change of the snapshots", async (copy) => {
+      for (const disk of volumeDisksOf(guestSpecOf(spec))) await runtime.volumes.adopt(vmId, disk);
+      return runtime.changeSnapshots(vmId, change, copy);
+    });
   });
 }
 

@@ -57,3 +57,13 @@ scenario("a snapshot can be restored although the guest had not got a new volume
   await scene.vms.restoreVmSnapshot(RESTORE);
   assert.equal(contentsOn(machine).filter((content) => contents.includes(content)).length, 0);
 });
+
+scenario("a restore that has changed the disks succeeds, although the VM is deleted meanwhile", async (scene) => {
+  const { second } = await scene.createCopiedVm();
+  await scene.settle(scene.vms.createVmSnapshot({ vm: "db", name: "before" }));
+  await scene.change("stop", "db");
+  allowGoingBack([...scene.ledger.disks.values()]);
+  second.killDaemon();
+  const [restore] = await Promise.allSettled([scene.vms.restoreVmSnapshot(RESTORE), scene.vms.deleteVm({ vm: "db" })]);
+  assert.partialDeepStrictEqual(restore, { status: "fulfilled" });
+});
