@@ -3,23 +3,9 @@
  * traces and lists. None may block its event loop for long, because other callers and heartbeats would wait.
  */
 import { readFile } from "node:fs/promises";
-import {
-  create,
-  type DescField,
-  type DescMessage,
-  type DescMethod,
-  type DescService,
-  ScalarType,
-  toBinary,
-} from "@bufbuild/protobuf";
-import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
-import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
-import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
-import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
-import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { create, type DescField, type DescMessage, type DescMethod, ScalarType, toBinary } from "@bufbuild/protobuf";
+import { apiServices } from "#api/api-services.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
-import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { MAXIMUM_USER_DATA_BYTES } from "#model/vm/cloud-init.ts";
 import { TestNode } from "#test/support/test-node.ts";
@@ -27,17 +13,10 @@ import { createLoopWatch } from "./loop-watch.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { inParallel } from "./stored-cluster.ts";
 
-const services: readonly DescService[] = [
-  AccessService,
-  ClusterService,
-  ExplainService,
-  ImageService,
-  NodeService,
-  TelemetryService,
-  TemplateService,
-  TrashService,
-  VmService,
-];
+/** Users may call these. The others are for nodes. */
+const services = apiServices
+  .map(({ descriptor }) => descriptor)
+  .filter(({ typeName }) => typeName.startsWith("blixard.v1."));
 const VMS = 1000;
 const TEXT_BYTES = 1_000_000;
 /** Some regular expressions are slow if a text almost matches. */
