@@ -40,8 +40,9 @@ test("a guardian with a group of its own keeps its guests below it, and wins aga
   assert.equal(read("unit/blixard-guests/cpu.weight"), "20");
   assert.equal(read("unit/blixard-guests/memory.max"), String(2 ** 30 - 2 ** 28));
   assert.ok(!existsSync(join(root, "blixard-guests")));
-  await group?.setLimits({ ...LIMITS, cpuLimit: undefined });
+  await group?.setLimits({ ...LIMITS, cpuLimit: undefined, memoryBytes: 2 ** 29 });
   assert.equal(own("cpu.max"), "max 100000");
+  assert.equal(own("memory.max"), String(2 ** 29), "a guest that gets a disk needs more memory");
 });
 
 test("a change of one guest's limits does not bring back the memory reserve of its start", async (context) => {

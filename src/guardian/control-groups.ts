@@ -27,7 +27,7 @@ export interface ControlGroups {
 export interface ControlGroup {
   /** Does nothing if the process has ended. */
   add(pid: number): Promise<void>;
-  /** Its memory limit stays. */
+  /** The limit of all guests together stays. */
   setLimits(limits: GroupLimits): Promise<void>;
   /** Returns where memory was short if the kernel has killed one of the group's processes for it. */
   readMemoryKill(): Promise<MemoryKill | undefined>;
@@ -105,7 +105,8 @@ function groupsIn(guests: string, support: GroupSupport, hostMemoryBytes: number
   const pathOf = ({ vmId, instanceId }: GuestName): string => join(guests, `${vmId}.${instanceId}`);
   const remove = (guest: GuestName): Promise<void> => rmdir(pathOf(guest)).catch(() => undefined);
 
-  async function limitCpu(group: string, limits: GroupLimits): Promise<void> {
+  async function limitGuest(group: string, limits: GroupLimits): Promise<void> {
+    if (support.controllers.includes("memory")) await writeFile(join(group, "memory.max"), String(limits.memoryBytes));
     if (!support.controllers.includes("cpu")) return;
     const quotaUs = limits.cpuLimit === undefined ? "max" : Math.round(limits.cpuLimit * CPU_PERIOD_US);
     await writeFile(join(group, "cpu.weight"), String(limits.cpuWeight));
@@ -113,13 +114,12 @@ function groupsIn(guests: string, support: GroupSupport, hostMemoryBytes: number
   }
 
   /**
-   * Only a new guest gets a limit. A running one has the reserve of its start, and a lower limit would kill guests at
+   * Only a new guest sets this limit. A running one has the reserve of its start, and a lower limit would kill guests at
    * once.
    */
-  async function limitMemory(group: string, limits: GroupLimits): Promise<void> {
+  async function limitAllGuests(limits: GroupLimits): Promise<void> {
     if (!support.controllers.includes("memory")) return;
     const allBytes = hostMemoryBytes - limits.reservedMemoryBytes;
-    await writeFile(join(group, "memory.max"), String(limits.memoryBytes));
     await writeFile(join(guests, "memory.max"), allBytes > 0 ? String(allBytes) : "max");
   }
 
@@ -130,15 +130,15 @@ function groupsIn(guests: string, support: GroupSupport, hostMemoryBytes: number
       const group = pathOf(guest);
       try {
         await mkdir(group, { recursive: true });
-        await limitCpu(group, limits);
-        await limitMemory(group, limits);
+        await limitGuest(group, limits);
+        await limitAllGuests(limits);
       } catch (cause) {
         await remove(guest);
         throw new BlixardError("RESOURCES_EXHAUSTED", `cannot create control group ${group}`, { cause });
       }
       return {
         add: (pid) => addProcess(group, pid),
-        setLimits: (next) => limitCpu(group, next),
+        setLimits: (next) => limitGuest(group, next),
         readMemoryKill: async () => parseMemoryKill(await read(group, "memory.events").catch(() => "")),
       };
     },

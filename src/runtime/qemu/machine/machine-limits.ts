@@ -1,4 +1,4 @@
-/** Applies a VM's limits to its machine: the guardian limits its processor time, and QEMU its disks. */
+/** Applies a VM's limits to its machine: the guardian limits its processor time and memory, and QEMU its disks. */
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { VmLimits } from "#model/vm/vm-limits.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
@@ -20,10 +20,9 @@ export async function applyLimits(machine: LimitedMachine, limits: VmLimits): Pr
   const { cpuLimit } = limits;
   await throttleDisks(machine, limits);
   const { controllers, reason } = guardian.hello.groups;
-  if (!controllers.includes("cpu")) return cpuLimit === undefined ? undefined : reason;
   const added = note.disks.length - note.machine.plan.disks.length;
-  await guardian.limit(instanceId, { ...withMoreDisks(note.groupLimits, added), cpuLimit });
-  return undefined;
+  if (controllers.length > 0) await guardian.limit(instanceId, { ...withMoreDisks(note.groupLimits, added), cpuLimit });
+  return cpuLimit === undefined || controllers.includes("cpu") ? undefined : reason;
 }
 
 /** This limits the guest's devices, so copies, migrations and snapshots keep their speed. */
