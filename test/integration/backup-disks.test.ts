@@ -15,9 +15,7 @@ import { findTool } from "#process/find-tool.ts";
 import { createMachineBackups } from "#runtime/qemu/backup/machine-backups.ts";
 import { readKeptVm } from "#runtime/qemu/disks/vm-description.ts";
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";
-import { parseQemuVersion } from "#runtime/qemu/host/qemu-version.ts";
 import { vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
-import { FIRST_VERSION_WITH_DISK_THREAD } from "#runtime/qemu/launch/plan-launch.ts";
 import { query } from "#runtime/qemu/monitor/qmp-query.ts";
 import { createQemuBackups } from "#runtime/qemu/qemu-backups.ts";
 import { awaitBlockJob } from "#runtime/qemu/transfer/block-jobs.ts";
@@ -44,12 +42,9 @@ const MEBIBYTE = 2 ** 20;
 const clock = createSystemClock();
 const image = {} as MaterializedImage;
 /** As a node starts it. */
-const version = parseQemuVersion((await run(findTool("qemu-system-x86_64", testTools), ["--version"])).stdout);
-const hasThread = Number.parseInt(version, 10) >= FIRST_VERSION_WITH_DISK_THREAD;
-const [threadArgs, thread] = hasThread ? [["-object", "iothread,id=disks"], ",iothread=disks"] : [[], ""];
 const DEVICES = {
-  block: { path: "data/virtio-backend", args: ["-device", `virtio-blk-pci,drive=disk0,id=data${thread}`] },
-  volume: { path: "data", args: ["-device", `virtio-scsi-pci${thread}`, "-device", "scsi-hd,drive=disk0,id=data"] },
+  block: { path: "data/virtio-backend", args: ["-device", "virtio-blk-pci,drive=disk0,id=data"] },
+  volume: { path: "data", args: ["-device", "virtio-scsi-pci", "-device", "scsi-hd,drive=disk0,id=data"] },
 };
 
 interface SceneOptions {
@@ -72,7 +67,7 @@ async function aScene(context: TestContext, { device = "block", sizeMebibytes }:
   const disk = ["-blockdev", "driver=qcow2,node-name=disk0,discard=unmap,file.driver=file,file.filename=data"];
   const { execute } = await startBareQemu(context, {
     directory,
-    args: [...threadArgs, ...disk, ...DEVICES[device].args],
+    args: [...disk, ...DEVICES[device].args],
   });
   const root = await temporaryFolder(context);
   const { target, folder } = await prepareScene(context, async () => folderTarget(root));

@@ -54,7 +54,7 @@ export interface VmDiskInput {
 export const MAXIMUM_DISKS = 8;
 export const diskSizeLimits = { minimum: 1024 ** 2, maximum: 16 * 1024 ** 4, multipleOf: 1024 ** 2 } as const;
 
-// The name is also the disk's serial number in the guest, which virtio-blk limits to 20 bytes.
+// The name is also the disk's serial number, from which guests derive the name of its device. That has room for 20 bytes.
 const DISK_NAME = /^[a-z][a-z0-9-]{0,19}$/;
 /** Serial numbers of the image's disk and of the data for cloud-init. */
 const TAKEN_NAMES: ReadonlySet<string> = new Set(["root", "cidata"]);

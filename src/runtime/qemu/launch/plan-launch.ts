@@ -38,9 +38,6 @@ import type { VmNetworkPlan } from "../network/vm-network.ts";
 import { hideNesting } from "#model/cluster/processor.ts";
 import { egressRangesOf } from "#model/vm/vm-network.ts";
 
-/** QEMU aborted in some tests, so only the setup that passed all of them gets a thread for its disks. */
-export const FIRST_VERSION_WITH_DISK_THREAD = 9;
-
 /** Every step of a launch gets this. */
 export interface Launch {
   readonly request: LaunchRequest;
@@ -108,9 +105,6 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     firmware: image.disk?.firmware ?? "bios",
     disks: disks.map((disk) => atSavedSlot(disk, saved?.machine)),
     diskAccess,
-    hasDiskThread:
-      spec.diskCopies === 1 &&
-      Number.parseInt(host.capabilities.hypervisorVersion, 10) >= FIRST_VERSION_WITH_DISK_THREAD,
     network: network.network,
     devices: planDevices({ ...request, machineType: hardware.machineType, hasVhost, saved }),
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),

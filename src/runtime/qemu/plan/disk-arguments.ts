@@ -5,7 +5,6 @@ import { SCSI_CONTROLLER } from "./guest-devices.ts";
 import { openedFile, type QemuDisk, type QemuPlan } from "./qemu-plan.ts";
 
 /** Serves the disks, so that they do not wait for the monitor and the other devices. */
-export const DISK_THREAD = "disk-thread";
 
 /** No name of a disk contains a dot. The name of a node has at most 31 characters. */
 const VOLUME_SUFFIX = ".v";
@@ -64,11 +63,6 @@ export function guestDiskWord({ name, path }: VmDisk, slot: number): string {
   return [name, slot, path].join(":");
 }
 
-/** Appends the disk thread to the options of a device, if the machine has one. */
-export function threadOption({ hasDiskThread = false, disks }: QemuPlan): string {
-  return hasDiskThread && disks.length > 0 ? `,iothread=${DISK_THREAD}` : "";
-}
-
 export function rootDiskArguments(plan: QemuPlan, disk: QemuDisk): string[] {
   const node = blockNode(plan, disk, ROOT_NODE);
   const boot = plan.kernel === undefined ? ",bootindex=0" : "";
@@ -77,7 +71,7 @@ export function rootDiskArguments(plan: QemuPlan, disk: QemuDisk): string[] {
     JSON.stringify(node),
     "-device",
     // After a failed write, the guest is halted until the write can be repeated; see disk-fault.ts.
-    `virtio-blk-pci,drive=${ROOT_NODE},id=${ROOT_NODE},serial=${disk.name},werror=stop${threadOption(plan)}${boot}`,
+    `virtio-blk-pci,drive=${ROOT_NODE},id=${ROOT_NODE},serial=${disk.name},werror=stop${boot}`,
   ];
 }
 

@@ -60,17 +60,14 @@ function generationIdOf(instanceId: string): string {
 }
 
 /** These come after all other devices, and the balloon is the last, so that others keep their PCI addresses without it. */
-export function deviceArguments(
-  { generationId, watchdog, balloon }: GuestDevices,
-  diskThread: string,
-): readonly string[] {
+export function deviceArguments({ generationId, watchdog, balloon }: GuestDevices): readonly string[] {
   return [
     // A saved one comes from outside, and a comma in it would begin another option.
     ...(generationId === "" ? [] : [`vmgenid,guid=${generationId.replaceAll(",", "")}`]),
     // It resets the machine, which ends QEMU.
     ...(watchdog ? ["i6300esb"] : []),
     // Volumes are attached to it. The number of its queues would follow the processors, and each takes memory of the guest.
-    `virtio-scsi-pci,id=${SCSI_CONTROLLER},num_queues=1${diskThread}`,
+    `virtio-scsi-pci,id=${SCSI_CONTROLLER},num_queues=1`,
     ...(balloon ? ["virtio-balloon-pci,id=balloon,free-page-reporting=on"] : []),
   ].flatMap((device) => ["-device", device]);
 }

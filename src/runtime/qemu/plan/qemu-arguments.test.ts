@@ -131,15 +131,12 @@ describe("QEMU's command line", () => {
     assert.deepEqual([backing.backing, backing["read-only"]], [null, true]);
   });
 
-  it("boots from the root disk if there is no kernel, and gives all disks one thread", () => {
+  it("boots from the root disk if there is no kernel", () => {
     const disks = [{ name: "root", fileName: "root", format: "raw", base: undefined }] as const;
-    const devices = valuesOf(planQemuArguments({ ...plan, kernel: undefined, disks, hasDiskThread: true }), "-device");
+    const devices = valuesOf(planQemuArguments({ ...plan, kernel: undefined, disks }), "-device");
     assert.deepEqual(
-      devices.filter((device) => device.includes("iothread")),
-      [
-        "virtio-blk-pci,drive=disk0,id=disk0,serial=root,werror=stop,iothread=disk-thread,bootindex=0",
-        "virtio-scsi-pci,id=scsi,num_queues=1,iothread=disk-thread",
-      ],
+      devices.filter((device) => device.includes("bootindex")),
+      ["virtio-blk-pci,drive=disk0,id=disk0,serial=root,werror=stop,bootindex=0"],
     );
   });
 });

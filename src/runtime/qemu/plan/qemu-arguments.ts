@@ -9,7 +9,7 @@
  */
 import { isHostCpu } from "#model/cluster/processor.ts";
 import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
-import { DISK_THREAD, rootDiskArguments, threadOption, volumeArguments } from "./disk-arguments.ts";
+import { rootDiskArguments, volumeArguments } from "./disk-arguments.ts";
 import { deviceArguments, tapOptions } from "./guest-devices.ts";
 import {
   AGENT_CHANNEL,
@@ -51,10 +51,9 @@ export function planQemuArguments(plan: QemuPlan): string[] {
     ...option("-device", "pvpanic-pci"),
     ...option("-object", "rng-builtin,id=rng", "-device", "virtio-rng-pci,rng=rng"),
     ...networkArguments(plan),
-    ...(threadOption(plan) !== "" ? option("-object", `iothread,id=${DISK_THREAD}`) : []),
     ...plan.disks.flatMap((disk) => (disk.slot === undefined ? rootDiskArguments(plan, disk) : [])),
     ...seedArguments(plan),
-    ...deviceArguments(plan.devices, threadOption(plan)),
+    ...deviceArguments(plan.devices),
     ...plan.disks.flatMap((disk) => (disk.slot === undefined ? [] : volumeArguments(plan, disk))),
     ...kernelArguments(plan),
     ...firmwareArguments(plan),

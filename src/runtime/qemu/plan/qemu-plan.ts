@@ -36,8 +36,6 @@ export interface QemuPlan {
   readonly disks: readonly QemuDisk[];
   /** Undefined: as QEMU does by default. */
   readonly diskAccess?: DiskAccess | undefined;
-  /** The disks have an I/O thread. */
-  readonly hasDiskThread?: boolean;
   readonly network: QemuNetwork | undefined;
   readonly devices: GuestDevices;
   readonly traceparent: string | undefined;
