@@ -77,11 +77,9 @@ export async function benchBackups(): Promise<BenchmarkRow[]> {
     for (let place = 0; place < PLACES; place++) {
       // Not at the border of a chunk.
       const seek = 2 * Math.floor((place * SIZE_MIB) / PLACES / 2) + 1;
-      await runInGuest(
-        runtime,
-        machine,
-        `dd if=/dev/urandom of=/dev/sda bs=1M count=${PLACE_MIB} seek=${seek} conv=fsync`,
-      );
+      const write = `dd if=/dev/urandom of=/dev/sda bs=1M count=${PLACE_MIB} seek=${seek} conv=fsync`;
+      const output = await runInGuest(runtime, machine, `${write}; echo status=$?`);
+      if (!output.includes("status=0")) throw new Error(`the guest could not write: ${output}`);
     }
     next.push(await measurePair(round, "next"));
     for (const path of [folder, repository]) await rm(path, { recursive: true });

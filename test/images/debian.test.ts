@@ -18,6 +18,8 @@ const BOOT_TIMEOUT_MS = 20 * 60_000;
 const TIMEOUT_MS = 5 * 60_000;
 /** More than the images have. */
 const FILLED_KIB = 2.5 * 1024 ** 2;
+/** The documents promise this name. */
+const DATA_DEVICE = "/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_data";
 
 /** Imports the root file system with its kernel. */
 async function importSystem(node: TestNode, image: DebianImage): Promise<void> {
@@ -112,7 +114,8 @@ for (const { what, importInto, questions, answers, grow, restart } of systems) {
     await importInto(node);
     const userData = join(node.directory, "user-data");
     await writeFile(userData, "#cloud-config\nwrite_files:\n  - { path: /etc/motto, content: from user data }\n");
-    const guest = await createVm(node, "debian", ["--disk-size", "3GiB", "--user-data", userData]);
+    const disks = ["--disk-size", "3GiB", "--disk", "name=data,size=16MiB,persistent"];
+    const guest = await createVm(node, "debian", [...disks, "--user-data", userData]);
     assert.equal(await guest.run("id -un; hostname; cat /etc/motto; sudo id -u"), "debian\nweb\nfrom user data0\n");
     assert.equal(await guest.run(questions), answers);
     const ssh = await node.cli(["vm", "ssh", "web", "-i", guest.keyPath, "--", "id -un"], { timeoutMs: TIMEOUT_MS });
@@ -120,11 +123,13 @@ for (const { what, importInto, questions, answers, grow, restart } of systems) {
     await guest.run(`sudo sh -c '${grow}'`);
     assert.ok(Number(await guest.run("df --output=size / | tail -1")) > FILLED_KIB, "the file system fills the disk");
     await copy(node, guest, userData, "web:kept");
+    await guest.run(`echo kept | sudo dd of=${DATA_DEVICE} conv=fsync`);
     const identity = "cat /etc/machine-id /etc/ssh/ssh_host_ed25519_key.pub";
     const before = await guest.run(identity);
 
     await restart(node, guest);
     assert.equal(await guest.run(identity), before, "it is the same machine, whose first boot is not repeated");
+    assert.equal(await guest.run(`sudo head --bytes 5 ${DATA_DEVICE}`), "kept\n");
     // Without systemd, Debian starts the network before cloud-init has configured it for the first time.
     assert.match(await guest.run("ip -4 -brief address"), /10\.0\.2\.15\/24/);
     await copy(node, guest, "web:kept", join(node.directory, "returned"));

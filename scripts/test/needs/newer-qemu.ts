@@ -10,6 +10,7 @@ import { runCommand } from "../../setup/run-command.mjs";
 import type { Provision } from "./need.ts";
 
 const PACKAGES = ["qemu-system-x86", "qemu-utils"];
+const TOOLS = ["qemu-img", "qemu-nbd", "qemu-storage-daemon"];
 const LIBRARIES = "usr/lib/x86_64-linux-gnu";
 /** Firmware is looked up in these folders. */
 const DATA = ["usr/share/qemu", "usr/share/seabios", "usr/lib/ipxe/qemu"];
@@ -59,7 +60,7 @@ async function unpackQemu(release: string, directory: string): Promise<void> {
   mkdirSync(bin);
   const data = DATA.flatMap((folder) => ["-L", join(directory, "lib", folder)]);
   writeProgram(join(bin, "qemu-system-x86_64"), join(directory, "lib"), data);
-  writeProgram(join(bin, "qemu-img"), join(directory, "lib"), []);
+  for (const name of TOOLS) writeProgram(join(bin, name), join(directory, "lib"), []);
   renameSync(partial, directory);
 }
 
