@@ -46,7 +46,8 @@ export function isHurt(scene: Scene, id: string): boolean {
   const vm = cluster.view().vm(id);
   if (vm !== undefined && (isOnDestroyedMachine(scene, vm) || hasItsDisksElsewhere(scene, vm))) return true;
   if (vm !== undefined && hasGoneBackToNothing(scene, vm)) return true;
-  // The snapshot of the store may have VMs and volumes whose data was deleted or has moved since.
+  // The snapshot of the store may have VMs and volumes whose data was deleted, has moved since, or was never restored.
+  if (cluster.wasRecovered && cluster.view().objectById(volumeKind, id) !== undefined) return true;
   const isOutdated = (disk: LedgerDisk): boolean => cluster.wasRecovered && (isVolume(disk) || !isWanted(disk));
   const disks = vm === undefined ? [ledger.disks.get(id) ?? []].flat() : allDisksOf(scene, vm);
   if ([id, ...disks.map(({ key }) => key)].some((key) => isDestroyedRestore(scene, key))) return true;
