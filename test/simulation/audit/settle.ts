@@ -45,7 +45,7 @@ export function isHurt(scene: Scene, id: string): boolean {
   const { cluster, ledger, data } = scene;
   const vm = cluster.view().vm(id);
   if (vm !== undefined && (isOnDestroyedMachine(scene, vm) || hasItsDisksElsewhere(scene, vm))) return true;
-  if (vm !== undefined && hasGoneBackToNothing(scene, vm)) return true;
+  if (vm !== undefined && (hasGoneBackToNothing(scene, vm) || hasFailedForVolume(scene, vm))) return true;
   // The snapshot of the store may have VMs and volumes whose data was deleted, has moved since, or was never restored.
   if (cluster.wasRecovered && cluster.view().objectById(volumeKind, id) !== undefined) return true;
   const isOutdated = (disk: LedgerDisk): boolean => cluster.wasRecovered && (isVolume(disk) || !isWanted(disk));
@@ -66,6 +66,12 @@ function hasItsDisksElsewhere({ cluster }: Scene, { placement, status }: Vm): bo
       ? cluster.wasRecovered && status.reason === "start_failed"
       : isDestroyed(nodeId) && status.reason === "copy_unusable",
   );
+}
+
+/** A damaged volume has kept the VM from starting. It may have left since, but only a user starts the VM again. */
+function hasFailedForVolume({ ledger, data }: Scene, { intent, status }: Vm): boolean {
+  const isCause = (disk: LedgerDisk): boolean => disk.users.has(intent.id) && data.isDamaged(disk);
+  return status.reason === "copy_unusable" && ledger.disks.values().some(isCause);
 }
 
 /** A user has chosen disks that were never made, before their node could report that. The VM must not get empty ones. */
