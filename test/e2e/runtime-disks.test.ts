@@ -18,12 +18,24 @@ import {
   nextEvent,
   type QemuScene,
   runInGuest,
+  saveTemplate,
   testImage,
 } from "#test/support/qemu-scene.ts";
 import { aUefiDisk } from "#test/support/uefi-disk.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 const MEBIBYTE = 1024 * 1024;
+
+const ownDisk = (name: string, slot: number): VolumeDisk => ({
+  ...{ name, sizeBytes: MEBIBYTE, kind: "persistent" },
+  volume: { id: "", slot, copies: 0, state: "attached", sourceSetId: "", nextSetId: name, timeMs: 0 },
+});
+
+async function add({ volumes }: Runtime, vmId: string, disk: VolumeDisk): Promise<void> {
+  await volumes.stage(vmId, disk);
+  await volumes.plug(vmId, disk);
+  await volumes.mount(vmId, disk);
+}
 
 describe("a guest's disks", () => {
   let images: string;
@@ -116,19 +128,10 @@ describe("a guest's disks", () => {
 
   it("can be added to an adopted guest that has another disk at the same SCSI target", async () => {
     const earlier = await scene.startRuntime();
-    const ownDisk = (name: string, slot: number): VolumeDisk => ({
-      ...{ name, sizeBytes: MEBIBYTE, kind: "persistent" },
-      volume: { id: "", slot, copies: 0, state: "attached", sourceSetId: "", nextSetId: name, timeMs: 0 },
-    });
     const request = launchRequest(image);
     const { vmId } = request;
-    async function add({ volumes }: Runtime, disk: VolumeDisk): Promise<void> {
-      await volumes.stage(vmId, disk);
-      await volumes.plug(vmId, disk);
-      await volumes.mount(vmId, disk);
-    }
     await boot(earlier.runtime, request);
-    await add(earlier.runtime, ownDisk("forgotten", 0));
+    await add(earlier.runtime, vmId, ownDisk("forgotten", 0));
     await earlier.runtime.stop();
 
     // A recovered store does not know the first disk, so it gives its target out again.
@@ -136,13 +139,32 @@ describe("a guest's disks", () => {
     const [found] = await runtime.recover();
     assert.ok(found?.kind === "running");
     assert.equal((await nextEvent(found.machine.events[Symbol.asyncIterator]())).kind, "ready");
-    await add(runtime, ownDisk("second", 0));
-    await add(runtime, ownDisk("third", 1));
+    await add(runtime, vmId, ownDisk("second", 0));
+    await add(runtime, vmId, ownDisk("third", 1));
     const list = "for d in /sys/bus/scsi/devices/0:*; do echo ${d##*/} $(tail -c +5 $d/vpd_pg80); done";
     const seen = await runInGuest(runtime, found.machine, list);
     assert.match(seen, /0:0:0:0 forgotten\r\n0:0:1:0 second\r\n0:0:2:0 third\r\n/);
     await found.machine.shutdown({ timeoutMs: 0, force: true });
     await runtime.remove(vmId);
+  });
+
+  it("can leave a guest before it becomes a template, and a clone without disks can get one", async () => {
+    const { runtime } = await scene.startRuntime();
+    const bare = await testImage();
+    const data = ownDisk("data", 0);
+    const request = launchRequest(bare, { disks: [data], onNodeLoss: "hold" });
+    const source = await boot(runtime, request);
+    await runtime.volumes.unmount(source.vmId, data);
+    await runtime.volumes.unplug(source.vmId, data);
+    const spec = { ...request.spec, disks: [] };
+    const template = await saveTemplate(scene, runtime, source.vmId, { image: bare, spec });
+    await source.shutdown({ timeoutMs: 0, force: true });
+
+    const clone = await runtime.launch(launchRequest(template, spec), never);
+    assert.equal((await nextEvent(clone.events[Symbol.asyncIterator]())).kind, "ready");
+    assert.equal(clone.note.machine.plan.memory?.kind, "private", "it continues from the template");
+    await add(runtime, clone.vmId, data);
+    await clone.shutdown({ timeoutMs: 0, force: true });
   });
 
   it("can need UEFI, and the log shows the firmware's output", async () => {

@@ -31,13 +31,13 @@ import type { OfferingHost } from "../machine/launch-host.ts";
 import { readCpuSeconds } from "../machine/machine-usage.ts";
 import { ROOT_NODE } from "../plan/disk-arguments.ts";
 import { planQemuArguments, stateAddress } from "../plan/qemu-arguments.ts";
-import { planChannels, planHostDevices, planOpenedFiles, type QemuPlan } from "../plan/qemu-plan.ts";
+import { planChannels, planHostDevices, planOpenedFiles, type QemuPlan, usesUefi } from "../plan/qemu-plan.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { connectQmp, type Execute } from "../monitor/qmp-client.ts";
 import { untilQuiet } from "../guest/quiet-guest.ts";
 import { findDifferences, planContinuation } from "../plan/machine-compatibility.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
-import { withStorageErrors } from "../disks/vm-disks.ts";
+import { OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
 import { commandForTap } from "../network/vm-network.ts";
 import { query } from "../monitor/qmp-query.ts";
 import { saveWholeGuest } from "./suspended-guest.ts";
@@ -62,7 +62,7 @@ export interface TemplateFiles extends GuestSave {
 /** @throws BlixardError VM_STATE_CONFLICT, TEMPLATE_UNSUPPORTED, HYPERVISOR_FAILED, DISK_FULL; the signal's reason */
 export async function captureTemplate(options: CaptureOptions): Promise<TemplateFiles> {
   const { machine, directory, host, signal } = options;
-  const { plan, saved } = machine.note.machine;
+  const { saved } = machine.note.machine;
   requireCapturable(options);
   await untilQuiet(() => readCpuSeconds(machine.pid), host.clock, signal);
   const dispose = (): Promise<void> => rm(directory.save, { recursive: true, force: true });
@@ -77,7 +77,7 @@ export async function captureTemplate(options: CaptureOptions): Promise<Template
     const files = [
       await describeFile("memory", join(directory.save, MEMORY)),
       await describeFile("devices", join(directory.save, "devices")),
-      ...(plan.disks.length === 0 ? [] : [await describeFile("disk", join(directory.save, COPY))]),
+      ...(machine.note.disks.includes(OVERLAY_NAME) ? [await describeFile("disk", join(directory.save, COPY))] : []),
     ];
     const guest = { machine: { ...saved, devices: { ...saved.devices, balloon: false } }, bootMs: machine.bootMs };
     return { guest, files, data: readFiles(files), [Symbol.asyncDispose]: dispose };
@@ -115,9 +115,7 @@ function requireCapturable({ machine: { note }, host }: CaptureOptions): void {
       hint: `Restart it first: \`blixard vm restart ${vmName}\`.`,
     });
   }
-  const { disks, kernel, firmware } = machine.plan;
-  const hasVolumes = disks.length !== note.disks.length;
-  if (hasVolumes || disks.some((disk) => disk.base === undefined) || (kernel === undefined && firmware === "uefi")) {
+  if (note.disks.some((name) => name !== OVERLAY_NAME) || usesUefi(machine.plan)) {
     const message = `VM ${vmName} has additional disks or UEFI, which templates cannot have`;
     throw new BlixardError("TEMPLATE_UNSUPPORTED", message, {
       hint: "Use a VM without them.",
@@ -130,7 +128,7 @@ function requireCapturable({ machine: { note }, host }: CaptureOptions): void {
 async function saveStream({ machine, directory, host, signal }: CaptureOptions): Promise<void> {
   const { plan } = machine.note.machine;
   const user = host.confinement.userOf(machine.vmId);
-  const hasDisk = plan.disks.length > 0;
+  const hasDisk = machine.note.disks.includes(OVERLAY_NAME);
   const copyPath = join(directory.guest, COPY);
   const { execute } = machine;
   const { clock } = host;
@@ -250,7 +248,10 @@ function planCopy(plan: QemuPlan): QemuPlan {
     diskAccess: undefined,
     devices: { ...plan.devices, vhost: false },
     network: plan.network?.kind === "tap" ? plan.network : plan.network && loose,
-    disks: plan.disks.map((disk) => ({ name: disk.name, fileName: COPY, format: "raw", base: undefined })),
+    // The volumes with which the guest started have been detached.
+    disks: plan.disks
+      .filter(({ name }) => name === OVERLAY_NAME)
+      .map(({ name }) => ({ name, fileName: COPY, format: "raw", base: undefined })),
   };
 }
 
