@@ -82,7 +82,7 @@ async function launchOnDisks(
   { disks, saved }: Pick<MadeParts, "disks" | "saved">,
 ): Promise<QemuMachine> {
   const { request, host, signal } = launch;
-  const diskAccess = disks.length === 0 ? undefined : await host.diskAccess();
+  const diskAccess = await host.diskAccess();
   const queues = networkQueuesOf({ spec: request.spec, saved });
   const isBooting = saved === undefined && request.arriving === undefined;
   for (let attempt = 1; ; attempt++) {

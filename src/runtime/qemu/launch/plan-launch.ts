@@ -48,7 +48,7 @@ export interface Launch {
 
 export interface MadeParts {
   readonly disks: readonly QemuDisk[];
-  readonly diskAccess: DiskAccess | undefined;
+  readonly diskAccess: DiskAccess;
   readonly network: VmNetworkPlan;
   /** Undefined: the guest boots. */
   readonly saved: ResumeSource | undefined;
@@ -104,7 +104,8 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     kernel: hasKernel ? { hasInitrd: image.initrdPath !== undefined } : undefined,
     firmware: image.disk?.firmware ?? "bios",
     disks: disks.map((disk) => atSavedSlot(disk, saved?.machine)),
-    diskAccess,
+    // A guest without disks may get one later. Its jail stays closed to io_uring, which no filter can check.
+    diskAccess: disks.length === 0 ? { ...diskAccess, aio: "threads" } : diskAccess,
     network: network.network,
     devices: planDevices({ ...request, machineType: hardware.machineType, hasVhost, saved }),
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),
