@@ -135,6 +135,8 @@ export async function tellGuest(
       if (code !== 0) throw new BlixardError("GUEST_REQUEST_FAILED", message.trim().replaceAll("\n", "; "));
     });
   } catch (error) {
+    // Such a guest finds the disk without the agent, so it does not matter whether that answers.
+    if (isOptional && verb === "add" && !volumes.note.expectsAgent) return;
     if (toBlixardError(error).code !== "GUEST_AGENT_MISSING") throw error;
     if (isOptional || verb === "remove") return;
     throw new BlixardError("GUEST_AGENT_MISSING", `the guest has not mounted it at ${disk.path}`, {
