@@ -4,8 +4,6 @@ import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { SCSI_CONTROLLER } from "./guest-devices.ts";
 import { openedFile, type QemuDisk, type QemuPlan } from "./qemu-plan.ts";
 
-/** Serves the disks, so that they do not wait for the monitor and the other devices. */
-
 /** No name of a disk contains a dot. The name of a node has at most 31 characters. */
 const VOLUME_SUFFIX = ".v";
 export const ROOT_NODE = "disk0";
