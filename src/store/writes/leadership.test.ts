@@ -106,6 +106,21 @@ describe("leadership", () => {
     await waitFor("the second", () => second.leadership.term !== undefined);
   });
 
+  test("a candidate waits quietly for a leader whose term began before the store's history", async (t) => {
+    const lease = await store.grantLease(15_000);
+    await takeKey("node-1", lease.id);
+    const other = { kind: "put", key: leadershipKey("other"), value: new Uint8Array() } as const;
+    store.compact((await store.transact({ compare: [], success: [other] })).revision);
+    const watch = t.mock.fn(store.watch);
+    // A candidate that never waits would block this test, so one of its later watches stays silent.
+    watch.mock.mockImplementationOnce((prefix, _from, signal) => store.watch(prefix, 1_000n, signal), 10);
+    const second = candidate("node-2", { store: { ...store, watch } });
+    await clock.advance(14_000);
+    assert.equal(watch.mock.callCount(), 1);
+    await clock.advance(2000);
+    await waitFor("the second", () => second.leadership.term !== undefined);
+  });
+
   test("the crashed daemon of the same node does not delay the next one", async () => {
     const lease = await store.grantLease(60_000);
     await takeKey("node-1", lease.id);
@@ -122,7 +137,7 @@ describe("leadership", () => {
     };
     const cut: KeyValueStore = {
       ...store,
-      get: (...call) => whenReachable(() => store.get(...call)),
+      range: (...call) => whenReachable(() => store.range(...call)),
       transact: (...call) => whenReachable(() => store.transact(...call)),
       renewLease: (...call) => whenReachable(() => store.renewLease(...call)),
       revokeLease: (...call) => whenReachable(() => store.revokeLease(...call)),

@@ -66,14 +66,15 @@ export function createLeadership(options: LeadershipOptions): Leadership {
 
   async function campaign(act: (term: LeaderTerm) => Promise<void>): Promise<number> {
     const { signal } = stopping;
-    const holder = await store.get(key, { signal });
+    const { entries, revision } = await store.range(key, { signal });
+    const holder = entries.find((entry) => entry.key === key);
     if (holder === undefined) {
       await becomeLeader(act);
       return RETRY.initialMs;
     }
     // This node is campaigning, so it is not the leader, and a key with its name is old.
     if (leaseHolderCodec.decode(holder).value.nodeId === nodeId) await endTermOf(store, holder);
-    else await watchUntilFree(store, holder, signal);
+    else await watchUntilFree(store, key, revision, signal);
     return 0;
   }
 
@@ -152,10 +153,11 @@ async function endTermOf(store: KeyValueStore, holder: KeyValue): Promise<void> 
   await store.transact({ compare: [unchanged(holder.key, holder)], success: [deleteKey(holder.key)] });
 }
 
-async function watchUntilFree(store: KeyValueStore, holder: KeyValue, signal: AbortSignal): Promise<void> {
+/** @param revision at which the key was read. That of its last change may have been compacted long ago */
+async function watchUntilFree(store: KeyValueStore, key: string, revision: bigint, signal: AbortSignal): Promise<void> {
   try {
-    for await (const batch of store.watch(holder.key, holder.modRevision + 1n, signal)) {
-      if (batch.events.some((event) => event.kind === "delete" && event.key === holder.key)) return;
+    for await (const batch of store.watch(key, revision + 1n, signal)) {
+      if (batch.events.some((event) => event.kind === "delete" && event.key === key)) return;
     }
   } catch (error) {
     if (!(error instanceof BlixardError) || error.code !== "STORE_COMPACTED") throw error;
