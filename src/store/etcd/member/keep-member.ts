@@ -137,17 +137,15 @@ export function keepMember(
     if (state.kind !== "ready" || running === undefined || requestedRestart !== undefined) return;
     if (existsSync(socketPath)) return;
     logger.warn(`${socketPath} was removed; restarting the consensus member to create it again`);
-    requestRestart();
-    running.child.kill("SIGTERM");
+    // A start that fails is logged and repeated, so nobody has to wait for this.
+    restart().catch(() => undefined);
     state = { kind: "starting" };
   }
 
-  /** The next end of the process is then no failure. */
-  function requestRestart(): PromiseWithResolvers<void> {
+  async function restart(): Promise<void> {
+    if (running === undefined || requestedRestart !== undefined) throw notRunning();
     requestedRestart = Promise.withResolvers<void>();
-    // A start that fails is logged and repeated, so nobody has to wait for this.
-    requestedRestart.promise.catch(() => undefined);
-    return requestedRestart;
+    await Promise.all([endMember(running), requestedRestart.promise]);
   }
 
   async function endRunning(): Promise<void> {
@@ -165,12 +163,7 @@ export function keepMember(
     get pid() {
       return running?.child.pid;
     },
-    async restart() {
-      if (running === undefined || requestedRestart !== undefined) throw notRunning();
-      const request = requestRestart();
-      await endMember(running);
-      await request.promise;
-    },
+    restart,
     async stop() {
       stopping.abort();
       clearInterval(socketWatch);
