@@ -11,7 +11,6 @@ import { createCodec } from "#backup/format/codec.ts";
 import { chunkKey } from "#backup/format/repository.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
-import { findTool } from "#process/find-tool.ts";
 import { createMachineBackups } from "#runtime/qemu/backup/machine-backups.ts";
 import { readKeptVm } from "#runtime/qemu/disks/vm-description.ts";
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";

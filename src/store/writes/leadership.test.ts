@@ -15,12 +15,39 @@ import {
 } from "#test/support/memory-store/memory-key-value-store.ts";
 import { strictTasks } from "#test/support/strict-tasks.ts";
 
-describe("leadership", () => {
-  let clock: ManualClock;
-  let store: MemoryKeyValueStore;
-  const open: Leadership[] = [];
-  const key = leadershipKey("control");
+let clock: ManualClock;
+let store: MemoryKeyValueStore;
+const open: Leadership[] = [];
+const key = leadershipKey("control");
 
+function candidate(
+  nodeId: string,
+  overrides: Partial<LeadershipOptions> = {},
+): { leadership: Leadership; terms: LeaderTerm[] } {
+  const terms: LeaderTerm[] = [];
+  const leadership = createLeadership({
+    store,
+    clock,
+    tasks: strictTasks(),
+    random: () => 0,
+    logger: createMemoryTelemetry().logger,
+    nodeId,
+    instanceId: `${nodeId}-instance`,
+    leaseTtlMs: 15_000,
+    ...overrides,
+  });
+  open.push(leadership);
+  leadership.start(async (term) => {
+    terms.push(term);
+    await new Promise((resolve) => term.signal.addEventListener("abort", resolve, { once: true }));
+  });
+  return { leadership, terms };
+}
+
+const holds = async (term: LeaderTerm): Promise<boolean> =>
+  (await store.transact({ compare: [termCompare(term)], success: [] })).succeeded;
+
+describe("leadership", () => {
   beforeEach(() => {
     clock = createManualClock();
     store = createMemoryKeyValueStore({ clock });
@@ -29,33 +56,6 @@ describe("leadership", () => {
     await Promise.all(open.splice(0).map((leadership) => leadership.stop()));
     await store.close();
   });
-
-  function candidate(
-    nodeId: string,
-    overrides: Partial<LeadershipOptions> = {},
-  ): { leadership: Leadership; terms: LeaderTerm[] } {
-    const terms: LeaderTerm[] = [];
-    const leadership = createLeadership({
-      store,
-      clock,
-      tasks: strictTasks(),
-      random: () => 0,
-      logger: createMemoryTelemetry().logger,
-      nodeId,
-      instanceId: `${nodeId}-instance`,
-      leaseTtlMs: 15_000,
-      ...overrides,
-    });
-    open.push(leadership);
-    leadership.start(async (term) => {
-      terms.push(term);
-      await new Promise((resolve) => term.signal.addEventListener("abort", resolve, { once: true }));
-    });
-    return { leadership, terms };
-  }
-
-  const holds = async (term: LeaderTerm): Promise<boolean> =>
-    (await store.transact({ compare: [termCompare(term)], success: [] })).succeeded;
 
   test("the first candidate becomes leader immediately, and every write can check its term", async () => {
     const { leadership, terms } = candidate("node-1");
