@@ -164,7 +164,7 @@ describe("a guest's disks", () => {
     assert.equal((await nextEvent(clone.events[Symbol.asyncIterator]())).kind, "ready");
     assert.equal(clone.note.machine.plan.memory?.kind, "private", "it continues from the template");
     await add(runtime, clone.vmId, data);
-    const { isDirect } = await (await runtime.host()).diskAccess();
+    const { isDirect } = await (await runtime.host()).diskAccess(false);
     const nodes = (await clone.execute("query-named-block-nodes")) as { drv: string; cache: { direct: boolean } }[];
     const direct = nodes.filter(({ drv }) => drv === "file").map(({ cache }) => cache.direct);
     assert.deepEqual(direct, [isDirect], "it bypasses the host's cache like any other disk");

@@ -216,8 +216,11 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     telemetry,
   });
   const renewals = createRenewalQueue(availableParallelism(), clock);
-  let probed: Promise<DiskAccess> | undefined;
-  const diskAccess = (): Promise<DiskAccess> => (probed ??= probeDiskAccess(vmsDir, confineProbe(prepared)));
+  const probed = new Map<boolean, Promise<DiskAccess>>();
+  const diskAccess = (mayUseIoUring: boolean): Promise<DiskAccess> =>
+    probed.getOrInsertComputed(mayUseIoUring, () =>
+      probeDiskAccess(vmsDir, mayUseIoUring ? confineProbe(prepared) : undefined),
+    );
   const reservedMemoryBytes = options.reservedMemoryBytes ?? 0;
   const host = {
     ...prepared,

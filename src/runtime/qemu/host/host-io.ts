@@ -22,7 +22,7 @@ const PROBE_TIMEOUT_MS = 20_000;
 /**
  * A feature whose probe fails is not used.
  * @param directory on the file system of the disks
- * @param qemu QEMU's command, confined like a guest
+ * @param qemu QEMU's command, confined like a guest. Without it, io_uring is not tried
  */
 export async function probeDiskAccess(directory: string, qemu: JailedProgram | undefined): Promise<DiskAccess> {
   const type = (await statfs(directory).catch(() => undefined))?.type ?? 0;

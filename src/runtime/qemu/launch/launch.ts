@@ -82,7 +82,8 @@ async function launchOnDisks(
   { disks, saved }: Pick<MadeParts, "disks" | "saved">,
 ): Promise<QemuMachine> {
   const { request, host, signal } = launch;
-  const diskAccess = await host.diskAccess();
+  // A guest without disks may get one later. Its jail stays closed to io_uring, which no filter can check.
+  const diskAccess = await host.diskAccess(disks.length > 0);
   const queues = networkQueuesOf({ spec: request.spec, saved });
   const isBooting = saved === undefined && request.arriving === undefined;
   for (let attempt = 1; ; attempt++) {

@@ -104,8 +104,7 @@ function planMachine(input: LaunchInput, hardware: BareMachine): QemuPlan {
     kernel: hasKernel ? { hasInitrd: image.initrdPath !== undefined } : undefined,
     firmware: image.disk?.firmware ?? "bios",
     disks: disks.map((disk) => atSavedSlot(disk, saved?.machine)),
-    // A guest without disks may get one later. Its jail stays closed to io_uring, which no filter can check.
-    diskAccess: disks.length === 0 ? { ...diskAccess, aio: "threads" } : diskAccess,
+    diskAccess,
     network: network.network,
     devices: planDevices({ ...request, machineType: hardware.machineType, hasVhost, saved }),
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),

@@ -35,7 +35,7 @@ export interface LaunchHost extends Omit<MachineEnvironment, "host"> {
   /** No guest gets them. */
   readonly ownPorts: readonly OwnPorts[];
   /** Probes the host when the first guest needs it. */
-  readonly diskAccess: () => Promise<DiskAccess>;
+  readonly diskAccess: (mayUseIoUring: boolean) => Promise<DiskAccess>;
   /** Memory that no VM gets: it is for the node, the system and the hypervisors. */
   readonly reservedMemoryBytes: number;
   readonly sealedMemory: SealedMemory;
