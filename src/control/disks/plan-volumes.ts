@@ -82,8 +82,13 @@ function planFiles(
   if (source === undefined) return data.diskSets;
   const targets = chooseNodes(view, volume, user, free);
   const staying = complete.filter(({ nodeId }) => targets.includes(nodeId) && isGoodNode(view.node(nodeId)));
-  const isNeeded = ({ nodeId, state }: DiskSet): boolean =>
-    targets.includes(nodeId) || nodeId === releasing || (state === "current" && staying.length < volume.spec.copies);
+  // A node that does not answer may have completed its file without a chance to say so.
+  const mayBeComplete = ({ nodeId, state }: DiskSet): boolean =>
+    state === "current" || (state === "receiving" && view.node(nodeId)?.alive === false && !isGone(view.node(nodeId)));
+  const isNeeded = (set: DiskSet): boolean =>
+    targets.includes(set.nodeId) ||
+    set.nodeId === releasing ||
+    (mayBeComplete(set) && staying.length < volume.spec.copies);
   const cause = { reason: `the volume is kept on ${targets.join(" and ")}`, timeMs };
   const { id, ownerId, expiryTimeMs } = source;
   const added = targets

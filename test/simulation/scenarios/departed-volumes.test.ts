@@ -110,3 +110,22 @@ scenario("a VM gets a new copy if a node is lost while it gets the volume that h
   await scene.pass(FAILOVER_MS);
   await scene.expectVm("db", { diskCopy: { state: "complete", nodeId: scene.otherThan(first, second).id } });
 });
+
+scenario(
+  "a volume keeps the file that a lost node could not report, until it has its copies",
+  { nodes: 2 },
+  async (scene) => {
+    await createVolume(scene);
+    const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+    const files = () => first.host.storedDisks().filter(({ path }) => path.startsWith("volumes/"));
+    await scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] });
+    await scene.until("its file", () => files().length > 0, { stepMs: 1 });
+    const reconnect = scene.cluster.network.cut([first.id], ["store", second.id]);
+    await scene.pass(FAILOVER_MS);
+    second.destroy();
+    scene.data.acceptDamage();
+    reconnect();
+    await scene.pass(FAILOVER_MS);
+    assert.equal(files().length, 1);
+  },
+);
