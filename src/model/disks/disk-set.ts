@@ -15,6 +15,8 @@
  * - A VM without persistent disks has no sets. Its files end when it leaves its node.
  * - If volumes were the only persistent disks of a deleted VM, its sets expire as soon as the volumes have left them.
  * - An attach moves the volume's file into the VM's set on the same node, so it is no longer a set of its own.
+ * - An attach that is called off removes the file that it had prepared. That was empty, or equal to one of the volume's sets.
+ * - If a set has a disk that its VM has given up, it keeps that file under another name, and the file ends with the set.
  * - A VM's copy drops the disk of a detached volume when the volume's own sets are complete (`vm-volumes.ts`).
  * - A node deletes a file that it has just restored from a backup, if that file has no live record any more. This is
  *   case 1: the node has not reported the file as complete, so no guest has had it.

@@ -134,7 +134,7 @@ export function createVolumes(
     await daemon.beforeChange();
     const file = directory.files.get(name);
     directory.files.delete(name);
-    if (file !== undefined) replaceFile(host, directory.files, `${name}.replaced`, file);
+    if (file !== undefined) keepAsReplaced(directory, name, file);
     await describeDisk(daemon, vmId, name, undefined);
   }
 
@@ -208,6 +208,12 @@ function replaceFile({ onEvent }: Host, folder: Map<string, DiskFile>, name: str
   if (replaced !== file) onEvent({ kind: "erased", what: `the earlier file ${name}` });
 }
 
+function keepAsReplaced({ files }: VmDirectory, name: string, file: DiskFile): void {
+  let target = `${name}.replaced`;
+  for (let number = 2; files.has(target); number++) target = `${name}.${number}.replaced`;
+  files.set(target, file);
+}
+
 /** Makes a staged file the VM's disk. */
 export async function adoptStaged(daemon: Daemon, vmId: string, { name, volume }: VolumeDisk): Promise<void> {
   const directory = daemon.host.files.vms.get(vmId);
@@ -221,7 +227,7 @@ export async function adoptStaged(daemon: Daemon, vmId: string, { name, volume }
   const outdated = directory.files.get(name);
   if (!directory.files.delete(`${name}.arriving`)) return;
   directory.files.set(name, staged);
-  if (outdated !== undefined) replaceFile(daemon.host, directory.files, `${name}.replaced`, outdated);
+  if (outdated !== undefined) keepAsReplaced(directory, name, outdated);
 }
 
 /** A volume is never replaced by an empty disk. */

@@ -150,14 +150,22 @@ export async function adoptStaged(files: VmFiles, disk: VolumeDisk): Promise<voi
   }
   await removeArrivals(files, (volume, name) => volume === disk.name && name !== stagedName(volume));
   // It is outdated, unless the store was restored from before the VM got it.
-  if (await exists(path)) await rename(path, path + REPLACED);
+  await keepAsReplaced(path);
   await rename(staged, path);
   await syncDirectory(guest);
 }
 
+/** An earlier file of that name stays, and this one gets a number. It has no effect if the disk is missing. */
+async function keepAsReplaced(path: string): Promise<void> {
+  let target = path + REPLACED;
+  for (let number = 2; await exists(target); number++) target = `${path}.${number}${REPLACED}`;
+  await unlessMissing(rename(path, target).then(() => syncDirectory(dirname(path))));
+}
+
 /** Returns `NAME.replaced` if this file is a disk that a volume has replaced. */
 export function replacedNameOf(fileName: string): string | undefined {
-  const name = fileName.endsWith(REPLACED) ? diskNameOf(fileName.slice(0, -REPLACED.length)) : undefined;
+  const [, diskFile = ""] = /^(.+?)(?:\.\d+)?\.replaced$/.exec(fileName) ?? [];
+  const name = diskNameOf(diskFile);
   return name && name + REPLACED;
 }
 
@@ -197,8 +205,7 @@ export async function findOtherDisks({ directory }: VmFiles, spec: Pick<VmSpec, 
 }
 
 export async function setDiskAside(files: VmFiles, name: string): Promise<void> {
-  const path = pathOfDisk(files, name);
   await changeSnapshotRecord(files.directory, (record) => withDiskTags(record, name, []));
-  await unlessMissing(rename(path, path + REPLACED).then(() => syncDirectory(files.directory.guest)));
+  await keepAsReplaced(pathOfDisk(files, name));
   await describeDisk(files.directory, name, undefined);
 }

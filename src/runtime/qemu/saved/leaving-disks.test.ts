@@ -158,13 +158,15 @@ test("if a restored store has forgotten that the VM has a volume, attaching it a
   const vmsDir = await createHost(t);
   const vm = await createVm(vmsDir, "db");
   await vm.attach(0);
-  await vm.write("data", 2);
-  await vm.attach(0);
-  assert.ok((await createDiskSets(vmsDir, async () => {}).listDisks("db")).includes("data.replaced"));
-  assert.equal(
-    await readVirtualSize(join(vm.files.directory.guest, "disk-data.qcow2.replaced"), "qcow2"),
-    2 * MEBIBYTE,
-  );
+  for (const version of [2, 3]) {
+    await vm.write("data", version);
+    await vm.attach(0);
+  }
+  const disks = await createDiskSets(vmsDir, async () => {}).listDisks("db");
+  assert.equal(disks.filter((name) => name === "data.replaced").length, 2);
+  const sizeOf = (name: string) => readVirtualSize(join(vm.files.directory.guest, name), "qcow2");
+  assert.equal(await sizeOf("disk-data.qcow2.replaced"), 2 * MEBIBYTE);
+  assert.equal(await sizeOf("disk-data.qcow2.2.replaced"), 3 * MEBIBYTE);
 });
 
 test("a volume that the VM has given up is kept aside, and holds up no interrupted restore", async (t) => {
