@@ -2,7 +2,7 @@
 import { vmDiskCopyComplete, vmDiskCopyEnded } from "#gen/telemetry/events.ts";
 import { vmCopy } from "#gen/telemetry/spans.ts";
 import { BlixardError, withContext } from "#base/errors.ts";
-import { succeeds, withDeadline } from "#base/waiting.ts";
+import { pause, succeeds, withDeadline } from "#base/waiting.ts";
 import type { DiskCopyChange } from "#model/vm/disk-copy.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { CopyRoute } from "#runtime/other-hosts.ts";
@@ -13,6 +13,7 @@ import { ownTrace } from "./vm-operation.ts";
 
 const RETRY = { initialMs: 50, maximumMs: 2_000 };
 const PING_TIMEOUT_MS = 20_000;
+const PING_PERIOD_MS = 60_000;
 
 /** Returns the route from this node to the copy on another one. */
 export function routeTo(
@@ -24,10 +25,34 @@ export function routeTo(
   return { epoch: copy.epoch, nodeId: copy.toNodeId, host, connect: peerNodes.connect(vmId, copy) };
 }
 
-/** A new copy would wait for hours, because it cannot tell a cut link from a node that downloads the image. */
+type Peers = Pick<VmEnvironment, "peerNodes" | "clock">;
+type OtherNode = Pick<VmDiskCopy, "toNodeId" | "toAddress">;
+
+/**
+ * Fills a copy, and fails when its node no longer answers. Otherwise, a new copy would wait for hours, because it cannot
+ * tell a cut link from a node that downloads the image.
+ */
+export async function whileReachable<T>(
+  peers: Peers,
+  node: OtherNode,
+  signal: AbortSignal,
+  fill: (until: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const filled = new AbortController();
+  const unreachable = new AbortController();
+  async function watch(until: AbortSignal): Promise<void> {
+    while (await pause(peers.clock, PING_PERIOD_MS, until)) await requireReachable(peers, node, until);
+  }
+
+  watch(AbortSignal.any([signal, filled.signal])).catch((error: unknown) => {
+    if (!filled.signal.aborted) unreachable.abort(error);
+  });
+  return fill(AbortSignal.any([signal, unreachable.signal])).finally(() => filled.abort());
+}
+
 export async function requireReachable(
-  { peerNodes, clock }: Pick<VmEnvironment, "peerNodes" | "clock">,
-  { toNodeId, toAddress }: Pick<VmDiskCopy, "toNodeId" | "toAddress">,
+  { peerNodes, clock }: Peers,
+  { toNodeId, toAddress }: OtherNode,
   signal: AbortSignal,
 ): Promise<void> {
   await withDeadline(clock, PING_TIMEOUT_MS, signal, (over) => peerNodes.ping(toAddress, over)).catch(
@@ -53,14 +78,14 @@ export function createCopyKeeper(environment: VmEnvironment) {
   ): Promise<void> {
     const { copy, machine } = current;
     const known = { isComplete: copy.state === "complete", isRepair: copy.isRepair === true, nextEpoch };
-    const sentBytes = await inSpan(current, signal, (route) => machine.diskCopy.begin(route, known, signal));
+    const sentBytes = await inSpan(current, signal, (route, until) => machine.diskCopy.begin(route, known, until));
     await together(signal, (until) => [machine.diskCopy.keep(until), whenFilled(sentBytes, until)]);
   }
 
   async function keepNext(next: CopiedMachine, signal: AbortSignal): Promise<void> {
     const { vmId, diskCopy } = next.machine;
     const isRepair = next.copy.isRepair === true;
-    const sentBytes = await inSpan(next, signal, (route) => diskCopy.beginNext(route, { isRepair }, signal));
+    const sentBytes = await inSpan(next, signal, (route, until) => diskCopy.beginNext(route, { isRepair }, until));
     await together(signal, (until) => [
       diskCopy.keepNext(routeTo(environment, vmId, next.copy), until),
       reportComplete(next, sentBytes, until),
@@ -74,13 +99,15 @@ export function createCopyKeeper(environment: VmEnvironment) {
   function inSpan(
     copied: CopiedMachine,
     signal: AbortSignal,
-    begin: (route: CopyRoute) => Promise<number>,
+    begin: (route: CopyRoute, until: AbortSignal) => Promise<number>,
   ): Promise<number> {
     const route = routeTo(environment, copied.machine.vmId, copied.copy);
     const span = { attributes: attributesOf(copied), ...ownTrace(copied.assignment) };
     return telemetry.tracing.span(vmCopy, span, async (own) => {
-      if (copied.copy.state !== "complete") await requireReachable(environment, copied.copy, signal);
-      return begin({ ...route, trace: own.context });
+      const fill = (until: AbortSignal) => begin({ ...route, trace: own.context }, until);
+      if (copied.copy.state === "complete") return fill(signal);
+      await requireReachable(environment, copied.copy, signal);
+      return whileReachable(environment, copied.copy, signal, fill);
     });
   }
 

@@ -24,7 +24,7 @@ import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
 import { continueMachine, publishPorts, receiveMachine, type StepOrder } from "./step-effects.ts";
 import { claimForTransfer, markDisksAsRun } from "./claim-disks.ts";
 import { readDiskSets, readSnapshots } from "./disk-steps.ts";
-import { requireReachable, routeTo } from "./copy-keeper.ts";
+import { requireReachable, routeTo, whileReachable } from "./copy-keeper.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { errorType } from "./vm-telemetry.ts";
 import { doneReportOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
@@ -178,7 +178,9 @@ async function sendGuest(
         return inPhase("memory", () => machine.migration.send(peerNodes.connect(vmId, migration), until));
       };
       const fill = (until: AbortSignal): Promise<number> =>
-        inPhase("disks", () => machine.diskCopy.begin(routeTo(environment, vmId, migration), {}, until));
+        whileReachable(environment, migration, until, (over) =>
+          inPhase("disks", () => machine.diskCopy.begin(routeTo(environment, vmId, migration), {}, over)),
+        );
       if (needsOwnCopy(migration, machine)) return whileCopied(machine, signal, fill, send);
       if (nextDiskCopy !== undefined) await inPhase("disks", () => vm.copier.awaitReplacement(nextDiskCopy, signal));
       return send(signal);

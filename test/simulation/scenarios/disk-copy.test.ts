@@ -284,3 +284,19 @@ scenario(
     await scene.until("a new copy", () => copy()?.toNodeId === fourth.id, { limitMs: 180_000 });
   },
 );
+
+scenario("a copy goes to another node if the link is cut while its node prepares it", { nodes: 4 }, async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  const placement = () => scene.cluster.view().findVm("db")?.placement;
+  scene.quirks.refusedCopies = true;
+  scene.damage(second, "destroy");
+  await scene.until("a new copy", () => placement()?.diskCopy?.state === "copying");
+  await scene.pass(10_000);
+  const third = scene.machine(placement()?.diskCopy?.toNodeId);
+  scene.cluster.network.cut([first.id], [third.id]);
+  scene.quirks.refusedCopies = false;
+  const fourth = scene.otherThan(first, second, third);
+  await scene.until("a complete copy", () => completeDiskCopy(placement())?.toNodeId === fourth.id, {
+    limitMs: 180_000,
+  });
+});
