@@ -22,7 +22,7 @@ import type { CommandContext } from "../../context.ts";
 import { allProjectsOption, nodeOptions, vmArgument } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
 import { sizeBytes, wholeNumber } from "../../values.ts";
-import { createFilter, filterOptions } from "./list.ts";
+import { createFilter, filterOptions } from "../../vm/vm-filter.ts";
 
 export const vmLogs = defineCommand({
   summary: "Prints a VM's serial log.",

@@ -1,45 +1,16 @@
-/** `blixard vm list`, and the options that select VMs. */
+/** `blixard vm list`. */
 import { create, equals } from "@bufbuild/protobuf";
-import {
-  ListVmsResponseSchema,
-  type Vm,
-  type VmFilter,
-  VmFilterSchema,
-  VmService,
-  VmState,
-} from "#gen/api/blixard/v1/vm_pb.ts";
+import { ListVmsResponseSchema, type Vm, VmFilterSchema, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { vmStates } from "#model/vm/vm.ts";
 import { ageText } from "#view/time.ts";
 import { boundPorts, portsText, stateName, whyNotRunning } from "#view/vm-texts.ts";
 import { pagesOf } from "../../client/node-connection.ts";
-import { defineCommand, flag, type OptionValues, repeated, textOption } from "../../command.ts";
+import { defineCommand, flag } from "../../command.ts";
 import { allProjectsOption, nodeOptions } from "../../node-options.ts";
 import type { StyleName } from "../../output/style.ts";
 import { type Column, withProjectColumn } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
-import { usageError } from "../../usage-error.ts";
-import { labelOption } from "../../values.ts";
-
-export const filterOptions = {
-  label: labelOption("Show only VMs with this label. With several labels, a VM must have all."),
-  state: repeated("STATE", "Show only VMs in this state.", stateOf, { values: vmStates }),
-  node: textOption("NODE", "Show only VMs on this node.", { complete: "node" }),
-};
-
-function stateOf(text: string): VmState {
-  const state = vmStates.find((name) => name === text);
-  if (state === undefined) return usageError(`"${text}" is not a valid state`, `States: ${vmStates.join(", ")}.`);
-  return VmState[state.toUpperCase() as Uppercase<typeof state>];
-}
-
-export function createFilter(options: OptionValues<typeof filterOptions>): VmFilter {
-  return create(VmFilterSchema, {
-    labels: options.label,
-    states: options.state,
-    ...(options.node !== undefined && { nodeId: options.node }),
-  });
-}
+import { createFilter, filterOptions } from "../../vm/vm-filter.ts";
 
 export const vmList = defineCommand({
   summary: "Lists VMs.",
