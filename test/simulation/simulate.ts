@@ -139,6 +139,7 @@ async function sendRequest(scene: Scene, operations: readonly Operation[], locks
 function beginFault(scene: Scene, fault: (typeof faults)[string], ends: Set<() => void>): void {
   const { cluster, random } = scene;
   const machine = random.pick(cluster.machines);
+  scene.data.countCopies();
   const begun = machine.power === "on" ? fault.begin(scene, machine) : undefined;
   if (begun === undefined) return;
   cluster.history.record("fault", begun.text);

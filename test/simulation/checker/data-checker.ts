@@ -27,6 +27,8 @@ import {
 } from "./ledger.ts";
 
 export interface DataChecker {
+  /** Call this before a fault. A restore can change what a disk must contain without any event of a host. */
+  countCopies(): void;
   /** Call this after a fault has destroyed data, which is not the cluster's doing. */
   acceptDamage(): void;
   /** Whether a fault has destroyed a copy of its content, and no later write has reached a complete copy. */
@@ -132,6 +134,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
 
   cluster.observers.add({ onHostEvent, onStoreChanged: endProtections });
   return {
+    countCopies: () => void (holders = countHolders(cluster, ledger)),
     acceptDamage() {
       const before = holders;
       holders = countHolders(cluster, ledger);
