@@ -38,6 +38,8 @@ export interface Permit {
   readonly accepts: (content: number) => boolean;
   /** It ends with the next synced write. Otherwise, its request can still have an effect. */
   isDone?: boolean;
+  /** No guest has written since the request, so a sync does not end it. A guest that never boots syncs when it ends. */
+  awaitsWrite?: boolean;
   /** The content that the disk has until then must be kept all the same. */
   readonly keepsData?: boolean;
   /** A guest has opened the disk since the request. */
@@ -121,12 +123,13 @@ export function possibleContents({ expected, past, permits }: LedgerDisk): Reado
 export function writeDisk(disk: LedgerDisk, content: number): void {
   disk.expected.add(content);
   disk.past.add(content);
+  for (const permit of disk.permits) permit.awaitsWrite = false;
 }
 
 export function syncDisk(disk: LedgerDisk, content: number): void {
   disk.expected = new Set([content]);
   disk.isAtRisk = false;
-  for (const permit of disk.permits) if (permit.isDone === true) disk.permits.delete(permit);
+  for (const permit of disk.permits) if (permit.isDone && !permit.awaitsWrite) disk.permits.delete(permit);
 }
 
 /** Whether the cluster must keep the disk's content. */

@@ -30,7 +30,7 @@ export function giveUp(disks: readonly LedgerDisk[]): OnOutcome {
   };
 }
 
-/** The user deletes a version of these disks, which may be the only good one. */
+/** The user deletes a version of these disks, which may be the only good one, and accepts a guest that is silent. */
 export function acceptRisk(disks: readonly LedgerDisk[]): OnOutcome {
-  return allow(disks, () => ({ accepts: () => false }));
+  return allow(disks, () => ({ accepts: () => false, awaitsWrite: true }));
 }
