@@ -57,6 +57,7 @@ export function planTrashRestore(view: StoreView, entry: TrashEntry, restore: Tr
   }
   const vm = findVm(view, entry.intent.id, entry.intent.project);
   checkGoingBack(view, vm, set, restore.graceLeftMs);
+  requireDisksOn(view, set, answer.name);
   return { kind: "vm", answer, write: planGoingBack(view, entry.placement, set, restore) };
 }
 
@@ -97,6 +98,7 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
     origin: deleted.origin,
   };
   requireRoomOn(view, intent, set.nodeId);
+  requireDisksOn(view, set, item.name);
   const diskSets = expireWithOwner(entry.placement.diskSets, undefined);
   const disks = diskSets.find(({ id, nodeId }) => id === set.id && nodeId === set.nodeId);
   const destination = { nodeId: set.nodeId, disks, epoch: nextEpoch(entry.placement), timeMs, move: undefined };
@@ -217,4 +219,15 @@ function requireRoomOn(view: StoreView, intent: VmIntent, nodeId: string): void 
   throw new BlixardError("VM_STATE_CONFLICT", message, {
     hint: "`blixard node list` shows the nodes and what they have left.",
   });
+}
+
+/** A node makes a VM's disks at its first start. A VM that went back to disks that were never made could not start. */
+function requireDisksOn(view: StoreView, { id, nodeId, ownerId, state, hasData }: DiskSet, vmName: string): void {
+  if (hasData || state === "found") return;
+  const { hasDisks, diskSets = [] } = view.status(nodeId, ownerId)?.value ?? {};
+  // A set that is still active may be only a label.
+  if (hasDisks || diskSets.some((report) => report.id === id && report.state === "idle")) return;
+  const message = `${nodeId} has not reported yet that it has these disks of VM ${vmName}`;
+  const hint = "Try again in a moment. If the node never made them, they leave the trash.";
+  throw new BlixardError("VM_STATE_CONFLICT", message, { field: "item", hint });
 }

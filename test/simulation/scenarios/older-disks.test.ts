@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { ReadinessSource } from "#gen/api/blixard/v1/vm_pb.ts";
 import { vmOlderDisks } from "#gen/telemetry/metrics.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
@@ -387,3 +388,22 @@ scenario("older disks stay if a guest that used to report is silent after the tr
   await scene.pass();
   assert.deepEqual(await nodesWithOlderDisks(scene), [first.id]);
 });
+
+for (const owner of ["a VM", "a deleted VM"]) {
+  scenario(`${owner} cannot go back to disks that its returning node has never made`, TWO, async (scene) => {
+    const spec = { image: "small", ...WITH_DISK, acceptDiskLoss: true };
+    await scene.settle(scene.vms.createVm({ name: "db", spec, stopped: true }));
+    const first = await scene.machineOf("db");
+    first.powerOff();
+    await scene.pass(40_000);
+    if (owner === "a deleted VM") await scene.change("delete", "db");
+    const trash = scene.client(TrashService);
+    const [{ id: item } = assert.fail("the trash is empty")] = (await trash.listTrash({})).items;
+    first.start();
+    const messages: string[] = [];
+    while ((await trash.listTrash({})).items.length > 0) {
+      await assert.rejects(trash.restoreFromTrash({ item }), ({ message }: Error) => messages.push(message) > 0);
+    }
+    assert.match(messages.join(), new RegExp(`${first.id} has not reported`));
+  });
+}
