@@ -88,8 +88,10 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
     for (const disk of disks) {
       const known = ledger.diskOf(vmId, disk);
       if (stored.has(disk.content) && disk.content > (damaged.get(known) ?? Infinity)) damaged.delete(known);
+      // A write leaves a rotted disk rotted, and its copy with it. A backup can bring such a disk to another VM.
+      const isRotted = disk.content === GARBAGE || (known.hasRotted && !contentsOf(machine).has(disk.content));
       if (stored.has(disk.content)) known.protectedSince = disk.content;
-      else if (!damaged.has(known) && disk.content !== GARBAGE && copiesWanted(cluster, known) > 0) {
+      else if (!damaged.has(known) && !isRotted && copiesWanted(cluster, known) > 0) {
         const message = `write ${disk.content} to ${known.key} is confirmed, but the complete copy on ${copy.id} lacks it`;
         history.violate(message, vmId);
       }
