@@ -205,6 +205,10 @@ function planMachine(
   if (assignment.restartGeneration > observed.observedRestartGeneration) {
     return { kind: "stop", purpose: "restart", force: assignment.force };
   }
+  // The end of the machine has failed, and a start has come before the next attempt. A saved guest is still halted.
+  if (observed.state === "stopping") {
+    return observed.hasSavedMemory ? { kind: "suspend" } : { kind: "stop", purpose: "restart", force: false };
+  }
   if (machine.phase === "booting") {
     return nowMs >= machine.bootUntilMs
       ? { kind: "give_up" }
