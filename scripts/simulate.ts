@@ -1,10 +1,12 @@
 /** `npm run simulate`: runs the simulator with new seeds, or shows the whole history of one. */
 import { randomInt } from "node:crypto";
-import { Command, InvalidArgumentError } from "commander";
+import { Command, InvalidArgumentError, Option } from "commander";
 import { describeFailure, explore } from "#test/simulation/explore.ts";
+import { mixes, type MixName } from "#test/simulation/mixes.ts";
 import { plantBug, plantedBugs } from "#test/simulation/planted-bugs.ts";
 
 interface Options {
+  readonly mix: MixName;
   readonly minutes?: number;
   readonly seeds?: number;
   readonly from?: number;
@@ -23,13 +25,18 @@ const options = new Command("npm run simulate --")
   .option("--seeds <count>", "Try this many seeds", parseNumber)
   .option("--from <seed>", "Begin with this seed (default: a random one)", parseNumber)
   .option("--seed <seed>", "Run only this seed, and print its whole history and its digest", parseNumber)
+  .addOption(
+    new Option("--mix <name>", "Use every operation (wide), or send many requests to few VMs (dense)")
+      .choices(Object.keys(mixes))
+      .default("wide"),
+  )
   .option("--threads <count>", "Run this many seeds at a time (default: one for each processor)", parseNumber)
   .option("--bug <name>", `Put an old bug back first: ${Object.keys(plantedBugs).join(", ")}`)
   .option("--keep-going", "Continue after a seed has failed")
   .parse()
   .opts<Options>();
 
-const hasPassed = options.seed === undefined ? await exploreSeeds(options) : await replay(options.seed, options.bug);
+const hasPassed = options.seed === undefined ? await exploreSeeds(options) : await replay(options.seed, options);
 process.exitCode = hasPassed ? 0 : 1;
 
 function parseNumber(text: string): number {
@@ -37,16 +44,16 @@ function parseNumber(text: string): number {
   throw new InvalidArgumentError(`Use a number from 0 to ${MAXIMUM_SEED - 1}.`);
 }
 
-async function replay(seed: number, bug: string | undefined): Promise<boolean> {
+async function replay(seed: number, { mix, bug }: Options): Promise<boolean> {
   if (bug !== undefined) plantBug(bug);
   const { simulate } = await import("#test/simulation/simulate.ts");
-  const { digest, failure } = await simulate(seed, console.log);
+  const { digest, failure } = await simulate(seed, mix, console.log);
   console.log(`Seed ${seed} has ${failure === undefined ? "passed" : "failed"}. Its digest is ${digest}.`);
   return failure === undefined;
 }
 
 async function exploreSeeds({ seeds: count, from = randomInt(MAXIMUM_SEED / 2), ...rest }: Options): Promise<boolean> {
-  const { minutes = count === undefined ? 1 : Infinity, threads, bug, keepGoing = false } = rest;
+  const { minutes = count === undefined ? 1 : Infinity, mix, threads, bug, keepGoing = false } = rest;
   const totals = { passed: 0, failed: 0, simulatedMs: 0 };
   const startMs = performance.now();
   const elapsedMinutes = (): number => (performance.now() - startMs) / 60_000;
@@ -66,6 +73,7 @@ async function exploreSeeds({ seeds: count, from = randomInt(MAXIMUM_SEED / 2), 
   const reporting = setInterval(report, REPORT_MS);
   await explore({
     seeds: seeds(),
+    mix,
     threads,
     bug,
     onResult(result) {

@@ -2,6 +2,7 @@
 import { on } from "node:events";
 import { parentPort, workerData } from "node:worker_threads";
 import { plantBug } from "./planted-bugs.ts";
+import type { RunResult } from "./simulate.ts";
 import { useLightSignals } from "./world/light-signals.ts";
 
 if (parentPort === null) throw new Error("this file is the entry point of a thread");
@@ -11,4 +12,7 @@ useLightSignals();
 Error.stackTraceLimit = 0;
 // The bug must be planted before the product's code is loaded.
 const { simulate } = await import("./simulate.ts");
-for await (const [seed] of on(parentPort, "message")) parentPort.postMessage(await simulate(seed as number), []);
+for await (const [message] of on(parentPort, "message")) {
+  const { seed, mix } = message as Pick<RunResult, "seed" | "mix">;
+  parentPort.postMessage(await simulate(seed, mix), []);
+}

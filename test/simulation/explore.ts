@@ -3,11 +3,13 @@ import { once } from "node:events";
 import { availableParallelism } from "node:os";
 import { setFlagsFromString } from "node:v8";
 import { Worker } from "node:worker_threads";
+import type { MixName } from "./mixes.ts";
 import type { RunResult } from "./simulate.ts";
 
 export interface ExploreOptions {
   /** It is asked before each run, so it can end at a deadline or after a failure. */
   readonly seeds: Iterator<number>;
+  readonly mix: MixName;
   /** Default: one for each processor. */
   readonly threads?: number | undefined;
   /** The name of an entry in `planted-bugs.ts`. The product's code then has that bug. */
@@ -28,6 +30,7 @@ const V8_FLAGS = [
 
 export async function explore({
   seeds,
+  mix,
   threads = availableParallelism(),
   bug,
   onResult,
@@ -37,7 +40,7 @@ export async function explore({
     const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB };
     await using worker = new Worker(new URL("explore-thread.ts", import.meta.url), { workerData: bug, resourceLimits });
     for (let next = seeds.next(); next.done !== true; next = seeds.next()) {
-      worker.postMessage(next.value, []);
+      worker.postMessage({ seed: next.value, mix }, []);
       const [result] = await once(worker, "message");
       onResult(result as RunResult);
     }
@@ -45,7 +48,7 @@ export async function explore({
   await Promise.all(Array.from({ length: threads }, work));
 }
 
-export function describeFailure({ seed, failure }: RunResult): string {
-  const replay = `To see its whole history: npm run simulate -- --seed ${seed}`;
+export function describeFailure({ seed, mix, failure }: RunResult): string {
+  const replay = `To see its whole history: npm run simulate -- --mix ${mix} --seed ${seed}`;
   return [`Seed ${seed} has failed: ${failure?.message}`, ...(failure?.history ?? []), replay].join("\n");
 }

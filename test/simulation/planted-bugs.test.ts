@@ -13,7 +13,7 @@ async function findFailure(bug: string): Promise<RunResult | undefined> {
   function* seeds(): Generator<number> {
     for (let seed = 1; seed <= LAST_SEED; seed++) if (found === undefined) yield seed;
   }
-  await explore({ seeds: seeds(), bug, onResult: (result) => void (found ??= result.failure && result) });
+  await explore({ seeds: seeds(), mix: "wide", bug, onResult: (result) => void (found ??= result.failure && result) });
   return found;
 }
 
@@ -23,6 +23,7 @@ for (const bug of Object.keys(plantedBugs)) {
     t.diagnostic(`Seed ${seed} has found it: ${failure?.message}`);
     await explore({
       seeds: [seed].values(),
+      mix: "wide",
       threads: 1,
       onResult: (result) => assert.ok(result.failure === undefined, `Without the bug: ${describeFailure(result)}`),
     });

@@ -6,24 +6,30 @@
  * run with all of them would rarely get far with any ("Swarm Testing", Groce et al., 2012).
  */
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { RestartPolicy, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { projectKind } from "#kinds/project.ts";
+import { volumeKind } from "#kinds/volume.ts";
 import { createSeededRandom, type SeededRandom } from "#test/support/seeded-random.ts";
 import { auditCluster } from "./audit/audit.ts";
 import { checkData } from "./checker/data-checker.ts";
 import { createLedger } from "./checker/ledger.ts";
 import { checkMoments } from "./checker/moment-checker.ts";
 import { checkRecords } from "./checker/record-checker.ts";
+import { checkCopiedSnapshots } from "./checker/snapshot-checker.ts";
 import { checkStore } from "./checker/store-checker.ts";
-import { faults } from "./faults.ts";
+import { type Fault, faults } from "./faults.ts";
+import { type Mix, mixes, type MixName } from "./mixes.ts";
 import { operationGroups } from "./workload/all-operations.ts";
 import { createCaller } from "./workload/calls.ts";
 import { importRequests, targetSpecOf } from "./workload/object-operations.ts";
-import { carryOut, IMAGES, type Operation, PROJECTS, type Scene } from "./workload/operation.ts";
+import { carryOut, IMAGES, MEBIBYTE, type Operation, PROJECTS, type Scene } from "./workload/operation.ts";
+import { SHORT_TIMEOUTS } from "./workload/vm-operations.ts";
 import { createSimulatedCluster } from "./world/cluster.ts";
 
 export interface RunResult {
   readonly seed: number;
+  readonly mix: MixName;
   readonly digest: string;
   /** The first broken promise, with the events that led to it. Undefined: the run has passed. */
   readonly failure: { readonly message: string; readonly history: readonly string[] } | undefined;
@@ -32,17 +38,14 @@ export interface RunResult {
   readonly succeeded: readonly string[];
 }
 
-const STEPS = 150;
-const PAUSES_MS = [0, 20, 200, 1000, 1000, 3000, 6000];
-const FAULT_DURATIONS_MS = [500, 3000, 10_000, 25_000, 45_000];
-
 /** Only one run can be in progress in a process. @param onLine gets the whole history */
-export async function simulate(seed: number, onLine?: (line: string) => void): Promise<RunResult> {
+export async function simulate(seed: number, mixName: MixName, onLine?: (line: string) => void): Promise<RunResult> {
+  const mix: Mix = mixes[mixName];
   const shape = createSeededRandom(~seed);
   const cluster = await createSimulatedCluster({
     seed,
-    nodes: 3 + shape.below(3),
-    servers: shape.pick([1, 3]),
+    nodes: shape.pick(mix.nodes),
+    servers: shape.pick(mix.servers),
     onLine,
   });
   const { history, random, scheduler } = cluster;
@@ -62,13 +65,14 @@ export async function simulate(seed: number, onLine?: (line: string) => void): P
     history.violate(`nothing has handled this error: ${error instanceof Error ? error.stack : String(error)}`);
   process.on("unhandledRejection", crash).on("uncaughtException", crash);
   try {
-    await scheduler.run(Promise.race([live(scene).catch(crash), history.violated]));
+    await scheduler.run(Promise.race([live(scene, mix).catch(crash), history.violated]));
   } finally {
     process.off("unhandledRejection", crash).off("uncaughtException", crash);
   }
   const [violation] = history.violations;
   return {
     seed,
+    mix: mixName,
     digest: history.digest(),
     failure: violation && { message: violation.message, history: history.explain() },
     simulatedMs: scheduler.nowMs,
@@ -76,23 +80,25 @@ export async function simulate(seed: number, onLine?: (line: string) => void): P
   };
 }
 
-async function live(scene: Scene): Promise<void> {
+async function live(scene: Scene, mix: Mix): Promise<void> {
   const { cluster, random } = scene;
   await setUp(scene);
-  const operations = Object.values(operationGroups).flatMap((group) => {
-    const factor = group === operationGroups["vms"] ? 1 : random.pick([0, 1, 1, 3]);
-    return favour(random, group, factor);
+  if (mix.hasFewVms) await createFirstVm(scene);
+  const operations = Object.entries(operationGroups).flatMap(([name, group]) => {
+    const factor = name === "vms" ? 1 : random.pick([0, 1, 1, 3]);
+    const mixed = group.map((each) => ({ ...each, weight: each.weight * mix.factorOf(each.method.name) }));
+    return favour(random, mixed, factor);
   });
   const chosenFaults = favour(random, Object.values(faults), 1).filter(() => random.chance(0.7));
   const faultChance = random.pick([0.02, 0.08, 0.15]);
   const locks = new Set<string>();
   const calls: Promise<void>[] = [];
   const ends = new Set<() => void>();
-  for (let step = 0; step < STEPS; step++) {
+  for (let step = 0; step < mix.steps; step++) {
     calls.push(sendRequest(scene, operations, locks));
     if (chosenFaults.length > 0 && random.chance(faultChance))
-      beginFault(scene, pickWeighted(random, chosenFaults), ends);
-    await cluster.clock.delay(random.pick(PAUSES_MS));
+      beginFault(scene, mix, pickWeighted(random, chosenFaults), ends);
+    await cluster.clock.delay(mix.pauseMs(random));
   }
   for (const end of ends) end();
   cluster.history.record("fault", "all faults have ended");
@@ -113,10 +119,26 @@ async function setUp(scene: Scene): Promise<void> {
   letGuestsWrite(scene);
 }
 
+async function createFirstVm({ caller, cluster }: Scene): Promise<void> {
+  await caller.call(projectKind.methods.update, { name: "default", spec: { maxVms: 2 } });
+  for (const name of ["one", "two"])
+    await caller.call(volumeKind.methods.create, { name, spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  const spec = {
+    image: "disk",
+    diskCopies: 2,
+    volumes: ["one"],
+    restartPolicy: RestartPolicy.ALWAYS,
+    ...SHORT_TIMEOUTS,
+  };
+  await caller.call(VmService.method.createVm, { name: "ada", spec });
+  await cluster.clock.delay(5000);
+}
+
 function letGuestsWrite({ cluster, random, ledger, data }: Scene): void {
   const chance = random.pick([0.05, 0.3]);
   cluster.scheduler.after(0, function write(): void {
     data.checkGuests();
+    checkCopiedSnapshots(cluster);
     for (const guest of cluster.machines.flatMap(({ host }) => [...host.guests.values()]))
       if (random.chance(chance)) guest.write(() => ledger.nextWrite(), { sync: random.chance(0.7) });
     cluster.scheduler.after(random.between(0, 2000), write);
@@ -136,7 +158,7 @@ async function sendRequest(scene: Scene, operations: readonly Operation[], locks
   }
 }
 
-function beginFault(scene: Scene, fault: (typeof faults)[string], ends: Set<() => void>): void {
+function beginFault(scene: Scene, mix: Mix, fault: Fault, ends: Set<() => void>): void {
   const { cluster, random } = scene;
   const machine = random.pick(cluster.machines);
   scene.data.countCopies();
@@ -150,7 +172,7 @@ function beginFault(scene: Scene, fault: (typeof faults)[string], ends: Set<() =
     begun.end();
   }
   ends.add(end);
-  cluster.scheduler.after(begun.durationMs ?? random.pick(FAULT_DURATIONS_MS), end);
+  cluster.scheduler.after(begun.durationMs ?? random.pick(mix.faultDurationsMs), end);
 }
 
 interface Weighted {

@@ -12,7 +12,7 @@ const THREADS = Number(process.env["BLIXARD_TEST_THREADS"] ?? 1);
 
 async function run(seeds: readonly number[]): Promise<readonly RunResult[]> {
   const results: RunResult[] = [];
-  await explore({ seeds: seeds.values(), threads: THREADS, onResult: (result) => results.push(result) });
+  await explore({ seeds: seeds.values(), mix: "wide", threads: THREADS, onResult: (result) => results.push(result) });
   return results;
 }
 

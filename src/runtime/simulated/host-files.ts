@@ -103,11 +103,15 @@ export class HostFiles {
   }
 
   storedDisks(): StoredDisk[] {
-    return this.#folders().flatMap(([path, folder]) =>
+    return this.#folders().flatMap(([path, folder, record]) =>
       [...folder].map(([name, file]) => ({
         path: `${path}/${name}`,
         fileId: file.id,
         content: file.content,
+        snapshots: () =>
+          record.snapshots
+            .filter(({ tag, disks }) => disks.includes(name) && file.snapshots.has(tag))
+            .map((snapshot) => snapshot.name),
         destroy: () => void folder.delete(name),
         rot: () => void (file.content = file.syncedContent = GARBAGE),
         corrupt: () => void Object.assign(file, { content: GARBAGE, syncedContent: GARBAGE, isCorrupt: true }),
@@ -115,9 +119,11 @@ export class HostFiles {
     );
   }
 
-  #folders(): (readonly [string, Map<string, DiskFile>])[] {
-    const directories = [...this.vms, ...this.older].map(([path, { files }]) => [`vms/${path}`, files] as const);
-    return [...directories, ["volumes", this.volumes]];
+  #folders(): (readonly [string, Map<string, DiskFile>, SnapshotRecord])[] {
+    const directories = [...this.vms, ...this.older].map(
+      ([path, { files, record }]) => [`vms/${path}`, files, record] as const,
+    );
+    return [...directories, ["volumes", this.volumes, noSnapshots]];
   }
 }
 

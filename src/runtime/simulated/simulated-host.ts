@@ -109,6 +109,8 @@ export interface StoredDisk {
   /** Hard links to one file have the same ID, and a file keeps it when it is moved. */
   readonly fileId: number;
   readonly content: number;
+  /** Returns the names of the snapshots that the file has, and that its directory lists for it. */
+  readonly snapshots: () => readonly string[];
   /** The file is gone, which checks of the runtime notice. */
   destroy(): void;
   /** Its content becomes `GARBAGE`. Only a scrub notices that, and a guest that boots from it never becomes ready. */

@@ -47,7 +47,7 @@ async function repairNodes(scene: Scene): Promise<void> {
 /** Quotas and missing images would refuse the audit's requests, and policies never stop. */
 async function removeObstacles(scene: Scene): Promise<void> {
   const resetFields = ["maxVms", "maxVcpus", "maxDiskBytes"];
-  await ask(scene, projectKind.methods.update, { name: "team", resetFields });
+  for (const name of PROJECTS) await ask(scene, projectKind.methods.update, { name, resetFields });
   for (const { metadata } of scene.cluster.view().objects(backupPolicyKind).toArray())
     await ask(scene, backupPolicyKind.methods.delete, { name: metadata.name, project: metadata.project });
   const imports = PROJECTS.flatMap((project) => IMAGES.map((name) => importRequests(name, project)));

@@ -22,6 +22,7 @@ import { translateRpcErrors } from "#wire/rpc-error.ts";
 import { checkData, type DataChecker } from "../checker/data-checker.ts";
 import { createLedger } from "../checker/ledger.ts";
 import { checkMoments } from "../checker/moment-checker.ts";
+import { checkCopiedSnapshots } from "../checker/snapshot-checker.ts";
 import { checkStore } from "../checker/store-checker.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
@@ -305,6 +306,7 @@ async function setUp(scene: Scene): Promise<void> {
   await scene.pass(5000);
   await scene.importImage();
   cluster.scheduler.after(0, function write(): void {
+    checkCopiedSnapshots(cluster);
     for (const guest of machines.flatMap(({ host }) => [...host.guests.values()]))
       guest.write(() => ledger.nextWrite(), { sync: true });
     cluster.scheduler.after(WRITE_INTERVAL_MS, write);

@@ -39,6 +39,8 @@ const { method } = VmService;
 export const isRunning = ({ status }: Vm): boolean => status.state === "running";
 export const isStopped = ({ status }: Vm): boolean => status.state === "stopped";
 
+export const SHORT_TIMEOUTS: Spec = { bootTimeout: { seconds: 15n }, stopTimeout: { seconds: 5n } };
+
 export function randomSpec(scene: Scene, project: string): Spec {
   const { random, cluster } = scene;
   const data = { name: "data", sizeBytes: MEBIBYTE, kind: { case: "persistent", value: {} } } as const;
@@ -70,8 +72,7 @@ export function randomSpec(scene: Scene, project: string): Spec {
       RestartPolicy.ON_FAILURE,
       RestartPolicy.NEVER,
     ]),
-    bootTimeout: { seconds: 15n },
-    stopTimeout: { seconds: 5n },
+    ...SHORT_TIMEOUTS,
   };
 }
 

@@ -1,0 +1,44 @@
+/** A mix says how a run combines the operations and the faults. All mixes have the same checkers. */
+import type { SeededRandom } from "#test/support/seeded-random.ts";
+
+export interface Mix {
+  readonly nodes: readonly number[];
+  readonly servers: readonly number[];
+  /** The run begins with a VM that has a copy and a volume, and its project may have only one more VM. */
+  readonly hasFewVms: boolean;
+  /** Returns the factor for the weight of the operations that call this method. */
+  readonly factorOf: (methodName: string) => number;
+  readonly steps: number;
+  /** Returns the time between two requests. */
+  readonly pauseMs: (random: SeededRandom) => number;
+  readonly faultDurationsMs: readonly number[];
+}
+
+export const mixes = {
+  /** It has every operation of the API. */
+  wide: {
+    nodes: [3, 4, 5],
+    servers: [1, 3],
+    hasFewVms: false,
+    factorOf: () => 1,
+    steps: 150,
+    pauseMs: (random) => random.pick([0, 20, 200, 1000, 1000, 3000, 6000]),
+    faultDurationsMs: [500, 3000, 10_000, 25_000, 45_000],
+  },
+  /** Few VMs get all requests, in quick succession. So most requests and faults meet work that is half done. */
+  dense: {
+    nodes: [3],
+    servers: [1, 1, 1, 3],
+    hasFewVms: true,
+    factorOf(methodName) {
+      if (/^(Get|List|Watch|Explain)/.test(methodName)) return 0;
+      if (/^(Apply|CreateVm|DeleteVm|DeleteVolume|CreateBackup|DrainNode)$/.test(methodName)) return 0.25;
+      return /(Vm|Migration|Snapshot|Volume|Trash|Backup|BackupJob|Node)$/.test(methodName) ? 1 : 0;
+    },
+    steps: 200,
+    pauseMs: (random) => random.between(0, random.pick([30, 100, 100, 300, 1000, 5000])),
+    faultDurationsMs: [100, 500, 500, 3000, 3000, 25_000],
+  },
+} satisfies Record<string, Mix>;
+
+export type MixName = keyof typeof mixes;
