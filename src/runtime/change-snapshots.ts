@@ -88,7 +88,7 @@ async function requireContent(disks: SnapshotDisks, { name, tag, disks: names }:
   }
 }
 
-/** Completes what a crash has interrupted. */
+/** Completes what a crash has interrupted. A complete copy must follow these changes, or end. */
 export async function finishSnapshots(disks: SnapshotDisks): Promise<SnapshotRecord> {
   let record = await disks.readRecord();
   const { restoring } = record;
@@ -106,16 +106,20 @@ export async function finishSnapshots(disks: SnapshotDisks): Promise<SnapshotRec
   return record;
 }
 
-/** Does the same before this disk leaves the VM. Damage to another disk must not keep it there. */
-export async function finishSnapshotsOf(disks: SnapshotDisks, name: string): Promise<void> {
+/** Brings the disks of an interrupted restore to one moment. The record still asks for it, because the copy may lack it. */
+export async function continueRestore(disks: SnapshotDisks): Promise<void> {
+  const { restoring } = await disks.readRecord();
+  if (restoring !== undefined) await disks.restore(restoring.tag, restoring.disks);
+}
+
+/** Completes an interrupted restore for a disk that leaves the VM. Damage to another disk must not keep it there. */
+export async function finishRestoreOf(disks: SnapshotDisks, name: string): Promise<void> {
   const record = await disks.readRecord();
   const { restoring } = record;
-  if (restoring?.disks.includes(name) === true) {
-    await disks.restore(restoring.tag, [name]);
-    const others = restoring.disks.filter((disk) => disk !== name);
-    await disks.writeRecord({ ...record, restoring: { ...restoring, disks: others } });
-  }
-  await succeeds(finishSnapshots(disks));
+  if (restoring?.disks.includes(name) !== true) return;
+  await disks.restore(restoring.tag, [name]);
+  const others = restoring.disks.filter((disk) => disk !== name);
+  await disks.writeRecord({ ...record, restoring: { ...restoring, disks: others } });
 }
 
 async function createSnapshot(

@@ -20,7 +20,7 @@ export type AroundSnapshot = (here: () => Promise<void>, action: "take" | "disca
 const HALTED_TIMEOUT_MS = 20_000;
 
 /**
- * @param open the disks here
+ * @param open returns the disks here. It is called before the first wait, so it finds the guest that `running` describes
  * @throws BlixardError NODE_UNREACHABLE, also from the result, if the copy cannot follow
  */
 export async function withCopiedSnapshots(
@@ -33,8 +33,6 @@ export async function withCopiedSnapshots(
   const there = async (action: "take" | "restore" | "discard", tag: string, disks?: readonly string[]) => {
     await session.ask({ kind: "snapshot", action, tag, disks: [...(disks ?? (await plain.list()))] }, { timeoutMs });
   };
-  // It may still list a snapshot whose creation or deletion was interrupted.
-  await sendRecord(session, await plain.readRecord());
   const atRest: Pick<SnapshotDisks, "take" | "discard"> = {
     take: async (tag) => (await there("take", tag), plain.take(tag)),
     discard: async (tag) => (await succeeds(there("discard", tag))) && plain.discard(tag),
@@ -44,6 +42,8 @@ export async function withCopiedSnapshots(
     running === undefined
       ? atRest
       : open((here, action, tag) => running.whileDetached(() => there(action, tag).then(here)));
+  // The copy may still list a snapshot whose creation or deletion was interrupted.
+  await sendRecord(session, await plain.readRecord());
   return {
     ...plain,
     take,

@@ -29,7 +29,7 @@ export interface QemuBackupsOptions {
   readonly vmsDir: string;
   readonly host: VmFiles["host"];
   readonly findMachine: (vmId: string) => { readonly backups: MachineBackups } | undefined;
-  /** Completes a change of snapshots that was interrupted, after which the disks are of one moment again. */
+  /** Continues an interrupted restore of a snapshot, after which the disks are of one moment again. */
   readonly settleDisks: (vmId: string) => Promise<unknown>;
   readonly inOrder: VmQueues;
   readonly clock: Clock;

@@ -22,7 +22,7 @@ import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { removeTree } from "#process/foreign-folder.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { changeSnapshots, finishSnapshots, type SnapshotDisks } from "../change-snapshots.ts";
+import { changeSnapshots, continueRestore, finishSnapshots, type SnapshotDisks } from "../change-snapshots.ts";
 import type { CopyRoute } from "../other-hosts.ts";
 import type { LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
 import { createVmQueues, takeTurn, type VmQueues } from "../vm-queues.ts";
@@ -238,7 +238,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
   const copies = createCopyServer(createCopyFiles(vmsDir, host, options.copyPorts));
   const bridges = watchBridges({ guests: machines.bridged, tools, clock, tasks: telemetry.tasks, logger });
   const inOrder = createVmQueues();
-  const settleDisks = (vmId: string) => finishSnapshots(snapshotDisksOf({ vmsDir, host, machines }, vmId));
+  const settleDisks = (vmId: string) => continueRestore(snapshotDisksOf({ vmsDir, host, machines }, vmId));
   return {
     vmsDir,
     host,

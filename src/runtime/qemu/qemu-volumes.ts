@@ -1,6 +1,6 @@
 /** Volumes with QEMU: their files, the machines that have them, and the guests that mount them. */
 import type { VmDisk } from "#model/vm/vm-disk.ts";
-import { finishSnapshotsOf } from "../change-snapshots.ts";
+import { finishRestoreOf } from "../change-snapshots.ts";
 import { sendVolume } from "../copy/catch-up.ts";
 import { openCopySession } from "../copy/copy-session.ts";
 import { createVmQueues } from "../vm-queues.ts";
@@ -88,7 +88,7 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
         const files = filesOf(vmId);
         // A restore that a crash has interrupted needs the disk.
         if (machines.find(vmId) === undefined)
-          await finishSnapshotsOf(openSnapshotDisks({ ...files, host, machine: undefined }), disk.name);
+          await finishRestoreOf(openSnapshotDisks({ ...files, host, machine: undefined }), disk.name);
         if (await exists(pathOfDisk(files, disk.name)))
           await withStorageErrors(() => forgetSuspension(files.directory));
         return releaseVolume(files, disk);

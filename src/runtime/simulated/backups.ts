@@ -2,7 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import type { PartDestination, PartSource } from "#model/backup/archive.ts";
 import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
-import { finishSnapshots } from "../change-snapshots.ts";
+import { continueRestore } from "../change-snapshots.ts";
 import type { DiskBackups, DiskReading, DiskRestore, DiskRestoreRequest, ReadRequest } from "../disk-backups.ts";
 import { gaveWayTo } from "../qemu/backup/held-disks.ts";
 import { descriptionOf } from "../qemu/disks/vm-description.ts";
@@ -107,7 +107,7 @@ function holdRunning(daemon: Daemon, guest: Guest): Promise<(readonly [string, D
 
 /** The backup reads the files themselves, so it would get any change that does not interrupt it. */
 async function holdStopped(daemon: Daemon, { vmId, image, volumes = [] }: ReadRequest) {
-  await finishSnapshots(openSnapshotDisks(daemon, vmId));
+  await continueRestore(openSnapshotDisks(daemon, vmId));
   for (const disk of volumes) await requireVolume(daemon, vmId, disk);
   await daemon.wait("call");
   const directory = daemon.host.files.vms.get(vmId);

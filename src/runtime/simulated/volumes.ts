@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import { withDiskTags } from "#model/vm/vm-snapshot.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import { diskNamesOf, isOwn, type VolumeDisk, type VolumeFile } from "#model/vm/vm-volumes.ts";
-import { finishSnapshotsOf } from "../change-snapshots.ts";
+import { finishRestoreOf } from "../change-snapshots.ts";
 import { sendVolume } from "../copy/catch-up.ts";
 import { withDescribedDisk } from "../qemu/disks/vm-description.ts";
 import type { VolumeFiles, Volumes } from "../volumes.ts";
@@ -78,7 +78,7 @@ export function createVolumes(
   async function release(vmId: string, disk: VolumeDisk): Promise<boolean> {
     const { name, volume } = disk;
     const target = nameOf({ volumeId: volume.id, diskSetId: volume.nextSetId });
-    if (!guests.has(vmId)) await finishSnapshotsOf(openSnapshotDisks(daemon, vmId), name);
+    if (!guests.has(vmId)) await finishRestoreOf(openSnapshotDisks(daemon, vmId), name);
     await adoptStaged(daemon, vmId, disk);
     await daemon.beforeChange();
     const directory = files.vms.get(vmId);

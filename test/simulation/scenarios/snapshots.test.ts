@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { succeeds } from "#base/waiting.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { allowGoingBack } from "../workload/permits.ts";
+import { addTarget } from "./backup-steps.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
@@ -26,11 +27,38 @@ async function interruptRestore(scene: Scene) {
   return { first, second };
 }
 
-scenario("a restore that is repeated after a crash also reaches the copy", async (scene) => {
-  const { first, second } = await interruptRestore(scene);
-  await scene.settle(scene.vms.restoreVmSnapshot(RESTORE));
-  assert.equal((await scene.vm("db")).diskCopy?.state, "complete");
-  assert.deepEqual(contentsOn(second), contentsOn(first));
+const interruptions: Readonly<Record<string, (scene: Scene) => Promise<unknown>>> = {
+  "a crash": async () => {},
+  "a crash and a backup": async (scene) => (await addTarget(scene)).make("db"),
+  "a crash and a detach": (scene) => scene.settle(scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] })),
+};
+
+for (const [what, meanwhile] of Object.entries(interruptions)) {
+  scenario(`a restore that is repeated after ${what} also reaches the copy`, async (scene) => {
+    const { first, second } = await interruptRestore(scene);
+    await meanwhile(scene);
+    await scene.settle(scene.vms.restoreVmSnapshot(RESTORE));
+    assert.equal((await scene.vm("db")).diskCopy?.state, "complete");
+    assert.deepEqual(contentsOn(second), contentsOn(first));
+  });
+}
+
+scenario("a complete copy has each snapshot, at whatever moment of it the guest reboots", async (scene) => {
+  const { first } = await scene.createCopiedVm();
+  const { id } = await scene.vm("db");
+  const names: string[] = [];
+  for (let delayMs = 0; delayMs < 28; delayMs += 4) {
+    const name = `after-${delayMs}`;
+    names.push(name);
+    scene.cluster.scheduler.after(delayMs, () => first.host.guests.get(id)?.end("reboot"));
+    await scene.settle(scene.vms.createVmSnapshot({ vm: "db", name }));
+    await scene.until("a complete copy", async () => (await scene.vm("db")).diskCopy?.state === "complete");
+  }
+  const copy = scene.machine((await scene.vm("db")).diskCopy?.nodeId);
+  assert.deepEqual(
+    copy.host.storedDisks().flatMap(({ snapshots }) => snapshots()),
+    names,
+  );
 });
 
 scenario("a VM starts from its copy although a volume has left since a restore was interrupted", async (scene) => {
