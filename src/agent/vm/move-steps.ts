@@ -168,6 +168,8 @@ async function sendGuest(
       const { state } = machine.migration;
       if (!mayMove) throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
       await requireReachable(environment, migration, signal);
+      // A change halts the guest and then lets it run, even if it has been sent meanwhile. Later changes are refused.
+      if (migration.swap !== undefined) await unlessAborted(vm.copier.awaitChanges(), signal);
       const snapshots = await environment.runtime.listSnapshots(vmId);
       const send = async (until: AbortSignal): Promise<number> => {
         await prepareReceiver(environment, vmId, migration, state, until);

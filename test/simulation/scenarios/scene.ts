@@ -55,6 +55,8 @@ interface Quirks {
   refusedPlugs?: boolean;
   /** Backups wait for this before they hold the disks. */
   beforeBackup?: Promise<void>;
+  /** Changes of snapshots wait for this after their node has accepted them. */
+  beforeSnapshot?: Promise<void>;
 }
 
 type Story = (scene: Scene) => Promise<void>;
@@ -281,6 +283,10 @@ function withQuirks(runtime: Runtime, quirks: Quirks): Runtime {
   return {
     ...runtime,
     keepCopy: (...request) => (quirks.refusedCopies === true ? refuse() : runtime.keepCopy(...request)),
+    async changeSnapshots(...request) {
+      await quirks.beforeSnapshot;
+      return runtime.changeSnapshots(...request);
+    },
     volumes: {
       ...runtime.volumes,
       plug: (...request) => (quirks.refusedPlugs === true ? refuse() : runtime.volumes.plug(...request)),
