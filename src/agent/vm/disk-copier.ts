@@ -73,6 +73,8 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   /** The machine that has last written to a copy. */
   let writer: Machine | undefined;
   let pauses = 0;
+  /** Each is work under way that knows only the copies up to its epoch. */
+  const holds = new Set<{ readonly epoch: number }>();
   const keeper = createCopyKeeper(environment);
   const scrubber = createDiskScrubber(environment, keeper.ask);
   const copies = createCountedCopies({ assignment: () => assignment, ask: keeper.ask, onAbandoned: update });
@@ -80,7 +82,18 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   function plan(): CopyTask | undefined {
     const copy = copies.present();
     if (assignment === undefined || machine === undefined || copy === undefined) return undefined;
-    return pauses === 0 ? { assignment, copy, next: copies.next(), machine } : undefined;
+    const isHeld = copy.state !== "complete" && holds.values().some(({ epoch }) => epoch < copy.epoch);
+    return pauses === 0 && !isHeld ? { assignment, copy, next: copies.next(), machine } : undefined;
+  }
+
+  /** A copy that became complete during `work` would lack its change, or lose its writes while it still counts. */
+  function beforeNewCopies<T>(work: () => Promise<T>): Promise<T> {
+    const hold = { epoch: assignment?.diskCopy?.epoch ?? 0 };
+    holds.add(hold);
+    return work().finally(() => {
+      holds.delete(hold);
+      update();
+    });
   }
 
   function update(isNewMachine = false): void {
@@ -191,7 +204,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       changed.wake();
     },
     change(what, work) {
-      const result = change(what, work);
+      const result = beforeNewCopies(() => change(what, work));
       diskChanges = succeeds(Promise.allSettled([diskChanges, result]));
       return result;
     },
@@ -219,7 +232,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       if (assignment !== undefined) await copies.forget(assignment, reason, stopped);
       update();
     },
-    without,
+    without: (reason, work) => beforeNewCopies(() => without(reason, work)),
   };
 }
 
