@@ -31,7 +31,7 @@ export interface SnapshotDisks {
   list(): Promise<readonly string[]>;
   /** All disks as they are at one moment. If this fails, some may have it. */
   take(tag: string): Promise<SnapshotGuest>;
-  /** Checks a stopped VM. Somebody may have replaced or deleted the file of the disk. */
+  /** Checks a stopped VM. Somebody may have replaced, overwritten or deleted the file of the disk. */
   contains(disk: string, tag: string): Promise<boolean>;
   /** Repeating it has no further effect. */
   restore(tag: string, disks: readonly string[]): Promise<void>;
@@ -117,7 +117,8 @@ export async function finishRestoreOf(disks: SnapshotDisks, name: string): Promi
   const record = await disks.readRecord();
   const { restoring } = record;
   if (restoring?.disks.includes(name) !== true) return;
-  await disks.restore(restoring.tag, [name]);
+  // A file that has lost the snapshot can never go back, and the VM cannot start until it has left.
+  if (await disks.contains(name, restoring.tag)) await disks.restore(restoring.tag, [name]);
   const others = restoring.disks.filter((disk) => disk !== name);
   await disks.writeRecord({ ...record, restoring: { ...restoring, disks: others } });
 }

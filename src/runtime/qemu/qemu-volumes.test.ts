@@ -10,7 +10,9 @@ import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { diskSetId } from "#test/support/placement-fixtures.ts";
 import { vmFilesIn } from "#test/support/vm-files.ts";
 import { inspectDisk } from "./disks/confined-qemu-img.ts";
+import { changeSnapshotRecord, readSnapshotRecord } from "./disks/snapshot-record.ts";
 import { exists } from "./disks/vm-disks.ts";
+import { pathOfDisk } from "./disks/volume-files.ts";
 import { createQemuVolumes, type QemuVolumesParts } from "./qemu-volumes.ts";
 
 const MEBIBYTE = 2 ** 20;
@@ -37,6 +39,7 @@ async function createVm(t: TestContext) {
   );
   return {
     volumes,
+    files,
     async attach(disk: VolumeDisk): Promise<void> {
       await volumes.stage("db", disk);
       await volumes.adopt("db", disk);
@@ -92,4 +95,18 @@ test("a VM that was suspended after a volume had left keeps its memory when the 
   await vm.suspend();
   assert.equal(await vm.volumes.release("db", data), true);
   assert.deepEqual(await vm.savedFiles(), [true, true]);
+});
+
+test("a volume that is missing or overwritten can leave although a restore was interrupted", async (t) => {
+  for (const isMissing of [true, false]) {
+    const { attach, files, volumes } = await createVm(t);
+    const data = aVolume("data", 1);
+    await attach(data);
+    const restoring = { name: "before", tag: "tag", timeMs: 0, disks: ["root", "data"], guest: "stopped" } as const;
+    await changeSnapshotRecord(files.directory, (record) => ({ ...record, restoring }));
+    const path = pathOfDisk(files, "data");
+    await (isMissing ? rm(path) : writeFile(path, "garbage"));
+    assert.equal(await volumes.release("db", data), !isMissing);
+    assert.deepEqual((await readSnapshotRecord(files.directory)).restoring?.disks, ["root"]);
+  }
 });

@@ -42,7 +42,10 @@ export function openSnapshotDisks(daemon: Daemon, vmId: string, around?: AroundS
     },
     list: async () => list(),
     take: (tag) => change("take", tag).then(() => (guest === undefined ? "stopped" : "running")),
-    contains: async (disk, tag) => files.vms.get(vmId)?.files.get(disk)?.snapshots.has(tag) === true,
+    async contains(disk, tag) {
+      const file = files.vms.get(vmId)?.files.get(disk);
+      return file?.snapshots.has(tag) === true && file.isCorrupt !== true;
+    },
     restore: (tag, disks) => changeFiles(daemon, vmId, disks, "restore", tag),
     discard: (tag) => succeeds(change("discard", tag)),
   };

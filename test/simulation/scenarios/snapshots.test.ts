@@ -95,3 +95,14 @@ scenario("a restore that has changed the disks succeeds, although the VM is dele
   const [restore] = await Promise.allSettled([scene.vms.restoreVmSnapshot(RESTORE), scene.vms.deleteVm({ vm: "db" })]);
   assert.partialDeepStrictEqual(restore, { status: "fulfilled" });
 });
+
+for (const how of ["destroy", "corrupt"] as const) {
+  scenario(`a damaged volume can leave its VM although a restore was interrupted (${how})`, async (scene) => {
+    const { first } = await interruptRestore(scene);
+    for (const disk of first.host.storedDisks()) if (disk.path.endsWith("/data")) disk[how]();
+    scene.data.acceptDamage();
+    await scene.settle(scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] }));
+    await scene.change("start", "db");
+    await scene.expectVm("db", { state: "running" });
+  });
+}

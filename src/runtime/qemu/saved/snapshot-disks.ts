@@ -3,6 +3,7 @@
  * copied. QEMU changes them while the guest runs, and qemu-img otherwise.
  */
 import { readdir } from "node:fs/promises";
+import { unlessMissing } from "#base/system-error.ts";
 import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import type { SnapshotDisks } from "../../change-snapshots.ts";
@@ -34,7 +35,7 @@ export function openSnapshotDisks({ vmId, directory, machine, host, around }: Sn
   const tagsOf = async (disk: string): Promise<readonly string[]> => (await inspectDisk(files, disk)).tags;
 
   async function listDisks(): Promise<readonly string[]> {
-    const files = await readdir(directory.guest).catch(() => []);
+    const files = (await unlessMissing(readdir(directory.guest))) ?? [];
     const names = files.flatMap((name) => diskNameOf(name) ?? []).toSorted();
     const isRoot = (name: string): boolean => name === "root";
     return [...names.filter(isRoot), ...names.filter((name) => !isRoot(name))];
@@ -67,7 +68,13 @@ export function openSnapshotDisks({ vmId, directory, machine, host, around }: Sn
       return guest;
     },
     async contains(disk, tag) {
-      return (await listDisks()).includes(disk) && (await tagsOf(disk)).includes(tag);
+      try {
+        return (await listDisks()).includes(disk) && (await tagsOf(disk)).includes(tag);
+      } catch (error) {
+        // Other failures may pass, such as a lock on the file.
+        if (error instanceof Error && error.message.includes("not in qcow2 format")) return false;
+        throw error;
+      }
     },
     async restore(tag, disks) {
       // The files may shrink. If they are a copy on which no guest has run yet, the start would call them truncated.
