@@ -1,7 +1,7 @@
 /** Lets a VM continue from an older disk set: on request, or because its copy is unusable. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { dataOf, remainingFilesOf, volumeKind } from "#kinds/volume.ts";
-import type { DiskSet } from "#model/disks/disk-set.ts";
+import { dataOf, remainingFilesOf, volumeKind, withData } from "#kinds/volume.ts";
+import { changeDiskSets, type DiskSet, enterDiskState, retireDiskSet } from "#model/disks/disk-set.ts";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import { moveVm } from "#model/vm/move-vm.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
@@ -9,11 +9,12 @@ import { disksToReturnTo } from "#model/vm/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmMove, VmPlacement } from "#model/vm/vm-placement.ts";
-import { effectiveSpecOf, hasArrived, isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
+import { beginVolumeState, effectiveSpecOf, hasArrived, isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { type PlacementWrite, recordsOf } from "#store/writes/placement-write.ts";
+import { type PlacementWrite, recordsOf, versionedVolume, type VolumeWrite } from "#store/writes/placement-write.ts";
 import { freshRequest } from "../scheduler/fresh-request.ts";
+import type { Attachments } from "./plan-attachments.ts";
 
 /** No guest of the VM may run. The disks that it has until now fall under the usual rule. */
 export function planGoingBack(
@@ -33,6 +34,28 @@ export function planGoingBack(
     request: { ...freshRequest(view, records.vm.value, placement, trace), completion: undefined },
     lostNodeId: view.node(fromNodeId)?.alive === true ? undefined : before.nodeId,
   };
+}
+
+/**
+ * Older disks give a released volume other content, so its file needs another ID. A node that returns with the earlier
+ * file would otherwise count as a copy.
+ */
+export function renewReleasedFiles(view: StoreView, placement: VmPlacement, timeMs: number): Attachments {
+  const cause = { reason: "its VM went back to older disks", timeMs };
+  // Its node may have completed the file without a chance to say so.
+  const mayBeComplete = ({ state, nodeId }: DiskSet): boolean =>
+    state === "receiving" && (nodeId === placement.nodeId || view.node(nodeId)?.alive !== true);
+  const retire = (set: DiskSet): DiskSet =>
+    retireDiskSet(mayBeComplete(set) ? enterDiskState(set, "current", cause) : set, cause);
+  const volumes: VolumeWrite[] = [];
+  const disks = placement.volumes.map((disk) => {
+    const volume = view.objectById(volumeKind, disk.volume.id);
+    if (disk.volume.state !== "released" || volume === undefined) return disk;
+    const diskSets = changeDiskSets(dataOf(volume).diskSets, retire);
+    volumes.push({ before: versionedVolume(view, volume), after: withData(volume, { diskSets }) });
+    return beginVolumeState(disk, "released", timeMs);
+  });
+  return { placement: { ...placement, volumes: disks }, volumes };
 }
 
 /** A VM that cannot start from its copy returns to the disks that it has left. */
@@ -104,7 +127,7 @@ function checkVolumes(view: StoreView, vm: Vm, older: DiskSet): void {
   for (const disk of volumesOf(vm).filter(hasArrived)) {
     const volume = view.objectById(volumeKind, disk.volume.id);
     const detach = `\`blixard volume detach ${disk.name} --wait\``;
-    // The older disks would give the same file other content.
+    // The older disks would replace a file that has the volume's present data.
     if (disk.volume.state === "released" && volume !== undefined && remainingFilesOf(view, dataOf(volume)).length > 0) {
       throw conflict(vm, `volume ${disk.name} is being detached`, `${detach} waits for that.`);
     }

@@ -24,7 +24,7 @@ import { newRecords, recordsOf } from "#store/writes/placement-write.ts";
 import { type AdmittedOperation, vmOperationOf } from "../admission.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
-import { checkGoingBack, planGoingBack } from "./go-back.ts";
+import { checkGoingBack, planGoingBack, renewReleasedFiles } from "./go-back.ts";
 
 export interface TrashRestore extends AdmittedOperation {
   readonly principal: Principal | undefined;
@@ -58,7 +58,8 @@ export function planTrashRestore(view: StoreView, entry: TrashEntry, restore: Tr
   const vm = findVm(view, entry.intent.id, entry.intent.project);
   checkGoingBack(view, vm, set, restore.graceLeftMs);
   requireDisksOn(view, set, answer.name);
-  return { kind: "vm", answer, write: planGoingBack(view, entry.placement, set, restore) };
+  const { placement, volumes } = renewReleasedFiles(view, entry.placement, restore.timeMs);
+  return { kind: "vm", answer, write: { ...planGoingBack(view, placement, set, restore), volumes } };
 }
 
 function restoreVolume(

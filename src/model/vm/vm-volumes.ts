@@ -146,7 +146,11 @@ export function findAwaitedVolume(spec: Pick<VmSpec, "disks">): VolumeDisk | und
 }
 
 /** Begins a new attempt, so that late reports of earlier ones have no effect. */
-export function beginVolumeState(disk: VolumeDisk, state: "arriving" | "leaving", timeMs: number): VolumeDisk {
+export function beginVolumeState(
+  disk: VolumeDisk,
+  state: "arriving" | "leaving" | "released",
+  timeMs: number,
+): VolumeDisk {
   const { volume } = disk;
   const nextSetId = newDiskSetId(volume.id, volume.nextSetId, timeMs);
   return { ...disk, volume: { ...volume, state, nextSetId, timeMs } };

@@ -129,3 +129,35 @@ scenario(
     assert.equal(files().length, 1);
   },
 );
+
+for (const fate of ["lost", "removed"]) {
+  scenario(
+    `the files of a volume are equal if its VM went back during the detach, and its ${fate} node returns`,
+    { nodes: 2 },
+    async (scene) => {
+      await createVolume(scene);
+      const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+      const files = () =>
+        scene.machines.flatMap(({ host }) => host.storedDisks()).filter(({ path }) => path.startsWith("volumes/"));
+      second.powerOff();
+      await scene.pass(FAILOVER_MS);
+      await scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] });
+      await scene.until("its file", () => files().length > 0, { stepMs: 1 });
+      // A VM goes back only if the store does not know of the file, or if its node is removed.
+      if (fate === "removed") await scene.pass();
+      first.powerOff();
+      await scene.pass();
+      second.start();
+      await scene.pass(FAILOVER_MS);
+      if (fate === "removed") await scene.settle(scene.nodes.removeNode({ node: first.id, force: true }));
+      await restoreOlderDisks(scene, "db");
+      const restored = second.host.storedDisks().find(({ path }) => path.startsWith("volumes/"))?.content;
+      first.start();
+      await scene.pass(FAILOVER_MS);
+      assert.deepEqual(
+        files().map(({ content }) => content),
+        [restored, restored],
+      );
+    },
+  );
+}
