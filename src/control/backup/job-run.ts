@@ -9,8 +9,11 @@ import { accessOf, backupTargetKind } from "#kinds/backup-target.ts";
 import { timeOf } from "#kinds/backup-view.ts";
 import { objectNotFound } from "#kinds/object-errors.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
+import { isGone } from "#model/cluster/node.ts";
+import { judgeLostVm } from "#model/cluster/node-loss.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
@@ -133,6 +136,7 @@ export function planVmTransfer(
     findPlace(view) {
       const vm = requireVm(view, vmId, name);
       const { nodeId = "", epoch } = vm.placement ?? {};
+      refuseRemovedNode(view, vm);
       const fields = prepare(vm, view);
       if (fields === undefined || view.node(nodeId)?.alive !== true || vm.status.state === "migrating")
         return undefined;
@@ -142,8 +146,24 @@ export function planVmTransfer(
         hasLeft: (later) => requireVm(later, vmId, name).placement?.epoch !== epoch,
       };
     },
-    statusOf: (view) => requireVm(view, vmId, name).status,
+    statusOf(view) {
+      const { placement, status } = requireVm(view, vmId, name);
+      const node = view.node(placement?.nodeId ?? "");
+      // A VM without a guest keeps its state when its node is lost.
+      const isSilent = node?.alive === false && status.state !== "lost";
+      return isSilent ? { state: "unavailable", message: `${node.id} does not answer` } : status;
+    },
   };
+}
+
+/** @throws BlixardError VM_STATE_CONFLICT if the VM's node will not return, and the VM gets no other */
+function refuseRemovedNode(view: StoreView, vm: Vm): void {
+  const node = view.node(vm.placement?.nodeId ?? "");
+  if (node === undefined || !isGone(node) || judgeLostVm(node, effectiveSpecOf(vm), vm.placement).mayMove) return;
+  const { name, restoreJobId } = vm.intent;
+  throw new BlixardError("VM_STATE_CONFLICT", `${node.id} was removed together with the disks of VM ${name}`, {
+    hint: restoreJobId === undefined ? `\`blixard vm get ${name}\` shows what is left.` : "Try again.",
+  });
 }
 
 /**

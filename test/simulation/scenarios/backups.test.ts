@@ -316,3 +316,19 @@ scenario("the snapshots of a VM cannot change while it is restored or tests a ba
       await assert.rejects(scene.vms[`${verb}VmSnapshot`]({ vm, name: "early" }), /being restored from a backup/);
   }
 });
+
+scenario("a restore fails at once if its node is removed, says so, and leaves no VM", async (scene) => {
+  const backups = await addTarget(scene);
+  await scene.createVm("db", WITH_DISK);
+  await backups.make("db");
+  const job = await backups.restore("db", "copy");
+  await backups.halfDone(job);
+  const machine = await scene.machineOf("copy");
+  machine.powerOff();
+  await scene.pass(MINUTE_MS);
+  assert.match((await backups.job(job)).message, /which is unavailable/);
+  await scene.settle(scene.nodes.removeNode({ node: machine.id, force: true }));
+  assert.match((await backups.job(job)).message, new RegExp(`${machine.id} was removed`));
+  assert.equal(await backups.result(job), "VM_STATE_CONFLICT");
+  assert.deepEqual(await scene.vmNames(), ["db"]);
+});
