@@ -103,11 +103,16 @@ export async function bringBackReplaced(run: JobRun): Promise<readonly string[]>
   return results;
 }
 
+/** Nobody needs what the guest of a test has written. */
+export function mayHaveNewData({ job }: JobRun): boolean {
+  return job.kind === "restore" && job.restore?.mayBeComplete === true;
+}
+
 /** Call it when the VM is gone. Nothing stays in the trash, unless a guest may have written to it. */
 export async function removeVolumes(run: JobRun): Promise<void> {
   // Another VM may have taken one while it was still empty. Then it stays.
   for (const volume of createdVolumes(run)) await deleteVolume(run, volume).catch(unless("OBJECT_"));
-  if (run.job.restore?.mayBeComplete) return;
+  if (mayHaveNewData(run)) return;
   for (const { metadata } of createdVolumes(run, TRASH))
     await run.trash.purge({ ...requestOf(run), item: metadata.id }, run.term.signal).catch(unless("OBJECT_"));
 }

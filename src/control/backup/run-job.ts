@@ -29,7 +29,7 @@ import { changeJob, type JobRun, report, succeed, targetOf, transfer, withProgre
 import { planExpiredBackups } from "./plan-jobs.ts";
 import { planBackup } from "./plan-backup.ts";
 import { testOf } from "./plan-restore.ts";
-import { bringBackReplaced } from "./restored-volumes.ts";
+import { bringBackReplaced, mayHaveNewData } from "./restored-volumes.ts";
 import { mayBeComplete, removeRestored, restoreBackup, testBackup } from "./run-restore.ts";
 
 /** These say nothing about the job, which goes on when the store works again. */
@@ -130,7 +130,7 @@ async function endAsFailed(run: JobRun): Promise<void> {
   const failure =
     run.job.failure ?? failureOf(new BlixardError("VM_NOT_FOUND", "the VM was deleted while the job ran"));
   const reason = [failure.message, ...(failure.detail?.causes ?? [])].join(": ");
-  const kept = run.job.restore?.mayBeComplete ? [KEPT_IN_TRASH] : [];
+  const kept = mayHaveNewData(run) ? [KEPT_IN_TRASH] : [];
   const message = [reason, ...leftovers, ...kept].join("; ");
   const end = { state: BackupJobState.FAILED, endTime: timeOf(run.clock.now()), failure, message };
   // A full target needs pruning most.

@@ -44,7 +44,7 @@ import {
 import { requireShownGrants } from "./restore-grants.ts";
 import { describeChanges, namesOfTest } from "./plan-names.ts";
 import { fillVolume } from "./restore-volume.ts";
-import { createdVolumes, createVolumes, deleteReplaced, removeVolumes } from "./restored-volumes.ts";
+import { createdVolumes, createVolumes, deleteReplaced, mayHaveNewData, removeVolumes } from "./restored-volumes.ts";
 
 export async function restoreBackup(run: JobRun): Promise<void> {
   if (!jobOf(run).restore.isComplete) await (jobOf(run).restore.name === "" ? restoreVolume(run) : restoreVm(run));
@@ -210,7 +210,7 @@ export async function removeRestored(run: JobRun): Promise<void> {
   // A VM that a user has restored from the trash has the same ID, but no longer belongs to the job.
   const isOwn = (vm: Vm | undefined): vm is Vm => vm?.intent.restoreJobId === job.id;
   const vm = cache.snapshot().vm(vmId);
-  if (isOwn(vm)) await deleteRestoredVm(run, vm.intent, signal, !job.restore?.mayBeComplete);
+  if (isOwn(vm)) await deleteRestoredVm(run, vm.intent, signal, !mayHaveNewData(run));
   await waitFor(run, signal, (view) => !isOwn(view.vm(vmId)) || undefined);
   await removeVolumes(run);
   const image = cache

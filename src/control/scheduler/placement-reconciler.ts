@@ -137,7 +137,8 @@ export function createPlacementReconciler(options: ReconcilerOptions): Reconcile
           move?.diskCopy === undefined ? planner.place(view(), vm.value) : startAtCopy(move.diskCopy, vmId);
         if (isKnown(decision, candidate, clock.now())) continue;
         const next = { ...(placement?.value ?? newPlacement(vmId, 0)), nodeId: decision.nodeId };
-        news.push({ ...candidate, decision, request: freshRequest(view(), vm.value, next, undefined) });
+        const mayHaveRun = view().backups.jobs.get(vm.value.restoreJobId ?? "")?.restore?.mayBeComplete === true;
+        news.push({ ...candidate, decision, mayHaveRun, request: freshRequest(view(), vm.value, next, undefined) });
         if (news.length < DECISIONS_PER_WRITE) continue;
         steps.push(await write(term, news));
         decisions += news.length;
@@ -190,6 +191,8 @@ function candidateOf(view: StoreView, vmId: string, planned: PlannedMove | undef
 
 interface Decided extends Candidate {
   readonly decision: PlacementDecision;
+  /** A recovered store repeats the restore that creates the VM, so a node may have its disks already. */
+  readonly mayHaveRun: boolean;
   readonly request: VmRequest;
 }
 
@@ -288,12 +291,15 @@ function beginAttempt(
 }
 
 function planWrite(
-  { records, decision, move, status, request }: Decided,
+  { records, decision, move, status, request, mayHaveRun }: Decided,
   trace: TraceContext,
   timeMs: number,
 ): PlacementWrite {
   const { vmId, nodeId, refusals, choiceCount, passedOver } = decision;
-  const stored = records.placement?.value ?? newPlacement(vmId, timeMs);
+  const stored = records.placement?.value ?? {
+    ...newPlacement(vmId, timeMs),
+    ...(mayHaveRun && { recoveryTimeMs: timeMs }),
+  };
   const before = { ...stored, attempts: stored.attempts + 1 };
   // Until another node is found, the VM stays assigned to its old one.
   if (nodeId === undefined) {

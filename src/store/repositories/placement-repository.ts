@@ -135,7 +135,7 @@ async function keepDeletedVolumes(store: KeyValueStore): Promise<void> {
 async function distrustRestores(store: KeyValueStore): Promise<void> {
   for (const entry of (await store.range(backupJobKey(""))).entries) {
     const job = backupJobCodec.decode(entry).value;
-    if (job.kind !== "restore" || job.restore === undefined || job.restore.isComplete || job.failure) continue;
+    if (job.restore === undefined || job.restore.isComplete || job.failure) continue;
     const next = { ...job, restore: { ...job.restore, mayBeComplete: true } };
     await store.transact({ compare: [], success: [putRecord(entry.key, backupJobCodec, next)] });
   }

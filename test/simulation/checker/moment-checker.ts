@@ -167,7 +167,14 @@ function learnOrigin(
     const renamed = Object.entries(job.restore?.volumes ?? {}).find(([, name]) => name === named.name);
     expectRestored(disk, backup.contents.get(renamed?.[0] ?? named.name));
     disk.isGivenUp ||= kindOfJob(job) === "test";
+    if (job.restore?.mayBeComplete && named.volumeId !== undefined) allowForgottenVolume(ledger, disk, intent.id);
   }
+}
+
+/** A restore that is repeated gives its volume another ID, but keeps the file to which its guest has written. */
+function allowForgottenVolume(ledger: Ledger, disk: LedgerDisk, vmId: string): void {
+  const earlier = ledger.disks.values().find((each) => each !== disk && each.vmId === vmId && each.name === disk.name);
+  if (earlier !== undefined) disk.permits.add({ accepts: (content) => earlier.expected.has(content), isDone: true });
 }
 
 function learnOriginOfVolume(

@@ -169,3 +169,29 @@ scenario("a restore that a recovered store repeats leaves its VM alone if a user
   assert.equal(await scene.settle(backups.result(job)), "CANCELLED");
   await scene.expectVm("copy", { state: "running" });
 });
+
+scenario("a restore that a recovered store repeats from its start keeps the volume of its guest", async (scene) => {
+  const backups = await withBackup(scene);
+  const job = await backups.restore("db", "copy");
+  const recover = await saveStore(scene);
+  await scene.settle(backups.result(job));
+  const restored = scene.foundOn("data-2") ?? assert.fail("the guest has not started");
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  await scene.pass();
+  assert.equal(await scene.settle(backups.result(job)), "succeeded");
+  assert.ok((scene.foundOn("data-2") ?? 0) > restored);
+});
+
+scenario("a test that a recovered store repeats from its start does not boot with an empty volume", async (scene) => {
+  const backups = await withBackup(scene);
+  const { boots } = scene;
+  const job = await backups.test("db");
+  const recover = await saveStore(scene);
+  await scene.until("its start", () => scene.boots > boots, { stepMs: 20 });
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  await scene.pass();
+  assert.equal(await scene.settle(backups.result(job)), "succeeded");
+  assert.deepEqual([await listTrash(scene), scene.holders()], [[], [(await scene.vm("db")).nodeId]]);
+});
