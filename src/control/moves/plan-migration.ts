@@ -49,7 +49,7 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
   if (vm.placement === undefined || vm.placement.isLeaving) throw notReady(vm);
   const { reason, timeMs, trace, caller } = request;
   const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
-  const swap = planSwap(view, vm.placement, from, to);
+  const swap = planSwap(vm.placement, from, to);
   let { placement } = vm;
   if (swap !== undefined && nextDiskCopyOf(placement)?.toNodeId !== to.id) {
     placement = endNextDiskCopy(placement, { reason: `a migration to ${to.id} began`, timeMs });
@@ -62,11 +62,10 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
   };
 }
 
-/** Only the same release certainly swaps in the same way. On a copy that differs, the guest's disks would change under it. */
-function planSwap(view: StoreView, placement: VmPlacement, from: Node, to: Node): VmMigration["swap"] {
+/** On a copy that differs, the guest's disks would change under it. */
+function planSwap(placement: VmPlacement, from: Node, to: Node): VmMigration["swap"] {
   const copy = completeDiskCopy(placement);
-  if (copy === undefined || view.node(copy.toNodeId)?.alive !== true || from.version !== to.version) return undefined;
-  if (copy.toNodeId === to.id && hasDifferences(copy)) return undefined;
+  if (copy === undefined || (copy.toNodeId === to.id && hasDifferences(copy))) return undefined;
   return from.apiAddress === undefined ? undefined : { fromAddress: from.apiAddress };
 }
 
@@ -98,7 +97,25 @@ function requireMovable(view: StoreView, vm: Vm): Node {
   const isAsWanted = status.observedGeneration === intent.generation && intent.desiredState === "running";
   if (node === undefined || status.state !== "running" || !isAsWanted) throw notReady(vm);
   requireSettledVolumes("migrate", vm);
+  requireNodeOfCopy(view, vm);
   return node;
+}
+
+/** The copy still gets every write if only its daemon is away, but it can be neither swapped nor replaced then. */
+function requireNodeOfCopy(view: StoreView, { intent: { name }, placement }: Vm): void {
+  const nodeId = completeDiskCopy(placement)?.toNodeId;
+  if (nodeId === undefined || view.node(nodeId)?.alive === true) return;
+  const message = `cannot migrate VM ${name}: ${nodeId}, which has the copy of its disks, does not answer`;
+  throw new BlixardError("VM_STATE_CONFLICT", message, {
+    field: "vm",
+    hint: `Start ${nodeId}, or give its copies up: \`blixard node drain ${nodeId}\`.`,
+  });
+}
+
+/** Only the same release certainly swaps in the same way. */
+function whyCopyWouldEnd({ placement }: Vm, from: Node, to: Node): string | undefined {
+  if (completeDiskCopy(placement) === undefined || from.version === to.version) return undefined;
+  return `has release ${to.version}, not ${from.version}, so the VM would lose the copy of its disks`;
 }
 
 function notReady({ intent: { name, desiredState }, status: { state } }: Vm): BlixardError {
@@ -123,7 +140,7 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
     .filter(({ id }) => id !== from.id && (toNodeId === undefined ? id !== exceptNodeId : id === toNodeId));
   const findDifference = compareWithGuest(from, vm.status);
   const differences = others.flatMap((node) => {
-    const difference = findDifference(node);
+    const difference = findDifference(node) ?? whyCopyWouldEnd(vm, from, node);
     return difference === undefined ? [] : { nodeId: node.id, message: difference };
   });
   const fitting = new Set(others.map(({ id }) => id)).difference(new Set(differences.map(({ nodeId }) => nodeId)));

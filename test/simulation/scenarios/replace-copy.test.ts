@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { completeDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
+import type { SimulatedMachine } from "../world/machine.ts";
 import { play, type Scene, scenario } from "./scene.ts";
 
 const placementIn = (scene: Scene) => scene.cluster.view().findVm("db")?.placement;
@@ -161,4 +162,41 @@ scenario("a move to a third node that is cancelled leaves the copy where it is",
   await scene.settle(scene.vms.cancelVmMigration({ vm: "db" }));
   assert.deepEqual(scene.holders(), [places.first.id, places.second.id].toSorted());
   await destroyOwnNode(scene);
+});
+
+scenario("a VM does not move while the daemon of its copy's node is away, and a drain then goes on", async (scene) => {
+  const { first, second, third } = await createProtectedVm(scene);
+  second.killDaemon();
+  await scene.pass(60_000);
+  await assert.rejects(scene.vms.migrateVm({ vm: "db", node: third.id }), /has the copy of its disks, does not answer/);
+  await scene.settle(scene.nodes.drainNode({ node: first.id }));
+  const { switchOff } = await scene.nodes.getDrain({ node: first.id });
+  assert.ok(switchOff?.obstacles.some(({ message }) => message.includes("has the copy of its disks")));
+  second.start();
+  await scene.pass(60_000);
+  assert.deepEqual(scene.holders(), [second.id, third.id].toSorted());
+});
+
+scenario("a VM moves after the silent node of its copy is drained", async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  second.killDaemon();
+  await scene.pass(60_000);
+  await scene.settle(scene.nodes.drainNode({ node: second.id }));
+  await scene.settle(scene.vms.migrateVm({ vm: "db" }));
+  await scene.expectVm("db", { nodeId: scene.otherThan(first, second).id, diskCopy: { state: "complete" } });
+});
+
+scenario("a VM with a complete copy moves only between nodes with the same release", async (scene) => {
+  async function upgrade(machine: SimulatedMachine): Promise<void> {
+    await machine.stopDaemon();
+    machine.install("0.2.0");
+    machine.start();
+    await scene.pass();
+  }
+  const { first, second } = await createProtectedVm(scene);
+  await upgrade(second);
+  await assert.rejects(scene.vms.migrateVm({ vm: "db", node: second.id }), /has release 0.2.0, not 0.1.0/);
+  await upgrade(first);
+  await scene.settle(scene.vms.migrateVm({ vm: "db" }));
+  await scene.expectVm("db", { nodeId: second.id });
 });

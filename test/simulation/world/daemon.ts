@@ -62,6 +62,7 @@ export interface MachineState {
   readonly host: SimulatedHost;
   readonly images: Map<string, ImageManifest>;
   savedServers: readonly string[];
+  version: string;
 }
 
 export interface SimulatedDaemon extends StartedAgent {
@@ -88,7 +89,7 @@ export async function startDaemon(
   runtime: Runtime,
 ): Promise<SimulatedDaemon> {
   const { random, targets } = surroundings;
-  const environment = createEnvironment(surroundings, machine.id, process);
+  const environment = createEnvironment(surroundings, machine, process);
   const { clock, telemetry } = environment;
   const lifecycle = new Lifecycle(clock);
   const ownAddress = `${machine.id}:${API_PORT}`;
@@ -128,9 +129,13 @@ export async function startDaemon(
   return { ...started, link, listener, lifecycle };
 }
 
-function createEnvironment(surroundings: Surroundings, nodeId: string, { clock }: SimulatedProcess): StartEnvironment {
+function createEnvironment(
+  surroundings: Surroundings,
+  { id: nodeId, version }: MachineState,
+  { clock }: SimulatedProcess,
+): StartEnvironment {
   const { random } = surroundings;
-  const resource = { serviceName: "blixard", serviceVersion: "0.1.0", clusterName: CLUSTER.name };
+  const resource = { serviceName: "blixard", serviceVersion: version, clusterName: CLUSTER.name };
   const own = createTelemetry({
     resource: { ...resource, clusterId: CLUSTER.id, nodeId },
     tracing: { enabled: true, samplingRatio: 1, destinations: [] },

@@ -20,6 +20,8 @@ export interface SimulatedMachine {
   killDaemon(): void;
   /** The daemon ends in order, as after SIGTERM. */
   stopDaemon(): Promise<void>;
+  /** Its next daemon has this release. */
+  install(version: string): void;
   pauseDaemon(durationMs: number): void;
   powerOff(): void;
   /** It never starts again, and its disks are gone. */
@@ -44,7 +46,7 @@ export function createMachine(surroundings: Surroundings, history: History, opti
   let offsetMs = 0;
   const place = { machine: id, offsetMs: () => offsetMs, onChanged: network.refresh };
   const host = createSimulatedHost({ ...options.host, clock: createProcess(scheduler, place).clock });
-  const state: MachineState = { ...options, host, images: new Map(), savedServers: [] };
+  const state: MachineState = { ...options, host, images: new Map(), savedServers: [], version: "0.1.0" };
   let power: SimulatedMachine["power"] = "on";
   let plugIn: (() => void) | undefined;
   let process: SimulatedProcess | undefined;
@@ -106,6 +108,7 @@ export function createMachine(surroundings: Surroundings, history: History, opti
       await daemon?.lifecycle.stop();
       killDaemon();
     },
+    install: (version) => void (state.version = version),
     pauseDaemon: (durationMs) => process?.pause(durationMs),
     powerOff,
     destroy() {
