@@ -51,7 +51,7 @@ export function copyUnusable(
   nowMs: number,
 ): VmObservation {
   const next =
-    "After a failover, the VM goes back to the disks on its previous node when that node is ready. `blixard trash list` shows its older disks";
+    "`blixard trash list` shows its other disks, and `blixard trash restore` goes back to them. Only if a failover has brought the VM here, it goes back to the disks on its previous node by itself when that node is ready";
   const message = `the copy of its disks is unusable: ${damage}. ${next}`;
   const preparing = enterState(observed, "preparing", COPY_UNUSABLE, message, nowMs);
   return {

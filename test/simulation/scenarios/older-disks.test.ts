@@ -407,3 +407,19 @@ for (const owner of ["a VM", "a deleted VM"]) {
     assert.match(messages.join(), new RegExp(`${first.id} has not reported`));
   });
 }
+
+scenario("a VM that a user has put on damaged disks names the way back to its good ones", TWO, async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  await scene.change("stop", "db");
+  const [last] = contentsOn(first);
+  scene.damage(second, "corrupt");
+  await scene.pass();
+  // This is allowed, because the other disks of a damaged set may be the last good ones.
+  await restoreOlderDisks(scene, "db");
+  await scene.change("start", "db");
+  assert.match((await scene.vm("db")).message, /is unusable: .*`blixard trash restore`/);
+  await restoreOlderDisks(scene, "db");
+  await scene.change("start", "db");
+  assert.equal(scene.foundOn("own"), last);
+  await assertWhole(scene, first);
+});
