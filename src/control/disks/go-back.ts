@@ -9,7 +9,14 @@ import { disksToReturnTo } from "#model/vm/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmMove, VmPlacement } from "#model/vm/vm-placement.ts";
-import { beginVolumeState, effectiveSpecOf, hasArrived, isOwn, volumesOf } from "#model/vm/vm-volumes.ts";
+import {
+  beginVolumeState,
+  effectiveSpecOf,
+  findVolumeReport,
+  hasArrived,
+  isOwn,
+  volumesOf,
+} from "#model/vm/vm-volumes.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type PlacementWrite, recordsOf, versionedVolume, type VolumeWrite } from "#store/writes/placement-write.ts";
@@ -123,17 +130,18 @@ function requireNoGuest(view: StoreView, vm: Vm, graceLeftMs: number): void {
 
 /** A volume may go back with the other disks, but must not be left behind in the present ones, which are deleted later. */
 function checkVolumes(view: StoreView, vm: Vm, older: DiskSet): void {
-  const { placement } = vm;
+  const node = view.node(vm.placement?.nodeId ?? "");
   for (const disk of volumesOf(vm).filter(hasArrived)) {
     const volume = view.objectById(volumeKind, disk.volume.id);
     const detach = `\`blixard volume detach ${disk.name} --wait\``;
+    const hasFile = volume !== undefined && remainingFilesOf(view, dataOf(volume)).length > 0;
+    const getsFile = node?.alive === true && findVolumeReport(vm.status, disk) === undefined;
     // The older disks would replace a file that has the volume's present data.
-    if (disk.volume.state === "released" && volume !== undefined && remainingFilesOf(view, dataOf(volume)).length > 0) {
+    if (disk.volume.state === "released" && (hasFile || getsFile)) {
       throw conflict(vm, `volume ${disk.name} is being detached`, `${detach} waits for that.`);
     }
     // The next start creates an own disk that they lack.
     if (isOwn(disk) || older.volumeIds.includes(disk.volume.id)) continue;
-    const node = view.node(placement?.nodeId ?? "");
     const first =
       node?.alive === false && !node.removed
         ? `Its data is on ${node.id}: start that node. If the machine is destroyed, \`blixard node remove ${node.id} --force\`. Then detach the volume`

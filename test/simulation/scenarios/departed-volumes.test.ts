@@ -29,6 +29,22 @@ async function goBackWithoutVolume(scene: Scene, verb: "stop" | "suspend"): Prom
   await scene.expectVm("db", { nodeId: first.id });
 }
 
+scenario("a VM does not go back while its node makes the file of a detached volume", { nodes: 2 }, async (scene) => {
+  await createVolume(scene);
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  const { id } = await scene.vm("db");
+  second.powerOff();
+  await scene.pass(FAILOVER_MS);
+  await scene.change("stop", "db");
+  second.start();
+  await scene.pass();
+  await scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] });
+  const volumes = () => scene.cluster.view().vm(id)?.placement?.volumes ?? [];
+  await scene.until("its release", () => volumes().some(({ volume }) => volume.state === "released"), { stepMs: 1 });
+  await assert.rejects(restoreOlderDisks(scene, "db"), /volume data is being detached/);
+  await scene.expectVm("db", { nodeId: first.id });
+});
+
 scenario("a new disk is empty although the VM went back to disks that had a volume with its name", async (scene) => {
   await goBackWithoutVolume(scene, "stop");
   const disks = [{ name: "data", sizeBytes: MEBIBYTE, kind: { case: "persistent", value: {} } } as const];
