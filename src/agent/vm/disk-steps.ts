@@ -80,10 +80,19 @@ async function prepareCopy(context: StepContext, order: StepOrder, signal: Abort
 
 /** Disks from a copy or from the trash bring their snapshots along. */
 export async function useOwnDisks(context: StepContext, assignment: VmAssignment): Promise<void> {
-  await activateDisks(context.environment.runtime.diskSets, assignment, context.vm.life.observed.hasDisks);
+  const hasDisks = context.vm.life.observed.hasDisks && !mayReturnUnnoticed(assignment);
+  await activateDisks(context.environment.runtime.diskSets, assignment, hasDisks);
   await setOtherFilesAside(context, assignment);
   await readDiskSets(context);
   await succeeds(readSnapshots(context));
+}
+
+/**
+ * A drain can take this VM away, and give it back while the daemon is down. Its set is then idle although the last report
+ * says otherwise. For any other VM, that means that the store has forgotten a move.
+ */
+function mayReturnUnnoticed({ spec, recoveryTimeMs }: VmAssignment): boolean {
+  return spec.onNodeLoss === "restart" && recoveryTimeMs === undefined;
 }
 
 /** A recovered store may have forgotten a disk that the VM has, so its files then stay as they are. */
@@ -140,13 +149,13 @@ export async function followDiskSets(context: StepContext, assignment: VmAssignm
 /** From then on, the status contains them. */
 export async function readDiskSets({ vm, environment }: StepContext): Promise<void> {
   const { vmId, goal } = vm.life;
-  const diskSets = await describeDiskSets(
-    environment.runtime.diskSets,
-    vmId,
-    goal.kind === "assigned" ? goal.assignment : undefined,
-  );
-  const isNews = !isDeepStrictEqual(diskSets, vm.life.observed.diskSets);
-  if (isNews && !vm.stopped.aborted) vm.observe({ ...vm.life.observed, diskSets });
+  const assignment = goal.kind === "assigned" ? goal.assignment : undefined;
+  const diskSets = await describeDiskSets(environment.runtime.diskSets, vmId, assignment);
+  const { observed } = vm.life;
+  if (isDeepStrictEqual(diskSets, observed.diskSets) || vm.stopped.aborted) return;
+  const own = assignment && mayReturnUnnoticed(assignment) ? assignedDiskSet(assignment) : undefined;
+  const hasReturned = diskSets.some(({ id, state }) => id === own?.id && state === "idle");
+  vm.observe({ ...observed, diskSets, hasDisks: observed.hasDisks && !hasReturned });
 }
 
 /** Finds out what the node has of an orphan. Disks that may be persistent get a label, so that they get a record. */

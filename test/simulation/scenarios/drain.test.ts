@@ -1,9 +1,10 @@
 /** A drain moves what it can, and the cluster says when the machine can be switched off. */
 import assert from "node:assert/strict";
 import type { SwitchOff } from "#gen/api/blixard/v1/node_pb.ts";
+import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import type { SimulatedMachine } from "../world/machine.ts";
-import { type Scene, scenario, WITH_DISK } from "./scene.ts";
+import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const reasonsOf = ({ obstacles }: SwitchOff): readonly string[] => obstacles.map(({ reason }) => reason);
 const countAttempts = (scene: Scene): number => scene.telemetry.spansNamed("vm.migrate").length;
@@ -110,6 +111,25 @@ scenario("a drain fails if the machine loses its power meanwhile", async (scene)
   home.powerOff();
   assert.deepEqual(reasonsOf(await verdictOn(scene, home)), ["node_lost"]);
 });
+
+for (const when of ["before", "after"]) {
+  scenario(`a VM keeps its disks if its drain ends during a crash, and it starts ${when} the daemon`, async (scene) => {
+    const home = await createDb(scene, { ...WITH_DISK, onNodeLoss: NodeLossPolicy.RESTART, acceptDiskLoss: true });
+    await scene.change("stop", "db");
+    const [written] = contentsOn(home);
+    await scene.nodes.drainNode({ node: home.id });
+    await scene.until("its idle disks", () => home.host.storedDisks()[0]?.path.includes(".older/"), { stepMs: 1 });
+    home.killDaemon();
+    await scene.nodes.uncordonNode({ node: home.id });
+    if (when === "before") await scene.vms.startVm({ vm: "db" });
+    await scene.pass(1000);
+    home.start();
+    await scene.pass();
+    await scene.change("start", "db");
+    await scene.expectVm("db", { state: "running", nodeId: home.id });
+    assert.equal(scene.foundOn("own"), written);
+  });
+}
 
 scenario("a drain fails if somebody ends it", async (scene) => {
   const home = await createDb(scene, WITH_DISK);
