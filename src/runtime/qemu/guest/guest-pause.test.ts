@@ -227,3 +227,19 @@ describe("a guest that QEMU halts by itself", () => {
     assert.deepEqual([runState(), reported], [undefined, []]);
   });
 });
+
+describe("a guest that is being paused", () => {
+  test("stays halted if a snapshot or a backup begins meanwhile", async () => {
+    const { pause, isRunning, reported } = createGuest();
+    await Promise.all([pause.pause(), pause.whileHalted(async () => undefined)]);
+    assert.deepEqual([isRunning(), reported], [false, ["paused"]]);
+  });
+
+  test("stays halted if both have waited for an earlier halt", async () => {
+    const { pause, clock, isRunning, reported } = createGuest();
+    const earlier = pause.whileHalted(() => clock.delay(10));
+    await clock.advance(0);
+    await Promise.all([earlier, pause.whileHalted(async () => undefined), pause.pause(), clock.advance(10)]);
+    assert.deepEqual([isRunning(), reported], [false, ["paused"]]);
+  });
+});

@@ -65,8 +65,10 @@ export interface GuestPauseOptions {
 }
 
 interface SavingHalts extends Pick<GuestPause, "whileFrozen" | "whileHalted" | "halt" | "leave"> {
-  /** While the guest is being saved, this returns a promise for the end of that. */
+  /** While the guest is being saved or paused, this returns a promise for the end of that. */
   saving(): Promise<void> | undefined;
+  /** Does `work` while nothing else halts the guest. */
+  inTurn(work: () => Promise<void>): Promise<void>;
 }
 
 type PauseDriver = ReturnType<typeof createPauseDriver>;
@@ -80,7 +82,7 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
   const task = { name: "hypervisor", vmId } as const;
   const driver = createPauseDriver(options);
   const { state, dispatch, run, cancelRetries } = driver;
-  const { saving, ...halts } = createSavingHalts(options, driver);
+  const { saving, inTurn, ...halts } = createSavingHalts(options, driver);
 
   /** The next halt was requested here. */
   let isPausing = false;
@@ -109,14 +111,15 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
       if (name === "SUSPEND") tasks.run(task, () => execute("system_wakeup"));
       if (name === "RESUME") dispatch({ kind: "continued" });
     },
-    async pause() {
-      await saving();
-      const wasBlocked = state().phase.kind === "blocked";
-      await cancelRetries();
-      isPausing = true;
-      await execute("stop").finally(() => (isPausing = false));
-      if (wasBlocked) options.report({ kind: "paused", timeMs: clock.now() });
-    },
+    // A halt that began meanwhile would take this one for its own, and let the guest run afterwards.
+    pause: () =>
+      inTurn(async () => {
+        const wasBlocked = state().phase.kind === "blocked";
+        await cancelRetries();
+        isPausing = true;
+        await execute("stop").finally(() => (isPausing = false));
+        if (wasBlocked) options.report({ kind: "paused", timeMs: clock.now() });
+      }),
     async resume() {
       await saving();
       const { kind } = state().phase;
@@ -147,29 +150,35 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
 /** Halts the guest while it is saved. Users do not see these halts as pauses. */
 function createSavingHalts({ execute, hasEnded, onRunning }: GuestPauseOptions, driver: PauseDriver): SavingHalts {
   const { state, dispatch, run, cancelRetries } = driver;
-  /** Set while the guest is saved. */
+  /** Set while the guest is being saved or paused. */
   let saving: Promise<void> | undefined;
 
-  /** Another caller may have waited, too. */
-  async function untilSaved(): Promise<void> {
+  async function inTurn(work: () => Promise<void>): Promise<void> {
+    // Another caller may have waited, too.
     for (let current = saving; current !== undefined; current = saving) await current;
+    const done = Promise.withResolvers<void>();
+    saving = done.promise;
+    try {
+      await work();
+    } finally {
+      saving = undefined;
+      done.resolve();
+    }
   }
 
   /** @param runsOnFailure the guest continues if it cannot be saved */
-  async function whileSaving(save: () => Promise<void>, runsOnFailure: boolean): Promise<void> {
-    const done = Promise.withResolvers<void>();
-    saving = done.promise;
-    dispatch({ kind: "saving", expectsHalt: true });
-    try {
-      await save();
-    } catch (error) {
-      if (runsOnFailure) await runOn(run);
-      throw error;
-    } finally {
-      saving = undefined;
-      dispatch({ kind: "saving", expectsHalt: false });
-      done.resolve();
-    }
+  function whileSaving(save: () => Promise<void>, runsOnFailure: boolean): Promise<void> {
+    return inTurn(async () => {
+      dispatch({ kind: "saving", expectsHalt: true });
+      try {
+        await save();
+      } catch (error) {
+        if (runsOnFailure) await runOn(run);
+        throw error;
+      } finally {
+        dispatch({ kind: "saving", expectsHalt: false });
+      }
+    });
   }
 
   /** The guest's disk may have become full while it was saved, and then halts it again. */
@@ -182,6 +191,7 @@ function createSavingHalts({ execute, hasEnded, onRunning }: GuestPauseOptions, 
 
   return {
     saving: () => saving,
+    inTurn,
     whileFrozen: (agent, work) =>
       whileSaving(async () => {
         await agent.freeze();
@@ -193,7 +203,6 @@ function createSavingHalts({ execute, hasEnded, onRunning }: GuestPauseOptions, 
         }
       }, false),
     async whileHalted(work) {
-      await untilSaved();
       await whileSaving(async () => {
         const wasBlocked = state().phase.kind === "blocked";
         await cancelRetries();
