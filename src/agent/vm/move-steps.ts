@@ -1,7 +1,6 @@
 /** Steps by which guests move between nodes. */
 import { momentOf } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError, withContext } from "#base/errors.ts";
-import { hasSameContent } from "#base/same-content.ts";
 import { NOT_NEEDED, retryWhile, succeeds, unlessAborted } from "#base/waiting.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { exitMeanings } from "#model/vm/vm-exit.ts";
@@ -168,15 +167,12 @@ async function sendGuest(
       const { state } = machine.migration;
       if (!mayMove) throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
       await requireReachable(environment, migration, signal);
-      // A change halts the guest and then lets it run, even if it has been sent meanwhile. Later changes are refused.
-      if (migration.swap !== undefined) await unlessAborted(vm.copier.awaitChanges(), signal);
-      const snapshots = await environment.runtime.listSnapshots(vmId);
+      // A change would miss the move's own copy, or let a guest run again that has been sent. Later changes are refused.
+      await unlessAborted(vm.copier.awaitChanges(), signal);
+      // This waits for the rest of a change that an earlier daemon began.
+      await environment.runtime.listSnapshots(vmId);
       const send = async (until: AbortSignal): Promise<number> => {
         await prepareReceiver(environment, vmId, migration, state, until);
-        // A change that was under way when the move began does not reach the move's own copy.
-        if (migration.swap === undefined && !hasSameContent(snapshots, await environment.runtime.listSnapshots(vmId))) {
-          throw new BlixardError("VM_STATE_CONFLICT", "its snapshots changed when the move began. Try again");
-        }
         return inPhase("memory", () => machine.migration.send(peerNodes.connect(vmId, migration), until));
       };
       const fill = (until: AbortSignal): Promise<number> =>
