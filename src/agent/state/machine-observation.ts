@@ -106,10 +106,11 @@ const READY = {
 export function guestBecameReady(observed: VmObservation, source: ReadinessSource, now: Moment): VmObservation {
   if (observed.machine === undefined) return observed;
   const { reason, message } = READY[source];
-  const { phase, readiness } = observed.machine;
+  const { phase, readiness, readyAtMs } = observed.machine;
   // It may report before the node knows that it runs.
   if (phase === "arriving") return { ...observed, machine: { ...observed.machine, readiness: source } };
-  if (phase !== "booting") {
+  // The report of a booting guest may arrive after its halt, and is not repeated.
+  if (phase !== "booting" && (phase !== "paused" || readyAtMs !== undefined)) {
     // The guest reported after its boot timeout.
     const isLate = phase === "ready" && observed.state === "running" && readiness !== source;
     return isLate ? { ...observed, reason, message, machine: { ...observed.machine, readiness: source } } : observed;
@@ -117,7 +118,12 @@ export function guestBecameReady(observed: VmObservation, source: ReadinessSourc
   const ready: VmObservation = {
     ...observed,
     hasSavedMemory: false,
-    machine: { ...observed.machine, phase: "ready", readiness: source, readyAtMs: now.monotonicMs },
+    machine: {
+      ...observed.machine,
+      phase: phase === "paused" ? phase : "ready",
+      readiness: source,
+      readyAtMs: now.monotonicMs,
+    },
   };
   // If it is being stopped or was paused, its state does not change.
   if (observed.state !== "starting") return ready;
@@ -127,14 +133,14 @@ export function guestBecameReady(observed: VmObservation, source: ReadinessSourc
 
 export function machinePaused(observed: VmObservation, timeMs: number): VmObservation {
   const { machine } = observed;
-  if (machine === undefined || (machine.phase !== "ready" && machine.phase !== "blocked")) return observed;
+  if (machine === undefined || machine.phase === "paused" || machine.phase === "arriving") return observed;
   const paused: VmObservation = {
     ...observed,
     machine: { ...machine, phase: "paused" },
     retryAtMs: undefined,
     failedSteps: 0,
   };
-  return observed.state === "running" || observed.state === "paused"
+  return observed.state === "starting" || observed.state === "running" || observed.state === "paused"
     ? enterState(paused, "paused", PAUSED, "paused on request", timeMs)
     : paused;
 }

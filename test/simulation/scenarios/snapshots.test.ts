@@ -106,3 +106,25 @@ for (const how of ["destroy", "corrupt"] as const) {
     await scene.expectVm("db", { state: "running" });
   });
 }
+
+scenario(
+  "a booting guest that a snapshot has left halted continues, even if the first attempt fails",
+  async (scene) => {
+    const { first } = await scene.createCopiedVm();
+    const { id } = await scene.vm("db");
+    scene.quirks.silentGuests = true;
+    await scene.change("restart", "db");
+    await scene.expectVm("db", { state: "starting" });
+    const snapshot = succeeds(scene.vms.createVmSnapshot({ vm: "db", name: "early" }));
+    await scene.until("the halt", () => first.host.guests.get(id)?.state === "halted", { stepMs: 1, limitMs: 2000 });
+    first.killDaemon();
+    first.start();
+    await scene.until("the daemon", () => first.daemon, { stepMs: 0.1 });
+    scene.cluster.hostFaults.call_fails = 1;
+    await scene.pass(200);
+    scene.cluster.hostFaults.call_fails = 0;
+    await snapshot;
+    await scene.until("the start", async () => (await scene.vm("db")).state === "running", { stepMs: 5000 });
+    assert.notEqual(first.host.guests.get(id)?.state, "halted");
+  },
+);
