@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { VolumeSchema } from "#gen/api/blixard/v1/volume_pb.ts";
-import { createVolumeSender, type NodeVolumesOptions } from "./node-volumes.ts";
+import type { VolumeFile } from "#model/vm/vm-volumes.ts";
+import { createManualClock } from "#test/support/manual-clock.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
+import { createVolumeSender, followVolumeFiles, type NodeVolumesOptions } from "./node-volumes.ts";
 
 test("a node may fetch a volume only while the leader wants a new file on it", () => {
   const diskSets = [
@@ -21,4 +24,28 @@ test("a node may fetch a volume only while the leader wants a new file on it", (
   assert.throws(() => open("unknown", "next"), { code: "PERMISSION_DENIED" });
   open("data", "next").destroy();
   assert.equal(transfers, 1);
+});
+
+test("a node removes what a transfer has left of an older file before the cluster forgets that file", async () => {
+  const diskSets = ["complete", "partial"].map((id) => ({ nodeId: "own", id, state: "older" }));
+  const after = create(VolumeSchema, { metadata: { id: "data" }, assigned: { diskSets } });
+  const removed: string[] = [];
+  const reported = Promise.withResolvers<readonly string[]>();
+  async function* subscribe() {
+    yield [{ kind: "volume", id: "data", after }];
+    await reported.promise;
+  }
+  const options = {
+    nodeId: "own",
+    objects: { list: () => new Map([["data", after]]), subscribe },
+    files: {
+      has: async ({ diskSetId }: VolumeFile) => diskSetId === "complete",
+      remove: async ({ diskSetId }: VolumeFile) => removed.push(diskSetId),
+    },
+    controlPlane: { changeVolume: async () => reported.resolve([...removed]) },
+    clock: createManualClock(),
+    tasks: strictTasks(),
+  };
+  await followVolumeFiles(options as unknown as NodeVolumesOptions, new AbortController().signal);
+  assert.deepEqual(await reported.promise, ["partial"]);
 });

@@ -52,7 +52,8 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
   async function followFile(volume: VolumeObject, own: DiskSet, attempt: number, signal: AbortSignal): Promise<void> {
     const file = { volumeId: volume.metadata.id, diskSetId: own.id };
     // Without a complete file, this removes only what a transfer has left.
-    if (own.state === "obsolete" || (own.state === "abandoned" && !(await files.has(file)))) await files.remove(file);
+    const mayBePartial = own.state === "abandoned" || own.state === "older";
+    if (own.state === "obsolete" || (mayBePartial && !(await files.has(file)))) await files.remove(file);
     if (own.state === "receiving" && !(await files.has(file))) {
       const sources = sourcesOf(volume);
       const source = sources[attempt % sources.length];
