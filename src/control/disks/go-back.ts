@@ -49,11 +49,9 @@ export function planGoingBack(
  */
 export function renewReleasedFiles(view: StoreView, placement: VmPlacement, timeMs: number): Attachments {
   const cause = { reason: "its VM went back to older disks", timeMs };
-  // Its node may have completed the file without a chance to say so.
-  const mayBeComplete = ({ state, nodeId }: DiskSet): boolean =>
-    state === "receiving" && (nodeId === placement.nodeId || view.node(nodeId)?.alive !== true);
+  // Any node may have completed the file without having said so yet. One that lacks it reports that.
   const retire = (set: DiskSet): DiskSet =>
-    retireDiskSet(mayBeComplete(set) ? enterDiskState(set, "current", cause) : set, cause);
+    retireDiskSet(set.state === "receiving" ? enterDiskState(set, "current", cause) : set, cause);
   const volumes: VolumeWrite[] = [];
   const disks = placement.volumes.map((disk) => {
     const volume = view.objectById(volumeKind, disk.volume.id);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { addTarget } from "./backup-steps.ts";
-import { restoreOlderDisks } from "./recovery.ts";
+import { restoreOlderDisks, revertVolume } from "./recovery.ts";
 import { type Scene, scenario } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
@@ -177,3 +177,33 @@ for (const fate of ["lost", "removed"]) {
     },
   );
 }
+
+scenario("a volume keeps its last file if its VM goes back before that is reported", { nodes: 2 }, async (scene) => {
+  await createVolume(scene);
+  const { first, second } = await scene.createCopiedVm({ volumes: ["data"] });
+  const files = () => first.host.storedDisks().filter(({ path }) => path.startsWith("volumes/"));
+  await scene.vms.updateVm({ vm: "db", removedVolumes: ["data"] });
+  const { content } = await scene.until("its file", () => files()[0], { stepMs: 1 });
+  const reconnect = scene.cluster.network.cut([first.id], ["store", second.id]);
+  await scene.pass(FAILOVER_MS);
+  second.destroy();
+  scene.data.acceptDamage();
+  await scene.pass(FAILOVER_MS);
+  const { store } = scene.cluster;
+  const transact = store.transact.bind(store);
+  store.transact = async (transaction) => {
+    const isReport = transaction.success.some(
+      (one) => one.kind === "put" && one.key.endsWith("/data") && transaction.compare.length === 1,
+    );
+    if (isReport) await scene.pass(10_000);
+    return transact(transaction);
+  };
+  reconnect();
+  await scene.until("its node", () => scene.cluster.view().node(first.id)?.alive);
+  await scene.nodes.removeNode({ node: second.id, force: true });
+  await restoreOlderDisks(scene, "db");
+  await scene.pass(FAILOVER_MS);
+  assert.equal(files()[0]?.content, content);
+  await revertVolume(scene, "data");
+  assert.equal((await scene.volumes.getVolume({ name: "data" })).status?.state, "detached");
+});
