@@ -90,6 +90,9 @@ export function planObjectWrite<T extends KindMessage>(
   if (left !== undefined && (after === undefined || pathOf(left) !== pathOf(name))) {
     compare.push(...(after === undefined ? [] : [isAsSeen(left)]), { kind: "prefixEmpty", prefix: usePrefix(left) });
     success.push(deleteKey(objectKey(left)));
+  } else if (left !== undefined && view.usersOf(left).size === 0) {
+    // Some changes are allowed only without users, and a new user leaves the object's record as it is.
+    compare.push({ kind: "prefixEmpty", prefix: usePrefix(left) });
   }
   if (after !== undefined && after !== before) success.push(putRecord(objectKey(name), objectCodec(kind), after));
   const usageOf = (each: ObjectOf<T> | undefined): Usage =>

@@ -228,3 +228,20 @@ scenario(
     assert.equal((await volumeOf(scene)).state, "detached");
   },
 );
+
+scenario("a change of a volume's copies is refused if an attach overtakes it", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  const { store } = scene.cluster;
+  const transact = store.transact.bind(store);
+  store.transact = async (transaction) => {
+    if (transaction.success.some((one) => one.kind === "put" && one.key.endsWith("/data"))) {
+      store.transact = transact;
+      await scene.vms.createVm({ name: "db", spec: { image: "small", volumes: ["data"] } });
+    }
+    return transact(transaction);
+  };
+  const isChanged = await succeeds(scene.volumes.updateVolume({ name: "data", spec: { copies: 2 } }));
+  await scene.pass(FAILOVER_MS);
+  assert.partialDeepStrictEqual(await volumeOf(scene), { state: "attached", hasAllCopies: true });
+  assert.equal(isChanged, false);
+});
