@@ -51,4 +51,6 @@ export interface VolumeFiles {
   /** Answers such a request. With `stage`, the file is complete. @throws BlixardError DISK_FULL */
   receive(file: VolumeFile, request: SessionRequest, data: Buffer): Promise<SessionAnswer | void>;
   remove(file: VolumeFile): Promise<void>;
+  /** Removes what a transfer has left. A complete file stays. */
+  removePartial(file: VolumeFile): Promise<void>;
 }

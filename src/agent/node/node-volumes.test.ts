@@ -40,7 +40,7 @@ test("a node removes what a transfer has left of an older file before the cluste
     objects: { list: () => new Map([["data", after]]), subscribe },
     files: {
       has: async ({ diskSetId }: VolumeFile) => diskSetId === "complete",
-      remove: async ({ diskSetId }: VolumeFile) => removed.push(diskSetId),
+      removePartial: async ({ diskSetId }: VolumeFile) => removed.push(diskSetId),
     },
     controlPlane: { changeVolume: async () => reported.resolve([...removed]) },
     clock: createManualClock(),

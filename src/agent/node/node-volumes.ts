@@ -51,9 +51,7 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
   /** @param attempt chooses among the nodes that have the file */
   async function followFile(volume: VolumeObject, own: DiskSet, attempt: number, signal: AbortSignal): Promise<void> {
     const file = { volumeId: volume.metadata.id, diskSetId: own.id };
-    // Without a complete file, this removes only what a transfer has left.
-    const mayBePartial = own.state === "abandoned" || own.state === "older";
-    if (own.state === "obsolete" || (mayBePartial && !(await files.has(file)))) await files.remove(file);
+    if (own.state === "obsolete") await files.remove(file);
     if (own.state === "receiving" && !(await files.has(file))) {
       const sources = sourcesOf(volume);
       const source = sources[attempt % sources.length];
@@ -64,6 +62,8 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
       });
     }
     const exists = await files.has(file);
+    // The report ends such a record, and nobody would look for its rest afterwards.
+    if (!exists && (own.state === "abandoned" || own.state === "older")) await files.removePartial(file);
     if (!exists || own.state === "receiving")
       await controlPlane.changeVolume({ ...file, kind: exists ? "stored" : "absent" });
   }

@@ -183,6 +183,8 @@ function createVolumeFiles(daemon: Daemon): VolumeFiles {
       const parts = JSON.parse(data.toString()) as [number, number, [string, DiskState][]];
       storeFile(host, named, files.createFile(...parts));
     },
+    // A simulated file arrives at once.
+    removePartial: () => daemon.wait("file"),
     async remove(file) {
       await daemon.wait("file");
       const existed = files.volumes.delete(nameOf(file));

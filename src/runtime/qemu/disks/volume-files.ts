@@ -72,12 +72,17 @@ export function createVolumeFiles(vmsDir: string): Omit<VolumeFiles, "send" | "r
       });
     },
     has: async (file) => exists(pathOf(vmsDir, file)),
-    async remove(file) {
-      for (const suffix of [".incoming", ".partial", ""]) await rm(pathOf(vmsDir, file) + suffix, { force: true });
-      // The cluster forgets the file next. If a power loss brought it back, nobody would remove it.
-      if (await exists(folderOf(vmsDir))) await syncDirectory(folderOf(vmsDir));
-    },
+    remove: (file) => removeFiles(vmsDir, file, [...PARTIAL_SUFFIXES, ""]),
+    removePartial: (file) => removeFiles(vmsDir, file, PARTIAL_SUFFIXES),
   };
+}
+
+const PARTIAL_SUFFIXES = [".incoming", ".partial"];
+
+async function removeFiles(vmsDir: string, file: VolumeFile, suffixes: readonly string[]): Promise<void> {
+  for (const suffix of suffixes) await rm(pathOf(vmsDir, file) + suffix, { force: true });
+  // The cluster forgets the file next. If a power loss brought it back, nobody would remove it.
+  if (await exists(folderOf(vmsDir))) await syncDirectory(folderOf(vmsDir));
 }
 
 /** Returns the path of a file that arrives. What an interrupted transfer has left there need not be sent again. */
