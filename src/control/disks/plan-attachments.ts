@@ -97,9 +97,12 @@ function planDeparture(
 ): VolumeDisk | undefined {
   const { vm, disk } = user;
   if (!isLeaving(disk)) return isWanted(vm.intent, disk) ? disk : beginVolumeState(disk, "leaving", timeMs);
-  if (remainingFilesOf(view, dataOf(volume)).length >= volume.spec.copies) return undefined;
+  const files = remainingFilesOf(view, dataOf(volume));
   // The VM's copy and its older disks protect the volume until its file has a copy of its own.
   const isProtected = completeDiskCopy(vm.placement) !== undefined || olderDisksWith(view, user).length > 0;
+  // A node that does not answer may be destroyed.
+  if (isProtected && !files.some(({ nodeId }) => view.node(nodeId)?.alive)) return disk;
+  if (files.length >= volume.spec.copies) return undefined;
   return isProtected || !hasNodeFinished(view, user) ? disk : undefined;
 }
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { addTarget } from "./backup-steps.ts";
 import { restoreOlderDisks, revertVolume } from "./recovery.ts";
-import { type Scene, scenario } from "./scene.ts";
+import { contentsOn, type Scene, scenario } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
 
@@ -207,3 +207,26 @@ scenario("a volume keeps its last file if its VM goes back before that is report
   await revertVolume(scene, "data");
   assert.equal((await scene.volumes.getVolume({ name: "data" })).status?.state, "detached");
 });
+
+scenario(
+  "older disks keep a volume while its only file is on a lost node, even if one copy is enough",
+  { nodes: 2 },
+  async (scene) => {
+    await createVolume(scene);
+    const { first, second } = await scene.createCopiedVm({ disks: [], diskCopies: 1, volumes: ["data"] });
+    first.powerOff();
+    await scene.pass(FAILOVER_MS);
+    await detach(scene);
+    second.destroy();
+    scene.data.acceptDamage();
+    await scene.pass(FAILOVER_MS);
+    first.start();
+    await scene.pass(FAILOVER_MS);
+    const [written] = contentsOn(first);
+    await scene.settle(scene.volumes.updateVolume({ name: "data", spec: { copies: 1 } }));
+    await scene.settle(scene.nodes.removeNode({ node: second.id, force: true }));
+    await restoreOlderDisks(scene, "db");
+    await scene.createVm("next", { volumes: ["data"] });
+    assert.equal(scene.foundOn("data"), written);
+  },
+);
