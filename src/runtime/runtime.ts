@@ -125,6 +125,8 @@ export interface Runtime {
   keptVmIds(): Promise<readonly string[]>;
   /** Description of a VM's data. Undefined: there is none. */
   describe(vmId: string): Promise<KeptVm | undefined>;
+  /** Resolves with whether the disks in the VM's directory are, or have been, the copy of a guest on another host. */
+  wasCopy(vmId: string): Promise<boolean>;
   /** Removes a VM's disks and own log files, but not its idle disk sets. The machine must have exited. Idempotent. */
   remove(vmId: string): Promise<void>;
   /**

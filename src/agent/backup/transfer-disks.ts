@@ -44,7 +44,7 @@ export interface TransferEnvironment {
   readonly nodeId: string;
   readonly clusterId: string;
   readonly archive: Archive;
-  readonly runtime: Pick<Runtime, "backups" | "checkCopy" | "describe" | "diskSets" | "volumes">;
+  readonly runtime: Pick<Runtime, "backups" | "checkCopy" | "describe" | "diskSets" | "volumes" | "wasCopy">;
   readonly images: ImageSource;
   readonly resolveImage: ControlPlane["resolveImage"];
   readonly findVm: (vmId: string) => AgentVm | undefined;
@@ -167,7 +167,7 @@ async function restore(
   const assignment = requireAssignment(environment, vmId);
   const { vmName, project, spec, rootResetTimeMs } = assignment;
   // A store that was restored from a snapshot may repeat the job, although a guest has written to these disks since.
-  if ((await runtime.describe(vmId))?.description !== undefined) {
+  if ((await runtime.describe(vmId))?.description !== undefined || (await runtime.wasCopy(vmId))) {
     // The job's volumes may have arrived again, and their empty files would replace these disks.
     for (const disk of attachedVolumes(assignment))
       if (disk.volume.sourceSetId === "") await runtime.volumes.unstage(vmId, disk);

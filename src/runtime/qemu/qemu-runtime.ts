@@ -38,7 +38,7 @@ import { type AroundSnapshot, withCopiedSnapshots } from "../copy/copy-snapshots
 import type { CopyPorts } from "./copy/disk-server.ts";
 import { endRelay } from "./copy/relay-link.ts";
 import { readSnapshotRecord } from "./disks/snapshot-record.ts";
-import { listKeptVmIds, readKeptVm } from "./disks/vm-description.ts";
+import { listKeptVmIds, readKeptVm, readVmDescription } from "./disks/vm-description.ts";
 import { createGuardianProbes, type GuardianProbes, isProbe } from "./host/guardian-probes.ts";
 import { createHostOffers, type HostOffers } from "./machine/host-offer.ts";
 import { launchVm } from "./launch/launch.ts";
@@ -168,6 +168,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     volumes: createQemuVolumes(vmsDir, parts, withDisks),
     keptVmIds: () => listKeptVmIds(vmsDir),
     describe: (vmId) => readKeptVm(directoryOf(vmId)),
+    wasCopy: async (vmId) => (await readVmDescription(directoryOf(vmId).copyDescription)) !== undefined,
     remove: (vmId) => withDisks(vmId, "its removal", () => remove(parts(), vmId)),
     save: async (vmId, signal) => capture(parts(), vmId, signal),
     suspend: (vmId) =>

@@ -78,6 +78,7 @@ export function createRuntime(daemon: Daemon): Runtime {
       if (directory === undefined && files.olderOf(vmId).length === 0) return undefined;
       return { description: directory?.description, diskBytes: 0 };
     },
+    wasCopy: async (vmId) => files.vms.get(vmId)?.copyDescription !== undefined,
     remove: (vmId) => withDisks(vmId, "its removal", () => remove(parts, vmId)),
     save: (vmId, signal) => daemon.withoutReading(vmId, "a template", () => save(daemon, vmId, signal)),
     suspend: (vmId) => withDisks(vmId, "a suspension", () => suspend(parts, vmId)),

@@ -195,3 +195,23 @@ scenario("a test that a recovered store repeats from its start does not boot wit
   assert.equal(await scene.settle(backups.result(job)), "succeeded");
   assert.deepEqual([await listTrash(scene), scene.holders()], [[], [(await scene.vm("db")).nodeId]]);
 });
+
+scenario("a restore that a recovered store repeats keeps disks that have become the VM's copy", async (scene) => {
+  const backups = await addTarget(scene);
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  await scene.createCopiedVm({ volumes: ["data"] });
+  await backups.make("db");
+  await scene.change("stop", "db");
+  const job = await backups.restore("db", "copy");
+  await backups.halfDone(job);
+  const recover = await saveStore(scene);
+  await scene.settle(backups.result(job));
+  await scene.settle(scene.vms.migrateVm({ vm: "copy" }));
+  await scene.change("stop", "copy");
+  const moved = scene.foundOn("own") ?? assert.fail("the guest has not arrived");
+  await recover();
+  for (const machine of scene.machines) machine.start();
+  assert.equal(await scene.settle(backups.result(job)), "succeeded");
+  await scene.expectVm("copy", { state: "running" });
+  assert.ok((scene.foundOn("own") ?? 0) > moved);
+});
