@@ -159,10 +159,10 @@ function checkOpening(
   ledger: Ledger,
   known: LedgerDisk,
   { vmId, how }: Extract<HostEvent, { kind: "disks_opened" }>,
-  { content }: GuestDisk,
+  { name, content }: GuestDisk,
 ): void {
   known.vmId = vmId;
-  known.users.add(vmId);
+  known.users.set(vmId, name);
   if (content === GARBAGE && known.hasRotted) {
     // A guest that boots does not become ready. One that runs already hides the damage from the cluster.
     known.isAtRisk ||= how !== "boot";

@@ -14,8 +14,8 @@ export interface LedgerDisk {
   name: string;
   /** The VM that has opened it last. */
   vmId: string;
-  /** Each of these VMs has opened it. */
-  readonly users: Set<string>;
+  /** Each of these VMs has opened it, most recently under this name. */
+  readonly users: Map<string, string>;
   /** The next guest may find one of these: the last synced write, and those after it. */
   expected: Set<number>;
   /** It has had each of these contents. */
@@ -72,7 +72,7 @@ export function createLedger(): Ledger {
         key,
         name,
         vmId,
-        users: new Set(),
+        users: new Map(),
         expected: new Set([EMPTY]),
         past: new Set([EMPTY]),
         permits: new Set(),

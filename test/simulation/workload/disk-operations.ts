@@ -96,9 +96,9 @@ export function planRestore(
 ): Plan<typeof TrashService.method.restoreFromTrash> {
   function announce() {
     const disks = disksOfItem(scene, item);
-    // The volumes of an orphan become its own disks.
-    for (const { name, past } of item.state === "orphaned" ? disks.filter(isVolume) : []) {
-      allow([scene.ledger.diskOf(item.id, { name, volumeId: undefined })], () => ({
+    // The volumes of an orphan become its own disks. A recovered store may know them by earlier names.
+    for (const { name, users, past } of item.state === "orphaned" ? disks.filter(isVolume) : []) {
+      allow([scene.ledger.diskOf(item.id, { name: users.get(item.id) ?? name, volumeId: undefined })], () => ({
         accepts: (content) => past.has(content),
       }));
     }
