@@ -4,6 +4,7 @@ import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { SimulatedFault } from "#runtime/simulated/simulated-host.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { liveDisksOn } from "#model/vm/move-vm.ts";
 import { isVolume } from "./checker/ledger.ts";
 import { pickAny, pickVm, type Scene } from "./workload/operation.ts";
 import { allow } from "./workload/permits.ts";
@@ -73,6 +74,8 @@ function damageCopy(scene: Scene): BegunFault | undefined {
     isVolume(disk) ? (["destroy", "corrupt"] as const) : (["destroy", "corrupt", "rot", "rot"] as const),
   );
   file[damage]();
+  const set = vm?.placement && liveDisksOn(vm.placement, copy?.id);
+  if (set !== undefined) scene.ledger.damagedSetIds.add(set.id);
   disk.hasRotted ||= damage === "rot";
   const text = `${file.path} on ${copy?.id} is damaged (${damage})`;
   if (random.chance(0.3)) return { text };

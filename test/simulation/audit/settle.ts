@@ -45,7 +45,7 @@ export function isHurt(scene: Scene, id: string): boolean {
   const { cluster, ledger, data } = scene;
   const vm = cluster.view().vm(id);
   if (vm !== undefined && (isOnDestroyedMachine(scene, vm) || hasItsDisksElsewhere(scene, vm))) return true;
-  if (vm !== undefined && (hasGoneBackToNothing(scene, vm) || hasFailedForVolume(scene, vm))) return true;
+  if (vm !== undefined && (hasChosenUnusableDisks(scene, vm) || hasFailedForVolume(scene, vm))) return true;
   // The snapshot of the store may have VMs and volumes whose data was deleted, has moved since, or was never restored.
   if (cluster.wasRecovered && cluster.view().objectById(volumeKind, id) !== undefined) return true;
   const isOutdated = (disk: LedgerDisk): boolean => cluster.wasRecovered && (isVolume(disk) || !isWanted(disk));
@@ -74,12 +74,16 @@ function hasFailedForVolume({ ledger, data }: Scene, { intent, status }: Vm): bo
   return status.reason === "copy_unusable" && ledger.disks.values().some(isCause);
 }
 
-/** A user has chosen disks that were never made, before their node could report that. The VM must not get empty ones. */
-function hasGoneBackToNothing({ cluster }: Scene, { intent, placement, status }: Vm): boolean {
+/**
+ * A user has chosen disks that a fault has damaged, or that were never made. The VM must not start from them, and must not
+ * get empty ones.
+ */
+function hasChosenUnusableDisks({ cluster, ledger }: Scene, { intent, placement, status }: Vm): boolean {
   const isChosen = placement?.move?.reason === "older_disks" && placement.move.caller !== undefined;
   const files = cluster.machines.find(({ id }) => id === placement?.nodeId)?.host.storedDisks() ?? [];
   const setId = placement && liveDisksOn(placement, placement.nodeId)?.id;
   const exists = files.some(({ path }) => path.includes(`/${intent.id}/`) || path.includes(`/${setId}/`));
+  if (status.reason === "copy_unusable") return isChosen && ledger.damagedSetIds.has(setId ?? "");
   return isChosen && status.reason === "start_failed" && !exists;
 }
 

@@ -51,6 +51,8 @@ export type Moment = ReadonlyMap<string, { readonly disk: LedgerDisk; readonly c
 
 export interface Ledger {
   readonly disks: ReadonlyMap<string, LedgerDisk>;
+  /** A fault has damaged a file in each disk set with one of these IDs. */
+  readonly damagedSetIds: Set<string>;
   /** A disk that is not known yet is new and empty. */
   diskOf(vmId: string, disk: Pick<GuestDisk, "name" | "volumeId">): LedgerDisk;
   ownDisksOf(vmId: string): readonly LedgerDisk[];
@@ -67,6 +69,7 @@ export function createLedger(): Ledger {
   let writes = 0;
   return {
     disks,
+    damagedSetIds: new Set(),
     diskOf(vmId, { name, volumeId }) {
       const disk = disks.getOrInsertComputed(volumeId || `${vmId}/${name}`, (key) => ({
         key,
