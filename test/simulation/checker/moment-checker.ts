@@ -4,7 +4,7 @@
  */
 import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { kindOfJob } from "#kinds/backup-view.ts";
-import { volumeKind } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, volumeKind } from "#kinds/volume.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
 import { EMPTY, GARBAGE, type GuestDisk } from "#runtime/simulated/simulated-host.ts";
@@ -184,9 +184,12 @@ function learnOriginOfVolume(
   backup: SimulatedBackup | undefined,
 ): void {
   for (const [original, name] of Object.entries(job.restore?.volumes ?? {})) {
-    const { metadata } = cluster.view().object(volumeKind, job.project, name) ?? {};
-    if (job.restore?.isComplete !== true || metadata?.created?.operationId.startsWith(job.id) !== true) continue;
-    const disk = ledger.diskOf("", { name, volumeId: metadata.id });
+    const volume = cluster.view().object(volumeKind, job.project, name);
+    if (volume?.metadata.created?.operationId.startsWith(job.id) !== true) continue;
+    // The volume has its file before the job says so, and a user can delete it in between.
+    const hasFile = completeFilesOf(dataOf(volume)).length > 0;
+    if (job.restore?.isComplete !== true && !hasFile) continue;
+    const disk = ledger.diskOf("", { name, volumeId: volume.metadata.id });
     if (disk.past.size === 1) expectRestored(disk, backup?.contents.get(original));
   }
 }
