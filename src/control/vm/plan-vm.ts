@@ -8,7 +8,7 @@ import { expireWithOwner, planDeletions } from "#model/disks/disk-set.ts";
 import { completeDiskCopy, endDiskCopy } from "#model/vm/disk-copy.ts";
 import { newPlacement } from "#model/vm/move-vm.ts";
 import { newestOperation, roleOf } from "#model/vm/vm-assignments.ts";
-import { followDiskReports, hasReported, successorOf } from "#model/vm/vm-disk-sets.ts";
+import { followDiskReports, hasReported, keepsFoundDisks, successorOf } from "#model/vm/vm-disk-sets.ts";
 import { isBeingDeleted, isEnding } from "#model/vm/vm-intent.ts";
 import { callOffMigration, currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
@@ -97,13 +97,11 @@ function followDiskSets(view: StoreView, vm: Vm & { readonly placement: VmPlacem
  * disks that the store did not know, it may have the latest data, so it runs on until a user decides, or deletes the VM.
  */
 function mustGiveUp(view: StoreView, intent: VmIntent, placement: VmPlacement, nodeId: string): boolean {
-  const { vmId, diskSets } = placement;
+  const { vmId } = placement;
   const status = view.status(nodeId, vmId)?.value;
   if (status?.orphan === undefined || view.assignment(nodeId, vmId) !== undefined) return false;
   if (roleOf(placement, nodeId) !== "former" || isGone(view.node(nodeId))) return false;
-  if (isBeingDeleted(intent)) return true;
-  const active = status.diskSets?.find(({ state, hasRun }) => state === "active" && hasRun);
-  return !diskSets.some((set) => set.nodeId === nodeId && set.id === active?.id && set.state === "found");
+  return isBeingDeleted(intent) || !keepsFoundDisks(placement, status);
 }
 
 function hasFinished(view: StoreView, intent: VmIntent, placement: VmPlacement, nodeId: string): boolean {

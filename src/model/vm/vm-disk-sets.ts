@@ -135,6 +135,13 @@ export function hasReported({ readiness = "hypervisor" }: Pick<VmStatus, "readin
   return readiness !== "hypervisor";
 }
 
+/** The reporting node has the VM as an orphan, whose guest has run on found disks. That lasts until a user decides. */
+export function keepsFoundDisks({ diskSets }: VmPlacement, status: VmStatus | undefined): boolean {
+  if (status?.orphan === undefined) return false;
+  const active = status.diskSets?.find(({ state, hasRun }) => state === "active" && hasRun);
+  return diskSets.some((set) => set.nodeId === status.nodeId && set.id === active?.id && set.state === "found");
+}
+
 /** Describes the VM's present disks for `planDeletions`. @param hasGoodCopy says that they have a complete, undamaged copy */
 export function successorOf(vm: Vm, hasGoodCopy: boolean): Successor {
   const { placement, status } = vm;

@@ -87,11 +87,19 @@ function debtOfVm(cluster: SimulatedCluster, vm: Vm, isHurt: boolean): string | 
       .view()
       .vms()
       .some((other) => other.intent.spec.antiAffinity.length > 0) || fixedPortsOf(intent.spec.network).length > 0;
-  if (hasNoPlaceForCopy && placement?.diskCopy?.toNodeId === "") return undefined;
+  if ((hasNoPlaceForCopy || hasFoundDisksOnAllOthers(cluster, vm)) && placement?.diskCopy?.toNodeId === "")
+    return undefined;
   if (effectiveSpecOf(vm).diskCopies > 1 && completeDiskCopy(placement) === undefined)
     return is(`has no copy: ${placement?.diskCopy?.reason}`);
   const older = olderDisksOf(placement).find(({ state }) => state === "older");
   return older && !hangsUnseen(cluster, vm) ? is(`still has older disks on ${older.nodeId}`) : undefined;
+}
+
+/** A copy must not take their place before a user has decided about them. */
+function hasFoundDisksOnAllOthers({ machines }: SimulatedCluster, { placement }: Vm): boolean {
+  const found = olderDisksOf(placement).filter(({ state }) => state === "found");
+  const others = machines.filter(({ id, power }) => power === "on" && id !== placement?.nodeId);
+  return others.length > 0 && others.every(({ id }) => found.some(({ nodeId }) => nodeId === id));
 }
 
 /** Without an agent, nobody can know that a boot hangs. Such a guest neither mounts nor unmounts. */

@@ -9,6 +9,7 @@ import { giveUp } from "../workload/permits.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import {
   adoptOrphan,
+  deleteOlderDisks,
   deleteOrphan,
   listItems,
   listOlderDisks,
@@ -16,7 +17,7 @@ import {
   restoreOlderDisks,
   saveStore,
 } from "./recovery.ts";
-import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
+import { contentsOn, type Scene, scenario, WITH_COPY, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1 };
 const TWO = { nodes: 2 };
@@ -248,4 +249,22 @@ scenario("a user is warned before a restore takes a deleted VM whose found disks
   assert.partialDeepStrictEqual(await listItems(scene, "found"), [{ nodeIds: [second.id] }]);
   const [item = assert.fail()] = await listItems(scene, "deleted");
   assert.match(restoreLossText(item) ?? "", new RegExp(`data on ${second.id} may be newer`));
+});
+
+scenario("a VM says that found disks keep it from getting a copy, until they are purged", TWO, async (scene) => {
+  await scene.nodes.cordonNode({ node: "node-2" });
+  const { id, nodeId } = await scene.createVm("db", WITH_COPY);
+  await scene.change("stop", "db");
+  await scene.nodes.uncordonNode({ node: "node-2" });
+  const forget = await prepareForgetting(scene);
+  await scene.change("start", "db");
+  await scene.settle(scene.vms.migrateVm({ vm: "db" }));
+  await scene.change("stop", "db");
+  await forget();
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "running", nodeId });
+  const copy = () => scene.cluster.view().vm(id)?.placement?.diskCopy;
+  assert.match(copy()?.reason ?? "", /node-2 \(keeps found disks of the VM in the trash\)/);
+  await deleteOlderDisks(scene, "db");
+  assert.equal(copy()?.state, "complete");
 });
