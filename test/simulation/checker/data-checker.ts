@@ -8,6 +8,7 @@
  * - Data that was on two machines stays on two, in some version, until a fault or its user changes that.
  */
 import { dataOf, volumeKind } from "#kinds/volume.ts";
+import type { DiskSet } from "#model/disks/disk-set.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { EMPTY, GARBAGE, type GuestDisk, type HostEvent } from "#runtime/simulated/simulated-host.ts";
@@ -112,7 +113,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
       // It stays deleted, even if a recovered store brings its record back.
       if (mayHaveExpired(disk) && now.present === 0) disk.isGivenUp = true;
       if (earlier === undefined || !isWanted(disk) || mayHaveExpired(disk)) continue;
-      if (damaged.has(disk) && isUnfinishedCopy(cluster, disk, what)) continue;
+      if (damaged.has(disk) && isUnfinishedCopy(cluster, disk, machine.id, what)) continue;
       if (hasLostSuccessor(cluster, disk, orders.successorsOf(disk.key, machine.id, what))) continue;
       const last = `${describeContents(disk.expected)} to ${disk.key}`;
       if (earlier.present > 0 && now.present === 0)
@@ -191,12 +192,15 @@ function checkGuests({ machines, history, wasRecovered }: SimulatedCluster): voi
 }
 
 /**
- * A simulated disk is one number, so a copy that has got the last write looks complete before it is. The copy of a
- * volume that a VM is getting counts only when the attach is complete.
+ * A simulated disk is one number, so a copy that has got the last write looks complete before it is. A copy that is being
+ * filled also has the content of each snapshot for a moment. The copy of a volume that a VM is getting counts only when
+ * the attach is complete.
  */
-function isUnfinishedCopy(cluster: SimulatedCluster, { vmId }: LedgerDisk, path: string): boolean {
+function isUnfinishedCopy(cluster: SimulatedCluster, { vmId }: LedgerDisk, nodeId: string, path: string): boolean {
   const sets = cluster.view().placements.get(vmId)?.value.diskSets ?? [];
-  return path.endsWith(".arriving") || sets.some(({ id, hasData, hasRun }) => path.includes(id) && !hasData && !hasRun);
+  const hasFile = (set: DiskSet): boolean =>
+    path.includes(set.id) || (set.state === "receiving" && set.nodeId === nodeId && path.startsWith(`vms/${vmId}/`));
+  return path.endsWith(".arriving") || sets.some((set) => hasFile(set) && !set.hasData && !set.hasRun);
 }
 
 /** The disk had all its copies when the deletion was ordered, and a machine with one of them was destroyed since. */
