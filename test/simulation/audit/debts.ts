@@ -95,10 +95,12 @@ function debtOfVm(cluster: SimulatedCluster, vm: Vm, isHurt: boolean): string | 
   return older && !hangsUnseen(cluster, vm) ? is(`still has older disks on ${older.nodeId}`) : undefined;
 }
 
-/** A copy must not take their place before a user has decided about them. */
-function hasFoundDisksOnAllOthers({ machines }: SimulatedCluster, { placement }: Vm): boolean {
-  const found = olderDisksOf(placement).filter(({ state }) => state === "found");
-  const others = machines.filter(({ id, power }) => power === "on" && id !== placement?.nodeId);
+/** A copy must not replace an orphan's disks before a user has decided. Found disks that are put aside are no obstacle. */
+function hasFoundDisksOnAllOthers(cluster: SimulatedCluster, { intent, placement }: Vm): boolean {
+  const found = olderDisksOf(placement).filter(
+    ({ state, nodeId }) => state === "found" && cluster.view().status(nodeId, intent.id)?.value.orphan !== undefined,
+  );
+  const others = cluster.machines.filter(({ id, power }) => power === "on" && id !== placement?.nodeId);
   return others.length > 0 && others.every(({ id }) => found.some(({ nodeId }) => nodeId === id));
 }
 
