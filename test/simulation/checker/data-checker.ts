@@ -75,6 +75,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
       if (event.kind === "disks_opened") checkOpening(cluster, ledger, known, event, disk);
       else if (event.kind === "written") writeDisk(known, disk.content);
       else syncDisk(known, disk.content);
+      known.isAtRisk ||= ledger.purgedOrphans.get(event.vmId)?.includes(machine.id) === true;
     }
     if (event.kind === "synced") checkCopy(machine, event.vmId, disks);
     else checkGuests(cluster);

@@ -53,6 +53,8 @@ export interface Ledger {
   readonly disks: ReadonlyMap<string, LedgerDisk>;
   /** A fault has damaged a file in each disk set with one of these IDs. */
   readonly damagedSetIds: Set<string>;
+  /** Each purged orphan's ID leads to its nodes. Its guest writes on until its node learns of the purge. */
+  readonly purgedOrphans: Map<string, readonly string[]>;
   /** A disk that is not known yet is new and empty. */
   diskOf(vmId: string, disk: Pick<GuestDisk, "name" | "volumeId">): LedgerDisk;
   ownDisksOf(vmId: string): readonly LedgerDisk[];
@@ -70,6 +72,7 @@ export function createLedger(): Ledger {
   return {
     disks,
     damagedSetIds: new Set(),
+    purgedOrphans: new Map(),
     diskOf(vmId, { name, volumeId }) {
       const disk = disks.getOrInsertComputed(volumeId || `${vmId}/${name}`, (key) => ({
         key,

@@ -107,6 +107,20 @@ export function planRestore(
   return { request: { item: item.id, project: item.project, newName }, locks: [item.ownerId], announce };
 }
 
+function planPurge(scene: Scene, item: TrashItem): Plan<typeof TrashService.method.purgeFromTrash> {
+  return {
+    request: { item: item.id, project: item.project },
+    locks: [item.ownerId],
+    announce() {
+      const end = (item.state === "deleted" ? giveUp : acceptRisk)(disksOfItem(scene, item));
+      return (outcome) => {
+        end(outcome);
+        if (item.state === "orphaned" && outcome.kind === "done") scene.ledger.purgedOrphans.set(item.id, item.nodeIds);
+      };
+    },
+  };
+}
+
 export const diskOperations: readonly Operation[] = [
   operation(method.createVmSnapshot, 4, planSnapshot),
   operation(method.restoreVmSnapshot, 12, planSnapshotRestore),
@@ -122,12 +136,6 @@ export const diskOperations: readonly Operation[] = [
   }),
   operation(TrashService.method.purgeFromTrash, 2, (scene) => {
     const item = pickAny(scene.random, listTrash(scene));
-    return (
-      item && {
-        request: { item: item.id, project: item.project },
-        locks: [item.ownerId],
-        announce: () => (item.state === "deleted" ? giveUp : acceptRisk)(disksOfItem(scene, item)),
-      }
-    );
+    return item && planPurge(scene, item);
   }),
 ];
