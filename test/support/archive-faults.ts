@@ -68,7 +68,7 @@ export async function runFaults(context: TestContext, newTarget: NewTarget): Pro
     } while (!isOver);
     const { hasFault, isDone } = await faulty;
     if (hasFault) counts[method]++;
-    else assert.ok(isDone, `round ${round}: a job without a fault succeeds`);
+    else assert.ok(isDone, `round ${round}: a job without a fault has failed: ${job.stderrTail()}`);
 
     const now = await listed();
     const expected = [
@@ -112,7 +112,7 @@ async function startJob(target: TargetAccess, task: WorkerTask, fault: Fault, fo
 }
 
 async function endOf(job: ChildHandle, target: TargetAccess) {
-  const [stdout, { code }] = await Promise.all([text(job.stdout ?? assert.fail()), job.ended]);
+  const [stdout, { code }] = await Promise.all([text(job.stdout ?? assert.fail()), job.exited]);
   using store = await openTargetStore(target.location);
   // On a server, the lock of a dead job would stay for two minutes.
   for (const { name } of store.isRemote ? (await store.list("locks", undefined, call.signal)).objects : []) {

@@ -2,7 +2,6 @@
 import { text } from "node:stream/consumers";
 import { parseRequest, type WorkerRequest } from "#backup/worker-protocol.ts";
 import { BlixardError } from "#base/errors.ts";
-import { createSystemClock } from "#telemetry/system-clock.ts";
 import { call, type Intercept, interceptedArchive } from "./archive-scene.ts";
 
 export interface Fault {
@@ -35,7 +34,7 @@ if (import.meta.main) {
     fault: Fault;
   };
   // Without repeated requests, each fault ends the job.
-  const archive = interceptedArchive(injecting(fault), { clock: createSystemClock(), isRemote: false });
+  const archive = interceptedArchive(injecting(fault), { isRemote: false });
   process.stdout.write("begun\n");
   if (task.method === "write") await archive.write(target, task.request, call);
   else if (task.method === "restore") await archive.restore(target, task.request, call);
