@@ -8,6 +8,7 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
 import { connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
@@ -75,6 +76,7 @@ export class CopyHost {
   readonly #vmsDir: string;
   readonly #request: Omit<CopyRequest, "epoch">;
   #server: CopyServer;
+  #lastAnswer: Promise<unknown> = Promise.resolve();
   #epoch = 0;
   #lifetime = new AbortController();
   #qemu: { readonly process: ChildHandle; readonly execute: Execute; readonly guest: NbdClient } | undefined;
@@ -84,7 +86,18 @@ export class CopyHost {
     this.#vmsDir = vmsDir;
     this.#request = request;
     this.files = { vmId: request.vmId, directory: vmDirectoryOf(vmsDir, request.vmId), host: tools };
-    this.#server = createCopyServer(createCopyFiles(vmsDir, tools, testCopyPorts));
+    this.#server = this.#createServer();
+  }
+
+  #createServer(): CopyServer {
+    const files = createCopyFiles(this.#vmsDir, tools, testCopyPorts);
+    return createCopyServer({
+      ...files,
+      prepare: async (request, signal) => {
+        const answer = await files.prepare(request, signal);
+        return (asked, data) => (this.#lastAnswer = answer(asked, data));
+      },
+    });
   }
 
   get qemu() {
@@ -176,7 +189,9 @@ export class CopyHost {
 
   async startDaemon(): Promise<void> {
     this.stopDaemon();
-    this.#server = createCopyServer(createCopyFiles(this.#vmsDir, tools, testCopyPorts));
+    // Unlike a process that has ended, the old object would work on, and could start a server that the new one misses.
+    await succeeds(this.#lastAnswer);
+    this.#server = this.#createServer();
     if (this.#qemu === undefined)
       return this.#server.keep({ ...this.#request, epoch: this.#epoch, hasDisks: true }, never);
     const { process, execute } = this.#qemu;
