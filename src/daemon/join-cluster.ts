@@ -41,7 +41,7 @@ export interface JoinedNode {
 export async function joinWhileStopped({ invitation, version, ...options }: JoinOptions): Promise<JoinedNode> {
   const config = options.choosesBind ? await bindWhereClusterReaches(options.config, invitation) : options.config;
   const { dataDir, id } = config.node;
-  const clock = createSystemClock();
+  const clock = createSystemClock({ keepsAlive: true });
   await ensureDataDirectory(dataDir);
   await using _lock = await lockDataDirectory(dataDir, "node join");
   if ((await readServers(dataDir)).length > 0) {

@@ -65,7 +65,7 @@ export async function recoverCluster(options: RecoverClusterOptions): Promise<Re
   await using _lock = await lockDataDirectory(dataDir, "cluster recover");
   if (snapshot !== undefined) await checkIdentity(dataDir, id, snapshot);
   let recovered = { name: "", vmCount: 0 };
-  const clock = createSystemClock();
+  const clock = createSystemClock({ keepsAlive: true });
   const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
   const oldDataPath = await recoverMember({
     etcdPath: findTool(config.store.etcdBinary, tools),

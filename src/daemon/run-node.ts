@@ -16,6 +16,7 @@ export interface RunNodeOptions extends Omit<StartNodeOptions, "config"> {
 
 /** All parts get this long to stop, in addition to the time for active calls. */
 const STOP_LIMIT_MS = 45_000;
+const KEEP_ALIVE_MS = 3_600_000;
 
 /**
  * Resolves with the exit code when the node has stopped: 0, or 3 if it did not stop cleanly.
@@ -25,6 +26,8 @@ export async function runNode(config: Config, { endAtOnce, ...rest }: RunNodeOpt
   const { signal } = rest;
   const onSignal = (): void => void setTimeout(endAtOnce, config.api.drainTimeoutMs + STOP_LIMIT_MS).unref();
   signal.addEventListener("abort", onSignal);
+  // The node's delays do not keep the process alive, and a node that waits to join has no listener yet.
+  using _keepAlive = setInterval(() => {}, KEEP_ALIVE_MS);
   try {
     const node = signal.aborted ? undefined : await startNode({ ...rest, config });
     if (node === undefined) return 0;

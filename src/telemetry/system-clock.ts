@@ -8,8 +8,8 @@ const MAXIMUM_DRIFT_MS = 50;
  * Unix time with fractions of a ms that advances evenly. It starts from the wall clock, follows the monotonic clock,
  * and is corrected only if the two diverge.
  *
- * By default, delays do not keep the process alive. A node stays alive through its listeners; a command that only waits
- * needs `keepsAlive`.
+ * By default, delays do not keep the process alive. A node keeps itself alive until it has stopped; a command that may
+ * wait needs `keepsAlive`.
  */
 export function createSystemClock({ keepsAlive = false }: { readonly keepsAlive?: boolean } = {}): Clock {
   let offsetMs = Date.now() - performance.now();

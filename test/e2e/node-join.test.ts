@@ -5,11 +5,16 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { freePort } from "#test/support/free-port.ts";
+import { pidsOf } from "#test/support/full-life.ts";
 import { type CliResult, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
+async function optionsOf(id: string): Promise<{ readonly toml: string }> {
+  return { toml: clusterNodeToml(id, `127.0.0.1:${await freePort()}`) };
+}
+
 async function startNode(id: string): Promise<TestNode> {
-  return TestNode.start({ toml: clusterNodeToml(id, `127.0.0.1:${await freePort()}`) });
+  return TestNode.start(await optionsOf(id));
 }
 
 function joinWith(node: TestNode, token: string): Promise<CliResult> {
@@ -47,4 +52,22 @@ test("a node that has run alone joins a cluster, but only while it is stopped an
   await first.startDaemon();
   await second.startDaemon();
   assert.match((await second.cli(["node", "list"])).stdout, /node-1/, "a node of a real cluster stays in it");
+});
+
+test("new nodes keep trying to join while the store does not answer, and then name that cause", async () => {
+  await using first = await startNode("node-1");
+  await using stopped = await TestNode.prepare(await optionsOf("node-2"));
+  await using starting = await TestNode.prepare(await optionsOf("node-3"));
+  const tokens = [await first.invite(), await first.invite()] as const;
+  const [etcd] = await pidsOf(/etcd$/, first.dataDirectory);
+  assert.ok(etcd !== undefined);
+  process.kill(etcd, "SIGSTOP");
+  const results = await Promise.all([
+    joinWith(stopped, tokens[0]),
+    starting.cli(["node", "run", "--join", tokens[1], "--config", starting.configFile]),
+  ]).finally(() => process.kill(etcd, "SIGCONT"));
+  for (const { stderr } of results) assert.match(stderr, /STORE_UNAVAILABLE|STORE_OUTCOME_UNKNOWN|QUORUM_LOST/);
+
+  const joined = await joinWith(stopped, tokens[0]);
+  assert.match(joined.stdout, /Node node-2 has joined/, joined.stderr);
 });
