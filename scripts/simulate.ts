@@ -2,11 +2,11 @@
 import { randomInt } from "node:crypto";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { describeFailure, explore } from "#test/simulation/explore.ts";
-import { mixes, type MixName } from "#test/simulation/mixes.ts";
+import { type MixName, mixNames, mixOf } from "#test/simulation/mixes.ts";
 import { plantBug, plantedBugs } from "#test/simulation/planted-bugs.ts";
 
 interface Options {
-  readonly mix: MixName;
+  readonly mix?: MixName;
   readonly minutes?: number;
   readonly seeds?: number;
   readonly from?: number;
@@ -26,9 +26,7 @@ const options = new Command("npm run simulate --")
   .option("--from <seed>", "Begin with this seed (default: a random one)", parseNumber)
   .option("--seed <seed>", "Run only this seed, and print its whole history and its digest", parseNumber)
   .addOption(
-    new Option("--mix <name>", "Use every operation (wide), or send many requests to few VMs (dense)")
-      .choices(Object.keys(mixes))
-      .default("wide"),
+    new Option("--mix <name>", "Use only this mix of requests and faults (default: each in turn)").choices(mixNames),
   )
   .option("--threads <count>", "Run this many seeds at a time (default: one for each processor)", parseNumber)
   .option("--bug <name>", `Put an old bug back first: ${Object.keys(plantedBugs).join(", ")}`)
@@ -44,7 +42,7 @@ function parseNumber(text: string): number {
   throw new InvalidArgumentError(`Use a number from 0 to ${MAXIMUM_SEED - 1}.`);
 }
 
-async function replay(seed: number, { mix, bug }: Options): Promise<boolean> {
+async function replay(seed: number, { mix = mixOf(seed), bug }: Options): Promise<boolean> {
   if (bug !== undefined) plantBug(bug);
   const { simulate } = await import("#test/simulation/simulate.ts");
   const { digest, failure } = await simulate(seed, mix, console.log);

@@ -162,11 +162,6 @@ export const VARIANTS: Readonly<Record<string, Pick<Suite, "files" | "level"> & 
     files: filesIn("test/simulation", "simulator"),
     environment: { BLIXARD_TEST_RUNS: "1000", BLIXARD_TEST_THREADS: "2" },
   },
-  "dense-seeds": {
-    ...SEEDS,
-    files: filesIn("test/simulation", "simulator"),
-    environment: { BLIXARD_TEST_MIX: "dense", BLIXARD_TEST_RUNS: "300", BLIXARD_TEST_THREADS: "2" },
-  },
   "five-nodes": {
     files: filesIn("test/cluster", "elections", "faults", "guests", "kills", "maintenance"),
     level: "gate",

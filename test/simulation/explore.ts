@@ -3,13 +3,14 @@ import { once } from "node:events";
 import { availableParallelism } from "node:os";
 import { setFlagsFromString } from "node:v8";
 import { Worker } from "node:worker_threads";
-import type { MixName } from "./mixes.ts";
+import { type MixName, mixOf } from "./mixes.ts";
 import type { RunResult } from "./simulate.ts";
 
 export interface ExploreOptions {
   /** It is asked before each run, so it can end at a deadline or after a failure. */
   readonly seeds: Iterator<number>;
-  readonly mix: MixName;
+  /** Default: the seed decides. */
+  readonly mix?: MixName | undefined;
   /** Default: one for each processor. */
   readonly threads?: number | undefined;
   /** The name of an entry in `planted-bugs.ts`. The product's code then has that bug. */
@@ -40,7 +41,7 @@ export async function explore({
     const resourceLimits = { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB };
     await using worker = new Worker(new URL("explore-thread.ts", import.meta.url), { workerData: bug, resourceLimits });
     for (let next = seeds.next(); next.done !== true; next = seeds.next()) {
-      worker.postMessage({ seed: next.value, mix }, []);
+      worker.postMessage({ seed: next.value, mix: mix ?? mixOf(next.value) }, []);
       const [result] = await once(worker, "message");
       onResult(result as RunResult);
     }

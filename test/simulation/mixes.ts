@@ -11,6 +11,12 @@ export interface Mix {
   readonly steps: number;
   /** Returns the time between two requests. */
   readonly pauseMs: (random: SeededRandom) => number;
+  /** A run takes one of these as the chance that a fault begins with a step. */
+  readonly faultChances: readonly number[];
+  /** The weights of the faults with these names are multiplied by these factors. */
+  readonly faultFactors?: Readonly<Record<string, number>>;
+  /** Faults hit only the machines that run a guest, if there are any. */
+  readonly aimsAtGuests?: boolean;
   readonly faultDurationsMs: readonly number[];
 }
 
@@ -23,6 +29,7 @@ export const mixes = {
     factorOf: () => 1,
     steps: 150,
     pauseMs: (random) => random.pick([0, 20, 200, 1000, 1000, 3000, 6000]),
+    faultChances: [0.02, 0.08, 0.15],
     faultDurationsMs: [500, 3000, 10_000, 25_000, 45_000],
   },
   /** Few VMs get all requests, in quick succession. So most requests and faults meet work that is half done. */
@@ -37,8 +44,33 @@ export const mixes = {
     },
     steps: 200,
     pauseMs: (random) => random.between(0, random.pick([30, 100, 100, 300, 1000, 5000])),
+    faultChances: [0.02, 0.08, 0.15],
     faultDurationsMs: [100, 500, 500, 3000, 3000, 25_000],
+  },
+  /**
+   * Faults damage data, and users ask for little. So the cluster decides alone what it deletes. In the other mixes, a
+   * user has usually replaced or given up the data before that.
+   */
+  unattended: {
+    nodes: [3, 4],
+    servers: [3],
+    hasFewVms: true,
+    factorOf: (methodName) =>
+      ({ GetVm: 10, SaveSnapshot: 0.5, MigrateVm: 0.5, StartVm: 1, StopVm: 0.5, UpdateVm: 0.25 })[methodName] ?? 0,
+    steps: 15,
+    pauseMs: (random) => random.pick([1000, 10_000, 20_000]),
+    faultChances: [0.3, 0.6],
+    faultFactors: { damage: 8, power: 5, recovery: 30 },
+    aimsAtGuests: true,
+    faultDurationsMs: [3000, 45_000, 120_000, 120_000],
   },
 } satisfies Record<string, Mix>;
 
 export type MixName = keyof typeof mixes;
+
+export const mixNames = Object.keys(mixes) as readonly MixName[];
+
+/** Consecutive seeds take the mixes in turn. */
+export function mixOf(seed: number): MixName {
+  return mixNames[seed % mixNames.length] ?? "wide";
+}

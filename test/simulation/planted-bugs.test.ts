@@ -5,7 +5,8 @@ import { describeFailure, explore } from "./explore.ts";
 import { plantedBugs } from "./planted-bugs.ts";
 import type { RunResult } from "./simulate.ts";
 
-const LAST_SEED = 1000;
+/** Two cores try so many seeds in about five minutes. */
+const LAST_SEED = 300;
 
 /** The seeds begin with 1, so that the result depends only on the code. */
 async function findFailure(bug: string): Promise<RunResult | undefined> {
@@ -13,7 +14,7 @@ async function findFailure(bug: string): Promise<RunResult | undefined> {
   function* seeds(): Generator<number> {
     for (let seed = 1; seed <= LAST_SEED; seed++) if (found === undefined) yield seed;
   }
-  await explore({ seeds: seeds(), mix: "wide", bug, onResult: (result) => void (found ??= result.failure && result) });
+  await explore({ seeds: seeds(), bug, onResult: (result) => void (found ??= result.failure && result) });
   return found;
 }
 
@@ -23,7 +24,6 @@ for (const bug of Object.keys(plantedBugs)) {
     t.diagnostic(`Seed ${seed} has found it: ${failure?.message}`);
     await explore({
       seeds: [seed].values(),
-      mix: "wide",
       threads: 1,
       onResult: (result) => assert.ok(result.failure === undefined, `Without the bug: ${describeFailure(result)}`),
     });

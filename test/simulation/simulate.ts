@@ -5,6 +5,7 @@
  * Each seed also chooses the size of the cluster, and leaves out some operations and faults while it favours others. A
  * run with all of them would rarely get far with any ("Swarm Testing", Groce et al., 2012).
  */
+import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { RestartPolicy, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
@@ -22,6 +23,7 @@ import { type Fault, faults } from "./faults.ts";
 import { type Mix, mixes, type MixName } from "./mixes.ts";
 import { operationGroups } from "./workload/all-operations.ts";
 import { createCaller } from "./workload/calls.ts";
+import { planStoreSnapshot } from "./workload/cluster-operations.ts";
 import { importRequests, targetSpecOf } from "./workload/object-operations.ts";
 import { carryOut, IMAGES, MEBIBYTE, type Operation, PROJECTS, type Scene } from "./workload/operation.ts";
 import { SHORT_TIMEOUTS } from "./workload/vm-operations.ts";
@@ -89,8 +91,10 @@ async function live(scene: Scene, mix: Mix): Promise<void> {
     const mixed = group.map((each) => ({ ...each, weight: each.weight * mix.factorOf(each.method.name) }));
     return favour(random, mixed, factor);
   });
-  const chosenFaults = favour(random, Object.values(faults), 1).filter(() => random.chance(0.7));
-  const faultChance = random.pick([0.02, 0.08, 0.15]);
+  const chosenFaults = Object.entries(faults)
+    .flatMap(([name, fault]) => favour(random, [fault], mix.faultFactors?.[name] ?? 1))
+    .filter(() => random.chance(0.7));
+  const faultChance = random.pick(mix.faultChances);
   const locks = new Set<string>();
   const calls: Promise<void>[] = [];
   const ends = new Set<() => void>();
@@ -119,18 +123,22 @@ async function setUp(scene: Scene): Promise<void> {
   letGuestsWrite(scene);
 }
 
-async function createFirstVm({ caller, cluster }: Scene): Promise<void> {
+async function createFirstVm(scene: Scene): Promise<void> {
+  const { caller, cluster, random } = scene;
   await caller.call(projectKind.methods.update, { name: "default", spec: { maxVms: 2 } });
   for (const name of ["one", "two"])
     await caller.call(volumeKind.methods.create, { name, spec: { sizeBytes: MEBIBYTE, copies: 2 } });
   const spec = {
-    image: "disk",
+    image: random.pick(["disk", "silent"]),
     diskCopies: 2,
     volumes: ["one"],
     restartPolicy: RestartPolicy.ALWAYS,
     ...SHORT_TIMEOUTS,
   };
   await caller.call(VmService.method.createVm, { name: "ada", spec });
+  // The older the snapshot of the store is, the more a recovery forgets.
+  await cluster.clock.delay(random.between(0, 1000));
+  await carryOut(scene, ClusterService.method.saveSnapshot, planStoreSnapshot(scene));
   await cluster.clock.delay(5000);
 }
 
@@ -160,7 +168,8 @@ async function sendRequest(scene: Scene, operations: readonly Operation[], locks
 
 function beginFault(scene: Scene, mix: Mix, fault: Fault, ends: Set<() => void>): void {
   const { cluster, random } = scene;
-  const machine = random.pick(cluster.machines);
+  const targets = cluster.machines.filter(({ host }) => mix.aimsAtGuests && host.guests.size > 0);
+  const machine = random.pick(targets.length > 0 ? targets : cluster.machines);
   scene.data.countCopies();
   const begun = machine.power === "on" ? fault.begin(scene, machine) : undefined;
   if (begun === undefined) return;

@@ -8,12 +8,11 @@ import type { RunResult } from "./simulate.ts";
 import { operationGroups, publicMethods } from "./workload/all-operations.ts";
 
 const RUNS = Number(process.env["BLIXARD_TEST_RUNS"] ?? 12);
-const MIX = process.env["BLIXARD_TEST_MIX"] === "dense" ? "dense" : "wide";
 const THREADS = Number(process.env["BLIXARD_TEST_THREADS"] ?? 1);
 
 async function run(seeds: readonly number[]): Promise<readonly RunResult[]> {
   const results: RunResult[] = [];
-  await explore({ seeds: seeds.values(), mix: MIX, threads: THREADS, onResult: (result) => results.push(result) });
+  await explore({ seeds: seeds.values(), threads: THREADS, onResult: (result) => results.push(result) });
   return results;
 }
 

@@ -7,7 +7,7 @@ import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { LogLevel, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Node } from "#model/cluster/node.ts";
-import { type Operation, operation, pickAny, pickVm } from "./operation.ts";
+import { type Operation, operation, pickAny, pickVm, type Plan, type Scene } from "./operation.ts";
 import { isRunning } from "./vm-operations.ts";
 
 function aboutNode(method: DescMethod, weight: number, suits: (node: Node) => boolean = () => true): Operation {
@@ -30,13 +30,17 @@ export const nodeOperations: readonly Operation[] = [
   }),
   aboutNode(ClusterService.method.removeServer, 0.1),
   aboutNode(ClusterService.method.readmitServer, 0.1),
-  operation(ClusterService.method.saveSnapshot, 1, (scene) => ({
+  operation(ClusterService.method.saveSnapshot, 1, planStoreSnapshot),
+];
+
+export function planStoreSnapshot(scene: Scene): Plan<typeof ClusterService.method.saveSnapshot> {
+  return {
     request: {},
     announce: () => (outcome) => {
       if (outcome.kind === "done") scene.storeSnapshot = outcome.answers.map(({ data }) => data);
     },
-  })),
-];
+  };
+}
 
 function inGuest(method: DescMethod, requestsOf: (vm: string) => readonly object[]): Operation {
   return operation(method, 0.3, (scene) => {
