@@ -155,6 +155,7 @@ export class Guest implements SimulatedGuest {
     for (const name of folder.keys()) {
       if (!name.startsWith("previous-roots/")) continue;
       files.unlink(folder, name);
+      files.syncJournal();
       onEvent({ kind: "erased", what: `vms/${this.vmId}/${name}` });
     }
   }

@@ -1,7 +1,10 @@
 /** A VM's own disk is a volume that ends with it. */
 import assert from "node:assert/strict";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
+import { EMPTY } from "#runtime/simulated/simulated-host.ts";
+import { REPLACEABLE } from "../checker/data-checker.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
+import { allow } from "../workload/permits.ts";
 import { listTrash, restoreFromTrash } from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
@@ -72,4 +75,18 @@ scenario("a drain waits for a new disk, and then moves the running guest", async
   await scene.settle(scene.nodes.drainNode({ node: nodeId }));
   assert.notEqual((await scene.vm("db")).nodeId, nodeId);
   assert.equal(scene.boots, 1);
+});
+
+scenario("a power loss does not bring back a root disk whose successor has booted", async (scene) => {
+  for (const name of ["disk", "silent"]) await scene.importImage(name);
+  const { id, nodeId } = await scene.createVm("db", { image: "disk" });
+  allow(scene.ledger.ownDisksOf(id), () => REPLACEABLE);
+  await scene.vms.updateVm({ vm: "db", spec: { image: "silent" }, replaceRootDisk: true });
+  await scene.change("restart", "db");
+  scene.machine(nodeId).powerOff();
+  await scene.change("stop", "db");
+  scene.machine(nodeId).start();
+  await scene.settle(scene.vms.updateVm({ vm: "db", spec: { image: "disk" }, replaceRootDisk: true }));
+  await scene.change("start", "db");
+  assert.equal(scene.foundOn("root"), EMPTY);
 });

@@ -172,9 +172,9 @@ export class Scene {
     return (await this.vms.listVms({})).vms.map(({ name }) => name);
   }
 
-  /** Every scene begins with this image, which is named `small` and has no disk. */
-  async importImage(): Promise<void> {
-    await this.client(ImageService).importImage(ReadableStream.from(importRequests("small", "default")));
+  /** Every scene begins with the image `small`, which has no disk. */
+  async importImage(name = "small"): Promise<void> {
+    await this.client(ImageService).importImage(ReadableStream.from(importRequests(name, "default")));
   }
 
   async createVm(name: string, settings: Spec = {}) {

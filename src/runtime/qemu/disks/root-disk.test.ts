@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
@@ -44,6 +44,15 @@ test("the old root disk is gone once the guest was ready with the new one", asyn
   await start("v2", 1);
   await deletePreviousRoots(directory);
   assert.equal(await start("v1", 2), "disk 3 of v1");
+});
+
+test("a deletion of old root disks also removes what an interrupted one has left", async (t) => {
+  const { directory, start } = await createVm(t);
+  await start("v2", 1);
+  await rename(directory.previousRoots, directory.deletedRoots);
+  assert.equal(await start("v1", 2), "disk 3 of v1");
+  await deletePreviousRoots(directory);
+  assert.deepEqual([await exists(directory.previousRoots), await exists(directory.deletedRoots)], [false, false]);
 });
 
 test("a VM keeps its root disk if it got another image and the old one again before it started", async (t) => {

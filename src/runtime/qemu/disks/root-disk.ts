@@ -9,6 +9,7 @@ import { createHash } from "node:crypto";
 import { link, mkdir, readdir, rename, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
+import { unlessMissing } from "#base/system-error.ts";
 import type { VmDescription } from "#model/vm/vm.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { withoutRoot } from "#model/vm/vm-snapshot.ts";
@@ -57,15 +58,22 @@ export async function replaceRootDisk(
       await adoptSnapshots(files, OVERLAY_NAME);
     }
     const surplus = kept.length < MAXIMUM_KEPT_ROOTS ? undefined : kept.slice(1).find((name) => name !== returning);
-    if (surplus !== undefined) await rm(join(directory.previousRoots, surplus), { recursive: true });
+    if (surplus !== undefined) await deleteKept(directory, join(directory.previousRoots, surplus));
     await syncDirectory(directory.root);
   });
   return true;
 }
 
 /** Call it when the guest has shown that its root disk is good. */
-export async function deletePreviousRoots({ previousRoots }: Pick<VmDirectory, "previousRoots">): Promise<void> {
-  await rm(previousRoots, { recursive: true, force: true });
+export function deletePreviousRoots(directory: VmDirectory): Promise<void> {
+  return deleteKept(directory, directory.previousRoots);
+}
+
+/** The folder first loses its name, durably. Otherwise, a crash could leave a disk or a part of one to return to. */
+async function deleteKept({ root, deletedRoots }: VmDirectory, folder: string): Promise<void> {
+  await rm(deletedRoots, { recursive: true, force: true });
+  await unlessMissing(rename(folder, deletedRoots).then(() => syncDirectory(root)));
+  await rm(deletedRoots, { recursive: true, force: true });
 }
 
 /** The root disk of a VM that continued from a prepared guest is an overlay over that guest's disk. */

@@ -36,6 +36,8 @@ export function vmDirectoryOf(vmsDir: string, vmId: string) {
     base: join(root, "base"),
     /** Root disks that were replaced. They are kept until the guest is ready with the new one. */
     previousRoots: join(root, "previous-roots"),
+    /** Such disks have this name while they are being deleted. */
+    deletedRoots: join(root, "deleted-roots"),
     /** Exists while the guest is suspended. `memory` is then its state. */
     suspension: join(root, "suspended.json"),
     memory: join(root, "memory"),
