@@ -186,6 +186,8 @@ function createVmState(options: VmSupervisorOptions, stopped: AbortSignal) {
     onMachineEvent,
     machineEnded,
   };
+  // A user can change the snapshots before the first update, and the copy must follow that change.
+  followCopy();
 
   /** The only function that changes the state. */
   function update(change: Partial<Omit<VmLife, "vmId">>): void {

@@ -128,3 +128,15 @@ scenario(
     assert.notEqual(first.host.guests.get(id)?.state, "halted");
   },
 );
+
+scenario("the first snapshot that a restarted daemon accepts also reaches the copy", async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  await scene.change("stop", "db");
+  first.killDaemon();
+  first.start();
+  const create = () => succeeds(scene.vms.createVmSnapshot({ vm: "db", name: "before" }));
+  await scene.settle(scene.until("the snapshot", create, { stepMs: 0.5 }));
+  first.powerOff();
+  await scene.pass(60_000);
+  await scene.expectVm("db", { nodeId: second.id, snapshots: ["before"] });
+});
