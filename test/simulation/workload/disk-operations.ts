@@ -3,6 +3,7 @@ import { type TrashItem, TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { volumesOf } from "#model/vm/vm-volumes.ts";
+import { GARBAGE } from "#runtime/simulated/simulated-host.ts";
 import { isVolume, type LedgerDisk, type Moment, type Permit } from "../checker/ledger.ts";
 import {
   aboutVm,
@@ -89,6 +90,14 @@ function disksOfItem(scene: Scene, { ownerId, state }: TrashItem): readonly Ledg
   return [...scene.ledger.disks.values().filter(isIn)];
 }
 
+/** A recovered store cannot know whether a copy became complete. The list has warned of that, and this one did not. */
+function isIncompleteAsWarned({ cluster }: Scene, { id, reason, nodeIds }: TrashItem): boolean {
+  const files = cluster.machines.find((machine) => machine.id === nodeIds[0])?.host.storedDisks() ?? [];
+  return (
+    reason.endsWith("or incomplete") && files.some(({ path, content }) => path.includes(id) && content === GARBAGE)
+  );
+}
+
 export function planRestore(
   scene: Scene,
   item: TrashItem,
@@ -102,6 +111,7 @@ export function planRestore(
         accepts: (content) => past.has(content),
       }));
     }
+    if (isIncompleteAsWarned(scene, item)) for (const disk of disks) disk.hasRotted = true;
     return allowGoingBack(item.state === "deleted" && item.reason === "" ? [] : disks);
   }
   return { request: { item: item.id, project: item.project, newName }, locks: [item.ownerId], announce };
