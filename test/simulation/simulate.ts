@@ -40,6 +40,9 @@ export interface RunResult {
   readonly succeeded: readonly string[];
 }
 
+/** The audit starts a VM with a copy for each detached volume. They must all fit, even if only two nodes are left. */
+const CAPACITY = { vcpus: 64, memoryBytes: 2 ** 35, diskBytes: 2 ** 38 };
+
 /** Only one run can be in progress in a process. @param onLine gets the whole history */
 export async function simulate(seed: number, mixName: MixName, onLine?: (line: string) => void): Promise<RunResult> {
   const mix: Mix = mixes[mixName];
@@ -48,6 +51,7 @@ export async function simulate(seed: number, mixName: MixName, onLine?: (line: s
     seed,
     nodes: shape.pick(mix.nodes),
     servers: shape.pick(mix.servers),
+    capacity: CAPACITY,
     onLine,
   });
   const { history, random, scheduler } = cluster;

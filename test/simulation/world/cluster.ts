@@ -50,6 +50,8 @@ export interface ClusterOptions {
   readonly store?: ClusterStore;
   readonly scheduler?: Scheduler;
   readonly telemetry?: Telemetry;
+  /** Each node has this much. */
+  readonly capacity?: NodeResources;
   readonly hosts?: Pick<SimulatedHostOptions, "durationOf" | "isSilent" | "refusesMemory">;
   readonly wrapRuntime?: (runtime: Runtime, nodeId: string) => Runtime;
   readonly onLine?: ((line: string) => void) | undefined;
@@ -140,7 +142,7 @@ export async function createSimulatedCluster(options: ClusterOptions): Promise<S
       id,
       ipAddress: `10.0.0.${index + 1}`,
       isServer: serverIds.includes(id),
-      capacity: CAPACITY,
+      capacity: options.capacity ?? CAPACITY,
       others: [...ids, STORE, USERS],
       wrapRuntime: (runtime) => options.wrapRuntime?.(runtime, id) ?? runtime,
       host: {
