@@ -15,7 +15,7 @@
  * transaction that calls it complete makes it the copy. It can end alone, and it ends whenever the complete copy does.
  */
 import { backoffMs } from "#base/waiting.ts";
-import { type Cause, type DiskSet, enterDiskState, isRestorable, NOTHING_TO_KEEP, PURGED } from "../disks/disk-set.ts";
+import { type Cause, enterDiskState } from "../disks/disk-set.ts";
 import { changeDisksOn, olderDisksOf, retireDisksOn } from "./vm-disk-sets.ts";
 import { type DiskDifference, nextEpoch, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
 import type { VmAssignment, VmSpec } from "./vm.ts";
@@ -148,34 +148,6 @@ function countFailures(
   const earlier = wasStable ? 0 : (copy.failures ?? 0);
   if (!hasFailed) return wasStable ? { failures: 0 } : {};
   return { failures: earlier + 1, ...(earlier > 0 && { retryTimeMs: timeMs + backoffMs(earlier - 1, RETRY) }) };
-}
-
-/**
- * A store that was recovered may lack that the copy has ended, and also that it has become complete. A guest may have run
- * on any set since, so their nodes have to report that again.
- * @param purgeTimeMs is that of a deleted VM. Its sets get it only when its volumes have left
- */
-export function distrustRecovered(
-  placement: VmPlacement,
-  { reason, timeMs }: Cause,
-  purgeTimeMs = PURGED,
-): VmPlacement {
-  const copy = currentDiskCopy(placement);
-  const doubt = { reason: `${reason}, and the copy may be incomplete`, timeMs };
-  const why = copy?.state === "complete" ? reason : doubt.reason;
-  const nextNodeId = nextDiskCopyOf(placement)?.toNodeId;
-  const filled = changeDisksOn(placement, nextNodeId, (set) => enterDiskState(set, "current", doubt));
-  const complete = changeDiskCopy(
-    endNextDiskCopy(filled, doubt),
-    { kind: "complete", epoch: copy?.epoch ?? 0 },
-    timeMs,
-  );
-  const ended = endDiskCopy(complete, { reason: why, timeMs });
-  const goesToTrash = purgeTimeMs > NOTHING_TO_KEEP;
-  const isUncertain = (set: DiskSet): boolean =>
-    isRestorable(set) || (set.expiryTimeMs === undefined ? goesToTrash : set.expiryTimeMs !== PURGED);
-  const diskSets = ended.diskSets.map((set) => (isUncertain(set) ? { ...set, hasRun: false } : set));
-  return { ...ended, diskSets, recoveryTimeMs: timeMs };
 }
 
 /** There is no copy, because no node is suitable. */

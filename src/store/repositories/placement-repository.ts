@@ -1,9 +1,9 @@
 /** Writes where VMs and their disks are (`placement-write.ts`): for the leader, for users and for nodes. */
 import { TRASH } from "#kinds/kind.ts";
 import { dataOf, volumeKind, withData } from "#kinds/volume.ts";
+import { distrustRecovered } from "#model/cluster/recovered-placement.ts";
 import { type Cause, expireWithOwner } from "#model/disks/disk-set.ts";
 import { noUsage } from "#model/quota.ts";
-import { distrustRecovered } from "#model/vm/disk-copy.ts";
 import { newPlacement } from "#model/vm/move-vm.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";

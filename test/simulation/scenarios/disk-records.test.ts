@@ -10,7 +10,7 @@ import { TRASH_MS } from "#model/disks/disk-set.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { importRequests } from "../workload/object-operations.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { listItems, listOlderDisks, restoreFromTrash, saveStore } from "./recovery.ts";
+import { listItems, listOlderDisks, restoreFromTrash, restoreOlderDisks, saveStore } from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const ONE = { nodes: 1 };
@@ -305,4 +305,27 @@ scenario("a guest keeps a volume that it has got again since the store saw it le
   for (const machine of scene.machines) machine.start();
   await scene.pass();
   assert.match((await scene.vm("db")).warnings.join(), /the guest has another disk named data/);
+});
+
+scenario("a store from the middle of a move keeps the disks that have since become the last copy", async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  const third = scene.otherThan(first, second);
+  // Without a complete copy, the move sends the disks itself.
+  await scene.vms.restartVm({ vm: "db", force: true });
+  await scene.until("a new copy", async () => (await scene.vm("db")).diskCopy?.state === "copying", FINELY);
+  await scene.vms.migrateVm({ vm: "db", node: third.id });
+  const recover = await saveStore(scene, [first, third]);
+  await scene.pass();
+  await scene.settle(scene.vms.migrateVm({ vm: "db", node: second.id }));
+  await scene.change("stop", "db");
+  const latest = contentsOn(third);
+  second.destroy();
+  await recover();
+  for (const machine of [first, third]) machine.start();
+  await scene.pass(80_000);
+  assert.deepEqual(contentsOn(third), latest);
+  await scene.change("stop", "db");
+  await restoreOlderDisks(scene, "db", -1);
+  await scene.change("start", "db");
+  assert.deepEqual([scene.foundOn("own")], latest);
 });

@@ -93,9 +93,7 @@ function disksOfItem(scene: Scene, { ownerId, state }: TrashItem): readonly Ledg
 /** A recovered store cannot know whether a copy became complete. The list has warned of that, and this one did not. */
 function isIncompleteAsWarned({ cluster }: Scene, { id, reason, nodeIds }: TrashItem): boolean {
   const files = cluster.machines.find((machine) => machine.id === nodeIds[0])?.host.storedDisks() ?? [];
-  return (
-    reason.endsWith("or incomplete") && files.some(({ path, content }) => path.includes(id) && content === GARBAGE)
-  );
+  return reason.endsWith("incomplete") && files.some(({ path, content }) => path.includes(id) && content === GARBAGE);
 }
 
 export function planRestore(

@@ -1,0 +1,30 @@
+/** Says what a placement is still worth after the store has gone back to a snapshot. Pure. */
+import { type Cause, type DiskSet, enterDiskState, isRestorable, NOTHING_TO_KEEP, PURGED } from "../disks/disk-set.ts";
+import { endDiskCopy } from "../vm/disk-copy.ts";
+import { changeDisksOn, retireDisksOn } from "../vm/vm-disk-sets.ts";
+import { callOffMigration } from "../vm/vm-migration.ts";
+import type { VmPlacement } from "../vm/vm-placement.ts";
+
+/**
+ * The store may lack that a copy or a move has ended, and also that its set has become complete. A guest may have run on
+ * any set since, so their nodes have to report that again.
+ * @param purgeTimeMs is that of a deleted VM. Its sets get it only when its volumes have left
+ */
+export function distrustRecovered(placement: VmPlacement, cause: Cause, purgeTimeMs = PURGED): VmPlacement {
+  const { reason, timeMs } = cause;
+  const doubt = { reason: `${reason}, and the copy may be incomplete`, timeMs };
+  const kept = placement.diskSets
+    .filter(({ state }) => state === "receiving")
+    .reduce((before, { nodeId }) => keepAsOlder(before, nodeId, doubt), placement);
+  const ended = callOffMigration(endDiskCopy(kept, cause), reason, timeMs);
+  const goesToTrash = purgeTimeMs > NOTHING_TO_KEEP;
+  const isUncertain = (set: DiskSet): boolean =>
+    isRestorable(set) || (set.expiryTimeMs === undefined ? goesToTrash : set.expiryTimeMs !== PURGED);
+  const diskSets = ended.diskSets.map((set) => (isUncertain(set) ? { ...set, hasRun: false } : set));
+  return { ...ended, diskSets, recoveryTimeMs: timeMs };
+}
+
+function keepAsOlder(placement: VmPlacement, nodeId: string, cause: Cause): VmPlacement {
+  const filled = changeDisksOn(placement, nodeId, (set) => enterDiskState(set, "current", cause));
+  return retireDisksOn(filled, nodeId, cause);
+}
