@@ -1,7 +1,7 @@
 /** Lets a VM continue from an older disk set: on request, or because its copy is unusable. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { dataOf, remainingFilesOf, volumeKind, withData } from "#kinds/volume.ts";
-import { changeDiskSets, type DiskSet, enterDiskState, retireDiskSet } from "#model/disks/disk-set.ts";
+import { assumeComplete, changeDiskSets, type DiskSet, retireDiskSet } from "#model/disks/disk-set.ts";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import { moveVm } from "#model/vm/move-vm.ts";
 import { activeNodesOf } from "#model/vm/vm-assignments.ts";
@@ -50,8 +50,7 @@ export function planGoingBack(
 export function renewReleasedFiles(view: StoreView, placement: VmPlacement, timeMs: number): Attachments {
   const cause = { reason: "its VM went back to older disks", timeMs };
   // Any node may have completed the file without having said so yet. One that lacks it reports that.
-  const retire = (set: DiskSet): DiskSet =>
-    retireDiskSet(set.state === "receiving" ? enterDiskState(set, "current", cause) : set, cause);
+  const retire = (set: DiskSet): DiskSet => retireDiskSet(assumeComplete(set, cause), cause);
   const volumes: VolumeWrite[] = [];
   const disks = placement.volumes.map((disk) => {
     const volume = view.objectById(volumeKind, disk.volume.id);

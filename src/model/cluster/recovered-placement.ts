@@ -1,5 +1,5 @@
 /** Says what a placement is still worth after the store has gone back to a snapshot. Pure. */
-import { type Cause, type DiskSet, enterDiskState, isRestorable, NOTHING_TO_KEEP, PURGED } from "../disks/disk-set.ts";
+import { assumeComplete, type Cause, type DiskSet, isRestorable, NOTHING_TO_KEEP, PURGED } from "../disks/disk-set.ts";
 import { endDiskCopy } from "../vm/disk-copy.ts";
 import { changeDisksOn, retireDisksOn } from "../vm/vm-disk-sets.ts";
 import { callOffMigration } from "../vm/vm-migration.ts";
@@ -25,6 +25,6 @@ export function distrustRecovered(placement: VmPlacement, cause: Cause, purgeTim
 }
 
 function keepAsOlder(placement: VmPlacement, nodeId: string, cause: Cause): VmPlacement {
-  const filled = changeDisksOn(placement, nodeId, (set) => enterDiskState(set, "current", cause));
+  const filled = changeDisksOn(placement, nodeId, (set) => assumeComplete(set, cause));
   return retireDisksOn(filled, nodeId, cause);
 }

@@ -20,6 +20,7 @@
  * - A VM's copy drops the disk of a detached volume when the volume's own sets are complete (`vm-volumes.ts`).
  * - A node deletes a file that it has just restored from a backup, if that file has no live record any more. This is
  *   case 1: the node has not reported the file as complete, so no guest has had it.
+ * - If the store cannot know whether a set became complete, case 1 does not apply (`assumeComplete`).
  * - A node keeps an obsolete set if a guest has run on it without the store's knowledge. The set becomes `found`.
  * - So does a set with a disk that a recovered store has forgotten, unless a user has purged it.
  */
@@ -144,6 +145,11 @@ function enter(set: DiskSet, state: DiskSetState, { reason, timeMs }: Cause): Di
 /** The set gets no more writes. */
 export function retireDiskSet(set: DiskSet, cause: Cause): DiskSet {
   return isLive(set) ? enter(set, set.state === "current" ? "older" : "abandoned", cause) : set;
+}
+
+/** Call this before you retire a set that may have become complete without the store's knowledge, so that it is kept. */
+export function assumeComplete(set: DiskSet, cause: Cause): DiskSet {
+  return set.state === "receiving" ? enter(set, "current", cause) : set;
 }
 
 /** Applies a change to each set, and moves those with a new state to the end. */
