@@ -39,6 +39,7 @@ export interface DiskCopier {
    * Does `work`, which changes the disks here and on the complete copy. A next copy begins again afterwards. A copy that is
    * incomplete or cannot follow ends, and `work` is repeated without it.
    * @param what names the change, such as "a change of the snapshots"
+   * @throws BlixardError VM_NOT_ON_NODE; errors of `work`
    */
   change<T>(what: string, work: (copy?: CopyRoute) => Promise<T>): Promise<T>;
   /** Resolves when the changes that are under way have ended. */
@@ -186,7 +187,9 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   }
 
   async function change<T>(what: string, work: (copy?: CopyRoute) => Promise<T>): Promise<T> {
-    if (assignment === undefined) return without(what, work);
+    // Only the assignment says whether there is a copy that must follow.
+    if (assignment === undefined)
+      throw new BlixardError("VM_NOT_ON_NODE", "the VM is not assigned to this node any more");
     const { vmId } = assignment;
     const copy = await copies.settle(vmId, `${what} interrupted it`, stopped);
     const done = copy && (await unlessCopyFails(work(routeTo(environment, vmId, copy))));
