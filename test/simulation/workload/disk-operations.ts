@@ -90,10 +90,16 @@ function disksOfItem(scene: Scene, { ownerId, state }: TrashItem): readonly Ledg
   return [...scene.ledger.disks.values().filter(isIn)];
 }
 
-/** A recovered store cannot know whether a copy became complete. The list has warned of that, and this one did not. */
-function isIncompleteAsWarned({ cluster }: Scene, { id, reason, nodeIds }: TrashItem): boolean {
+/** A recovered store cannot know whether a copy became complete. The list has warned of that, and this disk did not. */
+function isIncompleteAsWarned(
+  { cluster }: Scene,
+  { id, ownerId, reason, nodeIds }: TrashItem,
+  disk: LedgerDisk,
+): boolean {
+  if (!reason.endsWith("incomplete")) return false;
   const files = cluster.machines.find((machine) => machine.id === nodeIds[0])?.host.storedDisks() ?? [];
-  return reason.endsWith("incomplete") && files.some(({ path, content }) => path.includes(id) && content === GARBAGE);
+  const ending = `${id}/${disk.users.get(ownerId) ?? disk.name}`;
+  return files.some(({ path, content }) => path.endsWith(ending) && content === GARBAGE);
 }
 
 export function planRestore(
@@ -109,7 +115,7 @@ export function planRestore(
         accepts: (content) => past.has(content),
       }));
     }
-    if (isIncompleteAsWarned(scene, item)) for (const disk of disks) disk.hasRotted = true;
+    for (const disk of disks) disk.hasRotted ||= isIncompleteAsWarned(scene, item, disk);
     return allowGoingBack(item.state === "deleted" && item.reason === "" ? [] : disks);
   }
   return { request: { item: item.id, project: item.project, newName }, locks: [item.ownerId], announce };
