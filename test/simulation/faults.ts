@@ -74,6 +74,7 @@ function damageCopy(scene: Scene): BegunFault | undefined {
     isVolume(disk) ? (["destroy", "corrupt"] as const) : (["destroy", "corrupt", "rot", "rot"] as const),
   );
   file[damage]();
+  scene.data.markDamaged(disk);
   const set = vm?.placement && liveDisksOn(vm.placement, copy?.id);
   if (set !== undefined) scene.ledger.damagedSetIds.add(set.id);
   disk.hasRotted ||= damage === "rot";

@@ -32,6 +32,8 @@ export interface DataChecker {
   countCopies(): void;
   /** Call this after a fault has destroyed data, which is not the cluster's doing. */
   acceptDamage(): void;
+  /** A fault has damaged the copy of this disk. `acceptDamage` misses that if older disks there have the same content. */
+  markDamaged(disk: LedgerDisk): void;
   /** Whether a fault has destroyed a copy of its content, and no later write has reached a complete copy. */
   isDamaged(disk: LedgerDisk): boolean;
   /** Call this when a clock has jumped past the time for which the trash keeps things. */
@@ -59,6 +61,7 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
   let holders = new Map<LedgerDisk, Holders>();
   let hasDayPassed = false;
   const mayHaveExpired = (disk: LedgerDisk): boolean => hasDayPassed && copiesWanted(cluster, disk) === 0;
+  const markDamaged = (disk: LedgerDisk): void => void damaged.set(disk, Math.max(...disk.past));
 
   function onHostEvent(machine: SimulatedMachine, event: HostEvent): void {
     if (event.kind === "misused") return history.violate(`${machine.id}: ${event.message}`, machine.id);
@@ -144,11 +147,12 @@ export function checkData(cluster: SimulatedCluster, ledger: Ledger): DataChecke
       holders = countHolders(cluster, ledger);
       for (const [disk, now] of holders) {
         const earlier = before.get(disk) ?? now;
-        if (now.present < earlier.present) damaged.set(disk, Math.max(...disk.past));
+        if (now.present < earlier.present) markDamaged(disk);
         // The fault may have destroyed an older version, which was the second copy, or the successor of that version.
         if (now.protectedFiles < earlier.protectedFiles) disk.protectedSince = undefined;
       }
     },
+    markDamaged,
     isDamaged: (disk) => damaged.has(disk),
     letTrashExpire: () => void (hasDayPassed = true),
     mayHaveExpired,
