@@ -89,8 +89,9 @@ export function checkMoments(cluster: SimulatedCluster, ledger: Ledger): MomentC
 
   function onStoreChanged(vmIds: Iterable<string>): void {
     const view = cluster.view();
-    for (const job of view.backups.activeJobs.values()) {
+    for (const job of view.backups.jobs.values())
       if (job.restore?.name === "") learnOriginOfVolume(cluster, ledger, job, backups.get(job.backupId));
+    for (const job of view.backups.activeJobs.values()) {
       if (kindOfJob(job) !== "backup" || requests.has(job.backupId)) continue;
       requests.set(job.backupId, { timeMs: scheduler.nowMs, job });
       for (const disk of job.disks) if (disk.volumeId === job.vmId) ledger.diskOf("", disk);
@@ -177,21 +178,23 @@ function allowForgottenVolume(ledger: Ledger, disk: LedgerDisk, vmId: string): v
   if (earlier !== undefined) disk.permits.add({ accepts: (content) => earlier.expected.has(content), isDone: true });
 }
 
+/** A user can take the volume of a cancelled job from the trash, and its node may then report a complete file. */
 function learnOriginOfVolume(
   cluster: SimulatedCluster,
   ledger: Ledger,
   job: BackupJob,
   backup: SimulatedBackup | undefined,
 ): void {
-  for (const [original, name] of Object.entries(job.restore?.volumes ?? {})) {
-    const volume = cluster.view().object(volumeKind, job.project, name);
-    if (volume?.metadata.created?.operationId.startsWith(job.id) !== true) continue;
-    // The volume has its file before the job says so, and a user can delete it in between.
-    const hasFile = completeFilesOf(dataOf(volume)).length > 0;
-    if (job.restore?.isComplete !== true && !hasFile) continue;
-    const disk = ledger.diskOf("", { name, volumeId: volume.metadata.id });
-    if (disk.past.size === 1) expectRestored(disk, backup?.contents.get(original));
-  }
+  const view = cluster.view();
+  const isComplete = job.restore?.isComplete === true;
+  if (isComplete && !view.backups.activeJobs.has(job.id)) return;
+  const volume = view.objects(volumeKind).find(({ metadata }) => metadata.created?.operationId.startsWith(job.id));
+  if (volume === undefined || dataOf(volume).deletion !== undefined) return;
+  // The volume has its file before the job says so, and a user can delete it in between.
+  if (!isComplete && completeFilesOf(dataOf(volume)).length === 0) return;
+  const [original = ""] = Object.keys(job.restore?.volumes ?? {});
+  const disk = ledger.diskOf("", { name: volume.metadata.name, volumeId: volume.metadata.id });
+  if (disk.past.size === 1) expectRestored(disk, backup?.contents.get(original));
 }
 
 function expectRestored(disk: LedgerDisk, content = EMPTY): void {
