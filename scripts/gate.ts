@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import type { Job, Outcome } from "./test/job.ts";
 import { listJobs, selectJobs } from "./test/list-jobs.ts";
-import { type Gap, GAP_KINDS, planGate } from "./test/plan-gate.ts";
+import { type Gap, GAP_KINDS, planGate, planRunOrder } from "./test/plan-gate.ts";
 import { readRecord, RECORD_FILE, writeRecord } from "./test/record.ts";
 import { explain, formatDuration, printSummary, sum } from "./test/report.ts";
 import { listChangesSince, listFiles, readCommit, repositoryDir } from "./test/repository.ts";
@@ -42,7 +42,7 @@ async function main(): Promise<number> {
   const gaps = findGaps(jobs, isSourceOf);
   if (options.status === true) return printStatus(jobs, gaps);
 
-  const wanted = options.again === true ? jobs : gaps.map(({ job }) => job);
+  const wanted = planRunOrder(options.again === true ? jobs : gaps.map(({ job }) => job), all);
   const commit = readCommit();
   const uncommitted = listChangesSince(commit)?.find((file) => wanted.some((job) => isSourceOf(job, file)));
   if (uncommitted !== undefined) {

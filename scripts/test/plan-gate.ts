@@ -30,6 +30,16 @@ export function planGate(snapshot: GateSnapshot): Gap[] {
     .toSorted((a, b) => GAP_KINDS.indexOf(a.kind) - GAP_KINDS.indexOf(b.kind) || b.changeCount - a.changeCount);
 }
 
+/**
+ * Moves the jobs that use the KVM hosts to the end. The hosts run until the gate ends, and an idle emulated host takes a
+ * quarter of a processor from every later test and benchmark.
+ * @param all the jobs in the order of the suites, which these jobs keep, because a host cannot leave its cluster
+ */
+export function planRunOrder(wanted: readonly Job[], all: readonly Job[]): Job[] {
+  const rankOf = (job: Job): number => (job.needs.includes("kvm-hosts") ? all.indexOf(job) : -1);
+  return wanted.toSorted((a, b) => rankOf(a) - rankOf(b));
+}
+
 function findGap(job: Job, entry: Entry | undefined, { changesSince, isSourceOf }: GateSnapshot): Gap | undefined {
   if (entry === undefined) return { job, kind: "never ran", reason: "", changeCount: 0 };
   if (entry.result !== "passed") return { job, kind: entry.result, reason: `at ${entry.commit}`, changeCount: 0 };

@@ -10,7 +10,7 @@ import { type Job, NO_TESTS, type Outcome } from "./job.ts";
 import { judge, planSecondRun } from "./judge.ts";
 import { listJobs, matchesAny, selectJobs } from "./list-jobs.ts";
 import { createMark, endMarkedProcesses } from "./marked-processes.ts";
-import { planGate } from "./plan-gate.ts";
+import { planGate, planRunOrder } from "./plan-gate.ts";
 import { listFiles } from "./repository.ts";
 import { runProcess } from "./run-process.ts";
 import { createSources } from "./sources.ts";
@@ -174,5 +174,14 @@ describe("the status of the gate", () => {
         `outdated: ${one} src/base/base.ts changed since aa`,
       ],
     );
+  });
+});
+
+describe("the order of the gate", () => {
+  it("starts the KVM hosts after all other jobs, and joins them to a cluster last", () => {
+    const cluster = jobOf("test/kvm/cluster/migration.test.ts");
+    const single = jobOf("test/kvm/guests.test.ts");
+    const others = [jobOf("bench/failover.ts"), jobOf("check:types")];
+    assert.deepEqual(planRunOrder([cluster, single, ...others], jobs), [...others, single, cluster]);
   });
 });
