@@ -102,6 +102,7 @@ export const SUITES: readonly Suite[] = [
   // It runs four nodes with real guests, which export all their telemetry.
   { ...CLUSTERS, files: filesIn("test/cluster", "live-check"), level: "gate", reads: DEPLOYMENT, slots: Infinity },
   { ...CLUSTERS, files: filesIn("test/cluster", "vm-ssh"), level: "gate", needs: ["ssh-guest"] },
+  { ...PROCESSES, files: filesIn("test/cluster", "etcd-versions"), level: "gate", needs: ["etcd-versions"] },
   { ...CLUSTERS, files: ["test/cluster/**"], level: "gate" },
   { ...PROCESSES, files: ["test/web/**"], level: "ci", needs: ["browser"] },
   { ...PROCESSES, files: filesIn("test/deploy", "systemd"), level: "ci", reads: DEPLOYMENT, needs: ["systemd"] },

@@ -1,5 +1,6 @@
 /** Formats the cluster's texts for the terminal and the browser. */
 import type { ClusterMember, ControlLoop, GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
+import { ETCD_FIX } from "#model/cluster/etcd-version.ts";
 
 /** A new server that has not reported yet. Undefined if another one is missing, too. */
 export function joiningServer({ members }: GetClusterStatusResponse): ClusterMember | undefined {
@@ -25,7 +26,19 @@ export function toleranceText(status: GetClusterStatusResponse): string {
     return "no further loss: a server is missing; `blixard cluster members` shows which";
   if (nodeCount < 3)
     return `no loss: ${nodeCount === 2 ? "two nodes are" : "one node is"} not fault tolerant; three are`;
+  if (Object.keys(status.etcdProblems).length > 0)
+    return "no loss: three servers are needed, and some nodes lack a suitable etcd";
   return "no loss yet: three servers are needed. Nodes become servers by themselves, unless they are down, cordoned, drained or removed by `blixard cluster remove`";
+}
+
+/** Nodes with the same reason share one text, because a large cluster can have hundreds. */
+export function etcdProblemTexts({ etcdProblems }: GetClusterStatusResponse) {
+  const groups = Map.groupBy(Object.keys(etcdProblems).toSorted(), (nodeId) => etcdProblems[nodeId]);
+  return Array.from(groups, ([problem, nodeIds]) => {
+    const names = `${nodeIds.slice(0, 3).join(", ")}${nodeIds.length > 3 ? ` and ${nodeIds.length - 3} more` : ""}`;
+    const title = `${names} cannot become ${nodeIds.length === 1 ? "a server" : "servers"}`;
+    return { title, reason: `${problem}. ${ETCD_FIX}` };
+  });
 }
 
 /** The store elects its own leader, which the table of servers shows. Often, both are the same node. */

@@ -18,7 +18,8 @@ export function healthOf(node: Node): "good" | "limited" | "lost" {
 
 /** Explains why the node is down, or else why it runs guests as it does. */
 export function whyInState(node: Node): string {
-  if (isUp(node)) return [node.acceleratorReason, node.missingLimits].filter((text) => text !== "").join("; ");
+  const etcd = node.etcdProblem && `it cannot become a server: ${node.etcdProblem}`;
+  if (isUp(node)) return [etcd, node.acceleratorReason, node.missingLimits].filter((text) => text !== "").join("; ");
   if (node.state === NodeState.STOPPED) return "its daemon was stopped, and is expected back within a minute";
   if (node.state === NodeState.JOINING) return "it has used its token, but its daemon has never registered";
   return node.removed ? "" : `it does not respond; see \`blixard explain node ${node.id}\``;

@@ -2,7 +2,7 @@
 import type { GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
 import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
 import { type Vm, type VmTrouble, VmTroubleKind } from "#gen/api/blixard/v1/vm_pb.ts";
-import { joiningServer, toleranceText } from "./cluster-texts.ts";
+import { etcdProblemTexts, joiningServer, toleranceText } from "./cluster-texts.ts";
 import { countText } from "./counts.ts";
 import { clockText, hasWrongClock, healthOf } from "./node-texts.ts";
 import { nodePath, vmPath } from "./paths.ts";
@@ -53,6 +53,7 @@ function clusterProblems(cluster: GetClusterStatusResponse): readonly Problem[] 
     add("server", "warning", "A server of the cluster is missing", `the cluster tolerates ${toleranceText(cluster)}`);
   if (leaderNodeId === "" && storeError === "" && toleratedLosses >= 0)
     add("leader", "failure", "The cluster has no leader", "until a server is elected, no VM is placed or moved");
+  for (const { title, reason } of etcdProblemTexts(cluster)) add(`etcd/${reason}`, "warning", title, reason);
   for (const { name, memberId, alarms } of members)
     if (alarms.length > 0)
       add(`alarm/${memberId}`, "failure", `The store of ${name} reports an alarm`, alarms.join(", "));

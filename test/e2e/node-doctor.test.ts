@@ -19,12 +19,11 @@ test("checks a host without a node, beside its node, and beside another program 
   const port = await freePort();
   const toml = `node.bind = "127.0.0.1:${port}"\nstore.peer_bind = "127.0.0.1:0"\nruntime.accelerator = "tcg"\nruntime.driver = "simulated"\nobservability.metrics.http_server.enabled = false\n`;
   await using node = await TestNode.prepare({ toml });
-  async function check(dataDirectory: string) {
+  async function check(dataDirectory: string, config = ["-c", node.configFile]) {
     const { exitCode, stdout, stderr } = await runCli([
       "node",
       "doctor",
-      "-c",
-      node.configFile,
+      ...config,
       "--data-dir",
       dataDirectory,
       "-o",
@@ -46,7 +45,10 @@ test("checks a host without a node, beside its node, and beside another program 
   assert.deepEqual(await readdir(node.directory), ["blixard.toml"], "it leaves nothing behind");
 
   await node.startDaemon();
-  assert.deepEqual((await check(node.dataDirectory)).result, [0, 0]);
+  const beside = await check(node.dataDirectory, []);
+  assert.deepEqual(beside.result, [0, 0]);
+  assert.equal(beside.stepOf("port")?.message, `127.0.0.1:${port} (node.bind) is in use, and the node runs`);
+  assert.equal(beside.stepOf("etcd_version")?.outcome, beside.stepOf("qemu")?.outcome);
 
   const other = await check(`${node.dataDirectory}-2`);
   assert.deepEqual(other.result, [1, 1]);

@@ -6,6 +6,7 @@ export type Need =
   | "browser"
   | "compiler"
   | "disk-tools"
+  | "etcd-versions"
   | "go"
   | "kvm-hosts"
   | "lintian"

@@ -8,6 +8,7 @@ import { runCommand, tryCommand } from "../../setup/run-command.mjs";
 import { ensureProgram, findProgram } from "../../stack/ensure-program.ts";
 import { findGo } from "../../stack/find-go.ts";
 import type { ProgramName } from "../../stack/programs.ts";
+import { provideEtcdVersions } from "./etcd-versions.ts";
 import type { Need, Provision } from "./need.ts";
 
 type Provider = (cleanup: AsyncDisposableStack) => Promise<Provision>;
@@ -31,6 +32,7 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
   restic: fromDebian("restic"),
   shells: fromDebian("zsh", "fish"),
   systemd: fromDebian("systemd"),
+  "etcd-versions": provideEtcdVersions,
   go: provideGo,
   "s3-servers": () => fromConda("s3-servers", "seaweedfs", "rclone"),
   collector: fromGo("collector"),

@@ -2,8 +2,10 @@
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { ClusterService, ControlLoop } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { missedNodes, pendingNodes, pendingUsers, stepDescriptions } from "#control/access/replacement-progress.ts";
+import { createEtcdCheck } from "#control/cluster/voter-nodes.ts";
 import { type AuthorityState, replacementSteps } from "#model/access/authority.ts";
 import { readBack } from "#store/cache/read-back.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import { fingerprintOfAuthority } from "#trust/join-token.ts";
 import { toleratedLosses } from "#model/cluster/consensus.ts";
 import { toBlixardError } from "#base/errors.ts";
@@ -35,6 +37,7 @@ export function createClusterHandler(ports: ServerPorts): ServiceImpl<typeof Clu
         controlLoops,
         storeError,
         removedServers: removedServerIds(view.authorities),
+        etcdProblems: listEtcdProblems(view),
       };
     },
     async removeServer({ node, operationId }, { signal }) {
@@ -80,6 +83,12 @@ async function readLeaderLoops(ports: ServerPorts, signal: AbortSignal): Promise
   if (leader === undefined) return [];
   const client = machineServiceOf(ports, leader.nodeId);
   return (await client.listControlLoops({}, { signal, timeoutMs: NODE_TIMEOUT_MS })).controlLoops;
+}
+
+function listEtcdProblems(view: StoreView): Record<string, string> {
+  const problemOf = createEtcdCheck(view);
+  const problems = view.nodes().map((node) => [node.id, problemOf(node) ?? ""] as const);
+  return Object.fromEntries(problems.filter(([, problem]) => problem !== ""));
 }
 
 function removedServerIds({ removedServers }: AuthorityState): string[] {

@@ -1,6 +1,7 @@
 /** NodeService: passes changes of nodes to admission, and reads from the cache. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import { BlixardError } from "#base/errors.ts";
+import { createEtcdCheck } from "#control/cluster/voter-nodes.ts";
 import type { Node as NodeMessage, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { joiningNode, type Node } from "#model/cluster/node.ts";
 import { compareClocks } from "#model/cluster/node-link.ts";
@@ -25,13 +26,15 @@ export function createNodeHandler(ports: ServerPorts): ServiceImpl<typeof NodeSe
     const links = ports.nodeLinks();
     const roundTripsMs = new Map(links.map(({ nodeId, roundTripMs }) => [nodeId, roundTripMs]));
     const clocks = links.length === 0 ? undefined : compareClocks(ports.nodeId, links);
+    const etcdProblemOf = createEtcdCheck(cache.snapshot());
     return (node) => {
       const view = cache.snapshot();
       const measured = { roundTripMs: roundTripsMs.get(node.id), clockOffsetMs: clocks?.get(node.id) };
       const message = isJoining(node.id)
         ? joiningNodeToMessage(node.id)
         : nodeToMessage(node, view.allocation(node.id), measured);
-      return { ...message, neverServer: view.policy(node.id)?.barredFromConsensus === true };
+      const neverServer = view.policy(node.id)?.barredFromConsensus === true;
+      return { ...message, neverServer, etcdProblem: etcdProblemOf(node) ?? "" };
     };
   }
 

@@ -20,7 +20,7 @@ import { createCertificateRequest } from "#trust/x509.ts";
 import { type Access, createAccess } from "./access.ts";
 import { createCertificateIssuer, issuerFingerprintOf } from "./certificate-issuer.ts";
 import { planVoters } from "../cluster/plan-voters.ts";
-import { voterNodesOf } from "../cluster/voters-reconciler.ts";
+import { voterNodesOf } from "../cluster/voter-nodes.ts";
 import { assignNodes } from "#store/cache/node-members.ts";
 import { createMembership, type Membership } from "../cluster/membership.ts";
 

@@ -18,7 +18,7 @@ import { createKeyPair } from "#trust/key-pair.ts";
 import { isSuccessor, nameSuccessor, proveKey } from "#trust/succession.ts";
 import { createCertificateRequest } from "#trust/x509.ts";
 import { createMembership } from "../cluster/membership.ts";
-import { voterNodesOf } from "../cluster/voters-reconciler.ts";
+import { voterNodesOf } from "../cluster/voter-nodes.ts";
 import { createAccess } from "./access.ts";
 import { createAuthorityReplacer } from "./authority-replacer.ts";
 import { createCertificateIssuer } from "./certificate-issuer.ts";

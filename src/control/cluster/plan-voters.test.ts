@@ -41,6 +41,8 @@ function voter(nodeId: string, overrides: Partial<VoterMember> = {}): VoterMembe
 
 const nodes = (ids: string): VoterNode[] => ids.split("").map((id) => node(id));
 const voters = (ids: string): VoterMember[] => ids.split("").map((id) => voter(id));
+const withEtcd = (minor: number, ids: string): VoterNode[] =>
+  ids.split("").map((id) => node(id, { etcdVersion: { major: 3, minor, patch: 0 } }));
 const dead = { unreachableForMs: 200_000 };
 
 suite("the voters of a cluster", () => {
@@ -53,6 +55,20 @@ suite("the voters of a cluster", () => {
       voters("a"),
       "none",
       /1 of 3/,
+    ],
+    [
+      "keep the last voter with an old etcd if no node could join the others",
+      [...withEtcd(5, "ab"), ...withEtcd(4, "cd")],
+      [...voters("ab"), voter("c", dead)],
+      "none",
+      /3 of 3/,
+    ],
+    [
+      "replace the last voter with an old etcd by a node that can join the others",
+      [...withEtcd(5, "abe"), ...withEtcd(4, "cd")],
+      [...voters("ab"), voter("c", dead)],
+      "remove c",
+      /node e takes its place/,
     ],
     [
       "wait for a new member",

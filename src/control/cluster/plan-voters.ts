@@ -10,6 +10,7 @@
  *   too many, or an even number?  remove one  ──┘
  */
 import { quorumOf } from "#model/cluster/consensus.ts";
+import { canJoin, clusterVersionOf, type EtcdVersion } from "#model/cluster/etcd-version.ts";
 
 export interface VoterNode {
   readonly id: string;
@@ -19,6 +20,8 @@ export interface VoterNode {
   readonly server: boolean;
   /** Peer address of its member. Undefined: the node must not have one. */
   readonly peerUrl: string | undefined;
+  /** The version that its member has, or would have. Default: unknown. */
+  readonly etcdVersion?: EtcdVersion | undefined;
   /** Its member was last given up at this time. Other nodes are tried first. */
   readonly givenUpTimeMs: number | undefined;
   /** Earlier nodes come first. A machine chooses its own ID, and must not get ahead of others with it. Default: 0. */
@@ -168,7 +171,7 @@ function settleLearner(situation: Situation): VotersPlan | undefined {
 }
 
 function removeLost(situation: Situation): VotersPlan | undefined {
-  const { voters, nodeOf, candidates } = situation;
+  const { voters, nodeOf } = situation;
   const gone = voters.find(
     (voter) => voter.nodeId !== undefined && nodeOf(voter) === undefined && isSafeToRemove(voter, situation),
   );
@@ -177,9 +180,7 @@ function removeLost(situation: Situation): VotersPlan | undefined {
   const [first] = failed.filter((voter) => isSafeToRemove(voter, situation));
   if (first === undefined) return undefined;
   const why = `${nameOf(first)} has been unreachable for ${seconds(first.unreachableForMs ?? 0)}`;
-  // If a live node has only lost its member's data, it starts again with an empty member.
-  const ownNode = nodeOf(first);
-  const successor = candidates[0] ?? (ownNode !== undefined && isEligible(ownNode) ? ownNode : undefined);
+  const successor = successorOf(first, situation);
   if (successor !== undefined) return remove(first, `${why}; node ${successor.id} takes its place`);
   // If two of five voters are lost, the remaining three tolerate another loss only as a cluster of three.
   return failed.length >= 2 ? remove(first, `${why}, and so has another voter`) : undefined;
@@ -201,7 +202,10 @@ function replaceUnwanted(situation: Situation): VotersPlan | undefined {
   if (unwanted === undefined || candidate === undefined) return undefined;
   // It was switched off before another node could replace it, and etcd adds no member while a voter is unreachable.
   if (!isConnected(unwanted) && situation.nodeOf(unwanted)?.alive === false && connected === voters.length - 1) {
-    return remove(unwanted, `${nameOf(unwanted)} is cordoned and off; node ${candidate.id} takes its place`);
+    const successor = successorOf(unwanted, situation);
+    return (
+      successor && remove(unwanted, `${nameOf(unwanted)} is cordoned and off; node ${successor.id} takes its place`)
+    );
   }
   if (voters.length !== wantedCount || connected < voters.length) return undefined;
   return add(candidate, `${nameOf(unwanted)} is to be replaced`);
@@ -222,6 +226,14 @@ function removeSurplus(situation: Situation): VotersPlan | undefined {
     member,
     surplus ? `${wantedCount} voters are enough` : "an even number of voters tolerates no more losses",
   );
+}
+
+/** Finds a node that can join after the voter has left. Without its oldest member, the cluster needs a newer etcd. */
+function successorOf(voter: VoterMember, { voters, nodeOf, candidates }: Situation): VoterNode | undefined {
+  const others = voters.filter((other) => other !== voter);
+  const version = clusterVersionOf(others.map((other) => nodeOf(other)?.etcdVersion));
+  // If a live node has only lost its member's data, it starts again with an empty member.
+  return [...candidates, nodeOf(voter)].find((node) => node && isEligible(node) && canJoin(node.etcdVersion, version));
 }
 
 export function isEligible(node: VoterNode): boolean {

@@ -7,7 +7,7 @@ import type { ServerRepository, SetBarred } from "#store/repositories/server-rep
 import type { StoreView } from "#store/cache/store-view.ts";
 import { beginOperation, type OperationSource, type RequestOptions } from "../request.ts";
 import { isEligible } from "./plan-voters.ts";
-import { voterNodesOf } from "./voters-reconciler.ts";
+import { voterNodesOf } from "./voter-nodes.ts";
 
 export interface ServerAdmissionOptions extends OperationSource {
   readonly nodeId: string;

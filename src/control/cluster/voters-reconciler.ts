@@ -16,10 +16,10 @@ import {
   planVoters,
   type VoterChange,
   type VoterLimits,
-  type VoterNode,
   type VotersPlan,
   type VotersSnapshot,
 } from "./plan-voters.ts";
+import { voterNodesOf } from "./voter-nodes.ts";
 import { joinOutcomes, nothingDone, outcomeOf, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
 
 export interface VotersReconcilerOptions {
@@ -142,26 +142,6 @@ interface Ages {
   readonly nowMs: number;
   readonly monotonicMs: number;
   readonly unreachableSinceMs: ReadonlyMap<string, number>;
-}
-
-/** A removed node has left, also while lost VMs keep its record. Otherwise, its member would still get all data. */
-export function voterNodesOf(
-  view: Pick<StoreView, "nodes" | "serverParts" | "policy" | "nodeKeys">,
-): readonly VoterNode[] {
-  const present = view.nodes().filter(({ removed }) => !removed);
-  return present.map(({ id, alive, cordoned, server, peerUrl }) => {
-    const part = view.serverParts.get(id)?.value;
-    const barred = view.policy(id)?.barredFromConsensus === true;
-    return {
-      id,
-      alive,
-      cordoned,
-      server,
-      peerUrl: barred ? undefined : peerUrl,
-      joinTimeMs: view.nodeKeys.get(id)?.joinTimeMs,
-      givenUpTimeMs: part?.invitation === undefined ? part?.changeTimeMs : undefined,
-    };
-  });
 }
 
 function snapshotOf(view: StoreView, members: readonly NodeMember[], ages: Ages): VotersSnapshot {

@@ -18,7 +18,7 @@ import { currentMigration } from "#model/vm/vm-migration.ts";
 import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { forecastMembers, type VoterMember } from "../cluster/plan-voters.ts";
-import { voterNodesOf } from "../cluster/voters-reconciler.ts";
+import { voterNodesOf } from "../cluster/voter-nodes.ts";
 import { MIGRATION_ATTEMPTS, type RemainingVm } from "./plan-drain.ts";
 import { completeFilesOf, dataOf, incomingFilesOf, volumesOn } from "#kinds/volume.ts";
 

@@ -48,6 +48,7 @@ export interface NodeHost extends Pick<AgentOptions, "earlierUsage" | "readUptim
   readonly addresses: AgentRegistration["hostAddresses"];
   readonly apiAddress: AgentRegistration["apiAddress"];
   readonly location: string;
+  readonly etcdVersion?: AgentRegistration["etcdVersion"];
   readonly readInterfaces: typeof networkInterfaces;
   readonly readTotals: AgentOptions["readHostTotals"];
 }
@@ -151,6 +152,7 @@ function registrationOf(
     apiAddress: host.apiAddress,
     metrics: environment.metricsEndpoint,
     peerUrl: peerListener && peerUrlOf(peerListener),
+    etcdVersion: host.etcdVersion,
     location: host.location,
   };
 }

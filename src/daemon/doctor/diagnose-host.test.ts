@@ -13,6 +13,7 @@ const measured = {
 const good: HostFacts = {
   isRoot: true,
   runningNode: undefined,
+  etcdProblem: "",
   tools: [{ name: "qemu", neededFor: undefined, found: { path: "/usr/bin/qemu-system-x86_64", version: "7.2.22" } }],
   jail: "works",
   kvm: { configured: "auto", module: "kvm_amd", verdict: { usable: true, reason: "probe guest ran in 43 ms" } },
@@ -51,6 +52,7 @@ const cases: readonly (readonly [what: string, facts: Partial<HostFacts>, result
     "warning program_missing",
     /umoci/,
   ],
+  ["an etcd that its cluster refuses", { etcdProblem: "too old" }, "warning etcd_unsuitable", /store\.etcd_binary/],
   ["few user IDs", { jail: "shared_users" }, "warning jail_shares_users", /all user IDs/],
   ["no right to mount", { jail: { message: "Operation not permitted" } }, "failed jail_unusable", /SYS_ADMIN/],
   ["no module of KVM", withoutKvm("missing"), "warning kvm_module_missing", /modprobe kvm_amd/],

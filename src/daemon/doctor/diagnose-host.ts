@@ -4,6 +4,7 @@
  */
 import { approximateSize } from "#base/quantity.ts";
 import { controllers } from "#guardian/protocol.ts";
+import { ETCD_FIX } from "#model/cluster/etcd-version.ts";
 import type { DiskAccess } from "#runtime/qemu/host/host-io.ts";
 import { describeMissingLimits } from "#runtime/qemu/plan/group-limits.ts";
 import { isSlowDisk, percentile90 } from "#store/etcd/member/disk-probe.ts";
@@ -38,6 +39,7 @@ export function diagnoseHost(facts: HostFacts): readonly Check[] {
       ["apparmor", judgeAppArmor(facts)],
     ],
     node: [
+      ["etcd_version", judgeEtcdVersion(facts)],
       ...judgeClock(facts),
       ...facts.ports.map((port) => ["port", judgePort(port, facts)] as const),
       ["copy_ports", describeCopyPorts(facts)],
@@ -59,6 +61,12 @@ function judgeTool({ name, neededFor, found }: ToolFact): Verdict {
   if (neededFor === undefined) return failed("program_unusable", found.message, found.hint ?? `Install ${name} again.`);
   const fix = name === "ovmf" ? "Install the Debian package ovmf." : (found.hint ?? `Install ${name}.`);
   return warning("program_missing", `${name} is missing, and is needed for ${neededFor}`, fix);
+}
+
+function judgeEtcdVersion({ etcdProblem }: HostFacts): Verdict {
+  if (etcdProblem === undefined) return skipped("only a node that runs can compare its etcd with that of its cluster");
+  if (etcdProblem === "") return ok("the cluster needs no other etcd on this node");
+  return warning("etcd_unsuitable", `this node cannot become a server: ${etcdProblem}`, ETCD_FIX);
 }
 
 function judgeJail({ jail, isRoot }: HostFacts): Verdict {

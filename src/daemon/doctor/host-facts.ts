@@ -9,6 +9,8 @@ export interface HostFacts {
   readonly isRoot: boolean;
   /** `own`: it uses the same data directory. `of_root`: the installed node, which this user cannot ask. */
   readonly runningNode: "own" | "of_root" | undefined;
+  /** Says why its etcd keeps the node from becoming a server. Empty: it does not. Undefined: no cluster has answered. */
+  readonly etcdProblem: string | undefined;
   readonly tools: readonly ToolFact[];
   /** `shared_users`: it works, but the host has too few user IDs. `untested`: without root, or a program is missing. */
   readonly jail: "works" | "shared_users" | "untested" | Problem;

@@ -8,20 +8,17 @@ import { mkdtempDisposable, readdir, readFile, realpath, statfs } from "node:fs/
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join, matchesGlob, resolve } from "node:path";
-import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
 import { toBlixardError } from "#base/errors.ts";
-import { matchJson } from "#base/json.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import type { Config } from "#config/config.ts";
-import { defaultDataDirectory, ENDPOINTS_FILE, resolveRunDirectory } from "#config/paths.ts";
 import { copyPortsOf, tunnelPortsOf } from "#config/schema.ts";
 import { CGROUP_ROOT, readControllers } from "#guardian/control-groups.ts";
 import { connectGuardian } from "#guardian/guardian-client.ts";
 import type { HelloReply } from "#guardian/protocol.ts";
 import { readGuardianState } from "#guardian/state-file.ts";
+import { formatEtcdVersion } from "#model/cluster/etcd-version.ts";
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
-import { readIdentity } from "#process/identity.ts";
 import { JAIL_TOOLS, type JailedProgram } from "#process/jail/jail.ts";
 import { readDeviceState } from "#process/jail/own-devices.ts";
 import { hasAllIds } from "#process/jail/user-ids.ts";
@@ -32,9 +29,10 @@ import { probeDiskAccess } from "#runtime/qemu/host/host-io.ts";
 import { createVersionReader } from "#runtime/qemu/host/qemu-version.ts";
 import { findUefiFirmware } from "#runtime/qemu/host/uefi-firmware.ts";
 import { measureFdatasync } from "#store/etcd/member/disk-probe.ts";
-import { formatEtcdVersion, readEtcdVersion } from "#store/etcd/member/etcd-version.ts";
+import { readEtcdVersion } from "#store/etcd/member/etcd-version.ts";
 import { peerBindOf } from "../addresses/peer-listener.ts";
 import type { DeviceState, HostFacts, KernelFeatureFact, Problem, ToolFact } from "./host-facts.ts";
+import { findOwnNode, hasNodeOfRoot, type OwnNode } from "./running-node.ts";
 
 export interface ProbeHostOptions {
   readonly config: Config;
@@ -50,18 +48,23 @@ const KVM_TIMEOUT_MS = 20_000;
 
 /** @throws the signal's reason */
 export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
-  const { config, isRoot, signal } = options;
+  const { isRoot, signal } = options;
+  const own = await findOwnNode(options.config, signal);
+  const { node } = options.config;
+  // Most other ports follow from this address.
+  const config = { ...options.config, node: { ...node, bind: own?.bind ?? node.bind } };
   const qemu = findConfinedQemu(options);
   const guardian = await askGuardian(config);
   // Probes that measure time come first, one after the other.
   const kvm = await probeKvm(options, qemu);
   const disk = await probeDisk(options, qemu);
   const tools = await probeTools(options);
-  const facts = {
+  const facts: HostFacts = {
     isRoot,
     kvm,
     disk,
-    runningNode: await findRunningNode(options),
+    runningNode: own === undefined ? (!isRoot && hasNodeOfRoot() ? "of_root" : undefined) : "own",
+    etcdProblem: own?.etcdProblem,
     tools,
     jail: await probeJail(options, qemu),
     devices: { tun: readDeviceState("net/tun"), vhostNet: probeVhost(guardian) },
@@ -71,7 +74,7 @@ export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
       ofGuardian: guardian?.groups,
     },
     clock: await probeClock(options),
-    ports: await probePorts(config),
+    ports: await probePorts(config, own),
     copyPorts: copyPortsOf(config),
     tunnelPorts: await Promise.all(Object.values(tunnelPortsOf(config)).map(probeTunnelPort)),
     appArmor: await probeAppArmor(tools),
@@ -79,18 +82,6 @@ export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
   };
   signal.throwIfAborted();
   return facts;
-}
-
-// --- A node that runs
-
-const endpointsFile = z.object({ pid: z.number(), startTime: z.string() });
-
-async function findRunningNode({ config: { node }, isRoot }: ProbeHostOptions): Promise<HostFacts["runningNode"]> {
-  const own = node.runDir ?? resolveRunDirectory(node.dataDir, process.env);
-  const endpoints = matchJson(endpointsFile, await readText(join(own, ENDPOINTS_FILE)));
-  if (endpoints !== undefined && String(readIdentity(endpoints.pid)?.startTicks) === endpoints.startTime) return "own";
-  const installed = resolveRunDirectory(defaultDataDirectory({ isRoot: true, workingDirectory: "/" }), {}, 0);
-  return !isRoot && existsSync(join(installed, ENDPOINTS_FILE)) ? "of_root" : undefined;
 }
 
 /** As a service, it has other rights than this command. */
@@ -239,12 +230,12 @@ async function probeKernelFeatures(options: ProbeHostOptions): Promise<KernelFea
 
 // --- Ports and the disk
 
-async function probePorts(config: Config): Promise<HostFacts["ports"]> {
+async function probePorts(config: Config, own: OwnNode | undefined): Promise<HostFacts["ports"]> {
   const { httpServer } = config.observability.metrics;
   const wanted = [
     ["node.bind", config.node.bind],
     ["store.peer_bind", peerBindOf(config)],
-    ["observability.metrics.http_server.bind", httpServer.enabled ? httpServer.bind : undefined],
+    ["observability.metrics.http_server.bind", own === undefined && httpServer.enabled ? httpServer.bind : own?.metricsBind],
   ] as const;
   // All stay open until the end, so that two keys with the same port are noticed.
   await using servers = new AsyncDisposableStack();

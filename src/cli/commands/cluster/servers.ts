@@ -11,6 +11,7 @@ import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import {
   changesText,
+  etcdProblemTexts,
   leaderText,
   memberHealth,
   memberName,
@@ -112,6 +113,7 @@ function statusLines(status: GetClusterStatusResponse, nowMs: number, layout: Ta
     ...renderProperties(properties, layout),
     ...(status.members.length === 0 ? [] : ["", ...members]),
     ...loops,
+    ...etcdProblemTexts(status).flatMap(({ title, reason }) => ["", printable(`${title}: ${reason}`)]),
     ...(status.removedServers.length === 0 ? [] : ["", printable(removedServersText(status.removedServers))]),
   ];
 }

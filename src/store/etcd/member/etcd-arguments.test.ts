@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { isSlowDisk } from "./disk-probe.ts";
 import { type EtcdArgumentsOptions, planEtcdArguments, planEtcdEnvironment } from "./etcd-arguments.ts";
 import type { PeerListener } from "./peer-listener.ts";
-import { formatEtcdVersion, isOlderMinor, parseEtcdVersion } from "./etcd-version.ts";
+import { formatEtcdVersion, isOlderMinor, parseEtcdVersion } from "#model/cluster/etcd-version.ts";
 
 function argumentsFor(version: string, overrides: Partial<EtcdArgumentsOptions> = {}): string[] {
   const parsed = parseEtcdVersion(version);

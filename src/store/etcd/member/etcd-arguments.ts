@@ -8,7 +8,7 @@
 import { formatSocketAddress } from "#base/url-parts.ts";
 import type { PeerMember } from "#model/cluster/consensus.ts";
 import { electionTimers } from "#model/cluster/lease-timing.ts";
-import type { EtcdVersion } from "./etcd-version.ts";
+import type { EtcdVersion } from "#model/cluster/etcd-version.ts";
 import { type PeerListener, peerUrlOf } from "./peer-listener.ts";
 
 export const CLIENT_SOCKET_NAME = "localhost:2379";

@@ -20,7 +20,7 @@ import type { ProcessIdentity } from "#process/identity.ts";
 import { identitySchema } from "#process/identity-schema.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { REPAIR_HINT } from "./etcd-failure.ts";
-import { type EtcdVersion, formatEtcdVersion, isOlderMinor, parseEtcdVersion } from "./etcd-version.ts";
+import { type EtcdVersion, formatEtcdVersion, isOlderMinor, parseEtcdVersion } from "#model/cluster/etcd-version.ts";
 
 export type MemberPaths = ReturnType<typeof memberPathsIn>;
 

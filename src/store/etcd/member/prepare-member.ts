@@ -16,7 +16,8 @@ import type { EtcdEndpoint } from "../client/endpoint.ts";
 import { planEtcdArguments, planEtcdEnvironment } from "./etcd-arguments.ts";
 import { diagnoseMemberEnd, removedError } from "./etcd-failure.ts";
 import { createEtcdMaintenance } from "../client/etcd-maintenance.ts";
-import { type EtcdVersion, readEtcdVersion } from "./etcd-version.ts";
+import type { EtcdVersion } from "#model/cluster/etcd-version.ts";
+import { readEtcdVersion } from "./etcd-version.ts";
 import {
   checkLogPresent,
   checkNotDowngraded,

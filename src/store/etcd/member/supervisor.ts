@@ -5,7 +5,7 @@
 import { join } from "node:path";
 import { type EtcdEndpoint, unixEndpoint } from "../client/endpoint.ts";
 import { CLIENT_SOCKET_NAME } from "./etcd-arguments.ts";
-import { formatEtcdVersion } from "./etcd-version.ts";
+import { formatEtcdVersion } from "#model/cluster/etcd-version.ts";
 import { type KeepMemberOptions, keepMember, type KeptMember, type MemberState, notRunning } from "./keep-member.ts";
 import { type MemberOptions, prepareMember, type PreparedMember } from "./prepare-member.ts";
 

@@ -1,0 +1,57 @@
+/** Says which nodes may be servers, and why the etcd of a node rules it out. Pure. */
+import {
+  canJoin,
+  clusterVersionOf,
+  type EtcdVersion,
+  formatEtcdVersion,
+  parseEtcdVersion,
+} from "#model/cluster/etcd-version.ts";
+import type { Node } from "#model/cluster/node.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { VoterNode } from "./plan-voters.ts";
+
+type VotersView = Pick<StoreView, "nodes" | "serverParts" | "memberReports" | "policy" | "nodeKeys">;
+
+/** A removed node has left, also while lost VMs keep its record. Otherwise, its member would still get all data. */
+export function voterNodesOf(view: VotersView): readonly VoterNode[] {
+  const present = view.nodes().filter(({ removed }) => !removed);
+  const etcdProblemOf = createEtcdCheck(view);
+  return present.map((node) => {
+    const { id, alive, cordoned, server, peerUrl } = node;
+    const part = view.serverParts.get(id)?.value;
+    return {
+      id,
+      alive,
+      cordoned,
+      server,
+      peerUrl: isWilling(view, node) && etcdProblemOf(node) === undefined ? peerUrl : undefined,
+      etcdVersion: memberVersionOf(view, id) ?? parseEtcdVersion(node.etcdVersion ?? ""),
+      joinTimeMs: view.nodeKeys.get(id)?.joinTimeMs,
+      givenUpTimeMs: part?.invitation === undefined ? part?.changeTimeMs : undefined,
+    };
+  });
+}
+
+/** The returned function says why a node's etcd keeps it from becoming a server, or returns undefined. */
+export function createEtcdCheck(view: VotersView): (node: Node) => string | undefined {
+  const cluster = clusterVersionOf(Array.from(view.memberReports.keys(), (id) => memberVersionOf(view, id)));
+  return (node) => {
+    if (!isWilling(view, node) || node.server || memberVersionOf(view, node.id) !== undefined) return undefined;
+    if (node.etcdVersion === "") return "etcd is missing or too old";
+    const version = parseEtcdVersion(node.etcdVersion ?? "");
+    if (version === undefined || cluster === undefined || canJoin(version, cluster)) return undefined;
+    const { major, minor } = cluster;
+    return `etcd ${formatEtcdVersion(version)} is installed, but the cluster needs ${major}.${minor} or ${major}.${minor + 1}`;
+  };
+}
+
+function isWilling(view: VotersView, { id, peerUrl, removed }: Node): boolean {
+  return peerUrl !== undefined && !removed && view.policy(id)?.barredFromConsensus !== true;
+}
+
+/** A member that runs may be older than the program that is installed. Undefined: the node has none that has run. */
+function memberVersionOf({ memberReports, serverParts }: VotersView, nodeId: string): EtcdVersion | undefined {
+  const report = memberReports.get(nodeId);
+  const isCurrent = report !== undefined && report.memberId === serverParts.get(nodeId)?.value.invitation?.memberId;
+  return isCurrent ? parseEtcdVersion(report.version) : undefined;
+}

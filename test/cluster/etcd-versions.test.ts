@@ -1,0 +1,66 @@
+/** Nodes with two real versions of etcd, as on Debian 12 and 13. Their guests are simulated. */
+import assert from "node:assert/strict";
+import { writeFile } from "node:fs/promises";
+import { test } from "node:test";
+import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
+import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
+import { freePort } from "#test/support/free-port.ts";
+import { clientOf } from "#test/support/open-calls.ts";
+import { runCli, TestNode } from "#test/support/test-node.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+const OLD = process.env["BLIXARD_TEST_ETCD_3_4"] ?? assert.fail("Run this file with `npm test`.");
+const NEW = process.env["BLIXARD_TEST_ETCD_3_5"] ?? assert.fail("Run this file with `npm test`.");
+
+async function startCluster(cleanup: AsyncDisposableStack, programs: readonly string[]) {
+  const port = await freePort();
+  const tomlOf = (index: number, etcd: string): string =>
+    `${clusterNodeToml(`node-${index + 1}`, `127.0.0.${index + 1}:${port}`)}[store]\netcd_binary = "${etcd}"\n`;
+  const nodes: TestNode[] = [];
+  const nodeAt = (index: number): TestNode => nodes[index] ?? assert.fail();
+  for (const [index, etcd] of programs.entries()) {
+    nodes.push(cleanup.use(await TestNode.prepare({ toml: tomlOf(index, etcd) })));
+    await nodeAt(index).startDaemon(index === 0 ? [] : ["--join", await nodeAt(0).invite()]);
+  }
+  const client = await clientOf(nodeAt(0), ClusterService);
+  const status = () => client.getClusterStatus({});
+  return {
+    nodeAt,
+    status,
+    waitForTolerance: () => waitFor("three servers", async () => (await status()).toleratedLosses === 1),
+    async install(index: number, etcd: string) {
+      await nodeAt(index).endDaemon();
+      await writeFile(nodeAt(index).configFile, tomlOf(index, etcd));
+      await nodeAt(index).startDaemon();
+    },
+  };
+}
+
+test("nodes with an older etcd or none stay agents and say why, and become servers when they get a suitable one", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const cluster = await startCluster(cleanup, [NEW, OLD, "/missing/etcd"]);
+  const tooOld = /cannot become a server: etcd 3\.4\.\d+ is installed, but the cluster needs 3\.5 or 3\.6/;
+
+  const { stdout } = await cluster.nodeAt(0).cli(["cluster", "status"]);
+  assert.match(stdout, /no loss: three servers are needed, and some nodes lack a suitable etcd/);
+  assert.match(stdout, tooOld);
+  assert.match(stdout, /node-3 cannot become a server: etcd is missing or too old\. Install/);
+  assert.match((await cluster.nodeAt(0).cli(["node", "get", "node-2"])).stdout, tooOld);
+  const doctor = await runCli(["node", "doctor", "--data-dir", cluster.nodeAt(1).dataDirectory, "-o", "json"]);
+  assert.match(doctor.stdout, tooOld);
+  const removal = await cluster.nodeAt(0).cli(["cluster", "remove", "node-1"]);
+  assert.match(removal.stderr, /no other node can take its place/);
+  assert.equal((await cluster.status()).members.length, 1, "no node was invited");
+
+  await cluster.install(1, NEW);
+  await cluster.install(2, NEW);
+  await cluster.waitForTolerance();
+  assert.deepEqual((await cluster.status()).etcdProblems, {});
+});
+
+test("nodes with the next version of etcd become servers, and so do others with the old one after them", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const cluster = await startCluster(cleanup, [OLD, NEW, OLD]);
+  await cluster.waitForTolerance();
+  assert.deepEqual((await cluster.status()).etcdProblems, {});
+});
