@@ -5,7 +5,6 @@
  */
 import { vmDiskCopyDiffering, vmDiskCopyMissing, vmOlderDisks } from "#gen/telemetry/metrics.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
-import { flatMapInTurns } from "#base/turns.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import { recordsOf, toPlacementWrite } from "#store/writes/placement-write.ts";
 import { createDiskCopyPlanner, needsNextCopy, wantsDiskCopy } from "./plan-disk-copies.ts";
@@ -13,6 +12,7 @@ import {
   joinOutcomes,
   outcomeOfBatch,
   type PassOutcome,
+  planEach,
   type Reconciler,
   type ReconcilerOptions,
 } from "../loop/reconciler.ts";
@@ -42,10 +42,11 @@ export function createDiskCopyReconciler(options: ReconcilerOptions): Reconciler
       for (const gauge of gauges) gauge.clear();
       drainedVmIds.clear();
     },
-    async reconcile({ term, view, vmIds, turns }) {
+    async reconcile(pass) {
+      const { term, view, vmIds } = pass;
       for (const gauge of gauges) gauge.forgetDeleted(view());
       const plan = createDiskCopyPlanner(maximumVmsPerNode);
-      const plans = await flatMapInTurns(vmIds ?? [...view().intents.keys()], turns, (vmId) => {
+      const plans = await planEach(pass, vmIds ?? [...view().intents.keys()], (vmId) => {
         for (const gauge of gauges) gauge.follow(view(), vmId);
         if (needsNextCopy(view(), view().vm(vmId)?.placement)) drainedVmIds.add(vmId);
         else drainedVmIds.delete(vmId);

@@ -1,14 +1,13 @@
 /** Keeps the files of detached volumes on enough nodes, and lets the nodes delete the others. */
 import { volumeCopyMissing, volumeSize } from "#gen/telemetry/metrics.ts";
 import { hasSameContent } from "#base/same-content.ts";
-import { flatMapInTurns } from "#base/turns.ts";
 import { TRASH } from "#kinds/kind.ts";
 import { statusOfVolume, volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import { volumesOf } from "#model/vm/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { toVolumeWrite, versionedVolume } from "#store/writes/placement-write.ts";
 import type { GaugeCell, Telemetry } from "#telemetry/port.ts";
-import { outcomeOfBatch, type ReconcilePass, type Reconciler, type ReconcilerOptions } from "../loop/reconciler.ts";
+import { outcomeOfBatch, planEach, type ReconcilePass, type Reconciler, type ReconcilerOptions } from "../loop/reconciler.ts";
 import { placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type FreeSpace, planVolume } from "./plan-volumes.ts";
 
@@ -19,9 +18,9 @@ export function createVolumeReconciler({ placements, clock, telemetry }: Reconci
     kinds: [volumeKind.name],
     termEnded: gauges.clear,
     async reconcile(pass) {
-      const { term, view, turns } = pass;
+      const { term, view } = pass;
       let free: FreeSpace | undefined;
-      const writes = await flatMapInTurns([...scopeOf(pass, gauges.ids())], turns, (id) => {
+      const writes = await planEach(pass, [...scopeOf(pass, gauges.ids())], (id) => {
         const volume = view().objectById(volumeKind, id);
         gauges.follow(view(), id, volume);
         if (volume === undefined) return [];

@@ -8,7 +8,7 @@ import { createStoreTables } from "#store/cache/store-tables.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aCreateVm, anImage } from "#test/support/store-fixtures.ts";
-import { nothingDone, outcomeOf, type Reconciler } from "./reconciler.ts";
+import { nothingDone, outcomeOf, planEach, type Reconciler } from "./reconciler.ts";
 import { createControlLoop } from "./control-loop.ts";
 
 describe("a control loop", () => {
@@ -88,6 +88,27 @@ describe("a control loop", () => {
       [undefined, 2000, 2000, 1000, 2000],
     );
     assert.equal(new Set(scopes.slice(1, 4).flatMap((scope) => [...(scope ?? [])])).size, intents.size + 1);
+    over.abort();
+    await acting;
+  });
+
+  test("handles the other VMs if the plan for one fails, and reports that error", async () => {
+    let handled: readonly string[] = [];
+    const { clock, loop } = loopOver({
+      name: "planning",
+      async reconcile(pass) {
+        handled = await planEach(pass, ["first", "odd", "last"], (vmId) => {
+          if (vmId === "odd") throw new BlixardError("REQUEST_TOO_LARGE", "the record is too large");
+          return vmId;
+        });
+        return nothingDone;
+      },
+    });
+    const over = new AbortController();
+    const acting = loop.act(term(over.signal));
+    await clock.advance(50);
+    assert.deepEqual(handled, ["first", "last"]);
+    assert.equal(loop.passes()[0]?.lastError?.message, "the record is too large");
     over.abort();
     await acting;
   });

@@ -119,8 +119,11 @@ export function createControlLoop(options: ControlLoopOptions): ControlLoop {
     const scope = run.takeScope(cache.snapshot());
     if (scope.vmIds?.size === 0 && scope.objectIds?.size === 0 && !scope.nodesChanged) return nothingDone;
     const start = momentOf(clock);
+    const deferred: unknown[] = [];
+    const deferError = (error: unknown): void => void (deferred[0] ??= error);
     try {
-      const outcome = await reconciler.reconcile({ term, view: () => cache.snapshot(), turns, ...scope });
+      const outcome = await reconciler.reconcile({ term, view: () => cache.snapshot(), turns, deferError, ...scope });
+      if (deferred.length > 0) throw deferred[0];
       report(reconciler.name, start, outcome.changes, undefined);
       return outcome;
     } catch (error) {

@@ -1,7 +1,7 @@
 /** A reconciler makes one aspect of the actual state match the desired one. It is idempotent and only uses the view. */
 import type { Clock } from "#base/clock.ts";
 import type { LoopChanges } from "#model/cluster/loop-pass.ts";
-import type { Turns } from "#base/turns.ts";
+import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import type { PlacementRepository } from "#store/repositories/placement-repository.ts";
 import type { BatchOutcome } from "#store/writes/control-batch.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
@@ -74,6 +74,24 @@ export interface ReconcilePass {
   readonly objectIds?: ReadonlySet<string> | undefined;
   /** True if nodes may have changed. */
   readonly nodesChanged: boolean;
-  /** All reconcilers share one turn. End it between two of many objects, for example with `flatMapInTurns`. */
+  /** All reconcilers share one turn. End it between two of many objects, as `planEach` does. */
   readonly turns: Turns;
+  /** Lets the pass fail with this error after its other work. Default: it fails at once. */
+  readonly deferError?: (error: unknown) => void;
+}
+
+/** Plans many objects, in turns. An error about one of them does not keep the others from being planned and written. */
+export function planEach<T, R>(pass: ReconcilePass, items: Iterable<T>, plan: (item: T) => R | readonly R[]): Promise<R[]> {
+  return flatMapInTurns<T, R>(items, pass.turns, (item) => planOne(pass, () => plan(item)) ?? []);
+}
+
+/** Like `planEach`, for a caller that must not pause. Returns undefined if the plan has failed. */
+export function planOne<R>({ deferError }: ReconcilePass, plan: () => R): R | undefined {
+  try {
+    return plan();
+  } catch (error) {
+    if (deferError === undefined) throw error;
+    deferError(error);
+    return undefined;
+  }
 }

@@ -15,6 +15,7 @@ import {
   outcomeOf,
   outcomeOfBatch,
   type PassOutcome,
+  planOne,
   type Reconciler,
   type ReconcilerOptions,
 } from "../loop/reconciler.ts";
@@ -28,7 +29,8 @@ export function createDrainReconciler(options: ReconcilerOptions & { readonly no
   return {
     name: "drain",
     lookAgainAfterMs: () => (isWaiting ? RETRY_PERIOD_MS : undefined),
-    async reconcile({ term, view }) {
+    async reconcile(pass) {
+      const { term, view } = pass;
       const steps: PassOutcome[] = [];
       for (const nodeId of forgettable(view())) {
         const revision = await nodes.forget(term, nodeId);
@@ -40,13 +42,14 @@ export function createDrainReconciler(options: ReconcilerOptions & { readonly no
       const timeMs = clock.now();
       isWaiting = waitsForRetry(current, timeMs);
       const departures = planDrain(current, { timeMs, maximumVmsPerNode });
-      const writes = departures.map((departure) => {
+      const writes = departures.flatMap((departure) => {
         const isEviction = departure.kind === "eviction";
         const records = recordsOf(current, (isEviction ? departure : departure.planned).placement.vmId);
         const placement = isEviction
           ? { ...departure.placement, isLeaving: true }
           : traceMigration(telemetry, records.vm.value, departure.planned);
-        return { what: isEviction ? "drained" : "migrating", ...toPlacementWrite({ records, placement, timeMs }) };
+        const write = planOne(pass, () => toPlacementWrite({ records, placement, timeMs }));
+        return write === undefined ? [] : { what: isEviction ? "drained" : "migrating", ...write };
       });
       for (const [what, batch] of Map.groupBy(writes, (write) => write.what)) {
         steps.push(outcomeOfBatch(what, await placements.apply(term, batch)));

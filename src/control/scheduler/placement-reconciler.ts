@@ -18,14 +18,12 @@ import type { Clock } from "#base/clock.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LoopChanges } from "#model/cluster/loop-pass.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import { flatMapInTurns } from "#base/turns.ts";
 import { liveDisksOn, moveVm, newPlacement } from "#model/vm/move-vm.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmIntent, VmRequest, VmStatus } from "#model/vm/vm.ts";
 import { addPlacement } from "#model/vm/vm-history.ts";
-import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { compareAges } from "#store/cache/vm-index.ts";
 import { type PlacementWrite, recordsOf, toPlacementWrite, type VmRecords } from "#store/writes/placement-write.ts";
@@ -37,6 +35,9 @@ import {
   joinOutcomes,
   outcomeOf,
   type PassOutcome,
+  planEach,
+  planOne,
+  type ReconcilePass,
   type Reconciler,
   type ReconcilerOptions,
 } from "../loop/reconciler.ts";
@@ -78,20 +79,20 @@ export function createPlacementReconciler(options: ReconcilerOptions): Reconcile
   let examined: Examined | undefined;
 
   /** Writes some decisions. */
-  async function write(term: LeaderTerm, news: readonly Decided[]): Promise<PassOutcome> {
+  async function write(pass: ReconcilePass, news: readonly Decided[]): Promise<PassOutcome> {
     const startTimeMs = clock.now();
     const losses = reportLosses(telemetry, news);
     const attempts = news.map((decided) => beginAttempt(telemetry, decided, losses, startTimeMs));
     try {
-      const writes = attempts.map((attempt) => toPlacementWrite(attempt.write));
+      const writes = attempts.flatMap((attempt) => planOne(pass, () => toPlacementWrite(attempt.write)) ?? []);
       // If the transaction contains a single decision, it belongs to that decision's span.
       const only = attempts.length === 1 ? attempts[0]?.span.context : undefined;
-      const outcome = await telemetry.tracing.run(only, () => placements.apply(term, writes));
-      const stale = new Set(outcome.stale);
+      const outcome = await telemetry.tracing.run(only, () => placements.apply(pass.term, writes));
+      const applied = new Set(outcome.applied);
       for (const attempt of attempts) {
-        endAttempt(telemetry, attempt, stale.has(attempt.decided.decision.vmId), clock.now());
+        endAttempt(telemetry, attempt, !applied.has(attempt.decided.decision.vmId), clock.now());
       }
-      return outcomeOf(outcome.revision, countDecisions(news.filter(({ decision }) => !stale.has(decision.vmId))));
+      return outcomeOf(outcome.revision, countDecisions(news.filter(({ decision }) => applied.has(decision.vmId))));
     } catch (error) {
       for (const { span } of attempts) {
         span.setError(error);
@@ -111,14 +112,15 @@ export function createPlacementReconciler(options: ReconcilerOptions): Reconcile
       planner.forget();
       queue.clear();
     },
-    async reconcile({ term, view, vmIds, turns }) {
+    async reconcile(pass) {
+      const { view, vmIds, turns } = pass;
       termStartMs ??= clock.monotonicMs();
       const mayBeStarting = clock.monotonicMs() - termStartMs < START_GRACE_MS;
       const { roomRevision } = view();
       const isSame = examined?.roomRevision === roomRevision && examined.mayBeStarting === mayBeStarting;
       const scope = isSame ? vmIds : undefined;
       const moves = new Map(
-        await flatMapInTurns(view().nodesToLeave(), turns, (node) => planMoves(view(), node, mayBeStarting, scope)),
+        await planEach(pass, view().nodesToLeave(), (node) => planMoves(view(), node, mayBeStarting, scope)),
       );
       queue.show(view(), moves.size);
       const steps: PassOutcome[] = [];
@@ -140,12 +142,12 @@ export function createPlacementReconciler(options: ReconcilerOptions): Reconcile
         const mayHaveRun = view().backups.jobs.get(vm.value.restoreJobId ?? "")?.restore?.mayBeComplete === true;
         news.push({ ...candidate, decision, mayHaveRun, request: freshRequest(view(), vm.value, next, undefined) });
         if (news.length < DECISIONS_PER_WRITE) continue;
-        steps.push(await write(term, news));
+        steps.push(await write(pass, news));
         decisions += news.length;
         news = [];
         if (decisions >= MAXIMUM_DECISIONS_PER_PASS) return joinOutcomes(steps);
       }
-      if (news.length > 0) steps.push(await write(term, news));
+      if (news.length > 0) steps.push(await write(pass, news));
       examined = { roomRevision, mayBeStarting };
       queue.show(view(), 0);
       return joinOutcomes(steps);

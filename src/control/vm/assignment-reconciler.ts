@@ -1,11 +1,10 @@
 /** Keeps the placement and the assignments of each VM in line with requests and reports, by `plan-vm.ts`. */
 import type { TraceContext } from "#base/trace-context.ts";
-import { flatMapInTurns } from "#base/turns.ts";
 import { userOf, volumeKind } from "#kinds/volume.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import type { ControlWrite } from "#store/writes/control-batch.ts";
 import { type PlacementWrite, toPlacementWrite, toWithdrawal } from "#store/writes/placement-write.ts";
-import { outcomeOf, type ReconcilePass, type Reconciler, type ReconcilerOptions } from "../loop/reconciler.ts";
+import { outcomeOf, planEach, type ReconcilePass, type Reconciler, type ReconcilerOptions } from "../loop/reconciler.ts";
 import { planVm } from "./plan-vm.ts";
 
 export function createAssignmentReconciler({ placements, clock, telemetry }: ReconcilerOptions): Reconciler {
@@ -16,7 +15,7 @@ export function createAssignmentReconciler({ placements, clock, telemetry }: Rec
     waitingVmIds: ({ vmIdsWithTrash }) => vmIdsWithTrash,
     async reconcile(pass) {
       const writes: ControlWrite[] = [];
-      const plans = await flatMapInTurns(scopeOf(pass), pass.turns, (vmId) => {
+      const plans = await planEach(pass, scopeOf(pass), (vmId) => {
         const plan = planVm(pass.view(), vmId, clock.now());
         const write = plan === undefined ? toWithdrawal(pass.view(), vmId) : toPlacementWrite(plan);
         if (write === undefined || write.operations.length === 0) return [];
