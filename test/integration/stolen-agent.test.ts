@@ -217,6 +217,15 @@ test("it cannot put text into the firewall rules and tunnels of other nodes", as
   assert.equal(await register({}), "ok");
 });
 
+test("it cannot put text into the lists of servers and members", async (context) => {
+  const { controlPlane } = await stealAgent(context);
+  const register = (values: { apiAddress?: string; peerUrl?: string }) =>
+    outcomeOf(controlPlane.register(aRegistration({ id: "stolen", ...values }), false));
+  for (const values of [{ apiAddress: "some text" }, { peerUrl: "https://some text" }, { peerUrl: "10.0.0.9:7002" }])
+    assert.match(await register(values), /^INVALID_ARGUMENT/, JSON.stringify(values));
+  assert.equal(await register({ apiAddress: "[fd00::9]:7001", peerUrl: "https://[fd00::9]:7002" }), "ok");
+});
+
 test("it cannot prevent its removal by sending heartbeats", async (context) => {
   const { api, owner, controlPlane } = await stealAgent(context);
   const { leaseId } = await controlPlane.register(aRegistration({ id: "stolen" }), false);

@@ -14,6 +14,8 @@ import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid, parseVmReference } from "#model/names.ts";
 import { createTurnQueue } from "#base/turns.ts";
+import type { NodeRegistration } from "#model/cluster/node.ts";
+import { parseServerAddress } from "#trust/invitation.ts";
 import { diskCopyChangeMapping, migrationEndMapping, volumeChangeMapping } from "#wire/report-codec.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
 import { requireValidTunnel } from "#model/network/tunnel-endpoint.ts";
@@ -53,6 +55,7 @@ export function createControlPlaneHandler(ports: ControlPlanePorts): ServiceImpl
       checkNode(context, registration.id, "registration.id");
       const { fenced, ...node } = registrationMapping.fromWire(registration);
       if (node.tunnel !== undefined) requireValidTunnel(node.tunnel, "registration.tunnel");
+      requireValidAddresses(node);
       // Users and nodes would trust a node that calls itself a server.
       const server = node.server && isCalledByServer(context.values);
       const grant = await portOf(context, instanceId).register({ ...node, server }, fenced, Number(absenceMs));
@@ -206,4 +209,13 @@ function* toMessages(event: AssignmentEvent): Generator<AssignmentMessage> {
       }
     }
   }
+}
+
+/** Other nodes store these addresses in their files, and pass them to etcd. */
+function requireValidAddresses({ apiAddress, peerUrl }: Pick<NodeRegistration, "apiAddress" | "peerUrl">): void {
+  const hint = "Set node.bind and store.peer_bind to addresses that other nodes can reach.";
+  if (apiAddress !== undefined && parseServerAddress(apiAddress) === undefined)
+    throw invalid("registration.apiAddress", "the node's address is not of the form HOST:PORT", hint);
+  if (peerUrl !== undefined && parseServerAddress(/^https:\/\/(.+)$/.exec(peerUrl)?.[1] ?? "") === undefined)
+    throw invalid("registration.peerUrl", "the member's address is not of the form https://HOST:PORT", hint);
 }
