@@ -10,7 +10,7 @@ import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
 import { savedMachineMapping } from "#wire/template-codec.ts";
-import type { PeerConnections } from "./peer-connections.ts";
+import { type PeerConnections, peerTiming } from "./peer-connections.ts";
 import { acceptTunnels, formatGreeting, localEnd, readGreeting, type TunnelListener } from "./tunnel.ts";
 import { logPartMapping, logPieceMapping } from "./log-messages.ts";
 
@@ -46,7 +46,8 @@ export function createPeerNodes(peers: PeerConnections): PeerNodes {
     connect:
       (vmId, { toNodeId, toAddress }) =>
       async (channel) => {
-        const { encrypted } = peers.openTunnel({ id: toNodeId, address: toAddress }, GUEST_TUNNEL_PROTOCOL);
+        const target = { id: toNodeId, address: toAddress };
+        const { encrypted } = peers.openTunnel(target, GUEST_TUNNEL_PROTOCOL, peerTiming.longCallSilenceMs);
         encrypted.setKeepAlive(KEEP_ALIVE);
         encrypted.write(formatGreeting({ vmId, channel }));
         return encrypted;

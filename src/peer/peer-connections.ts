@@ -48,8 +48,11 @@ export interface PeerConnections {
    * they have no default deadline. No other node can take them over, so they wait longer for a busy peer.
    */
   transferClient<S extends DescService>(service: S, address: string): Client<S>;
-  /** Opens a separate connection for another protocol (ALPN). It may still be connecting; it closes if that fails. */
-  openTunnel(node: { readonly id: string; readonly address: string }, protocol: string): PeerTunnel;
+  /**
+   * Opens a separate connection for another protocol (ALPN). It may still be connecting; it closes if that fails.
+   * @param handshakeMs default `peerTiming.silenceMs`
+   */
+  openTunnel(node: { readonly id: string; readonly address: string }, protocol: string, handshakeMs?: number): PeerTunnel;
   close(): void;
 }
 
@@ -111,7 +114,7 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
       const session = transfers.getOrInsertComputed(address, () => openSession(address, peerTiming.longCallSilenceMs));
       return createNodeClient(service, transportOn(session, address));
     },
-    openTunnel({ id, address }, protocol) {
+    openTunnel({ id, address }, protocol, handshakeMs = peerTiming.silenceMs) {
       // Callers are event handlers, where an error about another node's address would end the daemon.
       const target = parseServerAddress(address);
       const raw = target ? connectTcp({ ...target, allowHalfOpen: true, noDelay: true }) : new Socket().destroy();
@@ -121,7 +124,7 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
       const encrypted = connect({ ...tlsOptions, socket: raw, ALPNProtocols: [protocol] });
       // Its user may begin to listen later, and a TLS socket can report several errors.
       encrypted.on("error", () => undefined);
-      limitHandshake(encrypted, peerTiming.silenceMs);
+      limitHandshake(encrypted, handshakeMs);
       encrypted.once("secureConnect", () => options.watch?.(encrypted, raw, material.authoritiesPem));
       return { encrypted, raw };
     },
