@@ -21,6 +21,7 @@ import { formatEtcdVersion } from "#model/cluster/etcd-version.ts";
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
 import { JAIL_TOOLS, type JailedProgram } from "#process/jail/jail.ts";
 import { readDeviceState } from "#process/jail/own-devices.ts";
+import { filesOfEntry } from "#process/jail/program-files.ts";
 import { hasAllIds } from "#process/jail/user-ids.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
 import { judgeProbe, runProbeGuest } from "#runtime/qemu/host/accelerator-probe.ts";
@@ -31,6 +32,7 @@ import { findUefiFirmware } from "#runtime/qemu/host/uefi-firmware.ts";
 import { measureFdatasync } from "#store/etcd/member/disk-probe.ts";
 import { readEtcdVersion } from "#store/etcd/member/etcd-version.ts";
 import { peerBindOf } from "../addresses/peer-listener.ts";
+import { guardianEntry } from "../guardian-program.ts";
 import type { DeviceState, HostFacts, KernelFeatureFact, Problem, ToolFact } from "./host-facts.ts";
 import { findOwnNode, hasNodeOfRoot, type OwnNode } from "./running-node.ts";
 
@@ -125,12 +127,19 @@ function probeTools({ config, tools, isRoot, signal }: ProbeHostOptions): Promis
   }
 
   return Promise.all([
+    toolFact("blixard", findOwnPrograms()),
     toolFact("qemu", withVersion(runtime.qemuBinary, qemuVersion)),
     ...(store.endpoints === undefined ? [toolFact("etcd", withVersion(store.etcdBinary, etcdVersion))] : []),
     ...(isRoot ? JAIL_TOOLS : ["setpriv"]).map((name) => toolFact(name, findPath(name))),
     ...Object.entries(optionalTools).map(([name, neededFor]) => toolFact(name, findPath(name), neededFor)),
     toolFact("ovmf", findFirmware(), "images that boot by UEFI"),
   ]);
+}
+
+/** Most of them run as users of their own, which a strict umask at the installation locks out. */
+async function findOwnPrograms(): Promise<ToolFact["found"]> {
+  filesOfEntry(guardianEntry());
+  return { path: dirname(guardianEntry()) };
 }
 
 async function toolFact(name: string, finding: Promise<ToolFact["found"]>, neededFor?: string): Promise<ToolFact> {

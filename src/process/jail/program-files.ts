@@ -54,7 +54,7 @@ export function filesOfEntry(entryPath: string): readonly string[] {
   const mode = statSync(entryPath, { throwIfNoEntry: false })?.mode ?? OTHERS_MAY_READ;
   if (process.getuid?.() === 0 && (mode & OTHERS_MAY_READ) === 0) {
     const installed = isSource ? sources.join(" ") : dirname(entryPath);
-    throw new BlixardError("TOOL_FAILED", `${entryPath} runs as a user of its own, which may not read it`, {
+    throw new BlixardError("TOOL_FAILED", `the users of the jail may not read ${entryPath}`, {
       hint: `Run \`chmod -R go+rX ${installed}\` on the node.`,
     });
   }
