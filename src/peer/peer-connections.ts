@@ -52,7 +52,11 @@ export interface PeerConnections {
    * Opens a separate connection for another protocol (ALPN). It may still be connecting; it closes if that fails.
    * @param handshakeMs default `peerTiming.silenceMs`
    */
-  openTunnel(node: { readonly id: string; readonly address: string }, protocol: string, handshakeMs?: number): PeerTunnel;
+  openTunnel(
+    node: { readonly id: string; readonly address: string },
+    protocol: string,
+    handshakeMs?: number,
+  ): PeerTunnel;
   close(): void;
 }
 

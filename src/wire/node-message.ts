@@ -19,6 +19,7 @@ interface ShownNode
   readonly allocated: NodeResources;
   readonly allocatedToStopped: NodeResources;
   readonly neverServer?: boolean;
+  readonly etcdProblem?: string;
 }
 
 const shownNodeToMessage = mapModel<ShownNode>().oneWayTo(NodeSchema, {

@@ -6,7 +6,9 @@ import { unpackFromDebian } from "./debian-release.ts";
 import type { Provision } from "./need.ts";
 
 export async function provideEtcdVersions(): Promise<Provision> {
-  return { environment: { BLIXARD_TEST_ETCD_3_4: await etcdOf("bookworm"), BLIXARD_TEST_ETCD_3_5: await etcdOf("trixie") } };
+  return {
+    environment: { BLIXARD_TEST_ETCD_3_4: await etcdOf("bookworm"), BLIXARD_TEST_ETCD_3_5: await etcdOf("trixie") },
+  };
 }
 
 async function etcdOf(release: string): Promise<string> {

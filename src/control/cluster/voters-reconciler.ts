@@ -12,13 +12,7 @@ import type { ServerRepository } from "#store/repositories/server-repository.ts"
 import { assignNodes, type NodeMember } from "#store/cache/node-members.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import {
-  planVoters,
-  type VoterChange,
-  type VoterLimits,
-  type VotersPlan,
-  type VotersSnapshot,
-} from "./plan-voters.ts";
+import { planVoters, type VoterChange, type VoterLimits, type VotersPlan, type VotersSnapshot } from "./plan-voters.ts";
 import { voterNodesOf } from "./voter-nodes.ts";
 import { joinOutcomes, nothingDone, outcomeOf, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
 

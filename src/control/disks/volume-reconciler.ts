@@ -7,7 +7,13 @@ import { volumesOf } from "#model/vm/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { toVolumeWrite, versionedVolume } from "#store/writes/placement-write.ts";
 import type { GaugeCell, Telemetry } from "#telemetry/port.ts";
-import { outcomeOfBatch, planEach, type ReconcilePass, type Reconciler, type ReconcilerOptions } from "../loop/reconciler.ts";
+import {
+  outcomeOfBatch,
+  planEach,
+  type ReconcilePass,
+  type Reconciler,
+  type ReconcilerOptions,
+} from "../loop/reconciler.ts";
 import { placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type FreeSpace, planVolume } from "./plan-volumes.ts";
 

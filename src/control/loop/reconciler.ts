@@ -81,7 +81,11 @@ export interface ReconcilePass {
 }
 
 /** Plans many objects, in turns. An error about one of them does not keep the others from being planned and written. */
-export function planEach<T, R>(pass: ReconcilePass, items: Iterable<T>, plan: (item: T) => R | readonly R[]): Promise<R[]> {
+export function planEach<T, R>(
+  pass: ReconcilePass,
+  items: Iterable<T>,
+  plan: (item: T) => R | readonly R[],
+): Promise<R[]> {
   return flatMapInTurns<T, R>(items, pass.turns, (item) => planOne(pass, () => plan(item)) ?? []);
 }
 

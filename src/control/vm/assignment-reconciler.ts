@@ -4,7 +4,13 @@ import { userOf, volumeKind } from "#kinds/volume.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import type { ControlWrite } from "#store/writes/control-batch.ts";
 import { type PlacementWrite, toPlacementWrite, toWithdrawal } from "#store/writes/placement-write.ts";
-import { outcomeOf, planEach, type ReconcilePass, type Reconciler, type ReconcilerOptions } from "../loop/reconciler.ts";
+import {
+  outcomeOf,
+  planEach,
+  type ReconcilePass,
+  type Reconciler,
+  type ReconcilerOptions,
+} from "../loop/reconciler.ts";
 import { planVm } from "./plan-vm.ts";
 
 export function createAssignmentReconciler({ placements, clock, telemetry }: ReconcilerOptions): Reconciler {

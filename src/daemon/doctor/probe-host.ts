@@ -244,7 +244,10 @@ async function probePorts(config: Config, own: OwnNode | undefined): Promise<Hos
   const wanted = [
     ["node.bind", config.node.bind],
     ["store.peer_bind", peerBindOf(config)],
-    ["observability.metrics.http_server.bind", own === undefined && httpServer.enabled ? httpServer.bind : own?.metricsBind],
+    [
+      "observability.metrics.http_server.bind",
+      own === undefined && httpServer.enabled ? httpServer.bind : own?.metricsBind,
+    ],
   ] as const;
   // All stay open until the end, so that two keys with the same port are noticed.
   await using servers = new AsyncDisposableStack();

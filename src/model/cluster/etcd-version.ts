@@ -39,4 +39,3 @@ export function canJoin(version: EtcdVersion | undefined, cluster: EtcdVersion |
 }
 
 export const ETCD_FIX = "Install a suitable etcd or set store.etcd_binary, and restart the node.";
-
