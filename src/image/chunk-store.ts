@@ -31,11 +31,11 @@ export async function putChunk(folder: ImageFolder, sha256: string, data: Uint8A
   return found === undefined ? "added" : "replaced";
 }
 
-/** Does not check its content. */
-export async function hasChunk(folder: ImageFolder, sha256: string): Promise<boolean> {
+/** Checks its size, but not its content. */
+export async function hasChunk(folder: ImageFolder, sha256: string, sizeBytes: number): Promise<boolean> {
   if (!isSha256(sha256)) return false;
   const facts = await unlessMissing(stat(pathIn(folder, "chunks", sha256))).catch(throwStorageError);
-  return facts?.isFile() === true;
+  return facts?.isFile() === true && facts.size === sizeBytes;
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Assembles files for hypervisors from chunks: `files/<sha256>`. Each file was checked before it got its name. */
 import { createHash, hash } from "node:crypto";
-import { link, readFile, rm, stat } from "node:fs/promises";
+import { link, open, readFile, rm, stat } from "node:fs/promises";
 import type { FileHandle } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
 import { unlessMissing } from "#base/system-error.ts";
@@ -13,22 +13,39 @@ import { isUnchanged, markUnchanged } from "#process/unchanged-file.ts";
 import { type ImageFolder, pathIn } from "./image-folder.ts";
 import { chunksOf, isSha256 } from "./manifest.ts";
 
-/** Returns whether the file exists with this size. Its content was checked when it was created. */
+/** Returns whether the file exists, and nothing has written to it since its content was checked. */
 export async function hasFile(folder: ImageFolder, file: ImageFile): Promise<boolean> {
   const path = pathIn(folder, "files", file.sha256);
   const facts = await unlessMissing(stat(path)).catch(throwStorageError);
-  if (facts?.size !== file.sizeBytes) return false;
-  if (file.role === "memory" && file.chunkSha256.length > 1) return isUnchanged(facts);
+  if (facts?.size !== file.sizeBytes || !isUnchanged(facts)) return false;
   if (file.role !== "devices") return true;
   // It is small, and a guest would continue with damaged devices.
   const content = await unlessMissing(readFile(path)).catch(throwStorageError);
   return content !== undefined && hash("sha256", content) === file.sha256;
 }
 
+/** Returns whether the file has the right content, and then marks it. It may only have been touched or copied. */
+export async function confirmFile(folder: ImageFolder, { sha256 }: ImageFile, signal: AbortSignal): Promise<boolean> {
+  if (!isSha256(sha256)) return false;
+  try {
+    await using handle = await open(pathIn(folder, "files", sha256), "r");
+    const sum = createHash("sha256");
+    for await (const piece of handle.createReadStream({ autoClose: false, signal })) sum.update(piece as Buffer);
+    if (sum.digest("hex") !== sha256) return false;
+    await markUnchanged(handle);
+    return true;
+  } catch {
+    // A file that cannot be read is replaced like a missing one.
+    signal.throwIfAborted();
+    return false;
+  }
+}
+
 /** @throws BlixardError IMAGE_CORRUPT, DISK_FULL, DATA_DIRECTORY_UNUSABLE; the reason of `signal` */
 export async function assembleFile(folder: ImageFolder, file: ImageFile, signal: AbortSignal): Promise<void> {
   if (!isSha256(file.sha256)) throw mismatch(file);
-  if (!(await linkOnlyChunk(folder, file))) await joinChunks(folder, file, signal);
+  const isLinked = (await linkOnlyChunk(folder, file)) && (await confirmFile(folder, file, signal));
+  if (!isLinked) await joinChunks(folder, file, signal);
   await syncDirectory(pathIn(folder, "files"));
 }
 
@@ -53,7 +70,7 @@ async function joinChunks(folder: ImageFolder, file: ImageFile, signal: AbortSig
     }
     await handle.truncate(file.sizeBytes);
     if (sum.digest("hex") !== file.sha256) throw mismatch(file);
-    if (file.role === "memory") await markUnchanged(handle);
+    await markUnchanged(handle);
   });
 }
 

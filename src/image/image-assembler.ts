@@ -6,8 +6,9 @@ import type { ImageFile, ImageManifest } from "#model/image/image.ts";
 import { succeeds } from "#base/waiting.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { hasChunk, putChunk, readChunk } from "./chunk-store.ts";
-import { assembleFile, hasFile } from "./file-store.ts";
+import { assembleFile, confirmFile, hasFile } from "./file-store.ts";
 import { type ImageFolder, makeFolders, pathIn } from "./image-folder.ts";
+import { chunksOf } from "./manifest.ts";
 import { createSharedWork } from "./shared-work.ts";
 
 /** "hit": all files existed. Concurrent calls share the work. @throws BlixardError IMAGE_CORRUPT, DISK_FULL */
@@ -42,6 +43,7 @@ export function createImageAssembler(folder: ImageFolder): AssembleImage {
 
 async function provideFile(folder: ImageFolder, file: ImageFile, signal: AbortSignal): Promise<void> {
   await makeFolders(folder);
+  if (await confirmFile(folder, file, signal)) return;
   await fetchChunks(folder, file, signal);
   try {
     await assembleFile(folder, file, signal);
@@ -57,9 +59,10 @@ async function provideFile(folder: ImageFolder, file: ImageFile, signal: AbortSi
 export async function fetchChunks(folder: ImageFolder, file: ImageFile, signal: AbortSignal, isUsable = hasChunk) {
   const { fetchChunk } = folder;
   if (fetchChunk === undefined) return;
-  await forEachConcurrently(new Set(file.chunkSha256), CONCURRENT_FETCHES, async (sha256) => {
+  const sizes = new Map(chunksOf(file).map(({ sha256, sizeBytes }) => [sha256, sizeBytes]));
+  await forEachConcurrently(sizes, CONCURRENT_FETCHES, async ([sha256, sizeBytes]) => {
     signal.throwIfAborted();
-    if (!(await isUsable(folder, sha256))) await putChunk(folder, sha256, await fetchChunk(sha256, signal));
+    if (!(await isUsable(folder, sha256, sizeBytes))) await putChunk(folder, sha256, await fetchChunk(sha256, signal));
   });
   await syncDirectory(pathIn(folder, "chunks"));
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { chmod, open, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
+import { chmod, open, readdir, readFile, rm, stat, truncate, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { imageImportDuration, imageMaterializationDuration, imageStorageUsage } from "#gen/telemetry/metrics.ts";
@@ -148,6 +148,37 @@ test("an incomplete file is created again", async (context) => {
   await fixture.images.materialize(manifest, never);
   assert.deepEqual(await readFile(kernelPath), kernel);
 });
+
+for (const sizeBytes of [4096, 2 * CHUNK_SIZE_BYTES]) {
+  test(`a file of ${sizeBytes} bytes is created again if it was overwritten, and stays if it was only touched`, async (context) => {
+    const kernel = aKernel(sizeBytes);
+    const fixture = await startImageStore(context, { fetchChunk: async () => kernel });
+    const manifest = await importImage(fixture, { kernel });
+    const { kernelPath = "" } = await fixture.images.materialize(manifest, never);
+    const { ino } = await stat(kernelPath);
+    await utimes(kernelPath, 1, 1);
+    await fixture.images.materialize(manifest, never);
+    assert.equal((await stat(kernelPath)).ino, ino);
+    await chmod(kernelPath, 0o600);
+    await writeFile(kernelPath, "damage", { flag: "r+" });
+    await fixture.images.materialize(manifest, never);
+    assert.equal(sha256(await readFile(kernelPath)), sha256(kernel));
+  });
+}
+
+for (const part of ["chunks", "manifests"]) {
+  test(`truncated ${part} do not count as a server's copy of an image`, async (context) => {
+    const kernel = aKernel(4096);
+    const fixture = await startImageStore(context, { fetchChunk: async () => kernel });
+    const manifest = await importImage(fixture, { kernel });
+    const path = join(fixture.directory, part, ...(await readdir(join(fixture.directory, part))));
+    await chmod(path, 0o600);
+    await truncate(path, 10);
+    await fixture.images.replicate(manifest, never);
+    assert.deepEqual(await fixture.images.readChunk(sha256(kernel)), kernel);
+    assert.equal((await fixture.images.keptManifests()).length, 1);
+  });
+}
 
 test("the memory of a template is created again if something has written to it", async (context) => {
   const fixture = await startImageStore(context);

@@ -3,11 +3,10 @@
  * which images exist, but it can be lost, or restored from an older backup. Images with a copy here are not removed
  * because the store does not know them, and can be registered again.
  */
-import { access, readdir, readFile, rm } from "node:fs/promises";
+import { readdir, readFile, rm } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { unlessMissing } from "#base/system-error.ts";
 import type { ImageManifest, ImageReference } from "#model/image/image.ts";
-import { succeeds } from "#base/waiting.ts";
 import { qualifiedName } from "#model/project.ts";
 import { createSharedFile, syncDirectory } from "#process/durable-file.ts";
 import { type ImageFolder, pathIn } from "./image-folder.ts";
@@ -44,10 +43,10 @@ export async function listKeptManifests(folder: ImageFolder): Promise<KeptList> 
   return { manifests, damaged };
 }
 
-/** Does nothing if the copy exists. @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE */
+/** Does nothing if an intact copy exists. @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE */
 export async function keepManifest(folder: ImageFolder, manifest: ImageManifest): Promise<void> {
   const path = pathIn(folder, "manifests", `${keyOfImage(manifest)}.json`);
-  if (await succeeds(access(path))) return;
+  if (parse(await readFile(path, "utf8").catch(() => "")) !== undefined) return;
   await createSharedFile(folder, path, (file) => file.writeFile(JSON.stringify(manifest)));
   await syncDirectory(dirname(path));
 }

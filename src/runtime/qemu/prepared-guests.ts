@@ -154,7 +154,7 @@ async function chooseImage(
   const offered = planBootMachine(host, { machineType, cpu: spec.cpu, commonCpu, hasBaggage: false });
   const key = planPreparedGuest({ image, spec, host, offered, warmStart });
   if (key === undefined) return { image };
-  const found = await store.find(key, host);
+  const found = await store.find(key, host, { hasDisk: disk !== undefined });
   if (found === undefined) return { image, missing: key };
   if (disk !== undefined) {
     await mkdir(root, { recursive: true, mode: 0o700 });

@@ -22,7 +22,7 @@ interface FoundGuest extends Suspension {
 
 export interface PreparedGuestStore {
   /** Undefined if there is none, if its state was changed, or if it cannot continue on this machine. */
-  find(key: string, host: MachineHost): Promise<FoundGuest | undefined>;
+  find(key: string, host: MachineHost, image: { readonly hasDisk: boolean }): Promise<FoundGuest | undefined>;
   /** Takes the files. Those that were not used for the longest time make room for them. */
   keep(key: string, saved: TemplateFiles): Promise<void>;
 }
@@ -40,13 +40,14 @@ export function createPreparedGuestStore(directory: string, clock: Clock): Prepa
   }
 
   return {
-    async find(key, host) {
+    async find(key, host, { hasDisk }) {
       const folder = join(directory, key);
       const description = join(folder, DESCRIPTION);
       const guest = await readDescription(description);
       if (guest === undefined || findDifferences(guest.machine, host).length > 0) return undefined;
       const pathOf = (role: string): string => join(folder, role);
       if (!(await isIntact(pathOf("memory"))) || !(await isIntact(pathOf("devices")))) return undefined;
+      if (hasDisk && !(await isIntact(pathOf("disk")))) return undefined;
       const now = new Date(clock.now());
       await utimes(description, now, now);
       return { ...guest, memoryPath: pathOf("memory"), devicesPath: pathOf("devices"), diskPath: pathOf("disk") };
