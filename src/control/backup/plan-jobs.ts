@@ -138,9 +138,17 @@ export function planExpiredBackups(view: KindView, { metadata }: ObjectOf<Backup
     // A backup that waits for its test must not displace one that is known to be good.
     const settled = backupsOfPolicy(view, policy).own.filter(({ id }) => !inUse.has(id));
     return [...Map.groupBy(settled, ({ vmId }) => vmId).values()].flatMap((backups) =>
-      planExpiry(backups.map(retained), retentionOf(policy.spec), policy.spec.timeZone),
+      planExpiry(
+        backups.map((backup) => ({ ...retained(backup), volumes: existingVolumes(view, backup) })),
+        retentionOf(policy.spec),
+        policy.spec.timeZone,
+      ),
     );
   });
+}
+
+function existingVolumes(view: KindView, { project, disks }: Backup): readonly string[] {
+  return disks.map(({ name }) => name).filter((name) => view.object(volumeKind, project, name) !== undefined);
 }
 
 function retained({ id, time, dataCheck, bootCheck }: Backup): RetainedBackup {

@@ -14,6 +14,8 @@ export interface RetainedBackup {
   readonly timeMs: number;
   /** Result of a test of its restore. Undefined: there was none. */
   readonly verified?: "passed" | "failed" | undefined;
+  /** Names of its volumes that still exist. Each keeps its newest good backup, also after it has left the VM. */
+  readonly volumes?: readonly string[];
 }
 
 const RULES = ["last", "hourly", "daily", "weekly", "monthly"] as const;
@@ -35,6 +37,8 @@ export function planExpiry(backups: readonly RetainedBackup[], retention: Retent
   if (good.length === 0 || RULES.every((rule) => retention[rule] === 0)) return [];
   const lastTested = good.find(({ verified }) => verified === "passed");
   const kept = new Set([sorted[0], good[0], lastTested]);
+  for (const name of new Set(good.flatMap(({ volumes = [] }) => volumes)))
+    kept.add(good.find(({ volumes }) => volumes?.includes(name)));
   const localTimeMs = localTimeIn(timeZone);
   for (const rule of RULES) {
     const periods = Map.groupBy(good, ({ id, timeMs }) => (rule === "last" ? id : periodOf(rule, localTimeMs(timeMs))));

@@ -13,7 +13,7 @@ import { putRecord } from "#store/writes/transaction-parts.ts";
 import type { Request } from "../workload/calls.ts";
 import { targetSpecOf } from "../workload/object-operations.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
-import { addTarget } from "./backup-steps.ts";
+import { addTarget, MINUTE_MS } from "./backup-steps.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
 /** A file declares the VM `db` with the volume `pgdata`. The guest has written more since their backup. */
@@ -81,6 +81,21 @@ scenario(
     assert.ok((scene.foundOn("pgdata-old") ?? 0) > backedUp);
   },
 );
+
+scenario("a policy keeps the last backup of a detached volume until the volume is deleted", async (scene) => {
+  const { stored, addPolicy } = await addTarget(scene);
+  const countWithVolume = () => [...stored.values()].filter(({ contents }) => contents.has("pgdata")).length;
+  await scene.volumes.createVolume({ name: "pgdata", spec: { sizeBytes: BigInt(MEBIBYTE) } });
+  await scene.createVm("db", { ...WITH_DISK, volumes: ["pgdata"] });
+  await addPolicy({ keepLast: 1 });
+  await scene.until("a backup", () => stored.size > 0);
+  await scene.pass(5_000);
+  await scene.vms.updateVm({ vm: "db", removedVolumes: ["pgdata"] });
+  await scene.pass(3 * MINUTE_MS);
+  assert.equal(countWithVolume(), 1);
+  await scene.volumes.deleteVolume({ name: "pgdata" });
+  await scene.until("its expiry", () => countWithVolume() === 0);
+});
 
 scenario("a restore replaces neither an attached volume nor a protected one", async (scene) => {
   const { restore, detach } = await withDatabase(scene);
