@@ -5,7 +5,7 @@
  * It knows nothing about VMs, the store or schedules: callers pass parts to read, and settings as text.
  *
  * Every method may throw BlixardError BACKUP_TARGET_UNAVAILABLE (also if it is too slow), BACKUP_TARGET_REFUSED,
- * BACKUP_TARGET_TAKEN, BACKUP_TARGET_FULL, BACKUP_KEY_WRONG, BACKUP_TOO_NEW, and the reason of its signal.
+ * BACKUP_TARGET_TAKEN, BACKUP_TARGET_FULL, BACKUP_KEY_WRONG, BACKUP_TOO_NEW, BACKUP_ARCHIVED, and the reason of its signal.
  */
 import type {
   BackupDescription,
@@ -62,7 +62,7 @@ export interface ArchiveProgress {
 
 export interface BackupList {
   readonly backups: readonly BackupSummary[];
-  /** Damaged, or of a newer release. */
+  /** Damaged, archived, or of a newer release. */
   readonly unreadable: readonly { readonly id: string; readonly reason: string }[];
 }
 

@@ -61,7 +61,7 @@ describe("a target in a folder", () => {
     const first = await write("one", "a 0 a b");
     assert.equal((await filesIn(join(root, "chunks"))).length, 3, "two chunks and their list");
     assert.equal(first.dataBytes, 3 * CHUNK_BYTES);
-    assert.ok(first.addedBytes < 10_000);
+    assert.ok(first.addedBytes < 10_000 + 3 * 1024, "each has up to 1 KiB of padding");
     assert.equal((await write("two", "a 0 a b")).addedBytes, 0);
   });
 
@@ -109,6 +109,7 @@ describe("a target in a folder", () => {
     const { write, assertContent } = await prepareScene(context, async () => ({ ...encrypted, key: undefined }));
     await write("one", "a 0 b");
     await assertContent("one", "a 0 b");
+    assert.equal((await write("two", "a 0 b")).addedBytes, 0);
     await assert.rejects(archive.list(encrypted, call), /is not encrypted, but a key was given/);
   });
 
@@ -197,6 +198,20 @@ describe("a damaged target", () => {
     });
   }
 
+  it("is repaired by one check and one backup, however many chunks and parts are damaged", async (context) => {
+    const { folder, target, write, pathOf } = await aScene(context);
+    const [many, last] = ["a b c d e f g h i j", "k"];
+    const request = await aRequest(folder, "one", chunksOf(many));
+    const more = (await aRequest(folder, "more", chunksOf(last))).parts.map((part) => ({ ...part, name: "data/more" }));
+    const { parts } = await archive.write(target, { ...request, parts: [...request.parts, ...more] }, call);
+    const verify = () =>
+      archive.restore(target, { id: "one", parts: parts.map(({ name }) => ({ name, to: { kind: "nowhere" } })) }, call);
+    for (const word of [...many.split(" "), last]) await writeFile(pathOf(word), "damage", { flag: "r+" });
+    await assert.rejects(verify, { code: "BACKUP_DAMAGED" });
+    await write("two", `${many} ${last}`);
+    await verify();
+  });
+
   it("notices a wrong chunk without encryption too", async (context) => {
     const root = await temporaryFolder(context);
     const { write, assertContent } = await prepareScene(context, async () => ({
@@ -265,7 +280,7 @@ describe("a target that misbehaves", () => {
 
   it("fails a backup if it is unmounted halfway, and does not fill the mount point", async (context) => {
     const { root, write } = await aScene(context);
-    const hold = holdAt("sizeOf", "chunks/");
+    const hold = holdAt("stat", "chunks/");
     const writing = write("one", "a", interceptedArchive(hold.intercept));
     await hold.reached;
     await rename(root, `${root}-away`);

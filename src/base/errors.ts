@@ -91,6 +91,8 @@ export const errorCodes = {
    * This is not `BACKUP_DAMAGED`, which makes a backup expire: a user can replace the image or a volume of a restore.
    */
   BACKUP_DOES_NOT_FIT: user("FAILED_PRECONDITION"),
+  /** The bucket has the data, but must restore it before it can be read. It does not make a backup expire either. */
+  BACKUP_ARCHIVED: operator("FAILED_PRECONDITION"),
   BACKUP_TOO_NEW: operator("FAILED_PRECONDITION"),
   BACKUP_INTERRUPTED: system("ABORTED"),
   BACKUP_KEY_WRONG: user("FAILED_PRECONDITION"),

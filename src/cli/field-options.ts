@@ -50,7 +50,7 @@ export function fieldOption(field: Field, description = describeField(field)): O
   }
 }
 
-const MAXIMUM_SECRET_BYTES = 4096;
+const MAXIMUM_SECRET_BYTES = 8192;
 
 /**
  * A line of printable ASCII without its line break, as `${file:PATH}` gives it in a file for `apply`. Other content

@@ -8,7 +8,7 @@ import {
 } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { Secret } from "#base/secret.ts";
 import type { Right } from "#model/access/principal.ts";
-import { MINIMUM_KEY_BYTES, type TargetAccess } from "#model/backup/archive.ts";
+import { MINIMUM_KEY_BYTES, s3Addressings, sseAlgorithms, type TargetAccess } from "#model/backup/archive.ts";
 import { reaches } from "#model/backup/endpoint-reach.ts";
 import { invalid } from "#model/names.ts";
 import { choiceField, flagField, textField } from "#model/vm/vm-field-kinds.ts";
@@ -16,7 +16,17 @@ import { minuteText, newest } from "./backup-view.ts";
 import { defineKind, type Kind } from "./kind.ts";
 
 const S3_URL = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/([\w./-]*))?$/;
-const CONNECTION = ["s3Endpoint", "reach", "region", "accessKeyId", "secretAccessKey"] as const;
+const CONNECTION = [
+  "s3Endpoint",
+  "s3Addressing",
+  "reach",
+  "region",
+  "accessKeyId",
+  "secretAccessKey",
+  "sessionToken",
+  "sse",
+  "sseKmsKeyId",
+] as const;
 const RIGHTS_OF_REACH: Readonly<Record<string, readonly Right[]>> = {
   private: ["private-ranges"],
   nodes: ["private-ranges", "nodes"],
@@ -62,6 +72,13 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
       maximumLength: 256,
       expectation: "an address such as https://s3.example.com",
     }),
+    s3Addressing: choiceField({
+      title: "S3 addressing",
+      summary: "Where requests name the bucket: in the path, or in the host name (virtual-hosted style)",
+      otherwise: "path with an S3 endpoint, and virtual at Amazon",
+      choices: s3Addressings,
+      default: undefined,
+    }),
     reach: choiceField({
       title: "Reach",
       summary:
@@ -90,10 +107,31 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
       summary: "The secret access key for S3. `create` also takes it from AWS_SECRET_ACCESS_KEY",
       isFromFile: true,
     }),
+    sessionToken: textField({
+      ...credential,
+      maximumLength: 8192,
+      title: "Session token",
+      summary: "The session token of temporary credentials for S3. `create` also takes it from AWS_SESSION_TOKEN",
+      isFromFile: true,
+    }),
+    sse: choiceField({
+      title: "Server-side encryption",
+      summary: "How the S3 server encrypts new objects: with its own keys (SSE-S3), or with a KMS key (SSE-KMS)",
+      otherwise: "the bucket's setting",
+      choices: sseAlgorithms,
+      default: undefined,
+    }),
+    sseKmsKeyId: textField({
+      ...credential,
+      maximumLength: 512,
+      title: "KMS key",
+      summary: "ID, alias or ARN of the key for server-side encryption with aws:kms",
+      placeholder: "ID",
+    }),
   },
   required: ["url"],
   changeable: CONNECTION,
-  secret: ["key", "accessKeyId", "secretAccessKey"],
+  secret: ["key", "accessKeyId", "secretAccessKey", "sessionToken"],
   fromEnvironment: (spec, environment) =>
     spec.url.startsWith("s3:")
       ? {
@@ -102,6 +140,7 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
           region: spec.region || environment["AWS_REGION"] || environment["AWS_DEFAULT_REGION"] || "",
           accessKeyId: spec.accessKeyId || environment["AWS_ACCESS_KEY_ID"] || "",
           secretAccessKey: spec.secretAccessKey || environment["AWS_SECRET_ACCESS_KEY"] || "",
+          sessionToken: spec.sessionToken || sessionTokenIn(environment, spec.accessKeyId),
         }
       : spec,
   normalize(spec) {
@@ -112,11 +151,15 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     return { ...spec, url };
   },
   // Nodes open the folder with their own permissions, and connect from inside their network.
-  powers: ({ url, s3Endpoint, reach }) => [
-    ...(url.startsWith("/") ? [{ right: "backup-targets", field: "spec.url", value: url } as const] : []),
-    ...(s3Endpoint === "" ? [] : [{ right: "backup-targets", field: "spec.s3Endpoint", value: s3Endpoint } as const]),
-    ...(RIGHTS_OF_REACH[reach] ?? []).map((right) => ({ right, field: "spec.reach", value: s3Endpoint })),
-  ],
+  powers({ url, s3Endpoint, s3Addressing, reach }) {
+    // The other addressing leads to another host, so it needs the rights again.
+    const value = s3Addressing === "virtual" ? s3Endpoint.replace("//", `//${S3_URL.exec(url)?.[1]}.`) : s3Endpoint;
+    return [
+      ...(url.startsWith("/") ? [{ right: "backup-targets", field: "spec.url", value: url } as const] : []),
+      ...(s3Endpoint === "" ? [] : [{ right: "backup-targets", field: "spec.s3Endpoint", value } as const]),
+      ...(RIGHTS_OF_REACH[reach] ?? []).map((right) => ({ right, field: "spec.reach", value })),
+    ];
+  },
   // Each can lead to another place, or make all backups fail.
   weakensBackups: (before, after) => CONNECTION.find((name) => before[name] !== after[name]),
   status({ metadata }, { backups }) {
@@ -150,12 +193,22 @@ export function accessOf(spec: BackupTargetSpec, project: string): TargetAccess 
             bucket,
             prefix,
             endpoint: spec.s3Endpoint || undefined,
+            addressing: s3Addressings.find((addressing) => addressing === spec.s3Addressing),
             reach: reaches.find((reach) => reach === spec.reach),
             region: spec.region || undefined,
             accessKeyId: spec.accessKeyId,
             secretAccessKey: new Secret(spec.secretAccessKey),
+            sessionToken: spec.sessionToken === "" ? undefined : new Secret(spec.sessionToken),
+            sse: sseAlgorithms.find((algorithm) => algorithm === spec.sse),
+            sseKmsKeyId: spec.sseKmsKeyId || undefined,
           },
   };
+}
+
+/** A token belongs to one access key, so the shell's token is not added to another key. */
+function sessionTokenIn(environment: Readonly<Record<string, string | undefined>>, accessKeyId: string): string {
+  const { AWS_ACCESS_KEY_ID = accessKeyId, AWS_SESSION_TOKEN = "" } = environment;
+  return accessKeyId === "" || accessKeyId === AWS_ACCESS_KEY_ID ? AWS_SESSION_TOKEN : "";
 }
 
 /** Returns the key in base64. */
@@ -191,7 +244,8 @@ function checkFolder(spec: BackupTargetSpec): void {
 }
 
 /** The errors do not repeat addresses, because people write passwords into them. */
-function checkBucket({ url, s3Endpoint, accessKeyId, secretAccessKey }: BackupTargetSpec): void {
+function checkBucket(spec: BackupTargetSpec): void {
+  const { url, s3Endpoint, accessKeyId, secretAccessKey } = spec;
   const [, bucket, prefix] = S3_URL.exec(url) ?? [];
   if (bucket === undefined || (prefix !== undefined && !hasPlainParts(prefix))) {
     const hint = "Write s3://BUCKET/PREFIX, or the absolute path of a folder on the nodes, such as /mnt/backups.";
@@ -201,6 +255,21 @@ function checkBucket({ url, s3Endpoint, accessKeyId, secretAccessKey }: BackupTa
     const hint = "Write it like https://s3.example.com, without a user or a password.";
     throw invalid("spec.s3Endpoint", "this is not the address of a server", hint);
   }
+  // The client would use the path in these cases, and not say so.
+  const { hostname = "", protocol = "https:" } = URL.parse(s3Endpoint) ?? {};
+  if (
+    spec.s3Addressing === "virtual" &&
+    (/^[\d.]+$|^\[/.test(hostname) || (protocol === "https:" && bucket.includes(".")))
+  ) {
+    const hint = "The endpoint must have a name, not an IP address. With HTTPS, the bucket's name must have no dots.";
+    throw invalid("spec.s3Addressing", "the bucket cannot be part of the host name", hint);
+  }
+  if (spec.sseKmsKeyId !== "" && spec.sse !== "aws:kms")
+    throw invalid(
+      "spec.sseKmsKeyId",
+      "only the encryption aws:kms has a KMS key",
+      "Add `--sse aws:kms`, or leave out the key.",
+    );
   if (accessKeyId === "" || secretAccessKey === "") {
     const hint =
       "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give --access-key-id and --secret-access-key-file.";

@@ -1,9 +1,13 @@
-/** An S3 endpoint gives a project no more reach than egress would. */
+/** A real node uses an S3 endpoint, which gives a project no more reach than egress would. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
+import { temporaryFolder } from "#test/support/archive-scene.ts";
+import { loopbackCertificate } from "#test/support/loopback-certificate.ts";
+import { startS3Double } from "#test/support/s3-double.ts";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 
 test("a node connects only to endpoints within the reach of their target, and follows no redirect", async (context) => {
@@ -32,4 +36,45 @@ test("a node connects only to endpoints within the reach of their target, and fo
   assert.deepEqual(paths, []);
   assert.match(await refusalOf("localhost", "--reach", "nodes"), /refused a request \(307/);
   assert.ok(paths.length > 0 && paths.every((path: string) => path.startsWith("/bucket")));
+});
+
+test("a node backs up over HTTPS with a KMS key and a session token, which a user replaces when it has expired", async (context) => {
+  const [bucket, folder] = [await startS3Double(context, "https"), await temporaryFolder(context)];
+  let token = "first-token".repeat(500);
+  bucket.refuse = ({ method, headers }) => {
+    if (headers["x-amz-security-token"] !== token) return [400, "ExpiredToken"];
+    const encryption = [
+      headers["x-amz-server-side-encryption"],
+      headers["x-amz-server-side-encryption-aws-kms-key-id"],
+    ];
+    return method === "PUT" && encryption.join() !== "aws:kms,alias/backups" ? [403, "AccessDenied"] : undefined;
+  };
+  await writeFile(`${folder}/ca.pem`, loopbackCertificate);
+  await using node = await TestNode.start({
+    toml: SIMULATED_NODE,
+    environment: { NODE_EXTRA_CA_CERTS: `${folder}/ca.pem` },
+  });
+  const environment = {
+    AWS_ENDPOINT_URL: bucket.endpoint,
+    AWS_ACCESS_KEY_ID: "a",
+    AWS_SECRET_ACCESS_KEY: "b",
+    AWS_SESSION_TOKEN: token,
+  };
+  async function run(line: string): Promise<void> {
+    const { exitCode, stdout, stderr } = await node.cli(line.split(" "), { environment });
+    assert.doesNotMatch(stdout + stderr + node.output, /(?:first|second)-token/);
+    if (exitCode !== 0) throw new Error(stderr);
+  }
+  await node.importDisk("disk");
+  await run("vm create db --image disk --wait");
+  await run(
+    "backup target create s3 s3://bucket --no-encryption --reach nodes --sse aws:kms --sse-kms-key-id alias/backups -o json",
+  );
+  token = "second-token".repeat(500);
+  await assert.rejects(run("backup create db --wait"), /have expired[^]*--session-token-file/);
+  await writeFile(`${folder}/token`, token);
+  await run(`backup target update s3 --session-token-file ${folder}/token`);
+  await run("backup create db --wait");
+  await run("backup verify db --wait");
+  await run("export");
 });

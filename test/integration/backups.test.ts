@@ -81,6 +81,19 @@ test("no answer, export, log or span has the key or the credentials", async (con
   for (const secret of [spec.key, spec.accessKeyId, spec.secretAccessKey]) assert.ok(!shown.includes(secret), secret);
 });
 
+test("settings of a bucket that would have no effect are refused, and a token stays with its key", async (context) => {
+  const { api, owner, key } = await start(context, {});
+  const create = `backup target create s3 s3://my.bucket --no-encryption --access-key-id a --secret-access-key-file ${key}`;
+  assert.match(await owner.fail(`${create} --sse-kms-key-id alias/a`), /--sse aws:kms/);
+  for (const endpoint of ["http://192.0.2.1", "https://s3.example.com"])
+    assert.match(
+      await owner.fail(`${create} --s3-addressing virtual --s3-endpoint ${endpoint}`),
+      /part of the host name/,
+    );
+  await owner.run(create, { AWS_ACCESS_KEY_ID: "other", AWS_SESSION_TOKEN: "token" });
+  assert.equal(api.cache.snapshot().object(backupTargetKind, "default", "s3")?.spec.sessionToken, "");
+});
+
 test("a folder or an endpoint needs a right, and nothing is touched without it", async (context) => {
   const { logIn, folder, place } = await start(context);
   const operator = await logIn("ada", "--role operator");

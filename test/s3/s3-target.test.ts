@@ -4,7 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { once } from "node:events";
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { createServer, request } from "node:http";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -14,7 +17,7 @@ import { useObjects } from "#backup/stores/target-objects.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { Secret } from "#base/secret.ts";
 import { succeeds } from "#base/waiting.ts";
-import type { TargetAccess, TargetLocation } from "#model/backup/archive.ts";
+import type { S3Location, TargetAccess } from "#model/backup/archive.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { archive, prepareScene, testArchiveContract } from "#test/support/archive-contract.ts";
@@ -25,6 +28,7 @@ import {
   interceptedArchive,
   KEY_TEXT,
   keyOf,
+  noise,
   temporaryFolder,
   workerArchive,
 } from "#test/support/archive-scene.ts";
@@ -75,7 +79,7 @@ for (const [name, commandOf] of Object.entries(servers)) {
     let endpoint: string;
     let server: ChildHandle;
 
-    function targetWith(more: Partial<Extract<TargetLocation, { kind: "s3" }>> = {}): TargetAccess {
+    function targetWith(more: Partial<S3Location> = {}): TargetAccess {
       const access = {
         ...CREDENTIALS,
         secretAccessKey: new Secret(CREDENTIALS.secretAccessKey),
@@ -133,6 +137,46 @@ for (const [name, commandOf] of Object.entries(servers)) {
       );
       await write("one", "a 0 b", workerArchive({ runDir: directory }));
       await assertContent("one", "a 0 b");
+    });
+
+    it("keeps a confirmed object when an earlier upload of it, which had stalled, fails", async (context) => {
+      const content = noise("stalled", 2 ** 20);
+      let failStalled: (() => Promise<unknown>) | undefined;
+      const proxy = createServer((incoming, response) => {
+        const { method, url, headers } = incoming;
+        const onward = request(`${endpoint}${url}`, { method, headers });
+        if (failStalled === undefined && Number(headers["content-length"]) === content.length) {
+          onward.write(content.subarray(0, 2 ** 19), () => incoming.destroy());
+          failStalled = () => {
+            onward.socket?.end();
+            return once(onward, "response");
+          };
+        } else {
+          incoming
+            .pipe(onward)
+            .on("response", (reply) => reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers)));
+        }
+      });
+      await once(proxy.listen(0, "127.0.0.1"), "listening");
+      context.after(() => proxy.close());
+      using store = await openTargetStore(
+        targetWith({ endpoint: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` }).location,
+      );
+      const objects = useObjects(store, clock, call.signal);
+      // A target that has answered once gets more attempts.
+      await objects.put("chunks/first", content.subarray(0, 1));
+      await objects.put("chunks/stalled", content);
+      await (failStalled ?? assert.fail("no upload has stalled"))();
+      assert.ok((await objects.get("chunks/stalled"))?.equals(content));
+    });
+
+    it("encrypts on the server, or says that the server does not", async (context) => {
+      const preparing = prepareScene(context, async () => targetWith({ sse: "AES256" }));
+      if (name === "rclone") return assert.rejects(preparing, /ignores the request for server-side encryption/);
+      const { write, assertContent } = await preparing;
+      await write("one", "a b");
+      assert.equal((await write("two", "a b")).addedBytes, 0);
+      await assertContent("two", "a b");
     });
 
     it("lists more objects than one reply has", async () => {

@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { tmpdir } from "node:os";
 import { it, type TestContext } from "node:test";
 import { createDirectArchive, openTargetStore } from "#backup/direct-archive.ts";
+import { createCodec } from "#backup/format/codec.ts";
+import { chunkKey } from "#backup/format/repository.ts";
 import { withinRoots } from "#backup/within-roots.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -54,6 +56,19 @@ export function testArchiveContract(newTarget: NewTarget): void {
     assert.deepEqual(await archive.get(target, "one", call), { ...written, settings: '{"of":"one"}' });
     assert.ok((await readPart(archive, target, folder, "one")).equals(content));
     await assert.rejects(archive.get(target, "two", call), { code: "BACKUP_NOT_FOUND" });
+  });
+
+  it("writes truncated chunks again, although nobody has read them", async (context) => {
+    const { target, write, assertContent } = await prepareScene(context, newTarget);
+    await write("one", "a b c d");
+    using store = await openTargetStore(target.location);
+    for (const [word, end] of Object.entries({ a: 0, b: 100, c: 4096, d: -1 })) {
+      const key = chunkKey(createCodec(target.key).idOf(chunksOf(word)));
+      const object = (await store.get(key, call.signal)) ?? assert.fail();
+      await store.put(key, object.subarray(0, end), call.signal);
+    }
+    await write("two", "a b c d");
+    await assertContent("two", "a b c d");
   });
 
   it("refuses another key, and no key", async (context) => {

@@ -115,7 +115,7 @@ export async function filesIn(folder: string): Promise<readonly string[]> {
 }
 
 export interface StoreRequest {
-  readonly method: "get" | "sizeOf" | "put" | "delete" | "list";
+  readonly method: "get" | "stat" | "put" | "delete" | "list";
   readonly key: string;
 }
 
@@ -135,7 +135,7 @@ export function interceptedArchive(
       ...store,
       isRemote: isRemote ?? store.isRemote,
       get: (key, signal) => pass("get", key, () => store.get(key, signal)),
-      sizeOf: (key, signal) => pass("sizeOf", key, () => store.sizeOf(key, signal)),
+      stat: (key, signal) => pass("stat", key, () => store.stat(key, signal)),
       put: (key, data, signal) => pass("put", key, () => store.put(key, data, signal)),
       delete: (key, signal) => pass("delete", key, () => store.delete(key, signal)),
       list: (key, cursor, signal) => pass("list", key, () => store.list(key, cursor, signal)),

@@ -11,6 +11,7 @@ import { constants, zstdCompress, zstdDecompress } from "node:zlib";
 import { BlixardError } from "#base/errors.ts";
 import type { Secret } from "#base/secret.ts";
 import { MINIMUM_KEY_BYTES } from "#model/backup/archive.ts";
+import { paddingFor } from "./chunk-padding.ts";
 
 export interface Codec {
   /**
@@ -21,7 +22,7 @@ export interface Codec {
   /** Returns the ID in hex. Without the key, nobody can tell from it whether a target has some known content. */
   idOf(content: Buffer): string;
   /** @param key of the object. It cannot be decoded under another one */
-  encode(key: string, content: Buffer): Promise<Buffer>;
+  encode(key: string, content: Buffer, options?: { readonly isPadded: boolean }): Promise<Buffer>;
   /** Undefined: it is damaged, has another key, or is larger than `maximumBytes`. */
   decode(key: string, object: Buffer, maximumBytes: number): Promise<Buffer | undefined>;
 }
@@ -39,7 +40,10 @@ export function createCodec(userKey: Secret | undefined): Codec {
     return {
       keyCheck: undefined,
       idOf: (content) => createHash("sha256").update(content).digest("hex"),
-      encode: (_, content) => compress(content),
+      async encode(_, content, options) {
+        const frame = await compress(content);
+        return options?.isPadded ? Buffer.concat([frame, paddingFor(frame.length)]) : frame;
+      },
       decode: (_, object, maximumBytes) => decompress(object, maximumBytes).catch(() => undefined),
     };
   }
@@ -51,10 +55,12 @@ export function createCodec(userKey: Secret | undefined): Codec {
   return {
     keyCheck: derive("check").toString("hex"),
     idOf: (content) => createHmac("sha256", namingKey).update(content).digest("hex"),
-    async encode(key, content) {
+    async encode(key, content, options) {
+      const frame = await compress(content);
+      const padding = options?.isPadded ? paddingFor(NONCE_BYTES + frame.length + TAG_BYTES) : Buffer.alloc(0);
       const nonce = randomBytes(NONCE_BYTES);
       const cipher = createCipheriv(CIPHER, encryptionKey, nonce).setAAD(Buffer.from(key));
-      return Buffer.concat([nonce, cipher.update(await compress(content)), cipher.final(), cipher.getAuthTag()]);
+      return Buffer.concat([nonce, cipher.update(frame), cipher.update(padding), cipher.final(), cipher.getAuthTag()]);
     },
     async decode(key, object, maximumBytes) {
       try {

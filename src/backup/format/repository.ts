@@ -9,12 +9,13 @@
  */
 import { posix } from "node:path";
 import * as z from "zod/mini";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { succeeds } from "#base/waiting.ts";
 import { BACKUP_ID } from "#model/backup/archive.ts";
 import { MAXIMUM_OBJECT_BYTES, nestedTarget, TARGET_FILE, targetGone } from "../stores/object-store.ts";
 import type { TargetObjects } from "../stores/target-objects.ts";
+import { isPaddedSize } from "./chunk-padding.ts";
 import { CIPHER, type Codec } from "./codec.ts";
 import {
   CHUNK_BYTES,
@@ -55,6 +56,11 @@ export function manifestKey(id: string): string {
   if (!BACKUP_ID.test(id))
     throw new BlixardError("INVALID_ARGUMENT", `${JSON.stringify(id)} is not the ID of a backup`);
   return `${BACKUPS}/${id}`;
+}
+
+/** Returns whether the error is about one backup, so that the others in the target may still be read. */
+export function isUnreadableBackup(error: unknown): boolean {
+  return ["BACKUP_DAMAGED", "BACKUP_ARCHIVED", "BACKUP_TOO_NEW"].includes(toBlixardError(error).code);
 }
 
 export class Repository {
@@ -114,12 +120,17 @@ export class Repository {
   async #refuseOtherBackups(): Promise<void> {
     const names = (await this.objects.list(BACKUPS)).map(({ name }) => name).filter((name) => BACKUP_ID.test(name));
     let isReadable = false;
+    let obstacle: BlixardError | undefined;
     for (const id of names) {
-      const manifest = await this.readManifest(id).catch(() => undefined);
+      const manifest = await this.readManifest(id).catch((error: unknown) => {
+        // Only a manifest that cannot be decoded says something about the key.
+        if (toBlixardError(error).code !== "BACKUP_DAMAGED") obstacle = toBlixardError(error);
+      });
       if (manifest?.project === this.#project) return;
       isReadable ||= manifest !== undefined;
     }
     if (isReadable) throw ofOtherProject(this.objects.name);
+    if (obstacle !== undefined) throw obstacle;
     if (names.length === 0) return;
     throw new BlixardError("BACKUP_KEY_WRONG", `${this.objects.name} has backups that cannot be read with this key`, {
       hint: "Use the key that they were written with, or another folder or prefix.",
@@ -131,7 +142,7 @@ export class Repository {
     if (await objects.isInOtherTarget()) throw nestedTarget(objects.name, "lies in");
     const paths = [""];
     for (const path of paths) {
-      if (path !== "" && (await objects.sizeOf(`${path}/${TARGET_FILE}`)) !== undefined)
+      if (path !== "" && (await objects.stat(`${path}/${TARGET_FILE}`)) !== undefined)
         throw nestedTarget(objects.name, "contains");
       // A target that has lost its file has too many objects in these.
       if (/^(?:backups|damaged|chunks\/[0-9a-f]{2})$/.test(path) && (await objects.list(path)).length > 0) continue;
@@ -178,9 +189,11 @@ export class Repository {
     for (const { name } of await this.objects.list(DAMAGED)) this.#damaged.add(name);
   }
 
-  async hasChunk(id: string): Promise<boolean> {
+  /** Returns whether a restore could read the chunk, as far as that shows without its content. */
+  async hasUsableChunk(id: string): Promise<boolean> {
     if (id === ZEROS) return true;
-    return !this.#damaged.has(id) && ((await this.objects.sizeOf(chunkKey(id))) ?? 0) > 0;
+    const found = this.#damaged.has(id) ? undefined : await this.objects.stat(chunkKey(id));
+    return found !== undefined && found.isReadable && isPaddedSize(found.sizeBytes);
   }
 
   /** The caller must hold the lock of a backup. @returns its ID */
@@ -194,12 +207,15 @@ export class Repository {
   }
 
   async #ensureChunk(id: string, content: Buffer): Promise<void> {
-    if (await this.hasChunk(id)) return;
+    if (await this.hasUsableChunk(id)) return;
     const key = chunkKey(id);
-    const object = await this.#codec.encode(key, content);
+    const object = await this.#codec.encode(key, content, { isPadded: true });
     await this.objects.put(key, object);
+    const stored = await this.objects.stat(key);
+    // A bucket may archive new objects at once. Reading the chunk then fails with the reason.
+    if (stored?.isReadable === false) await this.readChunk(id, content.length);
     // Another backup may have written the same content, with another release of the compressor. So sizes may differ.
-    if ((await this.objects.sizeOf(key)) !== object.length && !(await succeeds(this.readChunk(id, content.length)))) {
+    if (stored?.sizeBytes !== object.length && !(await succeeds(this.readChunk(id, content.length)))) {
       await this.check();
       throw this.#notKept(key);
     }
@@ -246,7 +262,7 @@ export class Repository {
 
 function damagedChunk(problem: string): BlixardError {
   return new BlixardError("BACKUP_DAMAGED", `the backup is damaged: ${problem}`, {
-    hint: "Use another backup. If a VM still has this data, its next backup repairs the chunk.",
+    hint: "Use another backup. `blixard backup verify` finds all damaged chunks, and the next backup of a VM that still has their data repairs them.",
   });
 }
 

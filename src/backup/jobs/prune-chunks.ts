@@ -8,7 +8,7 @@ import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { PruneResult } from "../archive.ts";
 import { CHUNK_ID, type Manifest } from "../format/manifest.ts";
-import { chunkKey, CHUNKS, manifestKey } from "../format/repository.ts";
+import { chunkKey, CHUNKS, isUnreadableBackup, manifestKey } from "../format/repository.ts";
 import { TEMPORARY_FOLDER } from "../stores/object-store.ts";
 import { CONCURRENT_CHUNKS, CONCURRENT_REQUESTS, type Job } from "./job.ts";
 import { takeLock } from "./target-lock.ts";
@@ -76,13 +76,13 @@ async function keepNeeded(job: Job, round: Round): Promise<void> {
       const manifest = await repository.readManifest(id);
       if (manifest !== undefined) await keepChunksOf(job, manifest, round);
     } catch (cause) {
-      const { code, message } = toBlixardError(cause);
-      if (code !== "BACKUP_DAMAGED" && code !== "BACKUP_TOO_NEW") throw cause;
+      const { code, message, hint } = toBlixardError(cause);
+      if (!isUnreadableBackup(cause)) throw cause;
       // Another prune may have removed its pages.
-      if ((await repository.objects.sizeOf(manifestKey(id))) === undefined) return;
+      if ((await repository.objects.stat(manifestKey(id))) === undefined) return;
       throw new BlixardError(code, `cannot prune, because the chunks of backup ${id} are unknown: ${message}`, {
         cause,
-        hint: code === "BACKUP_DAMAGED" ? "Delete this backup." : "Prune with the newer release.",
+        hint: code === "BACKUP_DAMAGED" ? "Delete this backup." : hint,
       });
     }
   });

@@ -16,6 +16,7 @@ import {
   summaryOf,
   ZEROS,
 } from "../format/manifest.ts";
+import { isUnreadableBackup } from "../format/repository.ts";
 import { CONCURRENT_CHUNKS, type Job } from "./job.ts";
 import { openDisk } from "./open-disk.ts";
 
@@ -27,9 +28,8 @@ export async function listBackups({ repository }: Job): Promise<BackupList> {
       const manifest = await repository.readManifest(id);
       if (manifest !== undefined) backups.push(summaryOf(manifest));
     } catch (error) {
-      const { code, message } = toBlixardError(error);
-      if (code !== "BACKUP_DAMAGED" && code !== "BACKUP_TOO_NEW") throw error;
-      unreadable.push({ id, reason: message });
+      if (!isUnreadableBackup(error)) throw error;
+      unreadable.push({ id, reason: toBlixardError(error).message });
     }
   });
   await repository.check();
@@ -57,17 +57,39 @@ export async function restoreBackup(job: Job, { id, parts }: RestoreRequest): Pr
     return { part, to };
   });
   job.progress.totalBytes = wanted.reduce((sum, { part }) => sum + part.sizeBytes, 0);
+  let damage: BlixardError | undefined;
   for (const { part, to } of wanted) {
     try {
       await restorePart(job, part, to);
     } catch (error) {
       job.signal.throwIfAborted();
-      // It may have been pruned meanwhile.
-      if (toBlixardError(error).code === "BACKUP_DAMAGED") await requireManifest(job, id);
       const { code, message, cause, hint } = toStorageError(error, part.name);
-      throw new BlixardError(code, `cannot restore ${part.kind} ${part.name}: ${message}`, { cause, hint });
+      // It may have been pruned meanwhile.
+      if (code === "BACKUP_DAMAGED") await requireManifest(job, id);
+      const failure = new BlixardError(code, `cannot restore ${part.kind} ${part.name}: ${message}`, { cause, hint });
+      if (code !== "BACKUP_DAMAGED" || to.kind !== "nowhere") throw damage ?? failure;
+      damage ??= failure;
     }
   }
+  if (damage !== undefined) throw damage;
+}
+
+/** Reads on after a damaged chunk, because the next backup repairs only those that a reader has marked. */
+async function verifyPart({ repository, progress }: Job, part: ManifestPart): Promise<void> {
+  let damage: BlixardError | undefined;
+  function recordDamage(error: unknown): undefined {
+    if (toBlixardError(error).code !== "BACKUP_DAMAGED") throw damage ?? error;
+    damage ??= toBlixardError(error);
+  }
+  for (const page of part.pages.keys()) {
+    const ids = await repository.readPage(part, page).catch(recordDamage);
+    if (ids === undefined) continue;
+    await forEachConcurrently(placesIn(part.sizeBytes, page), CONCURRENT_CHUNKS, async ({ index, length }) => {
+      await repository.readChunk(ids[index % CHUNKS_IN_PAGE] ?? "", length).catch(recordDamage);
+      progress.doneBytes += length;
+    });
+  }
+  if (damage !== undefined) throw damage;
 }
 
 type WriteChunk = (place: ChunkPlace, content: Buffer, isZeros: boolean) => Promise<void>;
@@ -75,7 +97,7 @@ type WriteChunk = (place: ChunkPlace, content: Buffer, isZeros: boolean) => Prom
 async function restorePart(job: Job, part: ManifestPart, to: PartDestination["to"]): Promise<void> {
   switch (to.kind) {
     case "nowhere":
-      return readChunks(job, part, async () => {});
+      return verifyPart(job, part);
     case "file":
       return restoreFile(job, part, to.path);
     case "nbd": {

@@ -52,7 +52,7 @@ export async function takeLock(
   }
 
   async function confirm(): Promise<void> {
-    if ((await objects.sizeOf(key)) === undefined) isLost = true;
+    if ((await objects.stat(key)) === undefined) isLost = true;
     requireFresh();
   }
 

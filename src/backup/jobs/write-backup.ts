@@ -1,8 +1,8 @@
 /**
  * Writes one backup: lock, chunks, pages, and last the manifest.
  *
- * A chunk that has not changed since an earlier backup is not read, but only if the target still has it. So each backup
- * is complete by itself, whatever became of the earlier one.
+ * A chunk that has not changed since an earlier backup is not read, but only if the target can still deliver it. So
+ * each backup is complete by itself, whatever became of the earlier one.
  */
 import { fstat, read } from "node:fs";
 import { promisify } from "node:util";
@@ -22,7 +22,7 @@ import {
   summaryOf,
   ZEROS,
 } from "../format/manifest.ts";
-import { manifestKey } from "../format/repository.ts";
+import { isUnreadableBackup, manifestKey } from "../format/repository.ts";
 import { CONCURRENT_CHUNKS, CONCURRENT_REQUESTS, type Job } from "./job.ts";
 import { openDisk } from "./open-disk.ts";
 import { ABANDONED_MS, takeLock, type TargetLock } from "./target-lock.ts";
@@ -100,12 +100,12 @@ async function awaitPrunes({ repository, clock, signal }: Job, lock: TargetLock)
 
 async function findEarlier({ repository }: Job, hint: ChangeHint | undefined): Promise<Manifest | undefined> {
   if (hint?.since === undefined) return undefined;
-  const manifest = await repository.readManifest(hint.since.backupId).catch(ignoreDamage);
+  const manifest = await repository.readManifest(hint.since.backupId).catch(ignoreUnreadable);
   return manifest?.mark === hint.since.mark ? manifest : undefined;
 }
 
-function ignoreDamage(error: unknown): undefined {
-  if (toBlixardError(error).code !== "BACKUP_DAMAGED") throw error;
+function ignoreUnreadable(error: unknown): undefined {
+  if (!isUnreadableBackup(error)) throw error;
   return undefined;
 }
 
@@ -126,7 +126,7 @@ async function writePart(
   const pages: string[] = [];
   for (let page = 0; page * CHUNKS_IN_PAGE < chunkCountOf(sizeBytes); page++) {
     const places = placesIn(sizeBytes, page);
-    const known = before && (await repository.readPage(before, page).catch(ignoreDamage));
+    const known = before && (await repository.readPage(before, page).catch(ignoreUnreadable));
     const ids = places.map(() => ZEROS);
     const toRead: ChunkPlace[] = [];
     const settle = ({ index, length }: ChunkPlace, id: string): void => {
@@ -137,7 +137,7 @@ async function writePart(
     await forEachConcurrently(places, CONCURRENT_REQUESTS, async (place) => {
       const id = reader.isUnchanged(place.index) ? known?.[place.index % CHUNKS_IN_PAGE] : undefined;
       if (!reader.mayHaveData(place.index)) settle(place, ZEROS);
-      else if (id !== undefined && (await repository.hasChunk(id))) settle(place, id);
+      else if (id !== undefined && (await repository.hasUsableChunk(id))) settle(place, id);
       else toRead.push(place);
     });
     toRead.sort((left, right) => left.index - right.index);

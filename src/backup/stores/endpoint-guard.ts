@@ -15,8 +15,8 @@ export function guardEndpoint(endpoint: string, bounds: EndpointBounds): { reado
   if (refusal !== undefined) throw refusal;
   return {
     lookup(name, options, callback) {
-      // The node's own proxy.
-      if (name !== host) return lookup(name, options, callback);
+      // A virtual-hosted bucket has a name below the endpoint's. Any other name is that of the node's own proxy.
+      if (name !== host && !name.endsWith(`.${host}`)) return lookup(name, options, callback);
       lookup(name, { ...options, all: true, order: "ipv4first" }, (error, found) => {
         if (error !== null) return callback(error, []);
         const refusals = found.map(({ address }) => refuseEndpoint(bounds, address, port));

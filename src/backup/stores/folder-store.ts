@@ -4,7 +4,7 @@
  */
 import { randomUUID } from "node:crypto";
 import type { Stats } from "node:fs";
-import { lstat, rename, unlink, writeFile } from "node:fs/promises";
+import { access, constants, lstat, rename, unlink, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -86,13 +86,15 @@ export function createFolderStore(root: string): ObjectStore {
         if ((await file.stat()).size > MAXIMUM_OBJECT_BYTES) throw tooLarge(key);
         return await file.readFile();
       }),
-    async sizeOf(key) {
-      const found = await inFolder(dirname(key), (folder) => findEntry(folder, basename(key)));
-      // Links, pipes and devices are not objects.
-      if (found?.isFile() !== true) return undefined;
-      noteFolder(dirname(key));
-      return found.size;
-    },
+    stat: (key) =>
+      inFolder(dirname(key), async (folder) => {
+        const found = await findEntry(folder, basename(key));
+        // Links, pipes and devices are not objects.
+        if (found?.isFile() !== true) return undefined;
+        noteFolder(dirname(key));
+        const isReadable = await succeeds(folder.at(basename(key), (path) => access(path, constants.R_OK)));
+        return { sizeBytes: found.size, isReadable };
+      }),
     put: (key, data, signal) => put(key, data, signal).catch(fail),
     async delete(key) {
       await inFolder(dirname(key), (folder) => folder.at(basename(key), unlink));

@@ -10,10 +10,13 @@ export interface ObjectStore extends Disposable {
   readonly name: string;
   /** Requests may get lost, so they are repeated. They may also take effect after their sender has given up or ended. */
   readonly isRemote: boolean;
-  /** Undefined: it does not exist. @throws BlixardError BACKUP_DAMAGED if it is larger than `MAXIMUM_OBJECT_BYTES` */
+  /**
+   * Undefined: it does not exist.
+   * @throws BlixardError BACKUP_ARCHIVED; BACKUP_DAMAGED if it is larger than `MAXIMUM_OBJECT_BYTES`
+   */
   get(key: string, signal: AbortSignal): Promise<Buffer | undefined>;
   /** Undefined: it does not exist. */
-  sizeOf(key: string, signal: AbortSignal): Promise<number | undefined>;
+  stat(key: string, signal: AbortSignal): Promise<ObjectState | undefined>;
   put(key: string, data: Buffer, signal: AbortSignal): Promise<void>;
   /** Idempotent. */
   delete(key: string, signal: AbortSignal): Promise<void>;
@@ -23,6 +26,12 @@ export interface ObjectStore extends Disposable {
   isInOtherTarget?(signal: AbortSignal): Promise<boolean>;
   /** All that this store has changed or seen will be the same after a power failure. */
   flush(signal: AbortSignal): Promise<void>;
+}
+
+export interface ObjectState {
+  readonly sizeBytes: number;
+  /** False: it is archived, even if it was restored for a while, or this node may not read it. */
+  readonly isReadable: boolean;
 }
 
 export interface ObjectPage {

@@ -1,26 +1,31 @@
 /**
  * A target in an S3 bucket. It sends only what all servers understand: whole buffers with Content-MD5, and none of the
- * newer checksums. The credentials are always the target's own, never those of the node's environment.
+ * newer checksums. It ignores ETags, which are not checksums with server-side encryption. The credentials are always the
+ * target's own, never those of the node's environment.
  */
-import { hash } from "node:crypto";
 import { Readable } from "node:stream";
 import {
   DeleteObjectCommand,
   GetObjectCommand,
   HeadObjectCommand,
+  type HeadObjectOutput,
   ListObjectsV2Command,
-  PutObjectCommand,
   S3Client,
 } from "@aws-sdk/client-s3";
 import { BlixardError } from "#base/errors.ts";
-import type { TargetLocation } from "#model/backup/archive.ts";
+import type { S3Location } from "#model/backup/archive.ts";
 import { guardEndpoint } from "./endpoint-guard.ts";
 import { MAXIMUM_OBJECT_BYTES, type ObjectStore, TARGET_FILE, tooLarge } from "./object-store.ts";
+import { replyOf, toTargetError } from "./s3-errors.ts";
+import { createUpload } from "./s3-upload.ts";
 
-type S3Location = Extract<TargetLocation, { kind: "s3" }>;
+/** GLACIER_IR is not one of them: it can be read at once. */
+const ARCHIVE_CLASSES: ReadonlySet<string> = new Set(["GLACIER", "DEEP_ARCHIVE"]);
+const MAXIMUM_READABLE_GROUPS = 100;
 
 export function createS3Store(location: S3Location): ObjectStore {
   const { bucket: Bucket, prefix, endpoint, region = "us-east-1", accessKeyId, secretAccessKey } = location;
+  const { sessionToken, addressing = endpoint === undefined ? "virtual" : "path" } = location;
   const name = `s3://${Bucket}/${prefix}`;
   const agent = {
     keepAlive: true,
@@ -30,9 +35,14 @@ export function createS3Store(location: S3Location): ObjectStore {
   const client = new S3Client({
     region,
     followRegionRedirects: endpoint === undefined,
-    ...(endpoint === undefined ? {} : { endpoint, forcePathStyle: true }),
+    ...(endpoint === undefined ? {} : { endpoint }),
+    forcePathStyle: addressing === "path",
     ignoreConfiguredEndpointUrls: true,
-    credentials: { accessKeyId, secretAccessKey: secretAccessKey.reveal() },
+    credentials: {
+      accessKeyId,
+      secretAccessKey: secretAccessKey.reveal(),
+      ...(sessionToken && { sessionToken: sessionToken.reveal() }),
+    },
     requestChecksumCalculation: "WHEN_REQUIRED",
     responseChecksumValidation: "WHEN_REQUIRED",
     expectContinueHeader: false,
@@ -42,29 +52,50 @@ export function createS3Store(location: S3Location): ObjectStore {
   });
   const pathOf = (key: string): string => (prefix === "" ? key : `${prefix}/${key}`);
   const objectAt = (key: string) => ({ Bucket, Key: pathOf(key) });
-  const fail = (error: unknown): never => {
-    throw toTargetError(error, name);
+  const fail = (error: unknown, key?: string): never => {
+    throw toTargetError(error, name, key);
   };
-  const unlessMissing = (error: unknown): undefined => {
+  const unlessMissing = (error: unknown, key?: string): undefined => {
     const { status, code } = replyOf(error);
-    return status === 404 && code !== "NoSuchBucket" ? undefined : fail(error);
+    return status === 404 && code !== "NoSuchBucket" ? undefined : fail(error, key);
   };
+  const upload = createUpload(client, location, pathOf);
+  /** Pairs of a storage class and a KMS key, of which an object could be read. */
+  const readableGroups = new Set<string>();
+
+  async function get(key: string, abortSignal: AbortSignal): Promise<Buffer | undefined> {
+    const command = new GetObjectCommand(objectAt(key));
+    const reply = await client.send(command, { abortSignal }).catch((error: unknown) => unlessMissing(error, key));
+    return reply && (await readBody(reply.Body, key, abortSignal).catch(fail));
+  }
+
+  async function isReadable(key: string, head: HeadObjectOutput, signal: AbortSignal): Promise<boolean> {
+    const { StorageClass = "STANDARD", SSEKMSKeyId, ArchiveStatus, Restore } = head;
+    if (ARCHIVE_CLASSES.has(StorageClass) || ArchiveStatus !== undefined || Restore !== undefined) return false;
+    const group = `${StorageClass} ${SSEKMSKeyId}`;
+    if ((StorageClass === "STANDARD" && SSEKMSKeyId === undefined) || readableGroups.has(group)) return true;
+    // Other providers have other names for their archives, and HEAD also succeeds with a KMS key that is disabled.
+    const content = await get(key, signal).catch((error: unknown) => {
+      if (toTargetError(error, name).code === "BACKUP_TARGET_UNAVAILABLE") throw error;
+    });
+    if (content !== undefined && readableGroups.size < MAXIMUM_READABLE_GROUPS) readableGroups.add(group);
+    return content !== undefined;
+  }
 
   return {
     name,
     isRemote: true,
-    async get(key, abortSignal) {
-      const reply = await client.send(new GetObjectCommand(objectAt(key)), { abortSignal }).catch(unlessMissing);
-      return reply && (await readBody(reply.Body, key, abortSignal).catch(fail));
+    get,
+    async stat(key, abortSignal) {
+      const command = new HeadObjectCommand(objectAt(key));
+      const head = await client.send(command, { abortSignal }).catch(async (error: unknown) => {
+        // The answer to HEAD has no body, so only GET says why it is refused.
+        if ([400, 403].includes(replyOf(error).status)) await get(key, abortSignal);
+        return unlessMissing(error);
+      });
+      return head && { sizeBytes: head.ContentLength ?? 0, isReadable: await isReadable(key, head, abortSignal) };
     },
-    async sizeOf(key, abortSignal) {
-      const reply = await client.send(new HeadObjectCommand(objectAt(key)), { abortSignal }).catch(unlessMissing);
-      return reply && (reply.ContentLength ?? 0);
-    },
-    async put(key, Body, abortSignal) {
-      const command = new PutObjectCommand({ ...objectAt(key), Body, ContentMD5: hash("md5", Body, "base64") });
-      await client.send(command, { abortSignal }).catch(fail);
-    },
+    put: (key, data, signal) => upload(key, data, signal).catch(fail),
     async delete(key, abortSignal) {
       await client.send(new DeleteObjectCommand(objectAt(key)), { abortSignal }).catch(unlessMissing);
     },
@@ -113,29 +144,4 @@ async function readBody(body: unknown, key: string, signal: AbortSignal): Promis
     pieces.push(piece);
   }
   return Buffer.concat(pieces);
-}
-
-function replyOf(error: unknown): { readonly status: number | undefined; readonly code: string } {
-  const { $metadata, name = "" } = error as { $metadata?: { httpStatusCode?: number }; name?: string };
-  return { status: $metadata?.httpStatusCode, code: name };
-}
-
-function toTargetError(cause: unknown, name: string): BlixardError {
-  if (cause instanceof BlixardError) return cause;
-  const { status = 0, code } = replyOf(cause);
-  if (status === 507 || /Quota|StorageFull|InsufficientStorage/i.test(code)) {
-    const hint = "Delete backups that you no longer need, or raise the bucket's quota.";
-    return new BlixardError("BACKUP_TARGET_FULL", `there is no space left in ${name}`, { cause, hint });
-  }
-  const isPassing = [408, 409, 429].includes(status) || /^(?:RequestTimeout|BadDigest|IncompleteBody)$/.test(code);
-  if (status >= 300 && status < 500 && !isPassing) {
-    const hint =
-      code === "NoSuchBucket"
-        ? "Create the bucket, or correct its name."
-        : "Check the endpoint, the region and the access key. The key must be allowed to list, get, put and delete objects.";
-    return new BlixardError("BACKUP_TARGET_REFUSED", `${name} refused a request (${status} ${code})`, { cause, hint });
-  }
-  const hint = "Check that the server runs and has free space, and that the node can reach it.";
-  const message = status >= 300 ? `${name} could not serve a request (${status} ${code})` : `cannot reach ${name}`;
-  return new BlixardError("BACKUP_TARGET_UNAVAILABLE", message, { cause, hint });
 }

@@ -2,12 +2,12 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { backoffMs, unlessAborted, withDeadline } from "#base/waiting.ts";
-import type { ObjectStore, StoredObject } from "./object-store.ts";
+import type { ObjectState, ObjectStore, StoredObject } from "./object-store.ts";
 
 /** The methods work like those of `ObjectStore`. Methods also throw the reason of the job's signal. */
 export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote"> {
   get(key: string): Promise<Buffer | undefined>;
-  sizeOf(key: string): Promise<number | undefined>;
+  stat(key: string): Promise<ObjectState | undefined>;
   put(key: string, data: Buffer): Promise<void>;
   delete(key: string): Promise<void>;
   list(folder: string): Promise<readonly StoredObject[]>;
@@ -76,7 +76,7 @@ export function useObjects(store: ObjectStore, clock: Clock, signal: AbortSignal
     name,
     isRemote,
     get: (key) => request((limited) => store.get(key, limited)),
-    sizeOf: (key) => request((limited) => store.sizeOf(key, limited)),
+    stat: (key) => request((limited) => store.stat(key, limited)),
     put: (key, data) => request((limited) => store.put(key, data, limited), ["put", key]),
     delete: (key) => request((limited) => store.delete(key, limited), ["delete", key]),
     async list(folder) {

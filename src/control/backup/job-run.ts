@@ -176,13 +176,17 @@ export async function transfer(run: JobRun, plan: TransferPlan): Promise<Backup 
   for (let failures = 0; ; failures++) {
     const place = await waitUntilReady(run, plan);
     const attempts = run.job.attempts;
+    const { generation } = targetOf(run).metadata;
     try {
       return await transferOnce(run, plan, place, () => (heardMs = clock.monotonicMs()));
     } catch (error) {
       signal.throwIfAborted();
       const { code, message } = toBlixardError(error);
+      // A transfer can outlast its temporary credentials. It continues if they were replaced meanwhile.
+      const isOutdated = code === "BACKUP_TARGET_REFUSED" && targetOf(run).metadata.generation !== generation;
       // A user sees this failure at once. A policy would not try again before its next run.
-      const mayPass = PASSING.has(code) || (code === "BACKUP_TARGET_UNAVAILABLE" && run.job.policy !== "");
+      const mayPass =
+        PASSING.has(code) || isOutdated || (code === "BACKUP_TARGET_UNAVAILABLE" && run.job.policy !== "");
       if (!mayPass || run.job.attempts >= MAXIMUM_ATTEMPTS || clock.monotonicMs() > heardMs + PATIENCE_MS) throw error;
       await report(run, { message: `tries again: ${message}` });
       // A node that restarts is back soon, however often it was asked.

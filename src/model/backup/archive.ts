@@ -2,20 +2,31 @@
 import type { Secret } from "#base/secret.ts";
 import type { EndpointBounds } from "./endpoint-reach.ts";
 
-export type TargetLocation =
-  | { readonly kind: "folder"; /** Absolute. */ readonly path: string }
-  | (EndpointBounds & {
-      readonly kind: "s3";
-      readonly bucket: string;
-      /** The prefix has no slash at either end. May be empty. */
-      readonly prefix: string;
-      /** URL of a server other than Amazon's. */
-      readonly endpoint?: string | undefined;
-      /** Default `us-east-1`. */
-      readonly region?: string | undefined;
-      readonly accessKeyId: string;
-      readonly secretAccessKey: Secret;
-    });
+export type TargetLocation = { readonly kind: "folder"; /** Absolute. */ readonly path: string } | S3Location;
+
+/** The bucket's name is in the path of a request, or in its host name. */
+export const s3Addressings = ["path", "virtual"] as const;
+/** Values of the header `x-amz-server-side-encryption`. */
+export const sseAlgorithms = ["AES256", "aws:kms"] as const;
+
+export interface S3Location extends EndpointBounds {
+  readonly kind: "s3";
+  readonly bucket: string;
+  /** The prefix has no slash at either end. May be empty. */
+  readonly prefix: string;
+  /** URL of a server other than Amazon's. */
+  readonly endpoint?: string | undefined;
+  /** Default: `path` with an endpoint, otherwise `virtual`. */
+  readonly addressing?: (typeof s3Addressings)[number] | undefined;
+  /** Default `us-east-1`. */
+  readonly region?: string | undefined;
+  readonly accessKeyId: string;
+  readonly secretAccessKey: Secret;
+  readonly sessionToken?: Secret | undefined;
+  /** Server-side encryption of new objects. Default: that of the bucket. */
+  readonly sse?: (typeof sseAlgorithms)[number] | undefined;
+  readonly sseKmsKeyId?: string | undefined;
+}
 
 export interface TargetAccess {
   readonly location: TargetLocation;

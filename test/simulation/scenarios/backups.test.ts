@@ -1,6 +1,7 @@
 /** Backups, policies and restores work while daemons die, leaders change and VMs move. */
 import assert from "node:assert/strict";
 import { type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
+import { BackupTargetService } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
@@ -35,6 +36,18 @@ async function fillTargetElsewhere(scene: Scene): Promise<void> {
   for (const machine of scene.machines) machine.start();
   await scene.pass();
 }
+
+scenario("a backup whose credentials expire continues if they were replaced meanwhile", async (scene) => {
+  const { begin, halfDone, job, result } = await addTarget(scene);
+  await scene.createVm("db", WITH_DISK);
+  const begun = await begin("db");
+  await halfDone(begun);
+  await scene.client(BackupTargetService).updateBackupTarget({ name: "nas", spec: { sessionToken: "new" } });
+  scene.cluster.targets.fault = "BACKUP_TARGET_REFUSED";
+  await scene.until("the refusal", async () => (await job(begun)).message.includes("has a fault"), { stepMs: 50 });
+  scene.cluster.targets.fault = undefined;
+  assert.equal(await result(begun), "succeeded");
+});
 
 scenario("a new leader finds a backup still running, and a restarted node begins it again", async (scene) => {
   const backups = await addTarget(scene);

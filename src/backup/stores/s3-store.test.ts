@@ -1,0 +1,139 @@
+import assert from "node:assert/strict";
+import dns from "node:dns";
+import { syncBuiltinESMExports } from "node:module";
+import { test, type TestContext } from "node:test";
+import { Secret } from "#base/secret.ts";
+import type { S3Location, TargetAccess } from "#model/backup/archive.ts";
+import { archive, prepareScene } from "#test/support/archive-contract.ts";
+import { aRequest, call, chunksOf, KEY_TEXT, keyOf } from "#test/support/archive-scene.ts";
+import { type ObjectFate, type S3Double, startS3Double } from "#test/support/s3-double.ts";
+
+const CLASS = "x-amz-storage-class";
+const refusal = [403, "InvalidObjectState"] as const;
+const DEEP_ARCHIVE = { headers: { [CLASS]: "DEEP_ARCHIVE" }, refusal };
+const ARCHIVED = { code: "BACKUP_ARCHIVED", hint: /restore-object/ };
+
+function targetIn({ endpoint }: S3Double, more: Partial<S3Location> = {}): TargetAccess {
+  const access = { endpoint, reach: "nodes", accessKeyId: "id", secretAccessKey: new Secret("secret") } as const;
+  return {
+    location: { kind: "s3", bucket: "bucket", prefix: "", ...access, ...more },
+    project: "default",
+    key: keyOf(KEY_TEXT),
+  };
+}
+
+/** The bucket has the backup `one`. */
+async function aScene(context: TestContext) {
+  const bucket = await startS3Double(context);
+  const scene = await prepareScene(context, async () => targetIn(bucket));
+  /** The backup knows that nothing has changed since `one`. */
+  async function writeUnchanged(id: string) {
+    const request = await aRequest(scene.folder, id, chunksOf("a b"));
+    const parts = request.parts.map((part) => ({ ...part, from: { ...part.from, sha256: "same" } }));
+    const hint = { mark: id, since: { backupId: "one", mark: "one" } };
+    return archive.write(scene.target, { ...request, parts, hint }, call);
+  }
+  function change(prefix: string, fate: ObjectFate, minimumBytes = 0): void {
+    for (const [key, { body }] of bucket.objects)
+      if (key.startsWith(prefix) && body.length >= minimumBytes) bucket.objects.set(key, { body, ...fate });
+  }
+  await writeUnchanged("one");
+  return { ...scene, bucket, writeUnchanged, change };
+}
+
+const unusable: Record<string, ObjectFate> = {
+  "in DEEP_ARCHIVE": DEEP_ARCHIVE,
+  "in GLACIER": { headers: { [CLASS]: "GLACIER" }, refusal },
+  "in an archive tier": {
+    headers: { [CLASS]: "INTELLIGENT_TIERING", "x-amz-archive-status": "ARCHIVE_ACCESS" },
+    refusal,
+  },
+  "in another provider's archive": { headers: { [CLASS]: "COLD" }, refusal },
+  "restored for a while": { headers: { [CLASS]: "COLD", "x-amz-restore": 'ongoing-request="false"' } },
+  "encrypted with a disabled KMS key": {
+    headers: { "x-amz-server-side-encryption-aws-kms-key-id": "old" },
+    refusal: [400, "KMS.DisabledException"],
+  },
+};
+for (const [name, fate] of Object.entries(unusable)) {
+  test(`unchanged chunks that are ${name} are written again`, async (context) => {
+    const { change, writeUnchanged, assertContent } = await aScene(context);
+    // Like Amazon's rules, this leaves out small objects, such as the list of chunks.
+    change("chunks/", fate, 4096);
+    assert.ok((await writeUnchanged("two")).addedBytes > 2 * 4096);
+    await assertContent("two", "a b");
+  });
+}
+
+test("chunks in classes that can be read at once are neither read from the disk nor written again", async (context) => {
+  const { change, writeUnchanged } = await aScene(context);
+  for (const [index, name] of ["GLACIER_IR", "STANDARD_IA", "INTELLIGENT_TIERING"].entries()) {
+    change("", { headers: { [CLASS]: name } });
+    const { addedBytes, readBytes } = await writeUnchanged(`next-${index}`);
+    assert.deepEqual([addedBytes, readBytes], [0, 0], name);
+  }
+});
+
+for (const prefix of ["chunks/", "backups/"]) {
+  test(`archived ${prefix} stop a restore and a prune with the reason, but not the next backup`, async (context) => {
+    const { target, change, writeUnchanged, assertContent, listed } = await aScene(context);
+    change(prefix, DEEP_ARCHIVE);
+    await assert.rejects(assertContent("one", "a b"), ARCHIVED);
+    await assert.rejects(archive.prune(target, call), ARCHIVED);
+    await writeUnchanged("two");
+    await assertContent("two", "a b");
+    assert.ok((await listed()).includes("two"));
+  });
+}
+
+test("a backup fails if the bucket archives new chunks at once", async (context) => {
+  const { bucket, write, listed } = await aScene(context);
+  bucket.fateOfNewChunks = DEEP_ARCHIVE;
+  await assert.rejects(write("two", "c"), ARCHIVED);
+  assert.deepEqual(await listed(), ["one"]);
+});
+
+test("the key is not blamed if the whole target is archived", async (context) => {
+  const { bucket, target, change, write } = await aScene(context);
+  change("", DEEP_ARCHIVE);
+  await assert.rejects(write("two", "a"), { ...ARCHIVED, message: /blixard-backup\.json/ });
+  bucket.objects.delete("blixard-backup.json");
+  await assert.rejects(archive.prepare(target, call), ARCHIVED);
+});
+
+test("a token that expires during a backup is named as the reason", async (context) => {
+  const { bucket, write } = await aScene(context);
+  bucket.refuse = ({ url }) => (url?.includes("/chunks/") ? [400, "ExpiredToken"] : undefined);
+  await assert.rejects(write("two", "a"), { message: /credentials .* have expired/, hint: /--session-token-file/ });
+});
+
+test("a server with an unknown certificate gets no request", async (context) => {
+  const bucket = await startS3Double(context, "https");
+  await assert.rejects(archive.prepare(targetIn(bucket), call), {
+    message: /not trusted/,
+    hint: /NODE_EXTRA_CA_CERTS/,
+  });
+});
+
+test("a virtual-hosted bucket is called by its own name, whose address must be within reach", async (context) => {
+  const bucket = await startS3Double(context);
+  const { lookup } = dns;
+  const mocked = context.mock.method(dns, "lookup", (_: string, options: dns.LookupOptions, callback: () => void) =>
+    lookup("127.0.0.1", options, callback),
+  );
+  syncBuiltinESMExports();
+  context.after(() => {
+    mocked.mock.restore();
+    syncBuiltinESMExports();
+  });
+  const addressing = "virtual";
+  await assert.rejects(archive.prepare(targetIn(bucket, { addressing, reach: "private" }), call), {
+    hint: /--reach nodes/,
+  });
+  bucket.refuse = ({ headers }) =>
+    headers.host?.startsWith("bucket.") ? undefined : [403, "SecondLevelDomainForbidden"];
+  await assert.rejects(archive.prepare(targetIn(bucket), call), { hint: /--s3-addressing virtual/ });
+  const { write, assertContent } = await prepareScene(context, async () => targetIn(bucket, { addressing }));
+  await write("one", "a");
+  await assertContent("one", "a");
+});
