@@ -85,7 +85,7 @@ scenario(
 scenario("a policy keeps the last backup of a detached volume until the volume is deleted", async (scene) => {
   const { stored, addPolicy } = await addTarget(scene);
   const countWithVolume = () => [...stored.values()].filter(({ contents }) => contents.has("pgdata")).length;
-  await scene.volumes.createVolume({ name: "pgdata", spec: { sizeBytes: BigInt(MEBIBYTE) } });
+  await scene.volumes.createVolume({ name: "pgdata", spec: { sizeBytes: MEBIBYTE } });
   await scene.createVm("db", { ...WITH_DISK, volumes: ["pgdata"] });
   await addPolicy({ keepLast: 1 });
   await scene.until("a backup", () => stored.size > 0);
