@@ -21,6 +21,17 @@ describe("the system's clock", () => {
     assert.equal(clock.now(), START_MS + 100.25);
   });
 
+  test("waits for a month, although a timer of Node.js would end at once", async () => {
+    const clock = createSystemClock({ keepsAlive: true });
+    const over = new AbortController();
+    const first = await Promise.race([
+      clock.delay(30 * 86_400_000, over.signal).then(() => "the month"),
+      clock.delay(2).then(() => "the moment"),
+    ]);
+    over.abort();
+    assert.equal(first, "the moment");
+  });
+
   test("follows when the wall clock is set", (t) => {
     const machine = replaceClocks(t);
     const clock = createSystemClock();

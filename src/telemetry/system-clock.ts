@@ -1,5 +1,6 @@
 /** The real clock, for the composition root. */
 import type { Clock } from "#base/clock.ts";
+import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
 
 /** If the difference to the wall clock exceeds this, the clock was set or the machine slept. */
 const MAXIMUM_DRIFT_MS = 50;
@@ -22,20 +23,24 @@ export function createSystemClock({ keepsAlive = false }: { readonly keepsAlive?
     monotonicMs: () => performance.now(),
     async delay(delayMs, signal) {
       signal?.throwIfAborted();
-      if (delayMs <= 0) return;
-      // This avoids `node:timers/promises`, which creates an error with its stack for every delay that is aborted.
-      await new Promise<void>((resolve, reject) => {
-        const cancel = (): void => {
-          clearTimeout(timer);
-          reject(signal?.reason as Error);
-        };
-        const timer = setTimeout(() => {
-          signal?.removeEventListener("abort", cancel);
-          resolve();
-        }, delayMs);
-        if (!keepsAlive) timer.unref();
-        signal?.addEventListener("abort", cancel, { once: true });
-      });
+      for (let leftMs = delayMs; leftMs > 0; leftMs -= MAXIMUM_TIMER_MS)
+        await startTimer(Math.min(leftMs, MAXIMUM_TIMER_MS), keepsAlive, signal);
     },
   };
+}
+
+/** This avoids `node:timers/promises`, which creates an error with its stack for every delay that is aborted. */
+function startTimer(delayMs: number, keepsAlive: boolean, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const cancel = (): void => {
+      clearTimeout(timer);
+      reject(signal?.reason as Error);
+    };
+    const timer = setTimeout(() => {
+      signal?.removeEventListener("abort", cancel);
+      resolve();
+    }, delayMs);
+    if (!keepsAlive) timer.unref();
+    signal?.addEventListener("abort", cancel, { once: true });
+  });
 }
