@@ -31,18 +31,25 @@ export function createTraceReader(recorder: SpanRecorder, guests: GuestTraces): 
 /** It makes calls of every kind, so their own names say more. */
 const CONSOLE_COMMAND = "blixard ui";
 
-/** A call has the name of its command: `blixard vm create` begins with a list of images. */
+/** Clients can send spans that are each other's parents. */
+const MAXIMUM_DEPTH = 64;
+
+/**
+ * A span is listed under the name of its command, or else of its call. A project's first span says little:
+ * `blixard vm create` begins with a list of images, and the call of `blixard apply` belongs to no project.
+ */
 function searchRecorded(spans: readonly RecordedSpan[], search: TraceSearch): void {
-  const isOfClient = ({ resource }: RecordedSpan): boolean =>
-    resource.attributes["service.name"] === CLIENT_SERVICE_NAME;
-  const ofClients = new Map(spans.filter(isOfClient).map((span) => [span.traceId + span.spanId, span]));
-  const callerOf = (span: RecordedSpan | undefined) => span && ofClients.get(span.traceId + (span.parentSpanId ?? ""));
+  const byId = new Map(spans.map((span) => [span.traceId + span.spanId, span]));
+  function originOf(span: RecordedSpan, depth = 0): RecordedSpan {
+    const parent = byId.get(span.traceId + (span.parentSpanId ?? ""));
+    const isOrigin = parent === undefined || parent.name === CONSOLE_COMMAND || depth === MAXIMUM_DEPTH;
+    return isOrigin ? span : originOf(parent, depth + 1);
+  }
   for (const span of spans) {
     const summary = summaryOf(span);
     // Clients can name any project and time in their spans.
-    if (summary.project === "" || isOfClient(span)) continue;
-    const { name = summary.name } = callerOf(callerOf(span)) ?? {};
-    search.add(name === CONSOLE_COMMAND ? summary : { ...summary, name }, summary.name);
+    if (summary.project === "" || summary.service === CLIENT_SERVICE_NAME) continue;
+    search.add({ ...summary, name: originOf(span).name }, summary.name);
   }
 }
 
