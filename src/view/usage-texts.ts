@@ -1,6 +1,6 @@
 /** Formats the usage of VMs and nodes for humans. The texts are empty for figures that are not known. */
 import { approximateSize } from "#base/quantity.ts";
-import type { FileSystemUsage, GetVmUsageResponse } from "#gen/api/blixard/v1/usage_pb.ts";
+import type { FileSystemUsage, GetVmUsageResponse, VmUsage } from "#gen/api/blixard/v1/usage_pb.ts";
 
 /** As in top, 100% is one CPU. */
 export function cpuText(cpus: number | undefined): string {
@@ -21,6 +21,12 @@ export function latencyText(seconds: number | undefined): string {
 
 export function loadText(load: number | undefined): string {
   return load?.toFixed(2) ?? "";
+}
+
+/** `41 MiB of 112 MiB`. Only the guest's figure is a part of the VM's memory: the host's includes the hypervisor. */
+export function guestMemoryText({ usage, memoryLimitBytes }: VmUsage): string {
+  const used = bytesText(usage?.guestMemoryBytes);
+  return used && `${used} of ${bytesText(memoryLimitBytes)}`;
 }
 
 function fileSystemText({ mountPoint, usedBytes, sizeBytes }: FileSystemUsage): string {
@@ -47,7 +53,10 @@ export function usageProperties({ current, fileSystems }: GetVmUsageResponse): r
     ],
     [
       "Memory in use",
-      list({ "# on the host": bytesText(usage.memoryBytes), "# in the guest": bytesText(usage.guestMemoryBytes) }),
+      list({
+        "# on the host with the hypervisor": bytesText(usage.memoryBytes),
+        "# in the guest": bytesText(usage.guestMemoryBytes),
+      }),
     ],
     [
       "Disk traffic",

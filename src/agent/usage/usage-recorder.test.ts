@@ -57,6 +57,17 @@ test("the figures of a VM are rates, and those of the node add them up", async (
   assert.partialDeepStrictEqual(bench.recorder.currentNode(), node);
 });
 
+test("a guest that has just booted has its own figures before the next measurement", async () => {
+  const bench = createBench();
+  bench.add("web");
+  const [running = assert.fail()] = bench.vms;
+  bench.vms[0] = { ...running, status: { ...running.status, state: "starting" } };
+  await bench.pass(1);
+  assert.equal((await bench.current("web"))?.usage.guestMemoryBytes, undefined);
+  bench.vms[0] = running;
+  assert.equal((await bench.current("web"))?.usage.guestMemoryBytes, 5);
+});
+
 test("an agent that never answers is asked once at a time, and the host's figures go on", async () => {
   const bench = createBench();
   let questions = 0;

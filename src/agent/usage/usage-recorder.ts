@@ -60,6 +60,7 @@ interface Run {
   last?: VmReading & { readonly monotonicMs: number; readonly point: UsagePoint };
   /** A hypervisor or guest that hangs is asked again only after it has answered. */
   measuring?: Promise<void> | undefined;
+  /** Undefined until the guest is asked for the first time. */
   isAskingGuest?: boolean;
   guest?: GuestFigures | undefined;
   /** The mount points that any reading has reported. */
@@ -164,8 +165,11 @@ export function createUsageRecorder({ vms, readHost, earlier, clock }: UsageReco
     onReading: (listener) => void listeners.add(listener),
     async currentVms(vmIds, signal) {
       const selected = assigned().filter(({ vmId }) => vmIds.has(vmId));
-      // A VM that has just started should not be missing until the next measurement.
-      const unmeasured = selected.filter(({ machine }) => machine !== undefined && !runs.has(machine));
+      // Neither a VM that has just started nor a guest that has just booted should wait for the next measurement.
+      const unmeasured = selected.filter(({ machine, status }) => {
+        const run = machine && runs.get(machine);
+        return run === undefined || (status.state === "running" && run.isAskingGuest === undefined);
+      });
       await atMost(clock, 2 * GUEST_WAIT_MS, succeeds(measureVms(unmeasured, signal)));
       return selected.flatMap(currentOf);
     },

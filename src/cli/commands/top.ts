@@ -11,7 +11,7 @@ import {
 } from "#gen/api/blixard/v1/usage_pb.ts";
 import { recentUsage } from "#model/usage.ts";
 import { someNames } from "#view/counts.ts";
-import { bytesText, cpuText, latencyText, loadText, rateText } from "#view/usage-texts.ts";
+import { bytesText, cpuText, guestMemoryText, latencyText, loadText, rateText } from "#view/usage-texts.ts";
 import { choiceOption, defineCommand, flag, option, type OptionValues, textOption } from "../command.ts";
 import type { CommandContext } from "../context.ts";
 import { allProjectsOption, nodeOptions } from "../node-options.ts";
@@ -90,15 +90,15 @@ const vmColumns: readonly Column<VmUsage>[] = [
   { title: "NAME", value: ({ name }) => name },
   { title: "NODE", value: ({ nodeId }) => nodeId },
   ...usageColumns<VmUsage>([
-    { title: "MEMORY", align: "right", value: ({ usage }) => bytesText(usage?.memoryBytes) },
-    { title: "IN GUEST", align: "right", value: ({ usage }) => bytesText(usage?.guestMemoryBytes) },
+    { title: "HOST MEMORY", align: "right", value: ({ usage }) => bytesText(usage?.memoryBytes) },
+    { title: "IN GUEST", align: "right", value: guestMemoryText },
   ]),
 ];
 
 export const vmTop = defineCommand({
   summary: "Shows the VMs that use the most.",
   description:
-    "The figures are averages over the last 10 seconds. For CPU, 100% is one CPU of the host. WAIT is the time in which the VM waited for one, and THROTTLED the time in which its --cpu-limit held it back. MEMORY is what it takes of the host; LOAD and IN GUEST come from the guest's agent. READ, WRITE and LATENCY are those of its disks.",
+    "The figures are averages over the last 10 seconds. For CPU, 100% is one CPU of the host. WAIT is the time in which the VM waited for one, and THROTTLED the time in which its --cpu-limit held it back. HOST MEMORY includes the hypervisor, so it can be more than the VM's memory. LOAD and IN GUEST come from the guest's agent. READ, WRITE and LATENCY are those of its disks.",
   options: {
     ...topOptions,
     node: textOption("NODE", "Show only the VMs on this node.", { complete: "node" }),

@@ -14,7 +14,7 @@ import { type ClusterState, NodeTable, useCluster } from "../node/node-table.tsx
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, PageHeader, Paragraph, Section, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
-import { BytesUsed, CpuUsed } from "../usage/usage-bars.tsx";
+import { CpuUsed, VmMemoryUsed } from "../usage/usage-bars.tsx";
 import { USAGE_INTERVAL_MS } from "../usage/usage-section.tsx";
 import { VmLink } from "../vm/vm-table.tsx";
 import { CreateLink, NoVms } from "../vm/vms-page.tsx";
@@ -87,13 +87,7 @@ const busyColumns: readonly Column<VmUsage>[] = [
   { title: "VM", kind: "name", cell: (vm) => <VmLink vm={vm} /> },
   { title: "Node", shownFrom: "medium", cell: ({ nodeId }) => <NodeLink id={nodeId} /> },
   { title: "CPU", cell: ({ usage, vcpus }) => <CpuUsed amount={usage?.cpu} total={vcpus} /> },
-  {
-    title: "Memory",
-    shownFrom: "medium",
-    cell: ({ usage, memoryLimitBytes }) => (
-      <BytesUsed amount={usage?.guestMemoryBytes ?? usage?.memoryBytes} total={memoryLimitBytes} />
-    ),
-  },
+  { title: "Memory", shownFrom: "medium", cell: (vm) => <VmMemoryUsed of={vm} /> },
 ];
 
 function BusiestVms() {

@@ -20,7 +20,7 @@ import { usePolled } from "../data/live-data.ts";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Paragraph, Properties, type Property, Section, Sentence } from "../parts/parts.tsx";
 import { Timeline } from "../parts/timeline.tsx";
-import { BytesUsed, CpuUsed, Titled } from "../usage/usage-bars.tsx";
+import { BytesUsed, CpuUsed, Titled, VmMemoryUsed } from "../usage/usage-bars.tsx";
 import { UsageSection } from "../usage/usage-section.tsx";
 import { VmLog } from "./vm-log.tsx";
 
@@ -56,15 +56,15 @@ export function VmOverview({ vm, revision }: { readonly vm: Vm; readonly revisio
 }
 
 function presentUsage({ current, fileSystems }: GetVmUsageResponse) {
-  const { cpu, guestMemoryBytes, memoryBytes } = current?.usage ?? {};
+  const { cpu, guestMemoryBytes } = current?.usage ?? {};
   return (
     current?.usage && (
       <>
         <Titled title="CPU">
           <CpuUsed amount={cpu} total={current.vcpus} />
         </Titled>
-        <Titled title={guestMemoryBytes === undefined ? "Memory on the host" : "Memory in the guest"}>
-          <BytesUsed amount={guestMemoryBytes ?? memoryBytes} total={current.memoryLimitBytes} />
+        <Titled title={guestMemoryBytes === undefined ? "Memory" : "Memory in the guest"}>
+          <VmMemoryUsed of={current} />
         </Titled>
         {fileSystems.map(({ mountPoint, usedBytes, sizeBytes }, index) => (
           <Titled key={index} title={`File system ${mountPoint}`}>

@@ -14,7 +14,7 @@ import { useVmSearch } from "../data/vm-search.ts";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, Paragraph, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, PAGE_LENGTH, Table } from "../parts/table.tsx";
-import { BytesUsed, CpuUsed } from "../usage/usage-bars.tsx";
+import { CpuUsed, VmMemoryUsed } from "../usage/usage-bars.tsx";
 import { USAGE_INTERVAL_MS } from "../usage/usage-section.tsx";
 import { SeveralVms } from "./several-vms.tsx";
 
@@ -132,13 +132,8 @@ function cpuCell({ spec }: Vm, used: VmUsage | undefined): ComponentChildren {
 }
 
 function memoryCell({ spec }: Vm, used: VmUsage | undefined): ComponentChildren {
-  const total = Number(spec?.memoryBytes ?? 0n);
-  const amount = used?.usage?.guestMemoryBytes ?? used?.usage?.memoryBytes;
-  return amount === undefined ? (
-    <span class="muted">{approximateSize(total)}</span>
-  ) : (
-    <BytesUsed amount={amount} total={total} isShort />
-  );
+  if (used?.usage !== undefined) return <VmMemoryUsed of={used} isShort />;
+  return <span class="muted">{approximateSize(spec?.memoryBytes ?? 0n)}</span>;
 }
 
 /** The page of a node has the VMs of all projects. */
