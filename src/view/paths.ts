@@ -15,3 +15,21 @@ export function tracePath(traceId: string): string {
 export function objectPath({ plural }: { readonly plural: string }, name = ""): string {
   return `/${plural}${name === "" ? "" : `/${encodeURIComponent(name)}`}`;
 }
+
+/** Adds the project to a path, unless it names one already. An empty project adds nothing. */
+export function inProject(path: string, project: string): string {
+  if (project === "" || /[?&]project=/.test(path)) return path;
+  return `${path}${path.includes("?") ? "&" : "?"}project=${encodeURIComponent(project)}`;
+}
+
+/** The API has 32 bits for it. */
+const LAST_PAGE = 2 ** 32 - 1;
+
+/** The pages of a list count from 1 in an address, and from 0 elsewhere. */
+export function parsePage(text: string): number {
+  return Math.min(LAST_PAGE, Math.max(0, Math.trunc(Number(text) || 1) - 1));
+}
+
+export function formatPage(page: number): string {
+  return page === 0 ? "" : String(page + 1);
+}

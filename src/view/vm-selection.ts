@@ -1,13 +1,12 @@
 /** Selects and sorts the VMs of a list. The page's address holds the selection, so links show the same list. Pure. */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { type SearchVmsRequest, type SearchVmsRequestSchema, VmOrder, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { formatPage, parsePage } from "./paths.ts";
 import { stateName } from "./vm-texts.ts";
 
 /** This value stands in place of a state, and selects the VMs that the overview lists as problems. */
 export const WITH_PROBLEMS = "problems";
 
-/** The API has 32 bits for it. */
-const LAST_PAGE = 2 ** 32 - 1;
 const orders = { name: VmOrder.UNSPECIFIED, state: VmOrder.STATE, node: VmOrder.NODE, age: VmOrder.AGE } as const;
 const sortKeys = ["name", "state", "node", "age"] as const;
 export type SortKey = (typeof sortKeys)[number];
@@ -40,22 +39,27 @@ export function parseSelection(search: string): VmSelection {
     node: given.get("node") ?? "",
     sort: sortKeys.find((key) => key === sort.replace(/^-/, "")) ?? "name",
     descending: sort.startsWith("-"),
-    page: Math.min(LAST_PAGE, Math.max(0, Math.trunc(Number(given.get("page")) || 1) - 1)),
+    page: parsePage(given.get("page") ?? ""),
   };
 }
 
-/** `?state=failed`. Empty for all VMs. */
-export function formatSelection({ text, state, node, sort, descending, page }: VmSelection): string {
+/** The parameters of the address. Those with their default are empty. */
+export function selectionParameters({
+  text,
+  state,
+  node,
+  sort,
+  descending,
+  page,
+}: VmSelection): Record<string, string> {
   const order = `${descending ? "-" : ""}${sort}`;
-  const values = {
-    q: text,
-    state,
-    node,
-    sort: order === "name" ? "" : order,
-    page: page === 0 ? "" : String(page + 1),
-  };
-  const search = new URLSearchParams(Object.entries(values).filter(([, value]) => value !== "")).toString();
-  return search === "" ? "" : `?${search}`;
+  return { q: text, state, node, sort: order === "name" ? "" : order, page: formatPage(page) };
+}
+
+/** `?state=failed`. Empty for all VMs. */
+export function formatSelection(selection: VmSelection): string {
+  const given = Object.entries(selectionParameters(selection)).filter(([, value]) => value !== "");
+  return given.length === 0 ? "" : `?${new URLSearchParams(given).toString()}`;
 }
 
 export function toSearchRequest({ text, state, node, sort, descending, page }: VmSelection): VmSearch {

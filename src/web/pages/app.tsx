@@ -8,6 +8,7 @@ import { BackupsPage } from "./backup/backups.tsx";
 import { type Address, useAddress } from "./data/address.ts";
 import { usePolled } from "./data/live-data.ts";
 import { Calls, createNodeCalls } from "./data/node-calls.ts";
+import { rememberPage } from "./data/session.ts";
 import { Navigation, titleOfPath } from "./frame/navigation.tsx";
 import { NodeStanding } from "./frame/node-standing.tsx";
 import { ImagesPage, TemplatesPage } from "./image/image-pages.tsx";
@@ -19,6 +20,7 @@ import { NodesPage } from "./node/node-table.tsx";
 import { ObjectPage, ObjectsPage } from "./object/object-pages.tsx";
 import { TrashPage } from "./object/trash-page.tsx";
 import { OverviewPage } from "./overview/overview-page.tsx";
+import { Link } from "./parts/link.tsx";
 import { SeesNodes } from "./parts/node-link.tsx";
 import { Clock, CommandLine, Empty } from "./parts/parts.tsx";
 import { TracePage, TracesPage } from "./trace/trace-pages.tsx";
@@ -106,7 +108,7 @@ function NotFound() {
   return (
     <Empty>
       <h1>There is no such page</h1>
-      <a href="/">Go to the overview</a>
+      <Link href="/">Go to the overview</Link>
     </Empty>
   );
 }
@@ -114,6 +116,7 @@ function NotFound() {
 function SessionOver() {
   // The new link is opened in another tab, or in this one, where it may differ only after the `#`.
   useEffect(() => {
+    rememberPage();
     for (const type of ["storage", "hashchange"]) addEventListener(type, () => location.reload());
   }, []);
   return (
@@ -122,7 +125,7 @@ function SessionOver() {
         <h1>Open the link from your terminal</h1>
         <p>
           This browser has no session, or it has ended. Each link works once. A new one is in the terminal where the
-          console runs. If it does not run any more, start it again:
+          console runs. Open it, and this tab shows the page that you asked for. If the console does not run, start it:
         </p>
         <CommandLine>blixard ui</CommandLine>
       </Empty>

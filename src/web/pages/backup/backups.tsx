@@ -11,6 +11,7 @@ import { commandInProject } from "../data/address.ts";
 import { type Polled, usePolled } from "../data/live-data.ts";
 import { listAll, type Listed } from "../data/node-calls.ts";
 import { type Change, ChangeButton, type Changes, changesColumn, useChanges } from "../parts/changes.tsx";
+import { Link } from "../parts/link.tsx";
 import { Loaded, PageHeader, Paragraph, Section, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Incomplete, Table } from "../parts/table.tsx";
 
@@ -71,7 +72,7 @@ export function VmBackups({ vm }: { readonly vm: Vm }) {
       title="Backups"
       aside={
         <div class="actions">
-          {buttons?.length === 0 ? <a href={objectPath(backupTargetKind)}>Add a backup target</a> : buttons}
+          {buttons?.length === 0 ? <Link href={objectPath(backupTargetKind)}>Add a backup target</Link> : buttons}
         </div>
       }
     >
@@ -88,7 +89,7 @@ const vmColumn: Column<Backup> = {
   title: "VM",
   kind: "name",
   cell: (backup) =>
-    isOfVolume(backup) ? subjectText(backup) : <a href={`${vmPath(backup.vm)}/storage`}>{backup.vm}</a>,
+    isOfVolume(backup) ? subjectText(backup) : <Link href={`${vmPath(backup.vm)}/storage`}>{backup.vm}</Link>,
 };
 
 function Backups({ backups, problems, jobs, changes, hidesVm = false }: BackupsProps) {
@@ -98,7 +99,7 @@ function Backups({ backups, problems, jobs, changes, hidesVm = false }: BackupsP
     {
       title: "Target",
       shownFrom: "medium",
-      cell: ({ target }) => <a href={objectPath(backupTargetKind, target)}>{target}</a>,
+      cell: ({ target }) => <Link href={objectPath(backupTargetKind, target)}>{target}</Link>,
     },
     { title: "Policy", shownFrom: "wide", cell: ({ policy }) => policy },
     { title: "Size", kind: "number", shownFrom: "medium", cell: ({ sizeBytes }) => approximateSize(sizeBytes) },
@@ -156,7 +157,7 @@ const jobColumns: readonly Column<BackupJob>[] = [
     title: "Trace",
     shownFrom: "medium",
     kind: "controls",
-    cell: ({ created }) => created?.trace && <a href={tracePath(created.trace.traceId)}>Show trace</a>,
+    cell: ({ created }) => created?.trace && <Link href={tracePath(created.trace.traceId)}>Show trace</Link>,
   },
 ];
 

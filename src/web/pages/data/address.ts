@@ -1,6 +1,7 @@
 /** The address says what a page shows, also the project. So every view can be bookmarked and shared. */
 import { useEffect, useState } from "preact/hooks";
 import { quoteWordsForShell } from "#base/shell-words.ts";
+import { inProject } from "#view/paths.ts";
 
 export interface Address {
   /** The decoded parts of the path. */
@@ -11,20 +12,19 @@ export interface Address {
 }
 
 const CHANGED = "address-changed";
-/** One of them comes before a link is opened in another tab, or copied. */
-const LINK_EVENTS = ["pointerdown", "focusin"] as const;
 
-/** Empty: the address names none. */
+/** Empty: the address has none. Every part is drawn again when the address changes. */
+export function parameterOf(name: string): string {
+  return new URLSearchParams(location.search).get(name) ?? "";
+}
+
 export function projectOfAddress(): string {
-  return new URLSearchParams(location.search).get("project") ?? "";
+  return parameterOf("project");
 }
 
 /** A path of this site in the present project, unless it names another one. */
-export function keepProject(path: string, project = projectOfAddress()): string {
-  const url = new URL(path, location.origin);
-  if (project === "" || url.searchParams.has("project")) return path;
-  url.searchParams.set("project", project);
-  return `${url.pathname}${url.search}${url.hash}`;
+export function keepProject(path: string): string {
+  return inProject(path, projectOfAddress());
 }
 
 /** A command that does the same in the present project. */
@@ -42,9 +42,14 @@ export function navigate(path: string): void {
   document.querySelector("main")?.focus({ preventScroll: true });
 }
 
-/** Changes what this page shows, without a new entry in the browser's history. */
-export function setSearch(search: string, project?: string): void {
-  history.replaceState(null, "", keepProject(`${location.pathname}${search}`, project));
+/** Changes what this page shows, without a new entry in the browser's history. An empty value removes its parameter. */
+export function setParameters(values: Readonly<Record<string, string>>): void {
+  const url = new URL(location.href);
+  for (const [name, value] of Object.entries(values)) {
+    if (value === "") url.searchParams.delete(name);
+    else url.searchParams.set(name, value);
+  }
+  history.replaceState(null, "", url);
   dispatchEvent(new Event(CHANGED));
 }
 
@@ -56,7 +61,6 @@ export function useAddress(): Address {
     const { signal } = end;
     const update = (): void => setAddress(readAddress());
     for (const type of ["popstate", CHANGED]) addEventListener(type, update, { signal });
-    for (const type of LINK_EVENTS) document.addEventListener(type, completeLink, { signal });
     document.addEventListener("click", followLink, { signal });
     update();
     return () => end.abort();
@@ -79,11 +83,6 @@ function decodePart(text: string): string {
 
 function linkAt({ target }: Event): Element | undefined {
   return target instanceof Element ? (target.closest("a[href^='/']") ?? undefined) : undefined;
-}
-
-function completeLink(event: Event): void {
-  const link = linkAt(event);
-  link?.setAttribute("href", keepProject(link.getAttribute("href") ?? ""));
 }
 
 function followLink(event: MouseEvent): void {

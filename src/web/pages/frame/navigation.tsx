@@ -6,11 +6,12 @@ import { kindTitle } from "#view/object-texts.ts";
 import { objectPath, tracePath } from "#view/paths.ts";
 import { allVms, formatSelection } from "#view/vm-selection.ts";
 import { type Address, navigate } from "../data/address.ts";
+import { Link } from "../parts/link.tsx";
 import { SeesNodes } from "../parts/node-link.tsx";
 import { ProjectSwitcher } from "./project-switcher.tsx";
 
 type Group = "" | "Compute" | "Storage" | "Networking" | "Cluster";
-type Link = readonly [group: Group, path: string, title: string];
+type Entry = readonly [group: Group, path: string, title: string];
 
 /** Other kinds are listed under "Cluster". */
 const kindGroups: Readonly<Record<string, Group>> = {
@@ -22,7 +23,7 @@ const kindGroups: Readonly<Record<string, Group>> = {
   service: "Networking",
 };
 
-const links: readonly Link[] = [
+const links: readonly Entry[] = [
   ["", "/", "Overview"],
   ["", "/traces", "Traces"],
   ["Compute", "/vms", "VMs"],
@@ -33,7 +34,7 @@ const links: readonly Link[] = [
   ["Cluster", "/nodes", "Nodes"],
   ["Cluster", "/cluster", "Members and peers"],
   ["Cluster", "/doctor", "Doctor"],
-  ...allKinds.map((kind): Link => [kindGroups[kind.name] ?? "Cluster", objectPath(kind), kindTitle(kind)]),
+  ...allKinds.map((kind): Entry => [kindGroups[kind.name] ?? "Cluster", objectPath(kind), kindTitle(kind)]),
   ["Storage", "/trash", "Trash"],
 ];
 const groups: readonly Group[] = ["", "Compute", "Storage", "Networking", "Cluster"];
@@ -55,10 +56,10 @@ export function Navigation({ address }: { readonly address: Address }) {
   const ordered = shown.toSorted(([left], [right]) => groups.indexOf(left) - groups.indexOf(right));
   return (
     <header class="side" data-open={isOpen}>
-      <a class="brand" href="/">
+      <Link class="brand" href="/">
         <img src="/icon.svg" alt="" width="24" height="24" />
         Blixard
-      </a>
+      </Link>
       <ProjectSwitcher address={address} />
       <button type="button" class="menu" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
         Menu
@@ -69,9 +70,9 @@ export function Navigation({ address }: { readonly address: Address }) {
           <div key={group}>
             {group === "" ? null : <p>{group}</p>}
             {own.map(([, path, title]) => (
-              <a key={path} href={path} aria-current={current === path ? "page" : undefined}>
+              <Link key={path} href={path} aria-current={current === path ? "page" : undefined}>
                 {title}
-              </a>
+              </Link>
             ))}
           </div>
         ))}

@@ -10,6 +10,7 @@ import { commandInProject } from "../data/address.ts";
 import { type Polled, usePolled } from "../data/live-data.ts";
 import { listAll, type Listed } from "../data/node-calls.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
+import { Link } from "../parts/link.tsx";
 import { CommandLine, Loaded, PageHeader, Section, Time } from "../parts/parts.tsx";
 import { type Column, ListTable, Table } from "../parts/table.tsx";
 
@@ -88,7 +89,7 @@ function Sources<T extends Image | Template>({ noun, list, columns: own, childre
       shownFrom: "medium",
       cell: ({ name, usedBy }) =>
         usedBy.length > 0 && (
-          <a href={`/vms${formatSelection({ ...allVms, text: name })}`}>{countText(usedBy.length, "VM")}</a>
+          <Link href={`/vms${formatSelection({ ...allVms, text: name })}`}>{countText(usedBy.length, "VM")}</Link>
         ),
     },
     { title: "Created", shownFrom: "medium", cell: ({ createTime }) => <Time at={createTime} /> },
@@ -97,13 +98,13 @@ function Sources<T extends Image | Template>({ noun, list, columns: own, childre
       kind: "controls",
       cell: ({ name, project }) => (
         <>
-          <a
+          <Link
             class="button"
             href={`/create?${noun}=${encodeURIComponent(name)}`}
             aria-label={`Create a VM from ${name}`}
           >
             Create a VM
-          </a>
+          </Link>
           {/* One that is only shared belongs to the cluster. */}
           {project === "" ? null : <ChangeButton changes={changes} change={deleting(name)} subject={name} />}
         </>

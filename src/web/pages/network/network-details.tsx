@@ -1,6 +1,6 @@
 /** Shows a private network's map and flows, why a flow is refused, and the problems on its nodes. */
 import { isMessage } from "@bufbuild/protobuf";
-import { useMemo, useState } from "preact/hooks";
+import { useMemo } from "preact/hooks";
 import type { Flow, InspectNetworkResponse } from "#gen/api/blixard/v1/connection_pb.ts";
 import { type Service, ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
@@ -8,6 +8,7 @@ import { serviceKind } from "#kinds/service.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import { countText } from "#view/counts.ts";
 import { flowPortText, kindOf, MAXIMUM_ENDS, planNetworkMap } from "#view/network-map.ts";
+import { parameterOf, setParameters } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
 import { Loaded, Paragraph, Section, Sentence, StateMark } from "../parts/parts.tsx";
@@ -46,8 +47,9 @@ interface DetailsProps {
 
 function Details({ report: { flows, nodes, truncated }, services, vms, vmCount }: DetailsProps) {
   const map = useMemo(() => planNetworkMap({ flows, services, vms, vmCount }), [flows, services, vms, vmCount]);
-  const [asked, setAsked] = useState<Flow>();
   const keyOf = (flow: Flow): string => `${flow.source} ${flow.target} ${flowPortText(flow)} ${flow.refused}`;
+  // An explanation opens a connection, so an address can only ask for that of a flow that exists.
+  const asked = flows.find((flow) => keyOf(flow) === parameterOf("why"));
   const columns: readonly Column<Flow>[] = [
     { title: "From", kind: "name", cell: ({ source }) => source },
     { title: "To", kind: "prose", cell: (flow) => <Sentence text={`${flow.target} ${flowPortText(flow)}`} /> },
@@ -67,7 +69,7 @@ function Details({ report: { flows, nodes, truncated }, services, vms, vmCount }
           <button
             type="button"
             aria-label={`Why: ${flow.source} to ${flow.target} ${flowPortText(flow)}`}
-            onClick={() => setAsked(flow)}
+            onClick={() => setParameters({ why: keyOf(flow) })}
           >
             Why
           </button>

@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { serviceKind } from "#kinds/service.ts";
 import type { MapEnd, MapLink, MapPlace, NetworkMap } from "#view/network-map.ts";
 import { objectPath, vmPath } from "#view/paths.ts";
+import { Link } from "../parts/link.tsx";
 
 const BOX = { width: 136, height: 42 };
 const STEP = { x: 290, y: 64 };
@@ -117,8 +118,8 @@ function Box({ end, onPoint }: { readonly end: MapEnd; readonly onPoint: (isOn: 
   );
   if (kind !== "vm" && kind !== "service") return picture;
   return (
-    <a href={kind === "vm" ? vmPath(name) : objectPath(serviceKind, name)} onFocus={on} onBlur={off}>
+    <Link href={kind === "vm" ? vmPath(name) : objectPath(serviceKind, name)} onFocus={on} onBlur={off}>
       {picture}
-    </a>
+    </Link>
   );
 }

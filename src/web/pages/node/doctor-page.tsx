@@ -5,7 +5,7 @@ import { CheckOutcome, type TelemetryCheck } from "#gen/api/blixard/v1/telemetry
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { countText } from "#view/counts.ts";
 import { enumText } from "#view/enum-text.ts";
-import { setSearch } from "../data/address.ts";
+import { setParameters } from "../data/address.ts";
 import { type Loading, usePolled } from "../data/live-data.ts";
 import { toFailure, useCalls } from "../data/node-calls.ts";
 import { Failure, Loaded, PageHeader, Paragraph, Section, Select, Sentence, StateMark } from "../parts/parts.tsx";
@@ -51,7 +51,7 @@ export function DoctorPage({ search }: { readonly search: string }) {
         {({ nodes }) => {
           const ids = nodes.filter(({ removed }) => !removed).map(({ id }) => id);
           const choices = [...new Set(["", ...ids, chosen])].map((id) => [id, id || "All nodes"] as const);
-          const choose = (id: string): void => setSearch(id && `?node=${encodeURIComponent(id)}`);
+          const choose = (id: string): void => setParameters({ node: id });
           return (
             <div class="filters">
               <Select label="Node" choices={choices} chosen={chosen} onChoose={choose} />

@@ -13,6 +13,7 @@ import {
 import { parseSelection } from "#view/vm-selection.ts";
 import { usePolled } from "../data/live-data.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
+import { Link } from "../parts/link.tsx";
 import {
   Empty,
   Failure,
@@ -132,9 +133,9 @@ function NodeHeader({ node, summary, onChange }: NodeProps & { readonly summary:
   );
   const buttons = (
     <>
-      <a class="button" href={`/doctor?node=${encodeURIComponent(id)}`}>
+      <Link class="button" href={`/doctor?node=${encodeURIComponent(id)}`}>
         Doctor
-      </a>
+      </Link>
       <ChangeButton changes={changes} change={cordon} />
       {draining ? null : <ChangeButton changes={changes} change={drain} />}
     </>
@@ -194,7 +195,7 @@ function Unknown({ id }: { readonly id: string }) {
   return (
     <Empty>
       <h1>There is no node {id}</h1>
-      <a href="/nodes">Show all nodes</a>
+      <Link href="/nodes">Show all nodes</Link>
     </Empty>
   );
 }

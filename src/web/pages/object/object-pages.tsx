@@ -8,6 +8,7 @@ import { commandInProject, navigate } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
+import { Link } from "../parts/link.tsx";
 import { CommandLine, Loaded, PageHeader, Paragraph, Properties, Section, Sentence, Time } from "../parts/parts.tsx";
 import { type Column, ListTable } from "../parts/table.tsx";
 
@@ -25,7 +26,11 @@ export function ObjectsPage({ kind }: { readonly kind: Kind }) {
   const command = commandOf(kind, "list");
   const title = kindTitle(kind);
   const columns: readonly Column<ObjectOf>[] = [
-    { title: "Name", kind: "name", cell: ({ metadata: { name } }) => <a href={objectPath(kind, name)}>{name}</a> },
+    {
+      title: "Name",
+      kind: "name",
+      cell: ({ metadata: { name } }) => <Link href={objectPath(kind, name)}>{name}</Link>,
+    },
     ...kind.columns.map(({ title: column, text }, index): Column<ObjectOf> => ({
       title: column,
       kind: "prose",
@@ -86,7 +91,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
         aside={isDeletable ? <ChangeButton changes={changes} change={deleting(object)} /> : undefined}
       >
         <p class="muted">
-          <a href={objectPath(kind)}>{kindTitle(kind)}</a>
+          <Link href={objectPath(kind)}>{kindTitle(kind)}</Link>
         </p>
       </PageHeader>
       <Loaded of={{ value: object, failure }}>

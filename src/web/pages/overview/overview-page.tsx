@@ -11,6 +11,7 @@ import { projectOfAddress } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { useVmSummary } from "../data/vm-search.ts";
 import { type ClusterState, NodeTable, useCluster } from "../node/node-table.tsx";
+import { Link } from "../parts/link.tsx";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, PageHeader, Paragraph, Section, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
@@ -71,12 +72,12 @@ function StateCounts({ states }: Pick<SummarizeVmsResponse, "states">) {
     <ul class="counts" aria-label="VMs by state">
       {states.map(({ state, count }) => (
         <li key={state}>
-          <a href={`/vms?state=${stateName(state)}`}>
+          <Link href={`/vms?state=${stateName(state)}`}>
             <span>
               <strong>{count.toLocaleString("en")}</strong> {count === 1 ? "VM" : "VMs"}
             </span>{" "}
             <StateMark state={stateName(state)} />
-          </a>
+          </Link>
         </li>
       ))}
     </ul>
@@ -120,7 +121,7 @@ function Problems({ problems }: { readonly problems: readonly Problem[] }) {
       <ul class="problems">
         {problems.slice(0, SHOWN_PROBLEMS).map(({ id, severity, title, reason, path, sinceMs }) => (
           <li key={id} data-kind={severity}>
-            <h3>{path === undefined ? title : <a href={path}>{title}</a>}</h3>
+            <h3>{path === undefined ? title : <Link href={path}>{title}</Link>}</h3>
             {sinceMs === undefined ? null : <Time at={timestampFromMs(Math.round(sinceMs))} />}
             <Paragraph text={reason} />
           </li>

@@ -2,6 +2,7 @@
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
 import { nodePath } from "#view/paths.ts";
+import { Link } from "./link.tsx";
 
 export const SeesNodes = createContext(true);
 
@@ -9,9 +10,9 @@ export function NodeLink({ id }: { readonly id: string }) {
   const seesNodes = useContext(SeesNodes);
   if (id === "") return null;
   return seesNodes ? (
-    <a class="word" href={nodePath(id)}>
+    <Link class="word" href={nodePath(id)}>
       {id}
-    </a>
+    </Link>
   ) : (
     <span class="word">{id}</span>
   );

@@ -7,6 +7,7 @@ import { tracePath } from "#view/paths.ts";
 import { timeAgo, timeFor } from "#view/relative-time.ts";
 import { timestampMs, timestampText } from "#view/time.ts";
 import type { Loading } from "../data/live-data.ts";
+import { Link } from "./link.tsx";
 
 const CLOCK_INTERVAL_MS = 10_000;
 const COPIED_MS = 1_500;
@@ -100,9 +101,9 @@ export function Sentence({ text }: { readonly text: string }) {
     if (part.startsWith("`")) return <code key={index}>{keepWords(part.slice(1, -1))}</code>;
     const traceId = part.slice("trace ".length);
     return part.startsWith("trace ") ? (
-      <a key={index} class="word" href={tracePath(traceId)}>
+      <Link key={index} class="word" href={tracePath(traceId)}>
         trace {traceId.slice(-SHORT_ID_LENGTH)}
-      </a>
+      </Link>
     ) : (
       <time key={index} class="word" dateTime={part} title={part}>
         {new Date(part).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" })}

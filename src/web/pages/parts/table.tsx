@@ -1,6 +1,7 @@
 /** Every table. Long ones have pages. Narrow ones leave out columns. */
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
+import { formatPage, parsePage } from "#view/paths.ts";
+import { parameterOf, setParameters } from "../data/address.ts";
 import type { Loading } from "../data/live-data.ts";
 import type { Listed } from "../data/node-calls.ts";
 import { Empty, Loaded } from "./parts.tsx";
@@ -36,9 +37,17 @@ interface Paging {
   readonly count: number;
 }
 
+export function pageInAddress(parameter: string): Omit<Paging, "count"> {
+  return {
+    page: parsePage(parameterOf(parameter)),
+    setPage: (page) => setParameters({ [parameter]: formatPage(page) }),
+  };
+}
+
 export function Table<T>({ label, columns, rows, keyOf, paging }: TableProps<T>) {
-  const [ownPage, setOwnPage] = useState(0);
-  const { page: wantedPage, setPage, count } = paging ?? { page: ownPage, setPage: setOwnPage, count: rows.length };
+  // A page of the console can have several tables.
+  const own = pageInAddress(`page-of-${label.toLowerCase().replaceAll(" ", "-")}`);
+  const { page: wantedPage, setPage, count } = paging ?? { ...own, count: rows.length };
   const lastPage = Math.max(0, Math.ceil(count / PAGE_LENGTH) - 1);
   const page = Math.min(wantedPage, lastPage);
   const shown = paging === undefined ? rows.slice(page * PAGE_LENGTH, (page + 1) * PAGE_LENGTH) : rows;

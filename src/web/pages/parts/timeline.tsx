@@ -2,6 +2,7 @@
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import { tracePath } from "#view/paths.ts";
 import type { Loading } from "../data/live-data.ts";
+import { Link } from "./link.tsx";
 import { Loaded, Paragraph, Section, Time } from "./parts.tsx";
 
 interface TimelineProps {
@@ -36,7 +37,7 @@ function Entry({ entry: { kind, message, reasons, time, actor, traceId } }: { re
         {traceId === "" ? null : (
           <>
             {" · "}
-            <a href={tracePath(traceId)}>Show trace</a>
+            <Link href={tracePath(traceId)}>Show trace</Link>
           </>
         )}
       </p>

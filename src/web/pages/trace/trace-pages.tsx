@@ -1,10 +1,11 @@
 /** Search in the traces that the nodes keep, and one trace. */
 import { durationFromMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { SearchTracesResponse, Span, TraceSummary } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { tracePath, vmPath } from "#view/paths.ts";
+import { inProject, tracePath, vmPath } from "#view/paths.ts";
 import { durationText, shortName } from "#view/trace-texts.ts";
-import { keepProject, setSearch } from "../data/address.ts";
+import { setParameters } from "../data/address.ts";
 import { usePolled, useSettled } from "../data/live-data.ts";
+import { Link } from "../parts/link.tsx";
 import { Empty, Loaded, PageHeader, Section, Select, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { useTrace, Waterfall } from "./waterfall.tsx";
@@ -44,13 +45,13 @@ function TraceSubject({ spans }: { readonly spans: readonly Span[] }) {
   if (first === undefined) return null;
   const { attributes = {} } = spans.find((span) => "blixard.vm.name" in span.attributes) ?? {};
   const name = attributes["blixard.vm.name"]?.value.value?.toString() ?? "";
-  const project = attributes["blixard.project.name"]?.value.value?.toString();
+  const project = attributes["blixard.project.name"]?.value.value?.toString() ?? "";
   return (
     <p class="muted">
       A trace{" "}
       {name === "" ? null : (
         <>
-          of <a href={keepProject(vmPath(name), project)}>{name}</a>{" "}
+          of <Link href={inProject(vmPath(name), project)}>{name}</Link>{" "}
         </>
       )}
       that began <Began at={first} />
@@ -78,11 +79,7 @@ export function TracesPage({ search }: { readonly search: string }) {
 /** @param vm its ID. Default: all of the project */
 export function TraceSearch({ search, vm = "" }: { readonly search: string; readonly vm?: string }) {
   const given = new URLSearchParams(search);
-  const change = (name: string, value: string): void => {
-    if (value === "") given.delete(name);
-    else given.set(name, value);
-    setSearch(given.size === 0 ? "" : `?${given.toString()}`);
-  };
+  const change = (name: string, value: string): void => setParameters({ [name]: value });
   const text = given.get("q") ?? "";
   const source = given.get("from") ?? "";
   const onlyFailed = given.has("failed");
@@ -143,14 +140,14 @@ function FoundTraces({ traces, silentNodes, hidesVm }: SearchTracesResponse & { 
 const vmColumn: Column<TraceSummary> = {
   title: "VM",
   shownFrom: "medium",
-  cell: ({ vmName }) => vmName !== "" && <a href={vmPath(vmName)}>{vmName}</a>,
+  cell: ({ vmName }) => vmName !== "" && <Link href={vmPath(vmName)}>{vmName}</Link>,
 };
 
 const columns: readonly Column<TraceSummary>[] = [
   {
     title: "Trace",
     kind: "name",
-    cell: ({ traceId, name }) => <a href={tracePath(traceId)}>{shortName(name) || traceId}</a>,
+    cell: ({ traceId, name }) => <Link href={tracePath(traceId)}>{shortName(name) || traceId}</Link>,
   },
   {
     title: "Result",

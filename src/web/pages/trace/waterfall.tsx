@@ -7,7 +7,9 @@ import { tracePath } from "#view/paths.ts";
 import { orderSpans, type TreeRow } from "#view/span-tree.ts";
 import { shortDuration } from "#view/time.ts";
 import { attributeLines, type Axis, durationText, shortName, timeAxis, toWaterfallSpans } from "#view/trace-texts.ts";
+import { parameterOf, setParameters } from "../data/address.ts";
 import { type Loading, usePolled } from "../data/live-data.ts";
+import { Link } from "../parts/link.tsx";
 import { Loaded, Sentence } from "../parts/parts.tsx";
 
 const MAXIMUM_INDENT = 10;
@@ -30,9 +32,8 @@ export function Trace({ traceId, revision }: { readonly traceId: string; readonl
 }
 
 export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
-  const [openId, setOpenId] = useState("");
-  const [showsAll, setShowsAll] = useState(false);
-  const [shownCount, setShownCount] = useState(SPANS_AT_ONCE);
+  const openId = parameterOf("step");
+  const showsAll = parameterOf("all") !== "";
   const { rows, axis, folded, services, sources } = useMemo(() => {
     const short = foldSpans(trace.spans);
     const shown = showsAll ? trace.spans : short.spans;
@@ -46,6 +47,9 @@ export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
       sources: new Map(shown.map((span) => [span.spanId, span])),
     };
   }, [trace, showsAll]);
+  const [shownCount, setShownCount] = useState(() =>
+    Math.max(SPANS_AT_ONCE, rows.findIndex(({ span }) => span.spanId === openId) + 1),
+  );
   const failures = trace.spans.filter(({ error }) => error).length;
   const open = sources.get(openId);
   return (
@@ -57,7 +61,8 @@ export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
         </p>
         {folded === "" ? null : (
           <label>
-            <input type="checkbox" checked={showsAll} onChange={() => setShowsAll(!showsAll)} /> Show {folded}
+            <input type="checkbox" checked={showsAll} onChange={() => setParameters({ all: showsAll ? "" : "yes" })} />{" "}
+            Show {folded}
           </label>
         )}
       </div>
@@ -85,7 +90,12 @@ export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
                 data-failed={row.span.error}
                 data-colour={services.indexOf(sources.get(spanId)?.service ?? "") % COLOURS}
               >
-                <SpanRow row={row} axis={axis} isOpen={isOpen} onToggle={() => setOpenId(isOpen ? "" : spanId)} />
+                <SpanRow
+                  row={row}
+                  axis={axis}
+                  isOpen={isOpen}
+                  onToggle={() => setParameters({ step: isOpen ? "" : spanId })}
+                />
                 {isOpen ? <SpanDetails span={open} /> : null}
               </li>
             );
@@ -143,7 +153,7 @@ function SpanDetails({ span }: { readonly span: GetTraceResponse["spans"][number
       </li>
       {span.links.map(({ relation, traceId }, index) => (
         <li key={index}>
-          <a href={tracePath(traceId)}>Show the linked trace{relation === "" ? "" : ` (${relation})`}</a>
+          <Link href={tracePath(traceId)}>Show the linked trace{relation === "" ? "" : ` (${relation})`}</Link>
         </li>
       ))}
       {attributeLines(span).map((note) => (

@@ -4,6 +4,7 @@ import { useMemo, useState } from "preact/hooks";
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { UsageHistory } from "#gen/api/blixard/v1/usage_pb.ts";
 import { planCharts } from "#view/usage-charts.ts";
+import { parameterOf, setParameters } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import type { NodeCalls } from "../data/node-calls.ts";
 import { Choices, Loaded, Section, Sentence } from "../parts/parts.tsx";
@@ -27,7 +28,8 @@ interface UsageSectionProps<T> {
 }
 
 export function UsageSection<T extends { readonly history?: UsageHistory | undefined }>(props: UsageSectionProps<T>) {
-  const [seconds, setSeconds] = useState<number>(ranges[0][0]);
+  const [seconds] = ranges.find(([known]) => String(known) === parameterOf("range")) ?? ranges[0];
+  const setSeconds = (chosen: number): void => setParameters({ range: String(chosen) });
   const usage = usePolled((calls, call) => props.load(calls, { seconds: BigInt(seconds) }, call), {
     revision: String(seconds),
     intervalMs: USAGE_INTERVAL_MS,

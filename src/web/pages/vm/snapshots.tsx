@@ -1,5 +1,4 @@
 /** Snapshots of a VM's disks, and the VMs that have some. */
-import { useState } from "preact/hooks";
 import { type Vm, type VmSnapshot, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { someNames } from "#view/counts.ts";
 import { snapshotDisksText, snapshotGuestText } from "#view/image-texts.ts";
@@ -8,17 +7,18 @@ import { commandInProject, navigate } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { useVmSearch } from "../data/vm-search.ts";
 import { type Change, ChangeButton, changesColumn, useChanges } from "../parts/changes.tsx";
+import { Link } from "../parts/link.tsx";
 import { Empty, Loaded, PageHeader, Section, Sentence, Time } from "../parts/parts.tsx";
-import { type Column, PAGE_LENGTH, Table } from "../parts/table.tsx";
+import { type Column, PAGE_LENGTH, pageInAddress, Table } from "../parts/table.tsx";
 
 const INTERVAL_MS = 30_000;
 const NAMED_SNAPSHOTS = 8;
 
 export function SnapshotsPage() {
-  const [page, setPage] = useState(0);
+  const { page, setPage } = pageInAddress("page");
   const found = useVmSearch({ hasSnapshots: true, page, pageSize: PAGE_LENGTH });
   const columns: readonly Column<Vm>[] = [
-    { title: "VM", kind: "name", cell: ({ name }) => <a href={`${vmPath(name)}/storage`}>{name}</a> },
+    { title: "VM", kind: "name", cell: ({ name }) => <Link href={`${vmPath(name)}/storage`}>{name}</Link> },
     {
       title: "Snapshots, newest first",
       kind: "prose",

@@ -1,13 +1,15 @@
 /** One VM: its state and why, and tabs for what it uses, its terminal, its traces, its data and its settings. */
-import { useState } from "preact/hooks";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import { projectOrDefault } from "#model/project.ts";
 import { vmPath } from "#view/paths.ts";
 import { changeText, timestampText } from "#view/time.ts";
 import { type VmAction, vmActions } from "#view/vm-actions.ts";
 import { hypervisorText, specProperties, stateName, stateReason } from "#view/vm-texts.ts";
 import { listTraces } from "#view/vm-traces.ts";
-import { commandInProject } from "../data/address.ts";
+import { commandInProject, parameterOf, projectOfAddress, setParameters } from "../data/address.ts";
 import { useVm } from "../data/live-data.ts";
+import { useVmSearch } from "../data/vm-search.ts";
+import { Link } from "../parts/link.tsx";
 import { NodeLink } from "../parts/node-link.tsx";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import {
@@ -22,12 +24,14 @@ import {
   StateMark,
   Time,
 } from "../parts/parts.tsx";
+import { PAGE_LENGTH } from "../parts/table.tsx";
 import { TraceSearch } from "../trace/trace-pages.tsx";
 import { Trace } from "../trace/waterfall.tsx";
 import { changeVm } from "./several-vms.tsx";
 import { VmTerminal } from "./terminal.tsx";
 import { VmOverview } from "./vm-overview.tsx";
 import { VmStorage } from "./vm-storage.tsx";
+import { VmLink } from "./vm-table.tsx";
 
 const tabs = { "": "Overview", terminal: "Terminal", traces: "Traces", storage: "Storage", settings: "Settings" };
 type Tab = keyof typeof tabs;
@@ -56,13 +60,13 @@ function VmDetails({ vm, tab, search }: VmAddress & { readonly vm: Vm }) {
       <VmHeader vm={vm} />
       <nav class="tabs" aria-label={`Pages of ${vm.name}`}>
         {Object.entries(tabs).map(([path, title]) => (
-          <a
+          <Link
             key={path}
             href={`${vmPath(vm.name)}${path && `/${path}`}`}
             aria-current={path === tab ? "page" : undefined}
           >
             {title}
-          </a>
+          </Link>
         ))}
       </nav>
       {tab === "" ? <VmOverview vm={vm} revision={revision} /> : null}
@@ -120,14 +124,15 @@ function VmHeader({ vm }: { readonly vm: Vm }) {
 function VmTraces({ vm, revision, search }: { readonly vm: Vm; readonly search: string; readonly revision: string }) {
   const traces = listTraces(vm);
   const choices = traces.map(({ traceId, title }) => [traceId, title] as const);
-  const [chosen, setChosen] = useState<string>();
+  const chosen = parameterOf("operation");
+  const choose = (operation: string): void => setParameters({ operation, step: "" });
   const { traceId } = traces.find((trace) => trace.traceId === chosen) ?? traces[0] ?? {};
   return (
     <>
       {traceId === undefined ? null : (
         <Section
           title="Operation"
-          aside={<Select label="Operation" choices={choices} chosen={traceId} onChoose={setChosen} />}
+          aside={<Select label="Operation" choices={choices} chosen={traceId} onChoose={choose} />}
         >
           <Trace traceId={traceId} revision={revision} />
         </Section>
@@ -162,13 +167,25 @@ function Settings({ vm }: { readonly vm: Vm }) {
 }
 
 function Gone({ name }: { readonly name: string }) {
+  const project = projectOfAddress();
+  // An address that was typed may lack its project.
+  const found = useVmSearch({ text: name, allProjects: true, pageSize: PAGE_LENGTH }).value?.vms ?? [];
+  const others = found.filter((vm) => vm.name === name && vm.project !== projectOrDefault(project));
   return (
     <Empty>
-      <h1>There is no VM {name}</h1>
+      <h1>
+        There is no VM {name}
+        {project && ` in project ${project}`}
+      </h1>
+      {others.map((vm) => (
+        <p key={vm.id}>
+          Another project has <VmLink vm={vm} />.
+        </p>
+      ))}
       <p>
-        It was deleted, or never existed. If it had persistent disks, it may be in the <a href="/trash">trash</a>.
+        It was deleted, or never existed. If it had persistent disks, it may be in the <Link href="/trash">trash</Link>.
       </p>
-      <a href="/vms">Show all VMs</a>
+      <Link href="/vms">Show all VMs</Link>
     </Empty>
   );
 }

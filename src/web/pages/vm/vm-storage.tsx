@@ -5,6 +5,7 @@ import { volumeKind } from "#kinds/volume.ts";
 import { objectPath } from "#view/paths.ts";
 import { diskCopyText, olderDisksText, volumeStateText } from "#view/vm-texts.ts";
 import { VmBackups } from "../backup/backups.tsx";
+import { Link } from "../parts/link.tsx";
 import { Properties, type Property, Section, StateMark } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { VmSnapshots } from "./snapshots.tsx";
@@ -17,7 +18,7 @@ export function VmStorage({ vm }: { readonly vm: Vm }) {
         <Properties of={diskProperties(vm)} />
         {vm.olderDisks.length === 0 ? null : (
           <p class="muted">
-            You can restore or purge older disks in the <a href="/trash">trash</a>.
+            You can restore or purge older disks in the <Link href="/trash">trash</Link>.
           </p>
         )}
       </Section>
@@ -54,7 +55,7 @@ function diskProperties(vm: Vm): readonly Property[] {
 }
 
 const volumeColumns: readonly Column<VmVolume>[] = [
-  { title: "Volume", kind: "name", cell: ({ name }) => <a href={objectPath(volumeKind, name)}>{name}</a> },
+  { title: "Volume", kind: "name", cell: ({ name }) => <Link href={objectPath(volumeKind, name)}>{name}</Link> },
   {
     title: "State",
     cell: (volume) => (

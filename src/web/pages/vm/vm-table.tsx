@@ -5,12 +5,19 @@ import type { VmUsage } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { SearchVmsResponse, Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { projectOrDefault } from "#model/project.ts";
-import { vmPath } from "#view/paths.ts";
-import { formatSelection, type SortKey, toSearchRequest, type VmSearch, type VmSelection } from "#view/vm-selection.ts";
+import { inProject, vmPath } from "#view/paths.ts";
+import {
+  selectionParameters,
+  type SortKey,
+  toSearchRequest,
+  type VmSearch,
+  type VmSelection,
+} from "#view/vm-selection.ts";
 import { boundPorts, portsText, stateName, whyNotRunning } from "#view/vm-texts.ts";
-import { keepProject, projectOfAddress, setSearch } from "../data/address.ts";
+import { projectOfAddress, setParameters } from "../data/address.ts";
 import { type Polled, usePolled, useSettled } from "../data/live-data.ts";
 import { useVmSearch } from "../data/vm-search.ts";
+import { Link } from "../parts/link.tsx";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, Paragraph, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, PAGE_LENGTH, Table } from "../parts/table.tsx";
@@ -65,7 +72,7 @@ export function VmTable({ list: { selection, request, found }, whenEmpty, hidesN
     const isSorted = selection.sort === key;
     const next = { ...selection, sort: key, descending: isSorted && !selection.descending, page: 0 };
     const heading = (
-      <button type="button" onClick={() => setSearch(formatSelection(next))}>
+      <button type="button" onClick={() => setParameters(selectionParameters(next))}>
         {title}
       </button>
     );
@@ -81,7 +88,7 @@ export function VmTable({ list: { selection, request, found }, whenEmpty, hidesN
     { title: "Image", shownFrom: "wide", cell: ({ spec }) => spec?.image },
     { ...sorting("Created", "age"), shownFrom: "wide", cell: ({ createTime }) => <Time at={createTime} /> },
   ];
-  const setPage = (page: number): void => setSearch(formatSelection({ ...selection, page }));
+  const setPage = (page: number): void => setParameters(selectionParameters({ ...selection, page }));
   const paging = { page: selection.page, setPage, count: matchCount };
   return (
     <>
@@ -141,9 +148,9 @@ export function VmLink({ vm: { project, name } }: { readonly vm: Pick<Vm, "proje
   const isForeign = project !== projectOrDefault(projectOfAddress());
   const text = isForeign ? `${project}/${name}` : name;
   return (
-    <a href={isForeign ? keepProject(vmPath(name), project) : vmPath(name)} title={text}>
+    <Link href={isForeign ? inProject(vmPath(name), project) : vmPath(name)} title={text}>
       {text}
-    </a>
+    </Link>
   );
 }
 

@@ -1,10 +1,11 @@
 /** All VMs: search, filter, sort. The address contains the choice. */
 import type { SummarizeVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";
-import { formatSelection, parseSelection, type VmSelection, WITH_PROBLEMS } from "#view/vm-selection.ts";
+import { allVms, parseSelection, selectionParameters, type VmSelection, WITH_PROBLEMS } from "#view/vm-selection.ts";
 import { stateName } from "#view/vm-texts.ts";
-import { commandInProject, setSearch } from "../data/address.ts";
+import { commandInProject, setParameters } from "../data/address.ts";
 import { useSettled } from "../data/live-data.ts";
 import { useVmSummary } from "../data/vm-search.ts";
+import { Link } from "../parts/link.tsx";
 import { CommandLine, Empty, PageHeader, Select } from "../parts/parts.tsx";
 import { useVmList, VmTable } from "./vm-table.tsx";
 
@@ -17,7 +18,7 @@ export function VmsPage({ search }: { readonly search: string }) {
   const noMatch = (
     <Empty>
       <p>No VM matches.</p>
-      <button type="button" onClick={() => setSearch("")}>
+      <button type="button" onClick={() => setParameters(selectionParameters(allVms))}>
         Show all VMs
       </button>
     </Empty>
@@ -34,9 +35,9 @@ export function VmsPage({ search }: { readonly search: string }) {
 
 export function CreateLink() {
   return (
-    <a class="button primary" href="/create">
+    <Link class="button primary" href="/create">
       Create a VM
-    </a>
+    </Link>
   );
 }
 
@@ -49,7 +50,8 @@ interface FiltersProps {
 function Filters({ selection, summary, matchCount }: FiltersProps) {
   const { text, state, node } = selection;
   const { states = [], troubles = [], nodeIds = [] } = summary ?? {};
-  const change = (part: Partial<VmSelection>): void => setSearch(formatSelection({ ...selection, ...part, page: 0 }));
+  const change = (part: Partial<VmSelection>): void =>
+    setParameters(selectionParameters({ ...selection, ...part, page: 0 }));
   const sumOf = (groups: readonly { readonly count: number }[]): number =>
     groups.reduce((sum, { count }) => sum + count, 0);
   const total = sumOf(states);
@@ -88,7 +90,7 @@ export function NoVms() {
     <Empty>
       <h2>There are no VMs yet</h2>
       <p>
-        <a href="/create?image=demo">Create the first one</a> here, or in a terminal:
+        <Link href="/create?image=demo">Create the first one</Link> here, or in a terminal:
       </p>
       <CommandLine>{commandInProject("vm", "create", "web", "--image", "demo", "--wait")}</CommandLine>
     </Empty>
