@@ -125,6 +125,8 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
         ]
       : []),
   ],
+  isFailing: ({ status }) =>
+    status !== undefined && status.failedCount > 0 && status.failedCount === status.selectedCount,
 });
 
 export function retentionOf(spec: BackupPolicySpec): Retention {

@@ -176,7 +176,11 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     { title: "Problem", text: ({ status }) => status?.problem ?? "" },
   ],
   details: ({ status }) => [["Last read", minuteText(status?.readTime)]],
-  warnings: ({ status }) => (status?.unreadable ?? []).map((text) => `Backup ${text}.`),
+  warnings: ({ status }) => [
+    ...(status?.problem ? [`It cannot be read: ${status.problem}.`] : []),
+    ...(status?.unreadable ?? []).map((text) => `Backup ${text}.`),
+  ],
+  isFailing: ({ status }) => Boolean(status?.problem),
 });
 
 /** @param spec with its secrets */

@@ -163,8 +163,13 @@ interface KindRules<T extends KindMessage> {
   details?(object: ObjectOf<T>): readonly (readonly [title: string, text: string])[];
   /** Describes the object's state in sentences, for `blixard explain`. */
   explain?(object: ObjectOf<T>): string;
-  /** Lists what is probably not intended, usually from the status. Users see it after a change and in the details. */
+  /**
+   * Lists what is wrong or probably not intended, usually from the status. Users see it after a change, in the details,
+   * and among the problems of the console.
+   */
   warnings?(object: ObjectOf<T>): readonly string[];
+  /** Says whether an object with warnings does not do its work at all. Such problems come first. */
+  isFailing?(object: ObjectOf<T>): boolean;
   /** Nodes get the object, without its status, if they need its group. */
   readonly delivery?: {
     /** An object in the same project, which may be this one, and whose kind is delivered, too. A node needs the groups that its VMs use. */

@@ -89,7 +89,8 @@ export const networkKind: Kind<Network> = defineKind({
     ["Free addresses", String(status?.freeAddressCount ?? "")],
     ["Tunnel ID", String(assigned?.tunnelId)],
   ],
-  warnings: ({ spec, assigned }) => [
+  warnings: ({ spec, assigned, status }) => [
+    ...(status?.freeAddressCount === 0 ? ["It has no free address for another VM or service."] : []),
     ...(assigned?.encrypted === true ? [] : [`Traffic between nodes is not encrypted: ${assigned?.encryptionReason}.`]),
     ...(spec.egressRanges.length > 0 && spec.egress !== true
       ? ["Its egress ranges have no effect without egress."]

@@ -27,7 +27,10 @@ interface Repeatable {
 export interface ObjectCalls<Context = CallOptions> {
   create(request: Omit<ObjectInput, "appliedFrom"> & Repeatable, context: Context): Promise<ObjectOf>;
   get(request: ObjectTarget, context: Context): Promise<ObjectOf>;
-  list(request: ObjectFilter & { pageSize?: number; pageToken?: string }, context: Context): Promise<ObjectPage>;
+  list(
+    request: ObjectFilter & { pageSize?: number; pageToken?: string; hasWarnings?: boolean },
+    context: Context,
+  ): Promise<ObjectPage>;
   watch(request: ObjectFilter, context: Context): AsyncIterable<{ readonly event: ObjectEvent }>;
   update(request: Omit<ObjectChanges, "appliedFrom" | "replace"> & Repeatable, context: Context): Promise<ObjectOf>;
   delete(request: ObjectTarget & Repeatable, context: Context): Promise<ObjectOf>;

@@ -4,7 +4,7 @@ import { approximateSize } from "#base/quantity.ts";
 import { invalid } from "#model/names.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { choiceField, integerField, sizeField, textField, wordsField } from "#model/vm/vm-field-kinds.ts";
-import { defaultQuotas, type HoldingQuotas, type Quotas } from "#model/quota.ts";
+import { defaultQuotas, type HoldingQuotas, type Quotas, quotaWarnings } from "#model/quota.ts";
 import { defineKind } from "./kind.ts";
 
 const MEBIBYTE = 1024 ** 2;
@@ -133,6 +133,20 @@ export const projectKind = defineKind({
       ["Objects", usageText(status?.objects, objectCount, String)],
       ["Records", usageText(status?.recordBytes, recordBytes, approximateSize)],
     ];
+  },
+  warnings({ spec, status }) {
+    if (status === undefined) return [];
+    const used = {
+      vmCount: status.vms,
+      vcpus: status.vcpus,
+      memoryBytes: Number(status.memoryBytes),
+      diskBytes: Number(status.diskBytes),
+      keptBytes: Number(status.keptBytes),
+      backupBytes: Number(status.backupBytes),
+      objectCount: status.objects,
+      recordBytes: Number(status.recordBytes),
+    };
+    return quotaWarnings({ ...quotasOf(spec), ...holdingQuotasOf(spec) }, used);
   },
   columns: [
     { title: "VMs", text: ({ spec, status }) => usageText(status?.vms, spec.maxVms, String) },

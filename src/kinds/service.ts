@@ -6,7 +6,7 @@ import type { NetworkService } from "#model/network/network.ts";
 import { isLanAddress, readCheck, readPublished, readSelector } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
 import { selects } from "#model/network/plan-connection.ts";
-import { whyNotServing } from "#model/network/service-members.ts";
+import { NOT_CHECKED_YET, whyNotServing } from "#model/network/service-members.ts";
 import { choiceField, integerField, termsField, textField } from "#model/vm/vm-field-kinds.ts";
 import { fixedPortsOf, portsCollide } from "#model/vm/vm-network.ts";
 import { type Claim, defineKind, type Kind, type KindView, nameOf, type ObjectOf } from "./kind.ts";
@@ -115,7 +115,8 @@ export const serviceKind: Kind<Service> = defineKind({
       index === 0 ? "VMs" : "",
       `${vmName} at ${address}${nodeId === "" ? "" : ` on ${nodeId}`} ${problem === "" ? "gets connections" : `gets no connections: ${problem}`}`,
     ]),
-  warnings: ({ spec, status }) => (status?.selectedCount === 0 ? [noMatchText(spec.network, spec.select)] : []),
+  warnings,
+  isFailing: ({ status }) => status?.servingCount === 0 && status.selectedCount > 0,
   delivery: {
     group: ({ spec }) => useOfNetwork(spec.network),
     isEverywhere: ({ spec }) => spec.publish !== "" || spec.address !== "",
@@ -136,6 +137,17 @@ export function serviceOf({ metadata, spec, assigned }: ObjectOf<Service>): Netw
     floatingAddress: spec.address || undefined,
     check: readCheck(spec.check),
   };
+}
+
+function warnings({ spec, status }: ObjectOf<Service>): readonly string[] {
+  if (status === undefined) return [];
+  const { selectedCount, servingCount, members } = status;
+  if (selectedCount === 0) return [noMatchText(spec.network, spec.select)];
+  // Every new service waits a moment for its first checks.
+  const first = members.find(({ problem }) => problem !== "" && problem !== NOT_CHECKED_YET);
+  if (first === undefined) return [];
+  const vms = `${servingCount} of ${selectedCount} ${selectedCount === 1 ? "VM" : "VMs"}`;
+  return [`Connections go to ${vms}. ${first.vmName} gets none: ${first.problem}.`];
 }
 
 function normalize(spec: ServiceSpec): ServiceSpec {

@@ -97,6 +97,7 @@ export const volumeKind: Kind<Volume> = defineKind({
     return `It is ${use}${where}.${where && ` It ${survives ? "survives" : "does not survive"} the loss of a node.`}`;
   },
   warnings: ({ status }) => (status === undefined || status.message === "" ? [] : [status.message]),
+  isFailing: ({ status }) => status?.hasFailed === true || status?.state === "lost" || status?.state === "unavailable",
   deliverTo: (volume) => dataOf(volume).diskSets.map(({ nodeId }) => nodeId),
 });
 

@@ -132,6 +132,21 @@ export function findExceeded(quotas: Quotas, usage: Usage, growth: Usage): Resou
   return resourceNames.find((each) => growth[each] > 0 && usage[each] + growth[each] > (quotas[each] ?? Infinity));
 }
 
+/** The alert BlixardProjectQuotaNearlyFull has the same threshold. */
+const NEARLY_FULL = 0.9;
+
+/** Returns a sentence for each quota that is nearly full, full or exceeded. */
+export function quotaWarnings(quotas: Quotas & HoldingQuotas, used: Usage & Holdings): readonly string[] {
+  const all = { ...resources, ...holdings };
+  return (Object.keys(all) as (keyof typeof all)[]).flatMap((name) => {
+    const { noun, format } = all[name];
+    const [amount, limit = Infinity] = [used[name], quotas[name]];
+    if (amount === 0 || amount < limit * NEARLY_FULL) return [];
+    const state = amount > limit ? "exceeded" : amount === limit ? "full" : "nearly full";
+    return `Its quota for ${noun} is ${state}: it has ${format(amount)} of ${format(limit)}.`;
+  });
+}
+
 export interface Holder {
   /** `VM web`. */
   readonly title: string;

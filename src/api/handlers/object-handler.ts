@@ -1,6 +1,7 @@
 /** The service of any kind: passes changes to admission, and reads from the cache. */
 import { type DescService, equals, toBinary } from "@bufbuild/protobuf";
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
+import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import type { ObjectVerb } from "#control/objects/object-admission.ts";
 import { pause } from "#base/waiting.ts";
 import { maySee } from "#model/access/principal.ts";
@@ -19,6 +20,13 @@ const STATUS_INTERVAL_MS = 250;
 
 export function createObjectHandler(kind: Kind, { objects, cache, clock }: ServerPorts): ServiceImpl<DescService> {
   const present = (object: ObjectOf): ObjectOf => withoutSecrets(kind, withStatus(cache.snapshot(), kind, object));
+
+  function presentIfWarned({ metadata }: ObjectOf): readonly ObjectOf[] {
+    // It may have been deleted in an earlier turn, together with what its status needs.
+    const stored = cache.snapshot().object(kind, metadata.project, metadata.name);
+    const object = stored && present(stored);
+    return object !== undefined && kind.warnings?.(object).length ? [object] : [];
+  }
 
   const change =
     (verb: ObjectVerb): ObjectCalls<HandlerContext>["update"] =>
@@ -83,11 +91,16 @@ export function createObjectHandler(kind: Kind, { objects, cache, clock }: Serve
       if (maySee(principalOf(values), object.metadata.project)) return present(object);
       throw objectNotFound({ kind: kind.name, project: object.metadata.project, name: target.name });
     },
-    async list({ pageSize = 0, pageToken = "", ...filter }, context) {
+    async list({ pageSize = 0, pageToken = "", hasWarnings = false, ...filter }, context) {
       const { project, matches } = select(filter, context);
       const request = parsePageRequest({ pageSize, pageToken });
       const stored = cache.snapshot().objects(kind, { project, after: request.after });
-      const page = readPage(stored.filter(matches).map(present), request, {
+      const all = stored.filter(matches);
+      // Few objects have warnings, so one page may need the status of all of them.
+      const wanted = hasWarnings
+        ? await flatMapInTurns(all.toArray(), createTurns(clock, context.signal), presentIfWarned)
+        : all.map(present);
+      const page = readPage(wanted, request, {
         nameOf: (object) => pathOf(nameOf(kind, object)),
         bytesOf: (object) => toBinary(kind.schema, object).length,
       });

@@ -104,6 +104,7 @@ test("a VM has a trouble only if somebody should look at it", async () => {
   const refusals = [{ nodeId: "node-1", reason: "insufficient_memory", message: "is full" }] as const;
   const volumes = firstVolumesOf(aSpec({ disks: [{ name: "data", sizeBytes: 2 ** 20, kind: "ephemeral" }] }));
   const reports = volumes.map((disk) => ({ ...doneReportOf(disk), problem: "it is busy" }));
+  const copied = { spec: aSpec({ diskCopies: 2 }) };
   const cases: readonly (readonly [VmTroubleKind | undefined, VmParts])[] = [
     [undefined, { status: { state: "pending" } }],
     [VmTroubleKind.WAITS_FOR_NODE, { status: { state: "pending" }, placement: { refusals } }],
@@ -116,9 +117,19 @@ test("a VM has a trouble only if somebody should look at it", async () => {
       VmTroubleKind.COPIES_DIFFER,
       { placement: { diskCopy: { ...move, state: "complete", reason: "", failures: 0, scrub } } },
     ],
+    [VmTroubleKind.NO_COPY, { intent: copied, placement: { diskCopy: { ...move, state: "ended" } } }],
+    [undefined, { intent: copied, placement: { diskCopy: { ...move, state: "complete" } } }],
     [undefined, { placement: { diskSets: [aDiskSet({ state: "older" })] } }],
     [VmTroubleKind.UNKNOWN_DISKS, { placement: { diskSets: [aDiskSet({ state: "found" })] } }],
   ];
   for (const [kind, parts] of cases)
     assert.equal((await summarizeVms(among([aStoredVm("web", parts)]))).troubles[0]?.kind, kind, JSON.stringify(parts));
+});
+
+test("each project has its own troubles, and a summary says if it leaves some out", async () => {
+  const failed = Array.from({ length: 101 }, (_, index) =>
+    aStoredVm("db", { intent: { project: `team-${index}` }, status: { state: "failed" } }),
+  );
+  const { troubles, truncated } = await summarizeVms(among(failed));
+  assert.deepEqual([troubles.length, troubles[0]?.count, truncated], [100, 1, true]);
 });

@@ -6,6 +6,7 @@ import {
   SearchVmsResponseSchema,
   type SummarizeVmsResponse,
   SummarizeVmsResponseSchema,
+  type VmBackups,
   VmOrder,
   VmTroubleKind,
 } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -24,6 +25,7 @@ import { parsePageRequest, readPage } from "./pages.ts";
 const MAXIMUM_TEXT_LENGTH = 256;
 const VMS_PER_STEP = 500;
 const VMS_OF_TROUBLE = 3;
+const MAXIMUM_TROUBLES = 100;
 
 /** VMs that need attention come first. */
 const stateRanks: Readonly<Record<VmState, number>> = {
@@ -45,6 +47,8 @@ export interface Candidates {
   readonly vms: readonly Vm[];
   /** Returns whether the caller may see the VM, and the request's filter matches it. */
   readonly matches: (vm: Vm) => boolean;
+  /** It may return undefined for a VM of which no job has failed. */
+  readonly backupsOf?: (vm: Vm) => VmBackups | undefined;
   readonly turns: Turns;
 }
 
@@ -53,7 +57,7 @@ type Compare = (left: Vm, right: Vm) => number;
 /** @throws BlixardError INVALID_ARGUMENT */
 export async function searchVms(candidates: Candidates, request: SearchVmsRequest): Promise<SearchVmsResponse> {
   const page = parsePageRequest({ pageSize: request.pageSize, pageToken: "" });
-  const isWanted = parseConditions(request);
+  const isWanted = parseConditions(request, candidates);
   const first = keepFirst((request.page + 1) * page.size, parseOrder(request));
   let matchCount = 0;
   await forEachMatch(candidates, (vm) => {
@@ -89,7 +93,10 @@ function keepFirst(count: number, compare: Compare) {
   };
 }
 
-function parseConditions({ network, hasSnapshots, hasTrouble, ...request }: SearchVmsRequest): (vm: Vm) => boolean {
+function parseConditions(
+  { network, hasSnapshots, hasTrouble, ...request }: SearchVmsRequest,
+  candidates: Candidates,
+): (vm: Vm) => boolean {
   if (request.text.length > MAXIMUM_TEXT_LENGTH)
     throw invalid("text", "the text is too long", `Use at most ${MAXIMUM_TEXT_LENGTH} characters.`);
   const text = request.text.trim().toLowerCase();
@@ -98,7 +105,7 @@ function parseConditions({ network, hasSnapshots, hasTrouble, ...request }: Sear
   return (vm) =>
     (network === "" || isInNetwork(vm)) &&
     (!hasSnapshots || vm.status.snapshots.length > 0) &&
-    (!hasTrouble || troubleOf(vm) !== undefined) &&
+    (!hasTrouble || troubleOf(vm, candidates) !== undefined) &&
     (text === "" || contains(vm, text));
 }
 
@@ -147,9 +154,9 @@ export async function summarizeVms(candidates: Candidates): Promise<SummarizeVms
     const { state, reason, stateTimeMs } = vm.status;
     counts.set(state, (counts.get(state) ?? 0) + 1);
     if (vm.placement?.nodeId !== undefined) nodeIds.add(vm.placement.nodeId);
-    const kind = troubleOf(vm);
+    const kind = troubleOf(vm, candidates);
     if (kind === undefined) return;
-    const trouble = troubles.getOrInsertComputed(`${kind} ${state} ${reason}`, () => {
+    const trouble = troubles.getOrInsertComputed(`${kind} ${vm.intent.project} ${state} ${reason}`, () => {
       return { kind, first: keepFirst(VMS_OF_TROUBLE, compareNames), count: 0, stateTimeMs };
     });
     trouble.count++;
@@ -161,12 +168,14 @@ export async function summarizeVms(candidates: Candidates): Promise<SummarizeVms
       .sort(([left], [right]) => compareStates(left, right))
       .map(([state, count]) => ({ state: vmStateCodec.toWire(state), count })),
     nodeIds: [...nodeIds].sort(),
+    truncated: troubles.size > MAXIMUM_TROUBLES,
     troubles: [...troubles]
-      .sort(([left], [right]) => compareStrings(left, right))
+      .sort(([leftKey, left], [rightKey, right]) => left.kind - right.kind || compareStrings(leftKey, rightKey))
+      .slice(0, MAXIMUM_TROUBLES)
       .map(([, { kind, count, first, stateTimeMs }]) => ({
         kind,
         count,
-        vms: first.sorted().map(listedVmToMessage).toArray(),
+        vms: Array.from(first.sorted(), (vm) => ({ ...listedVmToMessage(vm), backups: candidates.backupsOf?.(vm) })),
         // The time of a lost VM is that of its last report, not that of its loss.
         stateTime: kind === VmTroubleKind.LOST ? undefined : timeToMessage(stateTimeMs),
       })),
@@ -174,7 +183,7 @@ export async function summarizeVms(candidates: Candidates): Promise<SummarizeVms
 }
 
 /** Undefined if nobody needs to look at the VM. */
-function troubleOf(vm: Vm): VmTroubleKind | undefined {
+function troubleOf(vm: Vm, { backupsOf }: Candidates): VmTroubleKind | undefined {
   const { status, placement } = vm;
   const { migration, diskCopy, refusals = [] } = placement ?? {};
   if (status.state === "failed") return VmTroubleKind.FAILED;
@@ -184,5 +193,10 @@ function troubleOf(vm: Vm): VmTroubleKind | undefined {
   if (diskCopy?.state === "complete" && diskCopy.scrub?.differences.length) return VmTroubleKind.COPIES_DIFFER;
   if (migration?.failure && migration.isCancelled !== true) return VmTroubleKind.NOT_MOVED;
   if (warningsOf(vm).length > 0) return VmTroubleKind.WARNING;
-  return olderDisksOf(placement).some(({ state }) => state === "found") ? VmTroubleKind.UNKNOWN_DISKS : undefined;
+  if (olderDisksOf(placement).some(({ state }) => state === "found")) return VmTroubleKind.UNKNOWN_DISKS;
+  // A volume that needs the copy has a warning of its own.
+  if (status.state === "running" && vm.intent.spec.diskCopies > 1 && diskCopy?.state !== "complete")
+    return VmTroubleKind.NO_COPY;
+  const backups = backupsOf?.(vm);
+  return backups?.failure || backups?.bootCheck?.failure ? VmTroubleKind.BACKUP_FAILED : undefined;
 }

@@ -94,7 +94,12 @@ function createVmReads({ trash, cache, clock }: ServerPorts) {
   function selectVms(request: Parameters<typeof parseVmFilter>[0], { values, signal }: HandlerContext): Candidates {
     const view = cache.snapshot();
     const filter = parseVmFilter(request, principalOf(values), view);
-    return { vms: candidatesOf(view, filter), matches: filter.matches, turns: createTurns(clock, signal) };
+    // A summary of the backups of every VM would take too long.
+    const backupsOf = ({ intent }: Vm) =>
+      view.backups.jobsOfVm(intent).some(({ failure }) => failure !== undefined)
+        ? summarizeBackups(view.backups, intent)
+        : undefined;
+    return { vms: candidatesOf(view, filter), matches: filter.matches, backupsOf, turns: createTurns(clock, signal) };
   }
 
   return {
@@ -110,7 +115,7 @@ function createVmReads({ trash, cache, clock }: ServerPorts) {
       return { vms, nextPageToken: page.nextToken, orphanCount };
     },
     searchVms: (request, context) => searchVms(selectVms(request, context), request),
-    summarizeVms: ({ project }, context) => summarizeVms(selectVms({ project, allProjects: false }, context)),
+    summarizeVms: (request, context) => summarizeVms(selectVms(request, context)),
     async *watchVms(request, context) {
       const filter = parseVmFilter(request, principalOf(context.values), cache.snapshot());
       const onlyVmId = request.vm === undefined ? undefined : find({ ...request, vm: request.vm }).intent.id;

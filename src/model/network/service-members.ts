@@ -4,6 +4,8 @@ import { GUEST_ARRIVED } from "../vm/vm-migration.ts";
 import type { NetworkService } from "./network.ts";
 import { selects } from "./plan-connection.ts";
 
+export const NOT_CHECKED_YET = "its check has not run yet";
+
 export interface MemberHealth {
   readonly isReady: boolean;
   readonly passingServiceIds: readonly string[];
@@ -42,5 +44,5 @@ export function whyNotServing(service: Pick<NetworkService, "id" | "selector" | 
   const { state, checks } = vm.status;
   if (!health.isReady) return state === "running" || state === "migrating" ? "it is about to stop" : `it is ${state}`;
   const result = checks?.find(({ serviceId }) => serviceId === service.id);
-  return result === undefined ? "its check has not run yet" : `its check fails: ${result.message}`;
+  return result === undefined ? NOT_CHECKED_YET : `its check fails: ${result.message}`;
 }
