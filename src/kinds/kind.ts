@@ -157,10 +157,14 @@ interface KindRules<T extends KindMessage> {
   remains?(object: ObjectOf<T>, change: Change, view: KindView): ObjectOf<T> | undefined;
   /** Computes the part `status` for get, list and watch. */
   status?(object: ObjectOf<T>, view: KindView): InitOf<T["status"]>;
-  /** Columns of lists, after the name. */
-  readonly columns: readonly { readonly title: string; text(object: ObjectOf<T>): string }[];
+  /** Columns of lists, after the name. If a text begins with the name of a VM, `vm` makes that a link in the console. */
+  readonly columns: readonly {
+    readonly title: string;
+    text(object: ObjectOf<T>): string;
+    vm?(object: ObjectOf<T>): string | undefined;
+  }[];
   /** More lines for `get` and the console, each with its title. Only the first line of a list needs one. */
-  details?(object: ObjectOf<T>): readonly (readonly [title: string, text: string])[];
+  details?(object: ObjectOf<T>): readonly (readonly [title: string, text: string, vm?: string])[];
   /** Describes the object's state in sentences, for `blixard explain`. */
   explain?(object: ObjectOf<T>): string;
   /**

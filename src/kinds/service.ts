@@ -114,6 +114,7 @@ export const serviceKind: Kind<Service> = defineKind({
     (status?.members ?? []).map(({ vmName, address, nodeId, problem }, index) => [
       index === 0 ? "VMs" : "",
       `${vmName} at ${address}${nodeId === "" ? "" : ` on ${nodeId}`} ${problem === "" ? "gets connections" : `gets no connections: ${problem}`}`,
+      vmName,
     ]),
   warnings,
   isFailing: ({ status }) => status?.servingCount === 0 && status.selectedCount > 0,

@@ -85,7 +85,11 @@ export const volumeKind: Kind<Volume> = defineKind({
   columns: [
     { title: "Size", text: ({ spec }) => approximateSize(Number(spec.sizeBytes)) },
     { title: "State", text: ({ status }) => status?.state ?? "" },
-    { title: "VM", text: ({ status }) => [status?.vm, status?.path].filter(Boolean).join(":") },
+    {
+      title: "VM",
+      text: ({ status }) => [status?.vm, status?.path].filter(Boolean).join(":"),
+      vm: ({ status }) => status?.vm,
+    },
     { title: "Nodes", text: ({ status }) => status?.nodeIds.join(", ") ?? "" },
     { title: "Redundancy", text: redundancyText },
   ],
@@ -113,9 +117,9 @@ function checkUpdate(view: VolumeView, before: VolumeObject, { spec, metadata }:
   throw invalid("spec.copies", problem, `Detach it first: \`blixard volume detach ${metadata.name} --wait\`.`);
 }
 
-function redundancyText({ spec, status }: VolumeObject): string {
+export function redundancyText({ spec, status }: Volume): string {
   if (status === undefined || status.nodeIds.length === 0) return "";
-  if (spec.copies === 1) return "none (one copy)";
+  if (spec?.copies === 1) return "none (one copy)";
   return status.hasAllCopies ? "protected by a copy" : "NOT protected by a copy";
 }
 

@@ -3,9 +3,10 @@ import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupCheck, VmBackups } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { type BackupJobKind, isOfVolume, kindOfJob, readyText } from "#kinds/backup-view.ts";
+import { type BackupJobKind, isOfVolume, kindOfJob, originText, readyText } from "#kinds/backup-view.ts";
 import { enumText } from "./enum-text.ts";
-import { timestampMs } from "./time.ts";
+import type { Property } from "./property.ts";
+import { secondText, timestampMs } from "./time.ts";
 
 const DAY_MS = 24 * 3_600_000;
 
@@ -82,4 +83,22 @@ export function activityText(job: BackupJob): string {
 export function jobText({ state, message, doneBytes, totalBytes }: BackupJob): string {
   if (state !== BackupJobState.RUNNING || totalBytes === 0n) return message;
   return `${message}: ${(100n * doneBytes) / totalBytes}% of ${approximateSize(totalBytes)}`;
+}
+
+/** What `backup get` and the backup's page show. */
+export function backupProperties(backup: Backup, nowMs: number): readonly Property[] {
+  return [
+    ["ID", backup.id],
+    [isOfVolume(backup) ? "Volume" : "VM", `${backup.vm} (${backup.vmId})`],
+    ["Time", secondText(backup.time)],
+    ["Target", backup.target],
+    ["Policy", backup.policy],
+    ["Written by", originText(backup)],
+    ["Guest", guestText(backup)],
+    ["Disks", disksText(backup)],
+    ["Size of disks", approximateSize(backup.sizeBytes)],
+    ["Added to target", approximateSize(backup.storedBytes)],
+    ["Data verified", checkText(backup.dataCheck, nowMs)],
+    ["Restore tested", checkText(backup.bootCheck, nowMs)],
+  ];
 }

@@ -1,10 +1,12 @@
 /** Formats the texts about images, templates and snapshots for the terminal and the browser. */
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type Image, ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
-import type { Template } from "#gen/api/blixard/v1/template_pb.ts";
+import type { GetTemplateResponse, Template } from "#gen/api/blixard/v1/template_pb.ts";
 import { SnapshotGuest, type VmSnapshot } from "#gen/api/blixard/v1/vm_pb.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { enumText } from "./enum-text.ts";
-import { shortDuration } from "./time.ts";
+import type { Property } from "./property.ts";
+import { shortDuration, timestampText } from "./time.ts";
 
 export function machineText({ machine }: Template): string {
   return machine === undefined
@@ -45,4 +47,24 @@ export function snapshotDisksText({ disks, missingDisks }: VmSnapshot): string {
 /** A template is also listed as an image. */
 export function isTemplate({ files }: Image): boolean {
   return files.some(({ role }) => role === ImageFileRole.MEMORY);
+}
+
+/** What `template get` and the template's page show. */
+export function templateProperties({ template }: GetTemplateResponse): readonly Property[] {
+  if (template === undefined) return [];
+  const { spec, machine } = template;
+  return [
+    ["Name", template.name],
+    ["Digest", template.digest],
+    ["Size", approximateSize(template.sizeBytes)],
+    ["vCPUs", String(spec?.vcpus ?? "")],
+    ["Memory", approximateSize(spec?.memoryBytes ?? 0n)],
+    ["Network", spec?.network?.kind.case ?? "none"],
+    ["Made from", template.fromImage ? `image ${spec?.image}` : `a running VM of image ${spec?.image}`],
+    ["Machine", machineText(template)],
+    ["Processor", machine?.cpu ?? ""],
+    ["Boot", bootText(template)],
+    ["Used by", template.usedBy.join(" ")],
+    ["Created", timestampText(template.createTime)],
+  ];
 }

@@ -1,11 +1,21 @@
 /** Formats a node's texts for the terminal and the browser. */
 import type { Duration } from "@bufbuild/protobuf/wkt";
 import type { GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
-import { type Node, NodeState, type SwitchOff, type SwitchOffObstacle } from "#gen/api/blixard/v1/node_pb.ts";
+import {
+  type FailingTask,
+  type GetNodeResponse,
+  type Node,
+  NodeState,
+  type ProcessorModel,
+  type SwitchOff,
+  type SwitchOffObstacle,
+} from "#gen/api/blixard/v1/node_pb.ts";
 import { WRONG_CLOCK_MS } from "#model/cluster/node-link.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { enumText } from "./enum-text.ts";
-import { shortDuration, timestampMs } from "./time.ts";
+import { labelsText } from "./labels-text.ts";
+import type { Property } from "./property.ts";
+import { ageText, shortDuration, timestampMs } from "./time.ts";
 
 export function isUp({ state }: Node): boolean {
   return state === NodeState.READY;
@@ -87,4 +97,44 @@ export function obstacleText({ message, hint }: SwitchOffObstacle): string {
 /** Lists the obstacles, then what the cluster lacks while the machine is off. */
 export function switchOffDetails({ obstacles, warnings }: SwitchOff): readonly string[] {
   return [...obstacles.map(obstacleText), ...warnings];
+}
+
+/** What `node get` and the node's page show. Some values are empty. */
+export function nodeProperties(
+  { node, failingTasks, tasksUnknown }: GetNodeResponse,
+  nowMs: number,
+): readonly Property[] {
+  if (node === undefined) return [];
+  return [
+    ["Node", node.id],
+    ["State", nodeState(node)],
+    ["Role", node.server ? "server" : node.neverServer ? "agent, never a server" : "agent"],
+    ["Runs under", runsUnder(node)],
+    ["Why", whyInState(node)],
+    ["Hypervisor", node.hypervisorVersion],
+    ["Processor", node.processor?.vendor ?? ""],
+    ["VMs", String(node.vmCount)],
+    ["vCPUs", share(node, "vcpus")],
+    ["Memory", share(node, "memoryBytes")],
+    ["Disk", share(node, "diskBytes")],
+    ["Labels", labelsText(node.labels)],
+    ["Version", node.version],
+    ["Up", isUp(node) ? ageText(node.startTime, nowMs) : ""],
+    ["Failing tasks", tasksUnknown ? "unknown, because the node does not answer" : String(failingTasks.length)],
+  ];
+}
+
+/** The processor models that the node can give to guests, the best first. */
+export function usableModels(node: Node | undefined): readonly ProcessorModel[] {
+  return node?.processor?.models.filter(({ missing }) => missing.length === 0) ?? [];
+}
+
+export function taskErrorText({ errorCode, error }: FailingTask): string {
+  return error === "" ? errorCode : `${errorCode}: ${error}`;
+}
+
+export function nextAttemptText({ retryTime }: FailingTask, nowMs: number): string {
+  const retryTimeMs = timestampMs(retryTime);
+  if (retryTimeMs === undefined) return "none";
+  return retryTimeMs <= nowMs ? "now" : `in ${shortDuration(retryTimeMs - nowMs)}`;
 }

@@ -1,27 +1,30 @@
 /** Formats the texts about an object of any kind for the terminal and the browser. Pure. */
+import type { InspectNetworkResponse } from "#gen/api/blixard/v1/connection_pb.ts";
+import type { Volume } from "#gen/api/blixard/v1/volume_pb.ts";
 import { formatDuration, formatSize } from "#base/quantity.ts";
+import { kindNamed } from "#kinds/all-kinds.ts";
+import { redundancyText } from "#kinds/volume.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { type Kind, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
 import { isSet, readField } from "#kinds/spec.ts";
 import { labelsText } from "./labels-text.ts";
+import { objectPath, vmPath } from "./paths.ts";
+import type { Property } from "./property.ts";
 import { changeText } from "./time.ts";
 
 /** Titles with values, some of which are empty: the metadata, every field, and the kind's other columns. */
-export function objectProperties(
-  kind: Kind,
-  object: ObjectOf,
-  warnings: readonly string[] = [],
-): readonly (readonly [string, string])[] {
+export function objectProperties(kind: Kind, object: ObjectOf, warnings: readonly string[] = []): readonly Property[] {
   const { id, name, project, labels, generation, created, updated, appliedFrom } = object.metadata;
   // A column replaces the field with the same title, because it may add what the server chose.
   const values = new Map(kind.fields.map((field) => [field.field.title, fieldText(object, field)]));
   for (const { title, text } of kind.columns) values.set(title, text(object) || (values.get(title) ?? ""));
+  const paths = pathsByTitle(kind, object);
   return [
     ["Name", name],
     ["ID", id],
     ["Project", kind.isProject || project === DEFAULT_PROJECT ? "" : project],
-    ...values,
-    ...(kind.details?.(object) ?? []),
+    ...[...values].map(([title, text]): Property => [title, text, paths.get(title)]),
+    ...(kind.details?.(object) ?? []).map(([title, text, vm]): Property => [title, text, vm && vmPath(vm)]),
     ...warnings.map((text) => ["Warning", text] as const),
     ["Labels", labelsText(labels)],
     ["Generation", String(generation)],
@@ -29,6 +32,21 @@ export function objectProperties(
     ["Changed", generation > 1 ? changeText(updated) : ""],
     ["Applied from", appliedFrom],
   ];
+}
+
+/** The pages of the objects that its fields use, and of the VMs in its columns. */
+function pathsByTitle(kind: Kind, object: ObjectOf): ReadonlyMap<string, string> {
+  const paths = new Map<string, string>();
+  for (const use of kind.uses?.(object.spec) ?? []) {
+    const title = kind.fields.find(({ name }) => use.field === `spec.${name}`)?.field.title;
+    const used = kindNamed(use.kind);
+    if (title !== undefined && used !== undefined) paths.set(title, objectPath(used, use.name));
+  }
+  for (const column of kind.columns) {
+    const vm = column.vm?.(object);
+    if (vm) paths.set(column.title, vmPath(vm));
+  }
+  return paths;
 }
 
 function fieldText({ spec }: ObjectOf, specField: SpecField): string {
@@ -45,4 +63,16 @@ function fieldText({ spec }: ObjectOf, specField: SpecField): string {
 /** `Networks` */
 export function kindTitle({ plural }: Kind): string {
   return `${plural.charAt(0).toUpperCase()}${nounOf(plural).slice(1)}`;
+}
+
+/** `NOT protected by a copy; node-2 does not answer` */
+export function protectionText(volume: Volume): string {
+  const { spec, status } = volume;
+  const copies = spec?.copies === 1 ? "one copy, which is lost with its node" : redundancyText(volume);
+  return [copies, status?.message, spec?.protect && "protected from deletion"].filter(Boolean).join("; ");
+}
+
+/** Lists what does not work on the nodes of a network. */
+export function networkProblemTexts({ nodes }: Pick<InspectNetworkResponse, "nodes">): readonly string[] {
+  return nodes.flatMap(({ nodeId, problems }) => problems.map((problem) => `${nodeId}: ${problem}`));
 }

@@ -12,6 +12,14 @@ export function tracePath(traceId: string): string {
   return `/traces/${encodeURIComponent(traceId)}`;
 }
 
+export function templatePath(name: string): string {
+  return `/templates/${encodeURIComponent(name)}`;
+}
+
+export function backupPath({ id, target }: { readonly id: string; readonly target: string }): string {
+  return `/backups/${encodeURIComponent(id)}?target=${encodeURIComponent(target)}`;
+}
+
 export function objectPath({ plural }: { readonly plural: string }, name = ""): string {
   return `/${plural}${name === "" ? "" : `/${encodeURIComponent(name)}`}`;
 }

@@ -2,6 +2,7 @@
 import { durationMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { DiskSet } from "#gen/api/blixard/v1/disk_set_pb.ts";
 import {
+  DesiredVmState,
   type PublishedPort,
   ReadinessSource,
   type Vm,
@@ -9,6 +10,7 @@ import {
   VmState,
   type VmVolume,
 } from "#gen/api/blixard/v1/vm_pb.ts";
+import { DEFAULT_PROJECT } from "#model/project.ts";
 import { bootTimeoutOf, stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { answersOnEveryNode } from "#model/vm/port-route.ts";
 import { approximateSize, formatDuration } from "#base/quantity.ts";
@@ -18,10 +20,12 @@ import { formatLimit } from "#model/vm/vm-field-kinds.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import type { VmNetwork } from "#model/vm/vm-network.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
+import { backupsText } from "./backup-texts.ts";
 import { enumText } from "./enum-text.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { labelsText } from "./labels-text.ts";
-import { secondText, shortDuration, timestampMs, timestampText } from "./time.ts";
+import type { Property } from "./property.ts";
+import { ageText, changeText, secondText, shortDuration, timestampMs, timestampText } from "./time.ts";
 import { keptDataText } from "./trash-texts.ts";
 
 /** `running` */
@@ -108,6 +112,50 @@ export function scrubText({ scrub, scrubRequestTime }: VmDiskCopy): string {
 /** It begins with the ID that the trash accepts. */
 export function olderDisksText(set: DiskSet): string {
   return `${set.id}: ${keptDataText({ ...set, nodeIds: [set.nodeId] })}`;
+}
+
+/**
+ * What `vm get` and the VM's page show.
+ * @param settings follow the state and the node
+ */
+export function vmProperties(vm: Vm, nowMs: number, settings: readonly Property[]): readonly Property[] {
+  const { status } = vm;
+  const age = ageText(status?.stateTime, nowMs);
+  const isBehind = status !== undefined && status.observedGeneration < vm.generation;
+  return [
+    ["Name", vm.name],
+    ["Project", vm.project === DEFAULT_PROJECT ? "" : vm.project],
+    ["Id", vm.id],
+    ["State", joined(stateName(status?.state), age && `for ${age}`)],
+    ["Why", joined(status?.message ?? "", status?.reason ? `(${status.reason})` : "")],
+    ["Error", status?.errorCode ?? ""],
+    ...(status?.warnings ?? []).map((warning) => ["Warning", warning] as const),
+    ["Wanted", enumText(DesiredVmState, vm.desiredState)],
+    ["Ready by", status?.state === VmState.RUNNING ? stateReason(vm) : ""],
+    ["Node", status?.nodeId ?? ""],
+    ["Runs under", hypervisorText(vm)],
+    ...settings,
+    ["Address", vm.address],
+    ["Checks", checksText(vm)],
+    ["Ports", portsText(portsOf(vm))],
+    ["Only on its node", portsText(portsOfNodeOnly(vm))],
+    ["Moved", moveText(vm)],
+    ["Not moved", migrationText(vm)],
+    ["Disk copy", diskCopyText(vm)],
+    ["Older disks", vm.olderDisks.map(olderDisksText).join("; ")],
+    ["Snapshots", status?.snapshots.join(" ") ?? ""],
+    ["Backups", backupsText(vm.backups, nowMs)],
+    ["Restarts", String(status?.restarts ?? 0)],
+    ["Reboots", String(status?.reboots ?? 0)],
+    ["Next restart", timestampText(status?.nextRestartTime)],
+    ["Last exit", lastExitText(vm)],
+    ["Exit details", status?.lastExit?.detail ?? ""],
+    ["Created", changeText(vm.metadata?.created) || timestampText(vm.createTime)],
+    ["Changed", vm.operations.length > 1 ? changeText(vm.metadata?.updated) : ""],
+    ["Started", timestampText(status?.startTime)],
+    ["Generation", `${vm.generation}${isBehind ? ` (the node has acted on ${status.observedGeneration})` : ""}`],
+    ["Trace", vm.origin?.traceId ?? ""],
+  ];
 }
 
 /** The settings that apply, from the table of fields. */

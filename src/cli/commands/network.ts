@@ -13,6 +13,7 @@ import type { ObjectOf } from "#kinds/kind.ts";
 import { ruleKind, ruleText } from "#kinds/rule.ts";
 import { buildSpec, type FieldValue, parseSpec } from "#kinds/spec.ts";
 import { flowPortText } from "#view/network-map.ts";
+import { networkProblemTexts } from "#view/object-texts.ts";
 import { pagesOf } from "../client/node-connection.ts";
 import { defineCommand, flag, textOption } from "../command.ts";
 import type { CommandContext } from "../context.ts";
@@ -168,8 +169,8 @@ export const networkCheck = defineCommand({
   },
 });
 
-function problemLines({ nodes }: InspectNetworkResponse): readonly string[] {
-  return nodes.flatMap(({ nodeId, problems }) => problems.map((problem) => printable(`${nodeId}: ${problem}`)));
+function problemLines(response: InspectNetworkResponse): readonly string[] {
+  return networkProblemTexts(response).map(printable);
 }
 
 function withGap(lines: readonly string[]): readonly string[] {

@@ -3,6 +3,7 @@
  * never a single word: names, IDs, numbers and addresses are useless without their end. If these need more space, each
  * row continues on the terminal's next line.
  */
+import type { Property } from "#view/property.ts";
 import { plainStyle, type Style, type StyleName } from "./style.ts";
 import { displayWidth, fit, printable } from "./text.ts";
 
@@ -91,8 +92,6 @@ function fitWidths(columns: readonly ColumnWidth[], terminalWidth: number | unde
 export function tableBelow<Row>(rows: readonly Row[], layout: TableLayout, columns: readonly Column<Row>[]): string[] {
   return rows.length === 0 ? [] : ["", ...renderTable(rows, layout, columns)];
 }
-
-export type Property = readonly [name: string, value: string];
 
 /** `name  value` lines for one object with many properties. Empty values are omitted. */
 export function renderProperties(properties: readonly Property[], layout: TableLayout): string[] {

@@ -4,14 +4,14 @@ import { useEffect, useMemo, useState } from "preact/hooks";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { networkKind } from "#kinds/network.ts";
 import { objectPath } from "#view/paths.ts";
-import { BackupsPage } from "./backup/backups.tsx";
+import { BackupPage, BackupsPage } from "./backup/backups.tsx";
 import { type Address, useAddress } from "./data/address.ts";
 import { usePolled } from "./data/live-data.ts";
 import { Calls, createNodeCalls } from "./data/node-calls.ts";
 import { rememberPage } from "./data/session.ts";
 import { Navigation, titleOfPath } from "./frame/navigation.tsx";
 import { NodeStanding } from "./frame/node-standing.tsx";
-import { ImagesPage, TemplatesPage } from "./image/image-pages.tsx";
+import { ImagesPage, TemplatePage, TemplatesPage } from "./image/image-pages.tsx";
 import { NetworkDetails } from "./network/network-details.tsx";
 import { ClusterPage } from "./node/cluster-page.tsx";
 import { DoctorPage } from "./node/doctor-page.tsx";
@@ -97,6 +97,8 @@ function pageOf({ parts, search }: Address): ComponentChildren {
   if (name !== undefined) {
     if (noun === "nodes") return <NodePage id={name} search={search} />;
     if (noun === "traces") return <TracePage traceId={name} />;
+    if (noun === "backups") return <BackupPage id={name} />;
+    if (noun === "templates") return <TemplatePage name={name} />;
     const details = kind === networkKind ? <NetworkDetails name={name} /> : null;
     return kind && <ObjectPage kind={kind} name={name} details={details} />;
   }

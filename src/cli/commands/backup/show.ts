@@ -1,8 +1,8 @@
 /** `blixard backup list` and `get` */
 import { type Backup, BackupSchema, BackupService, ListBackupsResponseSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { isOfVolume, originText } from "#kinds/backup-view.ts";
-import { checksText, checkText, disksText, guestText, subjectText } from "#view/backup-texts.ts";
+import { originText } from "#kinds/backup-view.ts";
+import { backupProperties, checksText, subjectText } from "#view/backup-texts.ts";
 import { ageText, secondText } from "#view/time.ts";
 import { pagesOf } from "../../client/node-connection.ts";
 import { defineCommand, flag } from "../../command.ts";
@@ -58,20 +58,7 @@ export const backupGet = defineCommand({
   readOnly: true,
   async run({ node, io, printer }, { backup: name }, options) {
     const backup = await node.client(BackupService).getBackup({ backup: referenceOf(name, options) });
-    const properties = [
-      ["ID", backup.id],
-      [isOfVolume(backup) ? "Volume" : "VM", `${backup.vm} (${backup.vmId})`],
-      ["Time", secondText(backup.time)],
-      ["Target", backup.target],
-      ["Policy", backup.policy],
-      ["Written by", originText(backup)],
-      ["Guest", guestText(backup)],
-      ["Disks", disksText(backup)],
-      ["Size of disks", approximateSize(backup.sizeBytes)],
-      ["Added to target", approximateSize(backup.storedBytes)],
-      ["Data verified", checkText(backup.dataCheck, io.now())],
-      ["Restore tested", checkText(backup.bootCheck, io.now())],
-    ] as const;
+    const properties = backupProperties(backup, io.now());
     await printer.message(BackupSchema, backup, (layout) => renderProperties(properties, layout));
   },
 });

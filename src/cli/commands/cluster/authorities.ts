@@ -6,12 +6,13 @@ import {
 } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { removedServersText } from "#view/cluster-texts.ts";
 import { someNames } from "#view/counts.ts";
+import type { Property } from "#view/property.ts";
 import { ageText } from "#view/time.ts";
 import { defineCommand } from "../../command.ts";
 import { confirm, deletionOptions } from "../../confirm.ts";
 import type { CommandContext } from "../../context.ts";
 import { changeOptions, nodeOptions } from "../../node-options.ts";
-import { type Property, renderProperties, type TableLayout } from "../../output/table.ts";
+import { renderProperties, type TableLayout } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
 import { startLimit, type Unfinished, VM_TIMEOUT_MS, waitFor, waitOptions } from "../../wait.ts";
 

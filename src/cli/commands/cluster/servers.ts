@@ -19,17 +19,11 @@ import {
   removedServersText,
   toleranceText,
 } from "#view/cluster-texts.ts";
+import type { Property } from "#view/property.ts";
 import { ageText, shortDuration, timestampMs } from "#view/time.ts";
 import { defineCommand } from "../../command.ts";
 import { changeOptions, nodeArgument, nodeOptions } from "../../node-options.ts";
-import {
-  type Column,
-  type Property,
-  renderProperties,
-  renderTable,
-  tableBelow,
-  type TableLayout,
-} from "../../output/table.ts";
+import { type Column, renderProperties, renderTable, tableBelow, type TableLayout } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
 
 export const clusterRemove = defineCommand({

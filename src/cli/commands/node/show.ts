@@ -16,18 +16,22 @@ import {
   healthOf,
   heldByStopped,
   isUp,
+  nextAttemptText,
+  nodeProperties,
   nodeState,
   roundTripText,
   runsUnder,
   share,
   switchOffDetails,
   switchOffTitle,
+  taskErrorText,
+  usableModels,
   whyInState,
 } from "#view/node-texts.ts";
-import { ageText, shortDuration, timestampMs } from "#view/time.ts";
+import { ageText } from "#view/time.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeArgument, nodeOptions } from "../../node-options.ts";
-import { type Property, renderProperties, renderTable, tableBelow, type TableLayout } from "../../output/table.ts";
+import { renderProperties, renderTable, tableBelow, type TableLayout } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
 
 export const nodeList = defineCommand({
@@ -85,35 +89,14 @@ function nodeTable(nodes: readonly Node[], nowMs: number, layout: TableLayout): 
 }
 
 function nodeDetails(response: GetNodeResponse, nowMs: number, layout: TableLayout): readonly string[] {
-  const { node, failingTasks, tasksUnknown } = response;
-  if (node === undefined) return [];
-  const { processor } = node;
-  const properties: readonly Property[] = [
-    ["Node", node.id],
-    ["State", nodeState(node)],
-    ["Role", node.server ? "server" : node.neverServer ? "agent, never a server" : "agent"],
-    ["Runs under", runsUnder(node)],
-    ["Why", whyInState(node)],
-    ["Hypervisor", node.hypervisorVersion],
-    ["Processor", processor?.vendor ?? ""],
-    ["VMs", String(node.vmCount)],
-    ["vCPUs", share(node, "vcpus")],
-    ["Memory", share(node, "memoryBytes")],
-    ["Disk", share(node, "diskBytes")],
-    ["Labels", labelsText(node.labels)],
-    ["Version", node.version],
-    ["Up", isUp(node) ? ageText(node.startTime, nowMs) : ""],
-    ["Failing tasks", tasksUnknown ? "unknown, because the node does not answer" : String(failingTasks.length)],
-  ];
-  const models = processor?.models.filter(({ missing }) => missing.length === 0) ?? [];
   const columns = [
     { title: "PROCESSOR MODEL", value: ({ name }: ProcessorModel) => name },
     { title: "ALSO CALLED", value: ({ aliases }: ProcessorModel) => aliases.join(" ") },
   ];
   return [
-    ...renderProperties(properties, layout),
-    ...taskLines(failingTasks, nowMs, layout),
-    ...tableBelow(models, layout, columns),
+    ...renderProperties(nodeProperties(response, nowMs), layout),
+    ...taskLines(response.failingTasks, nowMs, layout),
+    ...tableBelow(usableModels(response.node), layout, columns),
   ];
 }
 
@@ -132,14 +115,4 @@ function taskLines(tasks: readonly FailingTask[], nowMs: number, layout: TableLa
 
 export function switchOffLines(nodeId: string, switchOff: SwitchOff): readonly string[] {
   return [switchOffTitle(nodeId, switchOff), ...switchOffDetails(switchOff).map((text) => `  ${text}`)].map(printable);
-}
-
-function taskErrorText({ errorCode, error }: FailingTask): string {
-  return error === "" ? errorCode : `${errorCode}: ${error}`;
-}
-
-function nextAttemptText({ retryTime }: FailingTask, nowMs: number): string {
-  const retryTimeMs = timestampMs(retryTime);
-  if (retryTimeMs === undefined) return "none";
-  return retryTimeMs <= nowMs ? "now" : `in ${shortDuration(retryTimeMs - nowMs)}`;
 }

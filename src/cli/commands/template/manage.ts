@@ -1,25 +1,18 @@
 /** `blixard template list`, `delete` and `get` */
 import { DeleteImageResponseSchema, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import {
-  type GetTemplateResponse,
   GetTemplateResponseSchema,
   ListTemplatesResponseSchema,
   type Template,
   TemplateService,
 } from "#gen/api/blixard/v1/template_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { bootText, machineText } from "#view/image-texts.ts";
-import { ageText, timestampText } from "#view/time.ts";
+import { bootText, machineText, templateProperties } from "#view/image-texts.ts";
+import { ageText } from "#view/time.ts";
 import { pagesOf } from "../../client/node-connection.ts";
 import { defineCommand } from "../../command.ts";
 import { allProjectsOption, changeOptions, nodeOptions } from "../../node-options.ts";
-import {
-  type Column,
-  type Property,
-  renderProperties,
-  type TableLayout,
-  withProjectColumn,
-} from "../../output/table.ts";
+import { type Column, renderProperties, withProjectColumn } from "../../output/table.ts";
 
 export const templateList = defineCommand({
   summary: "Lists templates.",
@@ -71,26 +64,8 @@ export const templateGet = defineCommand({
   readOnly: true,
   run: async ({ node, printer }, { template: name }) => {
     const response = await node.client(TemplateService).getTemplate({ name });
-    await printer.message(GetTemplateResponseSchema, response, (layout) => details(response, layout));
+    await printer.message(GetTemplateResponseSchema, response, (layout) =>
+      renderProperties(templateProperties(response), layout),
+    );
   },
 });
-
-function details({ template }: GetTemplateResponse, layout: TableLayout): readonly string[] {
-  if (template === undefined) return [];
-  const { spec, machine } = template;
-  const properties: readonly Property[] = [
-    ["Name", template.name],
-    ["Digest", template.digest],
-    ["Size", approximateSize(template.sizeBytes)],
-    ["vCPUs", String(spec?.vcpus ?? "")],
-    ["Memory", approximateSize(spec?.memoryBytes ?? 0n)],
-    ["Network", spec?.network?.kind.case ?? "none"],
-    ["Made from", template.fromImage ? `image ${spec?.image}` : `a running VM of image ${spec?.image}`],
-    ["Machine", machineText(template)],
-    ["Processor", machine?.cpu ?? ""],
-    ["Boot", bootText(template)],
-    ["Used by", template.usedBy.join(" ")],
-    ["Created", timestampText(template.createTime)],
-  ];
-  return renderProperties(properties, layout);
-}

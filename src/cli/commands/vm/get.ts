@@ -1,32 +1,15 @@
 /** `blixard vm get` */
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
-import { DesiredVmState, GetVmResponseSchema, type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import { DEFAULT_PROJECT } from "#model/project.ts";
+import { GetVmResponseSchema, type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { groupRefusals } from "#model/vm/refusal-groups.ts";
-import { backupsText } from "#view/backup-texts.ts";
-import { enumText } from "#view/enum-text.ts";
-import { ageText, changeText, timestampText } from "#view/time.ts";
+import type { Property } from "#view/property.ts";
+import { timestampText } from "#view/time.ts";
 import { usageProperties } from "#view/usage-texts.ts";
-import {
-  checksText,
-  diskCopyText,
-  hypervisorText,
-  joined,
-  lastExitText,
-  migrationText,
-  moveText,
-  olderDisksText,
-  portsOf,
-  portsOfNodeOnly,
-  portsText,
-  specProperties,
-  stateName,
-  stateReason,
-} from "#view/vm-texts.ts";
+import { specProperties, vmProperties } from "#view/vm-texts.ts";
 import { requireVm } from "../../client/read-vm-states.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions, vmArgument } from "../../node-options.ts";
-import { type Property, renderProperties, renderTable, tableBelow, type TableLayout } from "../../output/table.ts";
+import { renderProperties, renderTable, tableBelow, type TableLayout } from "../../output/table.ts";
 
 export const vmGet = defineCommand({
   summary: "Shows one VM and the reason for its state.",
@@ -56,44 +39,7 @@ export function vmDetails(
   layout: TableLayout,
   usage: readonly Property[] = [],
 ): readonly string[] {
-  const { status } = vm;
-  const age = ageText(status?.stateTime, nowMs);
-  const isBehind = status !== undefined && status.observedGeneration < vm.generation;
-  const properties: readonly Property[] = [
-    ["Name", vm.name],
-    ["Project", vm.project === DEFAULT_PROJECT ? "" : vm.project],
-    ["Id", vm.id],
-    ["State", joined(stateName(status?.state), age && `for ${age}`)],
-    ["Why", joined(status?.message ?? "", status?.reason ? `(${status.reason})` : "")],
-    ["Error", status?.errorCode ?? ""],
-    ...(status?.warnings ?? []).map((warning) => ["Warning", warning] as const),
-    ["Wanted", enumText(DesiredVmState, vm.desiredState)],
-    ["Ready by", status?.state === VmState.RUNNING ? stateReason(vm) : ""],
-    ["Node", status?.nodeId ?? ""],
-    ["Runs under", hypervisorText(vm)],
-    ...specProperties(vm),
-    ...usage,
-    ["Address", vm.address],
-    ["Checks", checksText(vm)],
-    ["Ports", portsText(portsOf(vm))],
-    ["Only on its node", portsText(portsOfNodeOnly(vm))],
-    ["Moved", moveText(vm)],
-    ["Not moved", migrationText(vm)],
-    ["Disk copy", diskCopyText(vm)],
-    ["Older disks", vm.olderDisks.map(olderDisksText).join("; ")],
-    ["Snapshots", status?.snapshots.join(" ") ?? ""],
-    ["Backups", backupsText(vm.backups, nowMs)],
-    ["Restarts", String(status?.restarts ?? 0)],
-    ["Reboots", String(status?.reboots ?? 0)],
-    ["Next restart", timestampText(status?.nextRestartTime)],
-    ["Last exit", lastExitText(vm)],
-    ["Exit details", status?.lastExit?.detail ?? ""],
-    ["Created", changeText(vm.metadata?.created) || timestampText(vm.createTime)],
-    ["Changed", vm.operations.length > 1 ? changeText(vm.metadata?.updated) : ""],
-    ["Started", timestampText(status?.startTime)],
-    ["Generation", `${vm.generation}${isBehind ? ` (the node has acted on ${status.observedGeneration})` : ""}`],
-    ["Trace", vm.origin?.traceId ?? ""],
-  ];
+  const properties = vmProperties(vm, nowMs, [...specProperties(vm), ...usage]);
   return [...renderProperties(properties, layout), ...refusalLines(vm, layout), ...operationLines(vm, layout)];
 }
 

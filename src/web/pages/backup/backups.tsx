@@ -4,18 +4,20 @@ import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { isOfVolume } from "#kinds/backup-view.ts";
-import { backupsText, checksText, jobStateText, jobText, subjectText } from "#view/backup-texts.ts";
-import { objectPath, tracePath, vmPath } from "#view/paths.ts";
+import { backupProperties, backupsText, checksText, jobStateText, jobText, subjectText } from "#view/backup-texts.ts";
+import { backupPath, objectPath, tracePath, vmPath } from "#view/paths.ts";
 import { secondText, timestampMs } from "#view/time.ts";
-import { commandInProject } from "../data/address.ts";
+import { commandInProject, parameterOf } from "../data/address.ts";
 import { type Polled, usePolled } from "../data/live-data.ts";
 import { listAll, type Listed } from "../data/node-calls.ts";
 import { type Change, ChangeButton, type Changes, changesColumn, useChanges } from "../parts/changes.tsx";
 import { Link } from "../parts/link.tsx";
-import { Loaded, PageHeader, Paragraph, Section, StateMark, Time } from "../parts/parts.tsx";
+import { Loaded, PageHeader, Paragraph, Properties, Section, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Incomplete, Table } from "../parts/table.tsx";
 
-const SHOWN_JOBS = 5;
+const JOBS_OF_VM = 5;
+/** The cluster reads the target again when it is asked for a backup that it does not know. */
+const BACKUP_INTERVAL_MS = 60_000;
 
 interface Known {
   readonly backups: Listed<Backup>;
@@ -57,6 +59,22 @@ export function BackupsPage() {
   );
 }
 
+export function BackupPage({ id }: { readonly id: string }) {
+  const target = parameterOf("target");
+  const found = usePolled(({ backups }, call) => backups.getBackup({ backup: { name: id, target } }, call), {
+    key: target,
+    intervalMs: BACKUP_INTERVAL_MS,
+  });
+  return (
+    <>
+      <PageHeader title={found.value === undefined ? "Backup" : `Backup of ${found.value.vm}`} />
+      <Section title="Details">
+        <Loaded of={found}>{(backup) => <Properties of={backupProperties(backup, Date.now())} />}</Loaded>
+      </Section>
+    </>
+  );
+}
+
 export function VmBackups({ vm }: { readonly vm: Vm }) {
   const known = useBackups(vm.name);
   const changes = useChanges(known.reload);
@@ -93,7 +111,14 @@ const vmColumn: Column<Backup> = {
 };
 
 function Backups({ backups, problems, jobs, changes, hidesVm = false }: BackupsProps) {
-  const time: Column<Backup> = { title: "Taken", cell: (backup) => <Time at={backup.time} /> };
+  const time: Column<Backup> = {
+    title: "Taken",
+    cell: (backup) => (
+      <Link href={backupPath(backup)}>
+        <Time at={backup.time} />
+      </Link>
+    ),
+  };
   const columns: readonly Column<Backup>[] = [
     ...(hidesVm ? [{ ...time, kind: "name" } as const] : [vmColumn, time]),
     {
@@ -128,7 +153,12 @@ function Backups({ backups, problems, jobs, changes, hidesVm = false }: BackupsP
       {jobs.length === 0 ? null : (
         <>
           <h3>The last jobs</h3>
-          <Table label="Jobs" columns={jobColumns} rows={jobs.slice(-SHOWN_JOBS).reverse()} keyOf={({ id }) => id} />
+          <Table
+            label="Jobs"
+            columns={jobColumns}
+            rows={jobs.slice(hidesVm ? -JOBS_OF_VM : 0).reverse()}
+            keyOf={({ id }) => id}
+          />
         </>
       )}
     </>

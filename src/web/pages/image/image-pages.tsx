@@ -4,14 +4,15 @@ import type { CatalogImage, Image } from "#gen/api/blixard/v1/image_pb.ts";
 import type { Template } from "#gen/api/blixard/v1/template_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { countText } from "#view/counts.ts";
-import { bootText, digestText, filesText, isTemplate, machineText } from "#view/image-texts.ts";
+import { bootText, digestText, filesText, isTemplate, machineText, templateProperties } from "#view/image-texts.ts";
+import { templatePath } from "#view/paths.ts";
 import { allVms, formatSelection } from "#view/vm-selection.ts";
 import { commandInProject } from "../data/address.ts";
 import { type Polled, usePolled } from "../data/live-data.ts";
 import { listAll, type Listed } from "../data/node-calls.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import { Link } from "../parts/link.tsx";
-import { CommandLine, Loaded, PageHeader, Section, Time } from "../parts/parts.tsx";
+import { CommandLine, Loaded, PageHeader, Properties, Section, Time } from "../parts/parts.tsx";
 import { type Column, ListTable, Table } from "../parts/table.tsx";
 
 const CATALOG_INTERVAL_MS = 300_000;
@@ -54,6 +55,18 @@ export function TemplatesPage() {
   );
 }
 
+export function TemplatePage({ name }: { readonly name: string }) {
+  const found = usePolled(({ templates }, call) => templates.getTemplate({ name }, call));
+  return (
+    <>
+      <PageHeader title={name} />
+      <Section title="Details of the template">
+        <Loaded of={found}>{(value) => <Properties of={templateProperties(value)} />}</Loaded>
+      </Section>
+    </>
+  );
+}
+
 interface SourcesProps<T> {
   readonly noun: "image" | "template";
   readonly list: Polled<Listed<T>>;
@@ -78,7 +91,8 @@ function Sources<T extends Image | Template>({ noun, list, columns: own, childre
       kind: "name",
       cell: ({ name, shared }) => (
         <>
-          {name} {shared ? <span class="tag">shared</span> : null}
+          {noun === "template" ? <Link href={templatePath(name)}>{name}</Link> : name}{" "}
+          {shared ? <span class="tag">shared</span> : null}
         </>
       ),
     },

@@ -8,10 +8,12 @@ import { serviceKind } from "#kinds/service.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import { countText } from "#view/counts.ts";
 import { flowPortText, kindOf, MAXIMUM_ENDS, planNetworkMap } from "#view/network-map.ts";
+import { networkProblemTexts } from "#view/object-texts.ts";
 import { parameterOf, setParameters } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
-import { Loaded, Paragraph, Section, Sentence, StateMark } from "../parts/parts.tsx";
+import { NodeLink } from "../parts/node-link.tsx";
+import { Loaded, Paragraph, Section, Sentence, StateMark, Warnings } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { MapPicture } from "./network-map.tsx";
 
@@ -78,13 +80,7 @@ function Details({ report: { flows, nodes, truncated }, services, vms, vmCount }
   ];
   return (
     <>
-      {nodes.flatMap(({ nodeId, problems }) =>
-        problems.map((problem) => (
-          <div key={`${nodeId} ${problem}`} class="notice" data-kind="failure">
-            <Paragraph text={`${nodeId}: ${problem}`} />
-          </div>
-        )),
-      )}
+      <Warnings of={networkProblemTexts({ nodes })} isFailure />
       <Section title="Map" aside={<p>Red lines were refused. Dotted ones lead from a service to its VMs.</p>}>
         {map.ends.length === 0 ? <p class="muted">No VM is in this network yet.</p> : <MapPicture map={map} />}
         {map.hiddenCount === 0 ? null : (
@@ -102,9 +98,34 @@ function Details({ report: { flows, nodes, truncated }, services, vms, vmCount }
           <Table label="Flows" columns={columns} rows={flows} keyOf={keyOf} />
         )}
       </Section>
+      {nodes.length === 0 ? null : (
+        <Section title="Nodes">
+          <Table label="Nodes of the network" columns={nodeColumns} rows={nodes} keyOf={({ nodeId }) => nodeId} />
+        </Section>
+      )}
     </>
   );
 }
+
+const nodeColumns: readonly Column<InspectNetworkResponse["nodes"][number]>[] = [
+  { title: "Node", kind: "name", cell: ({ nodeId }) => <NodeLink id={nodeId} /> },
+  {
+    title: "State",
+    cell: ({ problems }) =>
+      problems.length > 0 ? (
+        <StateMark state="has problems" kind="failed" />
+      ) : (
+        <StateMark state="works" kind="running" />
+      ),
+  },
+  { title: "VMs", kind: "number", cell: ({ vmCount }) => vmCount },
+  {
+    title: "Floating addresses",
+    kind: "prose",
+    shownFrom: "medium",
+    cell: ({ floatingAddresses }) => floatingAddresses.join(" "),
+  },
+];
 
 /** The answer of `blixard explain connection`. */
 function Explanation({ flow: { source, target, port, protocol } }: { readonly flow: Flow }) {

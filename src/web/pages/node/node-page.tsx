@@ -1,31 +1,24 @@
 /** One node: its state and why, what it uses, its VMs, and what happened to it. */
-import { type Node, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
-import { labelsText } from "#view/labels-text.ts";
+import { type FailingTask, type GetNodeResponse, type Node, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import {
   clockText,
   heldByStopped,
   isUp,
+  nextAttemptText,
+  nodeProperties,
   roundTripText,
   switchOffDetails,
   switchOffTitle,
-  whyInState,
+  taskErrorText,
+  usableModels,
 } from "#view/node-texts.ts";
+import type { Property } from "#view/property.ts";
 import { parseSelection } from "#view/vm-selection.ts";
 import { usePolled } from "../data/live-data.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import { Link } from "../parts/link.tsx";
-import {
-  Empty,
-  Failure,
-  Loaded,
-  PageHeader,
-  Paragraph,
-  Properties,
-  type Property,
-  Section,
-  Sentence,
-  Time,
-} from "../parts/parts.tsx";
+import { Empty, Failure, Loaded, PageHeader, Paragraph, Properties, Section, Sentence, Time } from "../parts/parts.tsx";
+import { type Column, Table } from "../parts/table.tsx";
 import { Timeline } from "../parts/timeline.tsx";
 import { BytesUsed, CpuUsed, Titled } from "../usage/usage-bars.tsx";
 import { UsageSection } from "../usage/usage-section.tsx";
@@ -35,19 +28,15 @@ import { NodeMark, Reserved } from "./node-table.tsx";
 const EXPLAIN_INTERVAL_MS = 15_000;
 
 export function NodePage({ id, search }: { readonly id: string; readonly search: string }) {
-  const all = usePolled(({ nodes }, call) => nodes.listNodes({}, call));
+  const found = usePolled(({ nodes }, call) => nodes.getNode({ node: id }, call));
+  if (found.failure?.code === "NODE_NOT_FOUND") return <Unknown id={id} />;
   return (
     <>
-      {all.value === undefined && all.failure !== undefined ? <PageHeader title={id} /> : null}
-      <Loaded of={all}>
-        {({ nodes }) => {
-          const node = nodes.find((candidate) => candidate.id === id);
-          return node === undefined ? (
-            <Unknown id={id} />
-          ) : (
-            <NodeDetails node={node} search={search} onChange={all.reload} />
-          );
-        }}
+      {found.value === undefined && found.failure !== undefined ? <PageHeader title={id} /> : null}
+      <Loaded of={found}>
+        {(report) =>
+          report.node && <NodeDetails node={report.node} report={report} search={search} onChange={found.reload} />
+        }
       </Loaded>
     </>
   );
@@ -58,7 +47,12 @@ interface NodeProps {
   readonly onChange: () => void;
 }
 
-function NodeDetails({ node, search, onChange }: NodeProps & { readonly search: string }) {
+interface DetailsProps extends NodeProps {
+  readonly report: GetNodeResponse;
+  readonly search: string;
+}
+
+function NodeDetails({ node, report, search, onChange }: DetailsProps) {
   const { id } = node;
   const explained = usePolled(({ explain }, call) => explain.explainNode({ node: id }, call), {
     revision: `${node.state}/${node.schedulable}/${node.draining}`,
@@ -69,6 +63,7 @@ function NodeDetails({ node, search, onChange }: NodeProps & { readonly search: 
     <>
       <NodeHeader node={node} summary={explained.value?.summary ?? ""} onChange={onChange} />
       {node.draining && !node.removed ? <Drain id={id} /> : null}
+      <FailingTasks tasks={report.failingTasks} />
       {isUp(node) ? (
         <UsageSection
           load={({ usage }, history, call) => usage.getNodeUsage({ node: id, history }, call)}
@@ -101,7 +96,7 @@ function NodeDetails({ node, search, onChange }: NodeProps & { readonly search: 
       </Section>
       <div class="columns">
         <Timeline explained={explained} />
-        <Settings node={node} />
+        <Settings node={node} report={report} />
       </div>
     </>
   );
@@ -173,20 +168,44 @@ function Drain({ id }: { readonly id: string }) {
   );
 }
 
-function Settings({ node }: { readonly node: Node }) {
+const taskColumns: readonly Column<FailingTask>[] = [
+  { title: "Task", kind: "name", cell: ({ name }) => name },
+  { title: "For", shownFrom: "medium", cell: ({ subject }) => subject },
+  { title: "Error", kind: "prose", cell: (task) => <Sentence text={taskErrorText(task)} /> },
+  { title: "In a row", kind: "number", shownFrom: "medium", cell: ({ failures }) => failures },
+  { title: "Last failure", shownFrom: "medium", cell: ({ errorTime }) => <Time at={errorTime} /> },
+  { title: "Next attempt", shownFrom: "wide", cell: (task) => nextAttemptText(task, Date.now()) },
+];
+
+function FailingTasks({ tasks }: { readonly tasks: readonly FailingTask[] }) {
+  if (tasks.length === 0) return null;
+  return (
+    <Section title="Failing background tasks">
+      <Table label="Tasks" columns={taskColumns} rows={tasks} keyOf={(task) => String(tasks.indexOf(task))} />
+    </Section>
+  );
+}
+
+/** The header and the bars have these lines of `node get`. */
+const shownElsewhere = new Set(["Node", "State", "Up", "vCPUs", "Memory", "Disk"]);
+
+function Settings({ node, report }: Pick<DetailsProps, "node" | "report">) {
   const properties: readonly Property[] = [
+    ...nodeProperties(report, Date.now()).filter(([title]) => !shownElsewhere.has(title)),
     ["Held by stopped VMs", heldByStopped(node)],
-    ["Runs under", `${node.driver} ${node.accelerator === "none" ? "" : node.accelerator}`.trim()],
-    ["Why", isUp(node) ? whyInState(node) : ""],
-    ["Hypervisor", node.hypervisorVersion],
-    ["Labels", labelsText(node.labels)],
     ["Round trip", roundTripText(node)],
     ["Clock", clockText(node)],
-    ["Version", node.version],
   ];
+  const models = usableModels(node).map(({ name, aliases }) => [name, ...aliases].join(" or "));
   return (
     <Section title="Settings">
       <Properties of={properties} />
+      {models.length === 0 ? null : (
+        <details>
+          <summary>Processor models for guests, the best first</summary>
+          <Paragraph text={models.join(", ")} />
+        </details>
+      )}
     </Section>
   );
 }

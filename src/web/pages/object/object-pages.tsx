@@ -1,6 +1,7 @@
 /** The pages of every kind: the list of its objects, and one object. */
 import type { ComponentChildren } from "preact";
 import { type Kind, nounOf, type ObjectOf } from "#kinds/kind.ts";
+import { countText } from "#view/counts.ts";
 import { labelsText } from "#view/labels-text.ts";
 import { kindTitle, objectProperties } from "#view/object-texts.ts";
 import { objectPath } from "#view/paths.ts";
@@ -9,7 +10,17 @@ import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import { Link } from "../parts/link.tsx";
-import { CommandLine, Loaded, PageHeader, Paragraph, Properties, Section, Sentence, Time } from "../parts/parts.tsx";
+import {
+  CommandLine,
+  Loaded,
+  PageHeader,
+  Properties,
+  Section,
+  Sentence,
+  StateMark,
+  Time,
+  Warnings,
+} from "../parts/parts.tsx";
 import { type Column, ListTable } from "../parts/table.tsx";
 
 const INTERVAL_MS = 2_000;
@@ -26,11 +37,7 @@ export function ObjectsPage({ kind }: { readonly kind: Kind }) {
   const command = commandOf(kind, "list");
   const title = kindTitle(kind);
   const columns: readonly Column<ObjectOf>[] = [
-    {
-      title: "Name",
-      kind: "name",
-      cell: ({ metadata: { name } }) => <Link href={objectPath(kind, name)}>{name}</Link>,
-    },
+    { title: "Name", kind: "name", cell: (object) => <NameCell kind={kind} object={object} /> },
     ...kind.columns.map(({ title: column, text }, index): Column<ObjectOf> => ({
       title: column,
       kind: "prose",
@@ -55,6 +62,25 @@ export function ObjectsPage({ kind }: { readonly kind: Kind }) {
         <p>There are no {title.toLowerCase()}. To create one:</p>
         <CommandLine>{commandOf(kind, "create", ...kind.example)}</CommandLine>
       </ListTable>
+    </>
+  );
+}
+
+function NameCell({ kind, object }: { readonly kind: Kind; readonly object: ObjectOf }) {
+  const { name } = object.metadata;
+  const warnings = kind.warnings?.(object) ?? [];
+  return (
+    <>
+      <Link href={objectPath(kind, name)}>{name}</Link>
+      {warnings.length === 0 ? null : (
+        <p class="small" title={warnings.join(" ")}>
+          {kind.isFailing?.(object) ? (
+            <StateMark state="failing" kind="failed" />
+          ) : (
+            <StateMark state={countText(warnings.length, "warning")} />
+          )}
+        </p>
+      )}
     </>
   );
 }
@@ -97,11 +123,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
       <Loaded of={{ value: object, failure }}>
         {(known) => (
           <>
-            {kind.warnings?.(known).map((text) => (
-              <div key={text} class="notice">
-                <Paragraph text={text} />
-              </div>
-            ))}
+            <Warnings of={kind.warnings?.(known) ?? []} isFailure={kind.isFailing?.(known) === true} />
             {details}
             <Section title={`Settings of the ${noun}`}>
               <Properties of={objectProperties(kind, known)} />

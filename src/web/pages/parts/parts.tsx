@@ -4,6 +4,7 @@ import { useContext, useEffect, useState } from "preact/hooks";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { type BlixardError, causeChain } from "#base/errors.ts";
 import { tracePath } from "#view/paths.ts";
+import type { Property } from "#view/property.ts";
 import { timeAgo, timeFor } from "#view/relative-time.ts";
 import { timestampMs, timestampText } from "#view/time.ts";
 import type { Loading } from "../data/live-data.ts";
@@ -56,24 +57,44 @@ export function StateMark({ state, kind }: { readonly state: string; readonly ki
   );
 }
 
-export type Property = readonly [title: string, value: string];
-
-/** Leaves out those that have no value. One without a title continues the one before. */
 export function Properties({ of: properties }: { readonly of: readonly Property[] }) {
   return (
     <dl>
       {properties
         .filter(([, value]) => value !== "")
-        .map(([title, value], index) => (
+        .map(([title, value, path], index) => (
           <Fragment key={index}>
             {title === "" ? null : <dt>{title}</dt>}
-            <dd>
-              <Sentence text={value} />
-            </dd>
+            <dd>{path === undefined ? <Sentence text={value} /> : <LinkedValue value={value} path={path} />}</dd>
           </Fragment>
         ))}
     </dl>
   );
+}
+
+function LinkedValue({ value, path }: { readonly value: string; readonly path: string }) {
+  const [name = ""] = value.split(/[ :]/, 1);
+  return (
+    <>
+      <Link href={path}>{keepWords(name)}</Link>
+      <Sentence text={value.slice(name.length)} />
+    </>
+  );
+}
+
+/** Shows what is wrong with the subject of a page. */
+export function Warnings({
+  of: texts,
+  isFailure = false,
+}: {
+  readonly of: readonly string[];
+  readonly isFailure?: boolean;
+}) {
+  return texts.map((text) => (
+    <div key={text} class="notice" data-kind={isFailure ? "failure" : "warning"}>
+      <Paragraph text={text} />
+    </div>
+  ));
 }
 
 /** A command to run in a terminal. */

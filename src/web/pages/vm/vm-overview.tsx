@@ -2,27 +2,21 @@
 import type { GetVmUsageResponse } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { volumeKind } from "#kinds/volume.ts";
 import { groupRefusals } from "#model/vm/refusal-groups.ts";
 import { countText } from "#view/counts.ts";
+import { objectPath } from "#view/paths.ts";
+import type { Property } from "#view/property.ts";
 import { timestampText } from "#view/time.ts";
-import {
-  checksText,
-  lastExitText,
-  migrationText,
-  moveText,
-  pendingText,
-  portsOf,
-  portsText,
-  roomHint,
-  waitsForRoom,
-} from "#view/vm-texts.ts";
+import { pendingText, roomHint, vmProperties, waitsForRoom } from "#view/vm-texts.ts";
 import { usePolled } from "../data/live-data.ts";
 import { NodeLink } from "../parts/node-link.tsx";
-import { Paragraph, Properties, type Property, Section, Sentence } from "../parts/parts.tsx";
+import { Paragraph, Properties, Section, Sentence } from "../parts/parts.tsx";
 import { Timeline } from "../parts/timeline.tsx";
 import { BytesUsed, CpuUsed, Titled, VmMemoryUsed } from "../usage/usage-bars.tsx";
 import { UsageSection } from "../usage/usage-section.tsx";
 import { VmLog } from "./vm-log.tsx";
+import { useProtection } from "./vm-storage.tsx";
 
 const EXPLAIN_INTERVAL_MS = 15_000;
 
@@ -99,23 +93,27 @@ function Refusals({ vm }: { readonly vm: Vm }) {
   );
 }
 
+/** The header and the other tabs have these lines of `vm get`. */
+const shownElsewhere = new Set([
+  ...["Name", "Project", "State", "Why", "Ready by", "Node", "Warning"],
+  ...["Id", "Runs under", "Changed", "Trace", "Older disks", "Snapshots"],
+]);
+
 function Status({ vm }: { readonly vm: Vm }) {
-  const { status, spec } = vm;
-  const exit = status?.lastExit;
-  const properties: readonly Property[] = [
-    ["Warnings", status?.warnings.join(" ") ?? ""],
+  const { spec, volumes } = vm;
+  const protectionOf = useProtection(vm);
+  // The stream of a VM does not have its backups.
+  const { value: backups } = usePolled(async ({ vms }, call) => (await vms.getVm({ vm: vm.id }, call)).vm?.backups);
+  const properties = vmProperties({ ...vm, backups }, Date.now(), [
     ["Image", spec?.image ?? ""],
     ["Size", `${countText(spec?.vcpus ?? 0, "vCPU")}, ${approximateSize(spec?.memoryBytes ?? 0n)} of memory`],
-    ["Address", vm.address],
-    ["Checks", checksText(vm)],
-    ["Ports", portsText(portsOf(vm))],
+    ...volumes.map((volume, index): Property => [
+      index === 0 ? "Volumes" : "",
+      [volume.name, protectionOf(volume)].filter(Boolean).join(": "),
+      objectPath(volumeKind, volume.name),
+    ]),
     ["Pending", pendingText(vm)],
-    ["Moved", moveText(vm)],
-    ["Not moved", migrationText(vm)],
-    ["Last exit", lastExitText(vm)],
-    ["Exit details", exit?.detail ?? ""],
-    ["Restarts", status?.restarts ? String(status.restarts) : ""],
-  ];
+  ]).filter(([title]) => !shownElsewhere.has(title));
   return (
     <Section title="Status">
       <Properties of={properties} />

@@ -2,6 +2,7 @@
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { projectOrDefault } from "#model/project.ts";
 import { vmPath } from "#view/paths.ts";
+import type { Property } from "#view/property.ts";
 import { changeText, timestampText } from "#view/time.ts";
 import { type VmAction, vmActions } from "#view/vm-actions.ts";
 import { hypervisorText, specProperties, stateName, stateReason } from "#view/vm-texts.ts";
@@ -17,12 +18,12 @@ import {
   Loaded,
   PageHeader,
   Properties,
-  type Property,
   Section,
   Select,
   Sentence,
   StateMark,
   Time,
+  Warnings,
 } from "../parts/parts.tsx";
 import { PAGE_LENGTH } from "../parts/table.tsx";
 import { TraceSearch } from "../trace/trace-pages.tsx";
@@ -58,6 +59,7 @@ function VmDetails({ vm, tab, search }: VmAddress & { readonly vm: Vm }) {
   return (
     <>
       <VmHeader vm={vm} />
+      <Warnings of={status?.warnings ?? []} />
       <nav class="tabs" aria-label={`Pages of ${vm.name}`}>
         {Object.entries(tabs).map(([path, title]) => (
           <Link

@@ -1,17 +1,40 @@
 /** The data of a VM: its disks, its volumes, its snapshots and its backups. */
+import { isMessage } from "@bufbuild/protobuf";
 import type { Vm, VmVolume } from "#gen/api/blixard/v1/vm_pb.ts";
+import { VolumeSchema } from "#gen/api/blixard/v1/volume_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { volumeKind } from "#kinds/volume.ts";
+import { protectionText } from "#view/object-texts.ts";
 import { objectPath } from "#view/paths.ts";
+import type { Property } from "#view/property.ts";
 import { diskCopyText, olderDisksText, volumeStateText } from "#view/vm-texts.ts";
 import { VmBackups } from "../backup/backups.tsx";
+import { usePolled } from "../data/live-data.ts";
 import { Link } from "../parts/link.tsx";
-import { Properties, type Property, Section, StateMark } from "../parts/parts.tsx";
+import { Properties, Section, Sentence, StateMark } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { VmSnapshots } from "./snapshots.tsx";
 
+/** Says whether each of the VM's volumes survives the loss of a node. The text is empty while that is unknown. */
+export function useProtection({ volumes }: Vm): (volume: VmVolume) => string {
+  const { value, failure } = usePolled(
+    ({ objects }, call) => Promise.all(volumes.map(({ name }) => objects(volumeKind).get({ name }, call))),
+    { key: volumes.map(({ id }) => id).join() },
+  );
+  return ({ name }) => {
+    const volume = value?.find(({ metadata }) => metadata.name === name);
+    // An earlier answer must not go on saying that it is protected.
+    return failure === undefined && isMessage(volume, VolumeSchema) ? protectionText(volume) : "";
+  };
+}
+
 export function VmStorage({ vm }: { readonly vm: Vm }) {
   const { volumes } = vm;
+  const protectionOf = useProtection(vm);
+  const columns: readonly Column<VmVolume>[] = [
+    ...volumeColumns,
+    { title: "Protection", kind: "prose", cell: (volume) => <Sentence text={protectionOf(volume)} /> },
+  ];
   return (
     <>
       <Section title="Disks" aside={<p>They end with the VM.</p>}>
@@ -28,7 +51,7 @@ export function VmStorage({ vm }: { readonly vm: Vm }) {
             {vm.name} has no volumes. <code>blixard vm update --volume</code> attaches one.
           </p>
         ) : (
-          <Table label="Attached volumes" columns={volumeColumns} rows={volumes} keyOf={({ name }) => name} />
+          <Table label="Attached volumes" columns={columns} rows={volumes} keyOf={({ name }) => name} />
         )}
       </Section>
       <VmSnapshots vm={vm} />
@@ -62,6 +85,6 @@ const volumeColumns: readonly Column<VmVolume>[] = [
       <StateMark state={volumeStateText(volume)} kind={volume.state === "attached" ? "running" : "pending"} />
     ),
   },
-  { title: "Size", kind: "number", cell: ({ sizeBytes }) => approximateSize(sizeBytes) },
+  { title: "Size", kind: "number", shownFrom: "medium", cell: ({ sizeBytes }) => approximateSize(sizeBytes) },
   { title: "Mounted at", shownFrom: "medium", cell: ({ path }) => path },
 ];
