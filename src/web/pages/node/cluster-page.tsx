@@ -4,9 +4,11 @@ import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { changesText, leaderText, memberHealth, memberName, memberRole, toleranceText } from "#view/cluster-texts.ts";
 import { clockText, hasWrongClock, nodeRole, roundTripText } from "#view/node-texts.ts";
+import { listProblems } from "#view/problems.ts";
 import { shortDuration, timestampMs } from "#view/time.ts";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, PageHeader, Properties, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
+import { ProblemList } from "../parts/problem-list.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { type ClusterState, nodeLink, NodeMark, useCluster } from "./node-table.tsx";
 
@@ -36,6 +38,7 @@ function Cluster({ cluster, nodes }: ClusterState) {
   ];
   return (
     <>
+      <ProblemList problems={listProblems({ cluster, nodes })} />
       <Section title={`Cluster ${cluster.name}`}>
         <Properties
           of={[

@@ -1,11 +1,8 @@
 /** Shows the problems that need attention, then the VMs and the nodes. */
-import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { VmUsage } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { SummarizeVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";
 import { projectOrDefault } from "#model/project.ts";
 import { toleranceText } from "#view/cluster-texts.ts";
-import { countText } from "#view/counts.ts";
-import { listProblems, type Problem } from "#view/problems.ts";
 import { stateName } from "#view/vm-texts.ts";
 import { projectOfAddress } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
@@ -13,14 +10,14 @@ import { useVmSummary } from "../data/vm-search.ts";
 import { type ClusterState, NodeTable, useCluster } from "../node/node-table.tsx";
 import { Link } from "../parts/link.tsx";
 import { NodeLink } from "../parts/node-link.tsx";
-import { Loaded, PageHeader, Paragraph, Section, StateMark, Time } from "../parts/parts.tsx";
+import { Loaded, PageHeader, Paragraph, Section, StateMark } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { CpuUsed, VmMemoryUsed } from "../usage/usage-bars.tsx";
 import { USAGE_INTERVAL_MS } from "../usage/usage-section.tsx";
 import { VmLink } from "../vm/vm-table.tsx";
 import { CreateLink, NoVms } from "../vm/vms-page.tsx";
+import { AllProblems } from "./all-problems.tsx";
 
-const SHOWN_PROBLEMS = 20;
 const BUSIEST_VMS = 5;
 
 export function OverviewPage() {
@@ -49,13 +46,10 @@ interface OverviewProps {
   readonly isCurrent: boolean;
 }
 
-function Overview({ vms: { states, troubles }, state, isCurrent }: OverviewProps) {
-  const problems = listProblems({ troubles, nodes: state?.nodes ?? [], cluster: state?.cluster });
+function Overview({ vms: { states }, state, isCurrent }: OverviewProps) {
   return (
     <>
-      {problems.length > 0 ? <Problems problems={problems} /> : null}
-      {/* With old data, nobody knows that there is no problem. */}
-      {problems.length === 0 && isCurrent ? <NoProblems knowsNodes={state !== undefined} /> : null}
+      <AllProblems state={state} isCurrent={isCurrent} />
       {states.length === 0 ? <NoVms /> : <StateCounts states={states} />}
       {state && (
         <Section title="Nodes" aside={<Paragraph text={`The cluster tolerates ${toleranceText(state.cluster)}.`} />}>
@@ -99,35 +93,6 @@ function BusiestVms() {
   return (
     <Section title="Busiest VMs">
       <Table label="VMs that use the most CPU" columns={busyColumns} rows={value.vms} keyOf={({ vmId }) => vmId} />
-    </Section>
-  );
-}
-
-function NoProblems({ knowsNodes }: { readonly knowsNodes: boolean }) {
-  const project = projectOfAddress();
-  return (
-    <div class="notice" data-kind="fine">
-      <p>
-        <strong>No problems.</strong> {knowsNodes ? "Every node responds, and every" : "Every"} VM
-        {project === "" ? "" : ` of project ${project}`} is in the state that was requested.
-      </p>
-    </div>
-  );
-}
-
-function Problems({ problems }: { readonly problems: readonly Problem[] }) {
-  return (
-    <Section title={countText(problems.length, "problem")}>
-      <ul class="problems">
-        {problems.slice(0, SHOWN_PROBLEMS).map(({ id, severity, title, reason, path, sinceMs }) => (
-          <li key={id} data-kind={severity}>
-            <h3>{path === undefined ? title : <Link href={path}>{title}</Link>}</h3>
-            {sinceMs === undefined ? null : <Time at={timestampFromMs(Math.round(sinceMs))} />}
-            <Paragraph text={reason} />
-          </li>
-        ))}
-      </ul>
-      {problems.length <= SHOWN_PROBLEMS ? null : <p>{problems.length - SHOWN_PROBLEMS} more are not shown.</p>}
     </Section>
   );
 }
