@@ -5,7 +5,10 @@
  * wherever a line crosses a column, and order each column by the rows of its neighbours.
  */
 import type { Flow } from "#gen/api/blixard/v1/connection_pb.ts";
+import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
+import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { GATEWAY, OUTSIDE } from "#model/network/network-texts.ts";
+import { stateName } from "./vm-texts.ts";
 
 export interface MapSubjects {
   readonly flows: readonly Flow[];
@@ -119,6 +122,31 @@ export function kindOf(name: string, { vms, services }: Pick<MapSubjects, "vms" 
   if (vms.includes(name)) return "vm";
   if (services.has(name)) return "service";
   return name === GATEWAY || /[.:]/.test(name) ? "address" : "vm";
+}
+
+export interface EndState {
+  readonly text: string;
+  /** It has the colour of this state of a VM. */
+  readonly like: string;
+}
+
+/** Only VMs and services have a state. */
+export function stateOfEnd(
+  { kind, name }: MapEnd,
+  vms: readonly Vm[],
+  services: readonly Service[],
+): EndState | undefined {
+  if (kind === "service") {
+    const { servingCount = 0, selectedCount = 0 } =
+      services.find(({ metadata }) => metadata?.name === name)?.status ?? {};
+    const like = servingCount === 0 ? "failed" : servingCount < selectedCount ? "pending" : "running";
+    return { text: `${servingCount} of ${selectedCount}`, like };
+  }
+  const status = vms.find((vm) => vm.name === name)?.status;
+  if (kind !== "vm" || status === undefined) return undefined;
+  const state = stateName(status.state);
+  const failsCheck = state === "running" && status.checks.some(({ passing }) => !passing);
+  return failsCheck ? { text: "fails a check", like: "failed" } : { text: state, like: state };
 }
 
 function edgesOf({ flows, services }: MapSubjects): readonly Edge[] {

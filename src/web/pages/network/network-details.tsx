@@ -1,17 +1,27 @@
 /** Shows a private network's map and flows, why a flow is refused, and the problems on its nodes. */
 import { isMessage } from "@bufbuild/protobuf";
-import { useMemo } from "preact/hooks";
+import type { CallOptions } from "@connectrpc/connect";
 import type { Flow, InspectNetworkResponse } from "#gen/api/blixard/v1/connection_pb.ts";
 import { type Service, ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import { countText } from "#view/counts.ts";
-import { flowPortText, kindOf, MAXIMUM_ENDS, planNetworkMap } from "#view/network-map.ts";
+import {
+  type EndState,
+  flowPortText,
+  kindOf,
+  type MapEnd,
+  type MapSubjects,
+  MAXIMUM_ENDS,
+  type NetworkMap,
+  planNetworkMap,
+  stateOfEnd,
+} from "#view/network-map.ts";
 import { networkProblemTexts } from "#view/object-texts.ts";
 import { parameterOf, setParameters } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
-import { listAll } from "../data/node-calls.ts";
+import { listAll, type NodeCalls } from "../data/node-calls.ts";
 import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, Paragraph, Section, Sentence, StateMark, Warnings } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
@@ -23,32 +33,45 @@ const INTERVAL_MS = 10_000;
 const EXPLAIN_INTERVAL_MS = 60_000;
 
 export function NetworkDetails({ name }: { readonly name: string }) {
-  const inspected = usePolled(
-    async ({ connections, objects, vms }, call) => {
-      const [report, inside, { items }] = await Promise.all([
-        connections.inspectNetwork({ name }, call),
-        vms.searchVms({ network: name, pageSize: MAXIMUM_ENDS }, call),
-        listAll(objects(serviceKind).list, call, (page) => page.items.filter((item) => isMessage(item, ServiceSchema))),
-      ]);
-      const own = items.filter(({ spec }) => spec?.network === name);
-      const membersOf = ({ status }: Service): readonly string[] => status?.members.map(({ vmName }) => vmName) ?? [];
-      const services = new Map(own.map((service) => [service.metadata?.name ?? "", membersOf(service)]));
-      return { report, services, vms: inside.vms.map((vm) => vm.name), vmCount: inside.matchCount };
-    },
-    { intervalMs: INTERVAL_MS },
-  );
+  const inspected = usePolled((calls, call) => readNetwork(calls, name, call), { intervalMs: INTERVAL_MS });
   return <Loaded of={inspected}>{(value) => <Details {...value} />}</Loaded>;
+}
+
+async function readNetwork(
+  { connections, objects, vms }: NodeCalls,
+  network: string,
+  call: CallOptions,
+): Promise<DetailsProps> {
+  const [report, inside, { items }] = await Promise.all([
+    connections.inspectNetwork({ name: network }, call),
+    vms.searchVms({ network, pageSize: MAXIMUM_ENDS }, call),
+    listAll(objects(serviceKind).list, call, (page) => page.items.filter((item) => isMessage(item, ServiceSchema))),
+  ]);
+  const own = items.filter(({ spec }) => spec?.network === network);
+  const membersOf = ({ status }: Service): readonly string[] => status?.members.map(({ vmName }) => vmName) ?? [];
+  const services = new Map(own.map((service) => [service.metadata?.name ?? "", membersOf(service)]));
+  const subjects = {
+    flows: report.flows,
+    services,
+    vms: inside.vms.map(({ name }) => name),
+    vmCount: inside.matchCount,
+  };
+  const map = planNetworkMap(subjects);
+  // In a large network, the VMs with flows need not be among the first. They may also be deleted by now.
+  const missing = map.ends.filter(({ kind, name }) => kind === "vm" && !subjects.vms.includes(name));
+  const others = await Promise.all(missing.map(({ name }) => vms.getVm({ vm: name }, call).catch(() => undefined)));
+  const known = [...inside.vms, ...others.flatMap((answer) => answer?.vm ?? [])];
+  return { report, subjects, map, stateOf: (end) => stateOfEnd(end, known, own) };
 }
 
 interface DetailsProps {
   readonly report: InspectNetworkResponse;
-  readonly services: ReadonlyMap<string, readonly string[]>;
-  readonly vms: readonly string[];
-  readonly vmCount: number;
+  readonly subjects: MapSubjects;
+  readonly map: NetworkMap;
+  readonly stateOf: (end: MapEnd) => EndState | undefined;
 }
 
-function Details({ report: { flows, nodes, truncated }, services, vms, vmCount }: DetailsProps) {
-  const map = useMemo(() => planNetworkMap({ flows, services, vms, vmCount }), [flows, services, vms, vmCount]);
+function Details({ report: { flows, nodes, truncated }, subjects, map, stateOf }: DetailsProps) {
   const keyOf = (flow: Flow): string => `${flow.source} ${flow.target} ${flowPortText(flow)} ${flow.refused}`;
   // An explanation opens a connection, so an address can only ask for that of a flow that exists.
   const asked = flows.find((flow) => keyOf(flow) === parameterOf("why"));
@@ -67,7 +90,7 @@ function Details({ report: { flows, nodes, truncated }, services, vms, vmCount }
       title: "Actions",
       kind: "controls",
       cell: (flow) =>
-        ["vm", "outside"].includes(kindOf(flow.source, { vms, services })) && (
+        ["vm", "outside"].includes(kindOf(flow.source, subjects)) && (
           <button
             type="button"
             aria-label={`Why: ${flow.source} to ${flow.target} ${flowPortText(flow)}`}
@@ -82,7 +105,11 @@ function Details({ report: { flows, nodes, truncated }, services, vms, vmCount }
     <>
       <Warnings of={networkProblemTexts({ nodes })} isFailure />
       <Section title="Map" aside={<p>Red lines were refused. Dotted ones lead from a service to its VMs.</p>}>
-        {map.ends.length === 0 ? <p class="muted">No VM is in this network yet.</p> : <MapPicture map={map} />}
+        {map.ends.length === 0 ? (
+          <p class="muted">No VM is in this network yet.</p>
+        ) : (
+          <MapPicture map={map} stateOf={stateOf} />
+        )}
         {map.hiddenCount === 0 ? null : (
           <p class="muted">{countText(map.hiddenCount, "more name")} did not fit on the map.</p>
         )}
