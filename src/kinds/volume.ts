@@ -18,11 +18,21 @@ import { noUsage } from "#model/quota.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { diskSizeLimits, isDiskName } from "#model/vm/vm-disk.ts";
 import { flagField, integerField, sizeField } from "#model/vm/vm-field-kinds.ts";
-import { findVolumeReport, hasArrived, isLeaving, isWanted, type VolumeDisk, volumesOf } from "#model/vm/vm-volumes.ts";
+import {
+  describeVmDisk,
+  findVolumeReport,
+  hasArrived,
+  isLeaving,
+  isSettled,
+  isWanted,
+  type VolumeDisk,
+  volumesOf,
+} from "#model/vm/vm-volumes.ts";
 import { minuteText } from "./backup-view.ts";
 import { defineKind, type Kind, type KindView, nameOf, type ObjectOf, TRASH } from "./kind.ts";
 
@@ -306,18 +316,28 @@ function whyWaiting({ vm, disk }: VolumeUser, data: VolumeData): string | undefi
 }
 
 function whyNoCopy(data: VolumeData, user: VolumeUser | undefined, silent: readonly string[]): string {
-  if (isInVm(user)) {
-    const { placement, status, intent } = user.vm;
-    const { state, toNodeId = "", reason = "" } = placement.diskCopy ?? {};
-    if (state === "copying") return `it is being copied to ${toNodeId}`;
-    if (silent.length > 0) return `${silent.join()} does not answer`;
-    if (status.state !== "running") return `it gets its second copy when VM ${intent.name} runs`;
-    return `it has no second copy${reason === "" ? " yet" : `: ${reason}`}`;
-  }
+  if (isInVm(user)) return whyVmHasNoCopy(user.vm, silent);
   const [wanted] = incomingFilesOf(data);
   if (wanted !== undefined) return `it is being copied to ${wanted.nodeId}`;
   const lack = "it has no second copy: no other node that answers has room for it and a fixed address";
   if (user?.disk.volume.state !== "released") return lack;
   const command = `\`blixard volume update ${user.disk.name} --copies 1\``;
   return `${lack}. Until then, VM ${user.vm.intent.name} keeps it and its earlier copy. To go on with one copy: ${command}`;
+}
+
+/** Names what keeps the next copy from beginning. Why the last one ended may be long over, as a migration is. */
+function whyVmHasNoCopy(vm: Vm, silent: readonly string[]): string {
+  const { placement, status, intent } = vm;
+  const copy = placement?.diskCopy;
+  const when = (event: string): string => `it gets its second copy when ${event}`;
+  if (copy?.state === "copying") return `it is being copied to ${copy.toNodeId}`;
+  if (silent.length > 0) return `${silent.join()} does not answer`;
+  if (currentMigration(placement) !== undefined) return when(`VM ${intent.name} has moved`);
+  if (status.state !== "running") return when(`VM ${intent.name} runs`);
+  // No node is suitable. The leader keeps this reason up to date.
+  if (copy?.toNodeId === "") return `it has no second copy: ${copy.reason}`;
+  const changing = volumesOf(vm).find((disk) => !isSettled(vm, disk));
+  if (changing !== undefined) return when(`the change of ${describeVmDisk(changing)} is done`);
+  if (!copy?.failures) return "it has no second copy yet";
+  return `it has no second copy. The last one ended at ${minuteText(timestampFromMs(Math.round(copy.timeMs)))}: ${copy.reason}`;
 }

@@ -1,9 +1,17 @@
 /** The files of volumes on this host, and their way to and from guests (`model/vm/vm-volumes.ts`). All can be repeated. */
+import { BlixardError } from "#base/errors.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import type { VolumeDisk, VolumeFile } from "#model/vm/vm-volumes.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import type { CopySession, SessionAnswer, SessionRequest } from "./copy/copy-session.ts";
 import type { CopyRoute } from "./other-hosts.ts";
+
+/** The runtime knows of a guest's end a moment before it reports it. Until then, a step that needs the guest throws this. */
+export class GuestEndedError extends BlixardError {
+  constructor() {
+    super("VM_STATE_CONFLICT", "the VM's guest has ended");
+  }
+}
 
 export interface Volumes extends VolumeFiles {
   /**

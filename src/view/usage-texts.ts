@@ -53,10 +53,7 @@ export function usageProperties({ current, fileSystems }: GetVmUsageResponse): r
     ],
     [
       "Memory in use",
-      list({
-        "# on the host with the hypervisor": bytesText(usage.memoryBytes),
-        "# in the guest": bytesText(usage.guestMemoryBytes),
-      }),
+      list({ "# on the host": bytesText(usage.memoryBytes), "# in the guest": bytesText(usage.guestMemoryBytes) }),
     ],
     [
       "Disk traffic",

@@ -13,6 +13,7 @@ import {
   type VolumeDisk,
   volumeDisksOf,
 } from "#model/vm/vm-volumes.ts";
+import { GuestEndedError } from "#runtime/volumes.ts";
 import { copyUnusable } from "../state/copy-observation.ts";
 import { needsMount, volumesFollowed, volumesInterrupted, WAITING_FOR_VOLUME } from "../state/volume-observation.ts";
 import { markDisksAsRun } from "./claim-disks.ts";
@@ -73,8 +74,10 @@ async function followDisk(
     vm.stopped.throwIfAborted();
     const failure = toBlixardError(error);
     const why = [causeChain(failure).join(": "), failure.hint].filter(Boolean).join(". ");
-    const problem = `it cannot be ${isLeaving(disk) ? "detached" : "attached"}${isPassing(failure) ? " yet" : ""}: ${why}`;
-    return { isDone, isPassing: isPassing(failure), problem: problem.slice(0, MAXIMUM_PROBLEM_LENGTH) };
+    // The next attempt needs no guest, or has a new one.
+    const passes = isPassing(failure) || failure instanceof GuestEndedError;
+    const problem = `it cannot be ${isLeaving(disk) ? "detached" : "attached"}${passes ? " yet" : ""}: ${why}`;
+    return { isDone, isPassing: passes, problem: problem.slice(0, MAXIMUM_PROBLEM_LENGTH) };
   }
 }
 

@@ -86,6 +86,7 @@ describe("the machines of a host", () => {
     });
     const [found = assert.fail()] = await machines.recover(client, await client.list());
     assert.equal(machines.find("vm-1"), undefined);
+    assert.throws(() => machines.require("vm-1"), { message: "the VM's guest has ended" });
     assert.ok(found.kind === "running");
     const events = await Array.fromAsync(found.machine.events);
     assert.deepEqual(

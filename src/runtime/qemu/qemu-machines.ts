@@ -8,6 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import { readIdentity } from "#process/identity.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { LaunchRequest, RecoveredMachine } from "../runtime.ts";
+import { GuestEndedError } from "../volumes.ts";
 import type { MachineEnvironment } from "./machine/machine-effects.ts";
 import type { BridgedGuest } from "./network/bridge-watch.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
@@ -155,7 +156,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
     require(vmId) {
       const machine = find(vmId);
       if (machine !== undefined) return machine;
-      throw new BlixardError("VM_STATE_CONFLICT", "only the guest of a VM that runs can be saved");
+      throw new GuestEndedError();
     },
     *bridged() {
       for (const { vmId, note } of machines.values()) {

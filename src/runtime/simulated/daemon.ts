@@ -1,6 +1,7 @@
 /** One daemon acts on its simulated host through these waits, so that it can be killed between any two steps. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { GuestEndedError } from "../volumes.ts";
 import type { Guest } from "./guest.ts";
 import { endUse, type Host } from "./host-state.ts";
 import type { SimulatedWork } from "./simulated-host.ts";
@@ -59,7 +60,7 @@ export class Daemon {
 
   requireGuest(vmId: string): Guest {
     const guest = this.host.guests.get(vmId);
-    if (guest === undefined) throw new BlixardError("VM_STATE_CONFLICT", "no machine runs");
+    if (guest === undefined) throw new GuestEndedError();
     return guest;
   }
 

@@ -245,3 +245,36 @@ scenario("a change of a volume's copies is refused if an attach overtakes it", a
   assert.partialDeepStrictEqual(await volumeOf(scene), { state: "attached", hasAllCopies: true });
   assert.equal(isChanged, false);
 });
+
+scenario("a volume without a copy says what it waits for, and names no migration that is over", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE, copies: 2 } });
+  await scene.vms.createVm({ name: "db", spec: { image: "small", volumes: ["data"] } });
+  const placement = () => scene.cluster.view().findVm("db")?.placement;
+  await scene.until("the first copy", () => placement()?.diskCopy?.state === "copying", { stepMs: 1 });
+  await scene.vms.migrateVm({ vm: "db" });
+  const messages = new Set<string>();
+  async function hasCopy(): Promise<boolean> {
+    const { message, hasAllCopies } = await volumeOf(scene);
+    messages.add(message);
+    return hasAllCopies;
+  }
+  await scene.until("the next copy", hasCopy, { stepMs: 1 });
+  assert.doesNotMatch([...messages].join("\n"), /migration/);
+  assert.ok(messages.has("it gets its second copy when VM db has moved"), [...messages].join("\n"));
+});
+
+scenario("a detach does not count as failed when the guest ends during it", async (scene) => {
+  await scene.volumes.createVolume({ name: "data", spec: { sizeBytes: MEBIBYTE } });
+  const { id, nodeId } = await scene.createVm("db", { volumes: ["data"] });
+  const { guests } = scene.machine(nodeId).host;
+  const guest = guests.get(id) ?? assert.fail();
+  // The runtime has lost the guest, but has not reported that yet.
+  guests.delete(id);
+  await changes.detach(scene);
+  await scene.until("the first attempt", async () => (await volumeOf(scene)).message);
+  const message = "it cannot be detached yet: the VM's guest has ended";
+  assert.partialDeepStrictEqual(await volumeOf(scene), { message, hasFailed: false });
+  guest.end("guest_shutdown");
+  await scene.pass();
+  assert.equal((await volumeOf(scene)).state, "detached");
+});
