@@ -4,8 +4,13 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { GetClusterStatusResponseSchema } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { NodeSchema, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import { type VmSchema, VmState, VmTroubleKind, VmTroubleSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { backupTargetKind } from "#kinds/backup-target.ts";
+import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
+import { projectKind } from "#kinds/project.ts";
+import { serviceKind } from "#kinds/service.ts";
+import { volumeKind } from "#kinds/volume.ts";
 import { fakeVm } from "#test/support/fake-vm.ts";
-import { listProblems, type Observed } from "./problems.ts";
+import { listProblems, type Observed, withWarnings } from "./problems.ts";
 
 type Status = NonNullable<MessageInitShape<typeof VmSchema>["status"]>;
 
@@ -74,4 +79,48 @@ test("a node that was removed is no problem, a node with a wrong clock is", () =
   const removed = create(NodeSchema, { id: "node-2", state: NodeState.DOWN, removed: true });
   const late = create(NodeSchema, { id: "node-3", state: NodeState.READY, clockOffset: { seconds: -90n } });
   assert.deepEqual(titles({ nodes: [ready, removed, late] }), ["The clock of node-3 is wrong"]);
+});
+
+test("one of five servers that is missing, and the keys of a removed one, are problems", () => {
+  const missing = { healthy: false, reportTime: { seconds: 1n } };
+  const { members } = create(GetClusterStatusResponseSchema, { members: [member, member, member, member, missing] });
+  assert.deepEqual(titles({ cluster: { ...cluster, members, removedServers: ["node-9"] } }), [
+    "A server of the cluster is missing",
+    "A removed node has the cluster's keys",
+  ]);
+});
+
+function warned<T extends KindMessage>(
+  kind: Kind<T>,
+  name: string,
+  parts: MessageInitShape<Kind<T>["schema"]>,
+  project = "shop",
+) {
+  return withWarnings(kind, create(kind.schema, { spec: {}, ...parts, metadata: { name, project } }) as ObjectOf);
+}
+
+test("the warnings of objects are problems, and equal ones in one project are one", () => {
+  const noCopy = { status: { message: "node-2 does not answer" } };
+  const serving = (problem: string) => ({
+    status: { selectedCount: 2, servingCount: 1, members: [{ vmName: "a", problem }] },
+  });
+  const objects = [
+    ...["data", "logs"].map((name) => warned(volumeKind, name, noCopy)),
+    warned(volumeKind, "data", noCopy, "blog"),
+    warned(volumeKind, "fine", { status: {} }),
+    warned(serviceKind, "web", serving("it is lost")),
+    warned(serviceKind, "new", serving("its check has not run yet")),
+    warned(projectKind, "shop", { spec: { maxVms: 10, maxVcpus: 11, maxDiskBytes: 0n }, status: { vms: 9, vcpus: 9 } }),
+    warned(backupTargetKind, "far", { status: { problem: "access is denied" } }),
+  ];
+  assert.deepEqual(
+    listProblems({ objects }).map(({ project, path, title, reason }) => `${project} ${path} ${title}: ${reason}`),
+    [
+      "shop /backup-targets/far The backup target far is failing: It cannot be read: access is denied.",
+      "shop /volumes 2 volumes have warnings: data, logs: node-2 does not answer.",
+      "blog /volumes/data The volume data has a warning: node-2 does not answer.",
+      "shop /services/web The service web has a warning: Connections go to 1 of 2 VMs. a gets none: it is lost.",
+      "shop /projects/shop The project shop has a warning: Its quota for VMs is nearly full: it has 9 of 10.",
+    ],
+  );
 });

@@ -1,6 +1,7 @@
 // The web console in a real browser, with a real node and simulated guests.
 
 import assert from "node:assert/strict";
+import { rename, writeFile } from "node:fs/promises";
 import { after, afterEach, before, test } from "node:test";
 import type { Browser, BrowserContext, Page } from "playwright-core";
 import { allKinds } from "#kinds/all-kinds.ts";
@@ -212,12 +213,22 @@ test("a snapshot is created, found on the page of snapshots, restored once the V
   await see("made has no snapshots.");
 });
 
-test("a backup is created and tested", async () => {
-  await node.json(["backup", "target", "create", "here", newTargetFolder(), "--no-encryption"]);
+test("a backup is created, tested and has a page, and one that fails is a problem", async () => {
+  const folder = newTargetFolder();
+  await node.json(["backup", "target", "create", "here", folder, "--no-encryption"]);
   await page.goto(`${origin}/vms/web/storage`);
   await press("Back up to here");
   await confirm(/^Test the backup of web/, "Test");
   await see(/restore tested/);
+  await page.getByRole("group", { name: "All backups" }).getByRole("rowheader").getByRole("link").click();
+  await see("Added to target");
+  await rename(folder, `${folder}-away`);
+  await writeFile(folder, "");
+  await node.cli("backup create web --target here".split(" "));
+  await node.cli(["backup", "list"]);
+  await page.goto(origin);
+  await see("The backup target here is failing");
+  await see("web has a failed backup");
 });
 
 test("a VM's page leads to its volumes", async () => {
@@ -288,6 +299,51 @@ test("pages and links stay in the project that the switcher has chosen", async (
   await page.getByRole("heading", { name: "web" }).waitFor();
 });
 
+test("a service without VMs and a full quota are problems, also in another project, and lead to their pages", async () => {
+  const inBlog = (command: string) => node.json([...command.split(" "), "--project", "blog"]);
+  await node.json("project create blog --max-vms 2".split(" "));
+  await inBlog("network create inner");
+  for (const name of ["web", "web-2"])
+    await inBlog(`vm create ${name} --image demo --network inner --label app=blog --memory 1TiB`);
+  await inBlog("service create front --network inner --select app=blog --port 80");
+  await page.goto(`${origin}/?project=default`);
+  await see("Its quota for VMs is full: it has 2 of 2.");
+  await see("2 VMs wait for a node");
+  await see("Connections go to 0 of 2 VMs. web gets none: it is pending.");
+  await page.getByRole("link", { name: "The service front is failing" }).click();
+  await page.getByRole("link", { name: "inner", exact: true }).waitFor();
+  await page.getByRole("link", { name: "web", exact: true }).click();
+  await page.getByRole("heading", { name: "No node is suitable" }).waitFor();
+});
+
+test("a copied link shows the same VM to a colleague who has to log in first, although another project has its name", async () => {
+  await page.goto(`${origin}/vms/web?project=blog`);
+  const path = (await page.getByRole("link", { name: "Settings" }).getAttribute("href")) ?? "";
+  assert.equal(path, "/vms/web/settings?project=blog");
+  await using own = new AsyncDisposableStack();
+  const link = await runConsole(node, own);
+  const colleague = await own.use(await openProfile(browser)).newPage();
+  await colleague.goto(new URL(path, link).href);
+  await colleague.getByRole("heading", { name: "Open the link from your terminal" }).waitFor();
+  await colleague.goto(link);
+  await colleague.getByText("app=blog").waitFor();
+});
+
+test("an address without its project leads to the VM of that name", async () => {
+  await page.goto(`${origin}/vms/cart`);
+  await see("There is no VM cart in project default");
+  await page.getByRole("link", { name: "store/cart" }).click();
+  await page.getByRole("heading", { name: "cart", exact: true }).waitFor();
+});
+
+test("the list of traces names an apply", async () => {
+  const file = `${node.directory}/applied.toml`;
+  await writeFile(file, `[vm.applied]\nimage = "demo"\n`);
+  await node.json(["apply", file]);
+  await page.goto(`${origin}/traces?q=applied`);
+  assert.equal(await page.getByRole("rowheader").last().innerText(), "blixard apply");
+});
+
 test("a user of one project has an overview of it, no links to nodes, and reads when the login is revoked", async () => {
   const environment = { XDG_CONFIG_HOME: `${node.directory}/ada` };
   const created = await node.cli("cluster token create --role operator --project store".split(" "));
@@ -298,6 +354,8 @@ test("a user of one project has an overview of it, no links to nodes, and reads 
   const visitor = await own.use(await openProfile(browser)).newPage();
   await visitor.goto(link);
   await visitor.getByRole("heading", { name: "Project store" }).waitFor();
+  // Those of other projects stay hidden.
+  await visitor.getByText("No problems.").waitFor();
   await visitor.getByRole("link", { name: "1 VM running" }).click();
   await visitor.getByRole("row", { name: /cart .*node-1/ }).waitFor();
   await waitFor("no link to a node", async () => (await visitor.locator("a[href^='/nodes']").count()) === 0);

@@ -5,7 +5,7 @@ import { after, before, test } from "node:test";
 import type { Browser, Page } from "playwright-core";
 import { VmTroubleKind } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { objectPath } from "#view/paths.ts";
+import { inProject, objectPath } from "#view/paths.ts";
 import { launchBrowser } from "./browser.ts";
 import { findBarriers, findLayoutFaults, settle } from "./page-checks.ts";
 import { openScriptedConsole } from "./scripted-console.ts";
@@ -31,6 +31,9 @@ const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<
     "/nodes/node-1",
     "/cluster",
     "/services/web",
+    "/volumes/pgdata",
+    "/backups/b1?target=offsite",
+    "/templates/web-ready",
   ],
   ...["/vms?q=nothing", "/vms/nothing", "/nothing", ...allKinds.map((kind) => objectPath(kind))],
 ].map((path) => [path] as const);
@@ -51,14 +54,16 @@ const revealed: typeof views = [
   ],
 ];
 
-test("every page fits on a desk and on a phone, breaks no word in a column, and has no errors in axe-core", async () => {
+test("every page fits on a desk and on a phone, breaks no word, links to its project, and has no errors in axe-core", async () => {
   await using console = await openScriptedConsole(browser, shopScript);
   const { page } = console;
   const faults: string[] = [];
   for (const [path, reveal] of [...views, ...revealed]) {
-    await console.open(path);
+    await console.open(inProject(path, "default"));
     await settle(page);
     await reveal?.(page);
+    const lacking = await page.locator("a[href^='/']:not([href*='project=default'])").allTextContents();
+    faults.push(...lacking.map((text) => `${path}: the link ${text} lacks its project`));
     for (const [width, colorScheme] of [
       [1280, "light"],
       [390, "dark"],

@@ -55,6 +55,8 @@ test("nobody reads that all is well when the node does not answer any more", asy
   await using console = await openScriptedConsole(browser, {
     ...shopScript,
     SummarizeVms: () => ({}),
+    ListVolumes: () => ({}),
+    ListNetworks: () => ({}),
     ListNodes: answer,
     ListProjects: answer,
   });

@@ -141,3 +141,67 @@ test("the trash says which writes a restore loses, and waits for a confirmation"
   await dialog.waitFor({ state: "hidden" });
   assert.deepEqual(restored, ["5f0c2a9be417"]);
 });
+
+test("what only the nodes know is among the problems, and on the pages to which these lead", async () => {
+  const { page } = console;
+  await console.open("/");
+  await page.getByRole("link", { name: "The network shop is failing" }).click();
+  await page.getByRole("row", { name: "node-2 has problems" }).waitFor();
+  await page.goBack();
+  await page.getByRole("link", { name: "node-1 has 1 failing background task" }).click();
+  await page.getByRole("row", { name: /vm_supervisor VM default\/db DISK_FULL: the host's disk is full 7/ }).waitFor();
+});
+
+test("a VM's page says whether its volume is protected", async () => {
+  for (const path of ["/vms/db", "/vms/db/storage"]) {
+    await console.open(path);
+    await console.page.getByText("NOT protected by a copy; it is being copied to node-2").waitFor();
+  }
+});
+
+test("the address has the range of the charts, an open step and an explained flow", async () => {
+  const { page } = console;
+  for (const [path, buttons, shown] of [
+    ["/nodes/node-1", ["6 h", "Name"], page.getByRole("button", { name: "6 h", pressed: true })],
+    [`/traces/${TRACE_ID}`, ["vm.wait"], page.getByText("blixard.vm.wait_reason = suitable_node")],
+    ["/networks/shop", ["Why: reports to db"], page.getByText("No rule allows reports to reach db")],
+  ] as const) {
+    await console.open(path);
+    for (const name of buttons) await page.getByRole("button", { name }).click();
+    await page.reload();
+    await shown.waitFor();
+  }
+});
+
+test("the hypervisor's memory is not shown as a part of the guest's", async () => {
+  const current = { vmId: "id-db", name: "db", memoryLimitBytes: 112 * 2 ** 20, usage: { memoryBytes: 235 * 2 ** 20 } };
+  await using console = await openScriptedConsole(browser, {
+    ...shopScript,
+    GetVmUsage: () => ({ current }),
+    ListVmUsage: () => ({ vms: [current] }),
+  });
+  for (const path of ["/", "/vms", "/vms/db"]) {
+    await console.open(path);
+    assert.match(await console.page.getByText(/^235 MiB/).innerText(), /^235 MiB on the host/);
+  }
+});
+
+test("a map shows states, and no label covers another one where lines cross", async () => {
+  const flows = ["web-1", "web-2", "reports"].flatMap((source) =>
+    ["db", "broken"].map((target) => ({ source, target, protocol: "tcp", port: 5432, refused: source === "reports" })),
+  );
+  await using console = await openScriptedConsole(browser, { ...shopScript, InspectNetwork: () => ({ flows }) });
+  await console.open("/networks/shop");
+  const map = console.page.getByRole("group", { name: "Map of the network" });
+  for (const name of ["broken VM, failed", "web service, 2 of 2"]) await map.getByRole("link", { name }).waitFor();
+  const labels = await Array.fromAsync(
+    await map.getByText("5432/tcp").all(),
+    async (label) => (await label.boundingBox()) ?? assert.fail(),
+  );
+  assert.equal(labels.length, flows.length);
+  type Box = (typeof labels)[number];
+  const isBefore = (one: Box, other: Box): boolean => one.x + one.width <= other.x || one.y + one.height <= other.y;
+  for (const [index, one] of labels.entries())
+    for (const other of labels.slice(index + 1))
+      assert.ok(isBefore(one, other) || isBefore(other, one), JSON.stringify([one, other]));
+});

@@ -106,6 +106,26 @@ const entries = [
   { time: ago(3), kind: "placed", actor: "scheduler", message: "moved it to node-1", reasons: ["node-3 was drained"] },
 ];
 const nodeIds = ["node-1", "node-2", "node-3"];
+const nodes = nodeIds.map((id, index) => ({
+  id,
+  state: NodeState.READY,
+  schedulable: index < 2,
+  version: "0.1.0",
+  driver: "qemu",
+  vmCount: 5 - 2 * index,
+  startTime: ago(5_000),
+  capacity: { vcpus: 16, memoryBytes: BigInt(14 * GIB), diskBytes: BigInt(400 * GIB) },
+  allocated: { vcpus: 10 - 4 * index, memoryBytes: BigInt((13 - 6 * index) * GIB), diskBytes: BigInt(50 * GIB) },
+  ...(index > 0 && { roundTripTime: { nanos: index * 400_000 }, clockOffset: { nanos: 2_000_000 } }),
+}));
+const failingTask = {
+  name: "vm_supervisor",
+  subject: "VM default/db",
+  failures: 7,
+  errorCode: "DISK_FULL",
+  error: "the host's disk is full",
+  errorTime: ago(1),
+};
 
 function span(
   spanId: string,
@@ -134,6 +154,11 @@ const service = {
     servingCount: 2,
     members: ["web-1", "web-2"].map((vmName) => ({ vmName, address: "10.9.0.5" })),
   },
+};
+const volume = {
+  metadata: metadata("pgdata"),
+  spec: { sizeBytes: BigInt(10 * GIB), copies: 2 },
+  status: { state: "attached", vm: "db", nodeIds: ["node-1"], message: "it is being copied to node-2" },
 };
 const bootCheck = { time: ago(590), readyAfter: { seconds: 41n } };
 const flow = (source: string, target: string, port: number, bytes: number, refused = false) => {
@@ -176,19 +201,13 @@ export const shopScript: Script = {
   ListVmUsage: () => ({ vms: vms.slice(0, 3).map(vmUsage) }),
   GetNodeUsage: () => ({ current: nodeUsage("node-1"), history }),
   ListNodeUsage: () => ({ nodes: nodeIds.map(nodeUsage) }),
-  ListNodes: () => ({
-    nodes: nodeIds.map((id, index) => ({
-      id,
-      state: NodeState.READY,
-      schedulable: index < 2,
-      version: "0.1.0",
-      driver: "qemu",
-      vmCount: 5 - 2 * index,
-      startTime: ago(5_000),
-      capacity: { vcpus: 16, memoryBytes: BigInt(14 * GIB), diskBytes: BigInt(400 * GIB) },
-      allocated: { vcpus: 10 - 4 * index, memoryBytes: BigInt((13 - 6 * index) * GIB), diskBytes: BigInt(50 * GIB) },
-      ...(index > 0 && { roundTripTime: { nanos: index * 400_000 }, clockOffset: { nanos: 2_000_000 } }),
-    })),
+  ListNodes: () => ({ nodes }),
+  GetNode: ({ node }: { node: string }) => ({
+    node: {
+      ...nodes.find(({ id }) => id === node),
+      processor: { vendor: "AuthenticAMD", models: [{ name: "EPYC-v4" }] },
+    },
+    failingTasks: node === "node-1" ? [failingTask] : [],
   }),
   GetClusterStatus: () => ({
     name: "shop",
@@ -269,11 +288,19 @@ export const shopScript: Script = {
       { id: "2", state: "orphaned", reason: "the cluster has no record of this VM, which is stopped", time: ago(5) },
     ].map((item) => ({ kind: "vm", nodeIds: ["node-3"], sizeBytes: BigInt(10 * GIB), ...item })),
   }),
+  ListVolumes: () => ({ items: [volume] }),
+  GetVolume: () => volume,
+  GetBackup: () => ({ id: "b1", vm: "db", vmId: "id-db", target: "offsite", time: ago(600), bootCheck }),
+  GetTemplate: () => ({ template: { name: "web-ready", spec: shopVm("web").spec, createTime: ago(60) } }),
   ListNetworks: () => ({ items: [network] }),
   GetNetwork: () => network,
   ListServices: () => ({ items: [service] }),
   GetService: () => service,
   InspectNetwork: () => ({
+    nodes: [
+      { nodeId: "node-1", vmCount: 5 },
+      { nodeId: "node-2", vmCount: 1, problems: ["port 8080 is taken"] },
+    ],
     flows: [
       flow("reports", "db", 5432, 180, true),
       flow("outside", "web", 80, 9e7),

@@ -1,6 +1,6 @@
 /** Puts the console together: the frame, and the page for the address. */
 import { type ComponentChildren, Fragment, type FunctionComponent } from "preact";
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { networkKind } from "#kinds/network.ts";
 import { objectPath } from "#view/paths.ts";
@@ -117,7 +117,7 @@ function NotFound() {
 
 function SessionOver() {
   // The new link is opened in another tab, or in this one, where it may differ only after the `#`.
-  useEffect(() => {
+  useLayoutEffect(() => {
     rememberPage();
     for (const type of ["storage", "hashchange"]) addEventListener(type, () => location.reload());
   }, []);
