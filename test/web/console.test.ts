@@ -338,8 +338,8 @@ test("an address without its project leads to the VM of that name", async () => 
 
 test("the list of traces names an apply", async () => {
   const file = `${node.directory}/applied.toml`;
-  await writeFile(file, `[vm.applied]\nimage = "demo"\n`);
-  await node.json(["apply", file]);
+  await writeFile(file, `[[vm]]\nname = "applied"\nimage = "demo"\n`);
+  await node.json(["apply", "-f", file]);
   await page.goto(`${origin}/traces?q=applied`);
   assert.equal(await page.getByRole("rowheader").last().innerText(), "blixard apply");
 });

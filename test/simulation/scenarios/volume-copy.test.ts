@@ -274,7 +274,7 @@ scenario("a detach does not count as failed when the guest ends during it", asyn
   await scene.until("the first attempt", async () => (await volumeOf(scene)).message);
   const message = "it cannot be detached yet: the VM's guest has ended";
   assert.partialDeepStrictEqual(await volumeOf(scene), { message, hasFailed: false });
-  guest.end("guest_shutdown");
+  guest.end("shutdown");
   await scene.pass();
   assert.equal((await volumeOf(scene)).state, "detached");
 });
