@@ -269,7 +269,7 @@ scenario("a detach does not count as failed when the guest ends during it", asyn
   const { guests } = scene.machine(nodeId).host;
   const guest = guests.get(id) ?? assert.fail();
   // The runtime has lost the guest, but has not reported that yet.
-  guests.delete(id);
+  (guests as Map<string, unknown>).delete(id);
   await changes.detach(scene);
   await scene.until("the first attempt", async () => (await volumeOf(scene)).message);
   const message = "it cannot be detached yet: the VM's guest has ended";

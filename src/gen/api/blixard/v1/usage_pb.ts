@@ -51,7 +51,7 @@ export type Usage = Message<"blixard.v1.Usage"> & {
   cpuThrottled?: number | undefined;
 
   /**
-   * Memory of the host.
+   * Memory of the host. For a VM, it includes the hypervisor, so it can be more than `memory_limit_bytes`.
    *
    * @generated from field: optional double memory_bytes = 5;
    */
