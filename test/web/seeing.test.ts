@@ -194,12 +194,12 @@ test("a map shows states, and no label covers another one where lines cross", as
   await console.open("/networks/shop");
   const map = console.page.getByRole("group", { name: "Map of the network" });
   for (const name of ["broken VM, failed", "web service, 2 of 2"]) await map.getByRole("link", { name }).waitFor();
-  const labels = await Array.fromAsync(
-    await map.getByText("5432/tcp").all(),
-    async (label) => (await label.boundingBox()) ?? assert.fail(),
+  type Box = Readonly<Record<"x" | "y" | "width" | "height", number>>;
+  // Playwright's own boxes add the width of the stroke on every side.
+  const labels = await console.page.evaluate<Box[]>(
+    "[...document.querySelectorAll('.line text')].map((label) => label.getBoundingClientRect().toJSON())",
   );
   assert.equal(labels.length, flows.length);
-  type Box = (typeof labels)[number];
   const isBefore = (one: Box, other: Box): boolean => one.x + one.width <= other.x || one.y + one.height <= other.y;
   for (const [index, one] of labels.entries())
     for (const other of labels.slice(index + 1))
