@@ -87,7 +87,7 @@ function VmHeader({ vm }: { readonly vm: Vm }) {
   const changes = useChanges();
   const { name, status } = vm;
   const nodeId = status?.nodeId ?? "";
-  const why = stateReason(vm);
+  const why = status?.message || stateReason(vm);
   const changeOf = (action: VmAction): Change => ({
     title: `${action.title} ${name}?`,
     consequence: action.consequence,
