@@ -2,7 +2,7 @@
 import type { MapLink, MapPlace } from "./network-map.ts";
 
 export const BOX = { width: 136, height: 42 };
-export const STEP = { x: 290, y: 64 };
+export const STEP = { x: 290, y: 80 };
 export const MARGIN = 12;
 /** The gap between lines that connect the same two ends. */
 const LINE_GAP = 16;
@@ -37,37 +37,63 @@ export interface MapLine extends MapLink {
 export const leftOf = ({ column }: MapPlace): number => MARGIN + column * STEP.x;
 export const middleOf = ({ row }: MapPlace): number => MARGIN + row * STEP.y + BOX.height / 2;
 
-/** Earlier links choose the place of their label first. */
 export function planLines(links: readonly MapLink[]): readonly MapLine[] {
   const pairOf = ({ source, target }: MapLink): string => [source, target].toSorted().join(" ");
   const pairs = Map.groupBy(links, pairOf);
-  const labels: Label[] = [];
-  return links.map((link) => {
+  const lines = links.map((link) => {
     const parallel = pairs.get(pairOf(link)) ?? [];
     const offset = (parallel.indexOf(link) - (parallel.length - 1) / 2) * LINE_GAP;
     const curves = link.way.slice(1).map((to, index) => {
       const from = link.way[index] ?? to;
       return { x1: leftOf(from) + BOX.width, y1: middleOf(from) + offset, x2: leftOf(to), y2: middleOf(to) + offset };
     });
-    const places = link.ports.length === 0 ? [] : curves.flatMap((curve) => placesOn(curve, labelText(link)));
-    const label = places.find((place) => !labels.some((other) => overlap(place, other)));
-    if (label !== undefined) labels.push(label);
-    return { ...link, curves, label };
+    return { ...link, curves };
   });
+  const byColumn = Map.groupBy(
+    lines.flatMap(({ curves }) => curves),
+    ({ x1 }) => x1,
+  );
+  const labels: Label[] = [];
+  // A flat line has the fewest places for its label, so it chooses first.
+  return lines
+    .toSorted((one, other) => riseOf(one) - riseOf(other))
+    .map((line) => {
+      if (line.ports.length === 0) return { ...line, label: undefined };
+      const label = line.curves
+        .flatMap((curve) => placesOn(curve, labelText(line), byColumn.get(curve.x1) ?? []))
+        .toSorted((one, other) => other.clearance - one.clearance)
+        .find((place) => !labels.some((other) => overlap(place, other)));
+      if (label !== undefined) labels.push(label);
+      return { ...line, label };
+    });
+}
+
+function riseOf({ curves }: Pick<MapLine, "curves">): number {
+  return curves.reduce((sum, { y1, y2 }) => sum + Math.abs(y2 - y1), 0);
 }
 
 function labelText({ kind, ports }: MapLink): string {
   return `${kind === "refused" ? "✗ " : ""}${ports[0]}${ports.length > 1 ? ` +${ports.length - 1}` : ""}`;
 }
 
-/** The curve is a cubic Bézier curve whose control points are halfway between the columns. */
-function placesOn({ x1, y1, x2, y2 }: Curve, text: string): readonly Label[] {
+/** `clearance` is the distance to the next line. Where lines cross, a label would seem to belong to both. */
+function placesOn(curve: Curve, text: string, neighbours: readonly Curve[]) {
   const room = (text.length * CHARACTER.width) / 2 + LABEL_MARGIN;
-  return SHARES.map((share) => ({
-    text,
+  return SHARES.map((share) => {
+    const { x, y } = pointOn(curve, share);
+    const distances = neighbours
+      .filter((other) => other !== curve)
+      .map((other) => Math.abs(pointOn(other, share).y - y));
+    return { text, x, y, clearance: Math.min(CHARACTER.height, ...distances) };
+  }).filter(({ x }) => x - curve.x1 >= room && curve.x2 - x >= room);
+}
+
+/** The curve is a cubic Bézier curve whose control points are halfway between the columns. */
+function pointOn({ x1, y1, x2, y2 }: Curve, share: number) {
+  return {
     x: x1 + (x2 - x1) * (1.5 * share * (1 - share) + share ** 3),
     y: y1 + (y2 - y1) * share ** 2 * (3 - 2 * share),
-  })).filter(({ x }) => x - x1 >= room && x2 - x >= room);
+  };
 }
 
 function overlap(one: Label, other: Label): boolean {
