@@ -179,14 +179,14 @@ function Gone({ name }: { readonly name: string }) {
         There is no VM {name}
         {project && ` in project ${project}`}
       </h1>
+      <p>
+        It was deleted, or never existed. If it had persistent disks, it may be in the <Link href="/trash">trash</Link>.
+      </p>
       {others.map((vm) => (
         <p key={vm.id}>
           Another project has <VmLink vm={vm} />.
         </p>
       ))}
-      <p>
-        It was deleted, or never existed. If it had persistent disks, it may be in the <Link href="/trash">trash</Link>.
-      </p>
       <Link href="/vms">Show all VMs</Link>
     </Empty>
   );
