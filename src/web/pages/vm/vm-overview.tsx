@@ -19,6 +19,7 @@ import { VmLog } from "./vm-log.tsx";
 import { useProtection } from "./vm-storage.tsx";
 
 const EXPLAIN_INTERVAL_MS = 15_000;
+const BACKUPS_INTERVAL_MS = 30_000;
 
 export function VmOverview({ vm, revision }: { readonly vm: Vm; readonly revision: string }) {
   const { id, status } = vm;
@@ -103,7 +104,9 @@ function Status({ vm }: { readonly vm: Vm }) {
   const { spec, volumes } = vm;
   const protectionOf = useProtection(vm);
   // The stream of a VM does not have its backups.
-  const { value: backups } = usePolled(async ({ vms }, call) => (await vms.getVm({ vm: vm.id }, call)).vm?.backups);
+  const { value: backups } = usePolled(async ({ vms }, call) => (await vms.getVm({ vm: vm.id }, call)).vm?.backups, {
+    intervalMs: BACKUPS_INTERVAL_MS,
+  });
   const properties = vmProperties({ ...vm, backups }, Date.now(), [
     ["Image", spec?.image ?? ""],
     ["Size", `${countText(spec?.vcpus ?? 0, "vCPU")}, ${approximateSize(spec?.memoryBytes ?? 0n)} of memory`],

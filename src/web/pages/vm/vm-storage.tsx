@@ -15,11 +15,18 @@ import { Properties, Section, Sentence, StateMark } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { VmSnapshots } from "./snapshots.tsx";
 
+const VOLUMES_INTERVAL_MS = 15_000;
+
 /** Says whether each of the VM's volumes survives the loss of a node. The text is empty while that is unknown. */
-export function useProtection({ volumes }: Vm): (volume: VmVolume) => string {
+export function useProtection({ volumes, diskCopy, status }: Vm): (volume: VmVolume) => string {
   const { value, failure } = usePolled(
     ({ objects }, call) => Promise.all(volumes.map(({ name }) => objects(volumeKind).get({ name }, call))),
-    { key: volumes.map(({ id }) => id).join() },
+    {
+      key: volumes.map(({ id }) => id).join(),
+      // The VM's stream reports most changes at once.
+      revision: [status, diskCopy, ...volumes].map((part) => part?.state).join(),
+      intervalMs: VOLUMES_INTERVAL_MS,
+    },
   );
   return ({ name }) => {
     const volume = value?.find(({ metadata }) => metadata.name === name);
