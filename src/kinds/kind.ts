@@ -157,14 +157,23 @@ interface KindRules<T extends KindMessage> {
   remains?(object: ObjectOf<T>, change: Change, view: KindView): ObjectOf<T> | undefined;
   /** Computes the part `status` for get, list and watch. */
   status?(object: ObjectOf<T>, view: KindView): InitOf<T["status"]>;
-  /** Columns of lists, after the name. */
-  readonly columns: readonly { readonly title: string; text(object: ObjectOf<T>): string }[];
+  /** Columns of lists, after the name. If a text begins with the name of a VM, `vm` makes that a link in the console. */
+  readonly columns: readonly {
+    readonly title: string;
+    text(object: ObjectOf<T>): string;
+    vm?(object: ObjectOf<T>): string | undefined;
+  }[];
   /** More lines for `get` and the console, each with its title. Only the first line of a list needs one. */
-  details?(object: ObjectOf<T>): readonly (readonly [title: string, text: string])[];
+  details?(object: ObjectOf<T>): readonly (readonly [title: string, text: string, vm?: string])[];
   /** Describes the object's state in sentences, for `blixard explain`. */
   explain?(object: ObjectOf<T>): string;
-  /** Lists what is probably not intended, usually from the status. Users see it after a change and in the details. */
+  /**
+   * Lists what is wrong or probably not intended, usually from the status. Users see it after a change, in the details,
+   * and among the problems of the console.
+   */
   warnings?(object: ObjectOf<T>): readonly string[];
+  /** Says whether an object with warnings does not do its work at all. Such problems come first. */
+  isFailing?(object: ObjectOf<T>): boolean;
   /** Nodes get the object, without its status, if they need its group. */
   readonly delivery?: {
     /** An object in the same project, which may be this one, and whose kind is delivered, too. A node needs the groups that its VMs use. */

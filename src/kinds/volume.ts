@@ -18,11 +18,21 @@ import { noUsage } from "#model/quota.ts";
 import { isGone } from "#model/cluster/node.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { diskSizeLimits, isDiskName } from "#model/vm/vm-disk.ts";
 import { flagField, integerField, sizeField } from "#model/vm/vm-field-kinds.ts";
-import { findVolumeReport, hasArrived, isLeaving, isWanted, type VolumeDisk, volumesOf } from "#model/vm/vm-volumes.ts";
+import {
+  describeVmDisk,
+  findVolumeReport,
+  hasArrived,
+  isLeaving,
+  isSettled,
+  isWanted,
+  type VolumeDisk,
+  volumesOf,
+} from "#model/vm/vm-volumes.ts";
 import { minuteText } from "./backup-view.ts";
 import { defineKind, type Kind, type KindView, nameOf, type ObjectOf, TRASH } from "./kind.ts";
 
@@ -85,7 +95,11 @@ export const volumeKind: Kind<Volume> = defineKind({
   columns: [
     { title: "Size", text: ({ spec }) => approximateSize(Number(spec.sizeBytes)) },
     { title: "State", text: ({ status }) => status?.state ?? "" },
-    { title: "VM", text: ({ status }) => [status?.vm, status?.path].filter(Boolean).join(":") },
+    {
+      title: "VM",
+      text: ({ status }) => [status?.vm, status?.path].filter(Boolean).join(":"),
+      vm: ({ status }) => status?.vm,
+    },
     { title: "Nodes", text: ({ status }) => status?.nodeIds.join(", ") ?? "" },
     { title: "Redundancy", text: redundancyText },
   ],
@@ -97,6 +111,7 @@ export const volumeKind: Kind<Volume> = defineKind({
     return `It is ${use}${where}.${where && ` It ${survives ? "survives" : "does not survive"} the loss of a node.`}`;
   },
   warnings: ({ status }) => (status === undefined || status.message === "" ? [] : [status.message]),
+  isFailing: ({ status }) => status?.hasFailed === true || status?.state === "lost" || status?.state === "unavailable",
   deliverTo: (volume) => dataOf(volume).diskSets.map(({ nodeId }) => nodeId),
 });
 
@@ -112,9 +127,9 @@ function checkUpdate(view: VolumeView, before: VolumeObject, { spec, metadata }:
   throw invalid("spec.copies", problem, `Detach it first: \`blixard volume detach ${metadata.name} --wait\`.`);
 }
 
-function redundancyText({ spec, status }: VolumeObject): string {
+export function redundancyText({ spec, status }: Volume): string {
   if (status === undefined || status.nodeIds.length === 0) return "";
-  if (spec.copies === 1) return "none (one copy)";
+  if (spec?.copies === 1) return "none (one copy)";
   return status.hasAllCopies ? "protected by a copy" : "NOT protected by a copy";
 }
 
@@ -301,18 +316,28 @@ function whyWaiting({ vm, disk }: VolumeUser, data: VolumeData): string | undefi
 }
 
 function whyNoCopy(data: VolumeData, user: VolumeUser | undefined, silent: readonly string[]): string {
-  if (isInVm(user)) {
-    const { placement, status, intent } = user.vm;
-    const { state, toNodeId = "", reason = "" } = placement.diskCopy ?? {};
-    if (state === "copying") return `it is being copied to ${toNodeId}`;
-    if (silent.length > 0) return `${silent.join()} does not answer`;
-    if (status.state !== "running") return `it gets its second copy when VM ${intent.name} runs`;
-    return `it has no second copy${reason === "" ? " yet" : `: ${reason}`}`;
-  }
+  if (isInVm(user)) return whyVmHasNoCopy(user.vm, silent);
   const [wanted] = incomingFilesOf(data);
   if (wanted !== undefined) return `it is being copied to ${wanted.nodeId}`;
   const lack = "it has no second copy: no other node that answers has room for it and a fixed address";
   if (user?.disk.volume.state !== "released") return lack;
   const command = `\`blixard volume update ${user.disk.name} --copies 1\``;
   return `${lack}. Until then, VM ${user.vm.intent.name} keeps it and its earlier copy. To go on with one copy: ${command}`;
+}
+
+/** Names what keeps the next copy from beginning. Why the last one ended may be long over, as a migration is. */
+function whyVmHasNoCopy(vm: Vm, silent: readonly string[]): string {
+  const { placement, status, intent } = vm;
+  const copy = placement?.diskCopy;
+  const when = (event: string): string => `it gets its second copy when ${event}`;
+  if (copy?.state === "copying") return `it is being copied to ${copy.toNodeId}`;
+  if (silent.length > 0) return `${silent.join()} does not answer`;
+  if (currentMigration(placement) !== undefined) return when(`VM ${intent.name} has moved`);
+  if (status.state !== "running") return when(`VM ${intent.name} runs`);
+  // No node is suitable. The leader keeps this reason up to date.
+  if (copy?.toNodeId === "") return `it has no second copy: ${copy.reason}`;
+  const changing = volumesOf(vm).find((disk) => !isSettled(vm, disk));
+  if (changing !== undefined) return when(`the change of ${describeVmDisk(changing)} is done`);
+  if (!copy?.failures) return "it has no second copy yet";
+  return `it has no second copy. The last one ended at ${minuteText(timestampFromMs(Math.round(copy.timeMs)))}: ${copy.reason}`;
 }

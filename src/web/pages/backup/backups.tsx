@@ -4,17 +4,20 @@ import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { isOfVolume } from "#kinds/backup-view.ts";
-import { backupsText, checksText, jobStateText, jobText, subjectText } from "#view/backup-texts.ts";
-import { objectPath, tracePath, vmPath } from "#view/paths.ts";
+import { backupProperties, backupsText, checksText, jobStateText, jobText, subjectText } from "#view/backup-texts.ts";
+import { backupPath, objectPath, tracePath, vmPath } from "#view/paths.ts";
 import { secondText, timestampMs } from "#view/time.ts";
-import { commandInProject } from "../data/address.ts";
+import { commandInProject, parameterOf } from "../data/address.ts";
 import { type Polled, usePolled } from "../data/live-data.ts";
 import { listAll, type Listed } from "../data/node-calls.ts";
 import { type Change, ChangeButton, type Changes, changesColumn, useChanges } from "../parts/changes.tsx";
-import { Loaded, PageHeader, Paragraph, Section, StateMark, Time } from "../parts/parts.tsx";
+import { Link } from "../parts/link.tsx";
+import { Loaded, PageHeader, Paragraph, Properties, Section, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Incomplete, Table } from "../parts/table.tsx";
 
-const SHOWN_JOBS = 5;
+const JOBS_OF_VM = 5;
+/** The cluster reads the target again when it is asked for a backup that it does not know. */
+const BACKUP_INTERVAL_MS = 60_000;
 
 interface Known {
   readonly backups: Listed<Backup>;
@@ -56,6 +59,22 @@ export function BackupsPage() {
   );
 }
 
+export function BackupPage({ id }: { readonly id: string }) {
+  const target = parameterOf("target");
+  const found = usePolled(({ backups }, call) => backups.getBackup({ backup: { name: id, target } }, call), {
+    key: target,
+    intervalMs: BACKUP_INTERVAL_MS,
+  });
+  return (
+    <>
+      <PageHeader title={found.value === undefined ? "Backup" : `Backup of ${found.value.vm}`} />
+      <Section title="Details">
+        <Loaded of={found}>{(backup) => <Properties of={backupProperties(backup, Date.now())} />}</Loaded>
+      </Section>
+    </>
+  );
+}
+
 export function VmBackups({ vm }: { readonly vm: Vm }) {
   const known = useBackups(vm.name);
   const changes = useChanges(known.reload);
@@ -71,7 +90,7 @@ export function VmBackups({ vm }: { readonly vm: Vm }) {
       title="Backups"
       aside={
         <div class="actions">
-          {buttons?.length === 0 ? <a href={objectPath(backupTargetKind)}>Add a backup target</a> : buttons}
+          {buttons?.length === 0 ? <Link href={objectPath(backupTargetKind)}>Add a backup target</Link> : buttons}
         </div>
       }
     >
@@ -88,17 +107,24 @@ const vmColumn: Column<Backup> = {
   title: "VM",
   kind: "name",
   cell: (backup) =>
-    isOfVolume(backup) ? subjectText(backup) : <a href={`${vmPath(backup.vm)}/storage`}>{backup.vm}</a>,
+    isOfVolume(backup) ? subjectText(backup) : <Link href={`${vmPath(backup.vm)}/storage`}>{backup.vm}</Link>,
 };
 
 function Backups({ backups, problems, jobs, changes, hidesVm = false }: BackupsProps) {
-  const time: Column<Backup> = { title: "Taken", cell: (backup) => <Time at={backup.time} /> };
+  const time: Column<Backup> = {
+    title: "Taken",
+    cell: (backup) => (
+      <Link href={backupPath(backup)}>
+        <Time at={backup.time} />
+      </Link>
+    ),
+  };
   const columns: readonly Column<Backup>[] = [
     ...(hidesVm ? [{ ...time, kind: "name" } as const] : [vmColumn, time]),
     {
       title: "Target",
       shownFrom: "medium",
-      cell: ({ target }) => <a href={objectPath(backupTargetKind, target)}>{target}</a>,
+      cell: ({ target }) => <Link href={objectPath(backupTargetKind, target)}>{target}</Link>,
     },
     { title: "Policy", shownFrom: "wide", cell: ({ policy }) => policy },
     { title: "Size", kind: "number", shownFrom: "medium", cell: ({ sizeBytes }) => approximateSize(sizeBytes) },
@@ -127,7 +153,12 @@ function Backups({ backups, problems, jobs, changes, hidesVm = false }: BackupsP
       {jobs.length === 0 ? null : (
         <>
           <h3>The last jobs</h3>
-          <Table label="Jobs" columns={jobColumns} rows={jobs.slice(-SHOWN_JOBS).reverse()} keyOf={({ id }) => id} />
+          <Table
+            label="Jobs"
+            columns={jobColumns}
+            rows={jobs.slice(hidesVm ? -JOBS_OF_VM : 0).reverse()}
+            keyOf={({ id }) => id}
+          />
         </>
       )}
     </>
@@ -156,7 +187,7 @@ const jobColumns: readonly Column<BackupJob>[] = [
     title: "Trace",
     shownFrom: "medium",
     kind: "controls",
-    cell: ({ created }) => created?.trace && <a href={tracePath(created.trace.traceId)}>Show trace</a>,
+    cell: ({ created }) => created?.trace && <Link href={tracePath(created.trace.traceId)}>Show trace</Link>,
   },
 ];
 
