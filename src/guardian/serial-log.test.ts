@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdir, mkdtemp, readdir, rm } from "node:fs/promises";
+import { mkdir, mkdtemp, open, readdir, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
@@ -75,11 +75,21 @@ describe("the serial log", () => {
     await log.append(Buffer.alloc(500, "a"));
     await rm(dir, { recursive: true });
     await log.append(Buffer.from("lost"));
-    assert.equal(log.lostBytes, 4);
     await mkdir(dir);
     await log.append(Buffer.from("found"));
     await log.close();
     assert.deepEqual(await readAll(), { text: "found", firstOffset: 504 });
+  });
+
+  it("keeps its earlier output on a full disk, and records how much is lost at its end", async (t) => {
+    const log = await openSerialLog(dir, limits);
+    await log.append(Buffer.from("kept"));
+    await using file = await open(dir);
+    t.mock.method(Object.getPrototypeOf(file) as typeof file, "writeFile", () => Promise.reject(new Error("ENOSPC")));
+    for (let count = 0; count < 20; count++) await log.append(Buffer.from("lost"));
+    await log.close();
+    assert.equal((await readAll()).text, "kept");
+    assert.equal(endOffsetOf(await listSegments(dir)), 84);
   });
 
   it("is empty when it does not exist", async () => {

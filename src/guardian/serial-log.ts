@@ -1,7 +1,7 @@
 /**
  * Serial log of a VM on disk, in segments. A segment's name contains the offset of its first byte in the VM's whole
  * output (`serial-0.log`, `serial-8388608.log`). Readers need no index, and a gap between segments is output that was
- * rotated away or could not be written.
+ * rotated away or could not be written. The last segment is empty if the log ends with such a gap.
  *
  * The guardian writes, even without a daemon; the daemon reads. The log never exceeds `capacityBytes`.
  */
@@ -84,9 +84,7 @@ export async function readSerialTail(dir: string): Promise<string> {
 export interface SerialLogWriter {
   /** Offset after the last received byte, whether it was written or not. */
   readonly endOffset: number;
-  /** Number of bytes that could not be written. */
-  readonly lostBytes: number;
-  /** Output that cannot be written is counted and leaves a gap. Only one call at a time. */
+  /** Output that cannot be written leaves a gap. Only one call at a time. */
   append(chunk: Buffer): Promise<void>;
   close(): Promise<void>;
 }
@@ -95,7 +93,6 @@ export interface SerialLogWriter {
 export async function openSerialLog(dir: string, limits: SerialLogLimits): Promise<SerialLogWriter> {
   const segments = await listSegments(dir);
   let endOffset = endOffsetOf(segments);
-  let lostBytes = 0;
   const pathOf = (offset: number): string => join(dir, `serial-${offset}.log`);
   let file: FileHandle | undefined;
   const last = segments.at(-1);
@@ -106,13 +103,17 @@ export async function openSerialLog(dir: string, limits: SerialLogLimits): Promi
     // A segment that was removed meanwhile must not be created again, because its offsets would be wrong.
     if (startOffset !== undefined) return open(pathOf(startOffset), constants.O_WRONLY | constants.O_APPEND);
     await makeRoom();
+    const created = await open(pathOf(endOffset), "a", 0o600);
     startOffset = endOffset;
-    return open(pathOf(startOffset), "a", 0o600);
+    return created;
   }
 
   /** Before a new segment is started, there must be space for a full one. */
   async function makeRoom(): Promise<void> {
-    const segments = await listSegments(dir);
+    const all = await listSegments(dir);
+    // Each failed write leaves an empty segment. Those must not push the output out.
+    for (const { path, sizeBytes } of all) if (sizeBytes === 0) await unlink(path);
+    const segments = all.filter(({ sizeBytes }) => sizeBytes > 0);
     let kept = segments.reduce((sum, segment) => sum + segment.sizeBytes, 0);
     while (segments.length >= MAXIMUM_SEGMENTS || kept > limits.capacityBytes - limits.segmentBytes) {
       const oldest = segments.shift();
@@ -132,26 +133,26 @@ export async function openSerialLog(dir: string, limits: SerialLogLimits): Promi
   async function writeSome(rest: Buffer): Promise<Buffer> {
     const roomBytes = limits.segmentBytes - (endOffset - (startOffset ?? endOffset));
     const piece = rest.subarray(0, roomBytes);
+    let isLost = false;
     try {
       file ??= await openSegment();
       await file.writeFile(piece);
       if (piece.length === roomBytes) startOffset = undefined;
     } catch {
       // The disk is full or broken. Later output starts a new segment, so that offsets stay correct.
-      lostBytes += piece.length;
+      isLost = true;
       startOffset = undefined;
     }
     endOffset += piece.length;
     if (startOffset === undefined) await closeSegment();
+    // A full disk usually still takes an empty file, whose name tells readers how much is lost.
+    if (isLost) file = await openSegment().catch(() => undefined);
     return rest.subarray(piece.length);
   }
 
   return {
     get endOffset() {
       return endOffset;
-    },
-    get lostBytes() {
-      return lostBytes;
     },
     async append(chunk) {
       let rest = chunk;

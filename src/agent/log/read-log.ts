@@ -53,6 +53,10 @@ export async function* readVmLog(
     const missingNodeId = missing.find((stay) => stay.epoch === part && part >= position.epoch)?.nodeId;
     if (missingNodeId !== undefined) yield { data: NOTHING, skippedBytes: 0, missingNodeId };
   }
+  const last = files.at(-1);
+  // The output before this empty file could not be written.
+  if (last?.kind === "own" && last.sizeBytes === 0 && (position.epoch < epoch || position.offset < last.offset))
+    yield chunkOf(last, NOTHING);
   if (!options.follow) return;
   const base = ownBaseOf(files, epoch);
   if (position.epoch < epoch) position = { epoch, offset: base };

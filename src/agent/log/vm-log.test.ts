@@ -53,6 +53,13 @@ describe("a VM's log", () => {
     assert.equal(await read({ tailBytes: 8 }), "o world[9]!");
   });
 
+  test("says how much could not be written at its end, but only once to a reader that continues", async (t) => {
+    const { read } = await aNode(t, { "serial-0.log": "hello", "serial-14.log": "" });
+    assert.equal(await read(), "hello[9]");
+    assert.equal(await read({ tailLines: 1 }), "hello[9]");
+    assert.equal(await read({ after: { epoch: 3, offset: 14 } }), "");
+  });
+
   test("has the right last lines, however they are split over files and nodes", async (t) => {
     const { read, logFiles } = await aNode(t, { "1-0.log": "one\ntwo\nth", "1-10.end": "", "2-0.log": "ree\n\n" });
     assert.equal(await read({ tailLines: 0 }), "");
