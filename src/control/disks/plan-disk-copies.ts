@@ -11,7 +11,7 @@ import {
   waitsForRetry,
 } from "#model/vm/disk-copy.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
-import { keepsFoundDisks, olderDisksOf } from "#model/vm/vm-disk-sets.ts";
+import { olderDisksOf } from "#model/vm/vm-disk-sets.ts";
 import { isEnding } from "#model/vm/vm-intent.ts";
 import type { PlacementRefusal, VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -71,11 +71,11 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     if (isLeaving && Math.abs(timeMs - (placement.diskCopy?.timeMs ?? 0)) < PATIENCE_MS) return undefined;
     const decision = plannerFor(view, from).place(pending);
     // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
-    if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(view, placement, one)))
+    if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(placement, one)))
       return undefined;
     const to = view.node(decision.nodeId ?? "");
     if (to === undefined) {
-      if (current === undefined) return refuse(view, placement, decision.refusals, timeMs);
+      if (current === undefined) return refuse(placement, decision.refusals, timeMs);
       // A failure of the next copy's node must not cost the complete copy.
       const tried = view.node(placement.nextDiskCopy?.toNodeId ?? "");
       if (tried !== undefined && !tried.removed && !tried.cordoned && (!tried.alive || hasStopped(tried)))
@@ -124,9 +124,8 @@ function preferredNodesOf(view: StoreView, placement: VmPlacement): readonly str
   return [...all.filter((id) => id > toNodeId), ...all.filter((id) => id < toNodeId)].slice(0, MAXIMUM_PREFERRED_NODES);
 }
 
-function isAboutToFit(view: StoreView, placement: VmPlacement, { nodeId, reason }: PlacementRefusal): boolean {
-  if (reason !== "leaving" || nodeId === placement.nodeId || nodeId === "") return false;
-  return !keepsFoundDisks(placement, view.status(nodeId, placement.vmId)?.value);
+function isAboutToFit(placement: VmPlacement, { nodeId, reason }: PlacementRefusal): boolean {
+  return reason === "leaving" && nodeId !== placement.nodeId && nodeId !== "";
 }
 
 export function wantsDiskCopy(vm: Vm): boolean {
@@ -169,15 +168,13 @@ function whyNotReplaced(view: StoreView, placement: VmPlacement, { toNodeId }: V
 
 /** The reason leaves out figures, because they change all the time. */
 function refuse(
-  view: StoreView,
   placement: VmPlacement,
   refusals: readonly PlacementRefusal[],
   timeMs: number,
 ): DiskCopyPlan | undefined {
   const others = refusals.filter(({ nodeId }) => nodeId !== placement.nodeId);
   const named = others.slice(0, MAXIMUM_NAMED_NODES).map(({ nodeId, reason }) => {
-    if (reason === "leaving" && keepsFoundDisks(placement, view.status(nodeId, placement.vmId)?.value))
-      return `${nodeId} (keeps found disks of the VM in the trash)`;
+    if (reason === "found_disks") return `${nodeId} (keeps found disks of the VM in the trash)`;
     const words = reason === "leaving" ? "still has the VM's earlier files" : reason.replaceAll("_", " ");
     const isTaken = reason === "insufficient_disk" && olderDisksOf(placement).some((older) => older.nodeId === nodeId);
     return nodeId === "" ? words : `${nodeId} (${words}${isTaken ? " beside the VM's older disks" : ""})`;

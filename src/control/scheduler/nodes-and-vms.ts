@@ -45,6 +45,8 @@ export interface PendingVm extends PortPublisher {
   readonly network?: { readonly isEncrypted: boolean } | undefined;
   /** Nodes that still have to delete their earlier copy of this VM. */
   readonly leavingNodeIds: readonly string[];
+  /** Those of them that wait for a user, because its guest has run on found disks there. */
+  readonly foundNodeIds?: readonly string[];
   /** Nodes that have its volumes or disks. If it fits there, less data has to be copied. */
   readonly preferredNodeIds?: readonly string[] | undefined;
   /** Node that has a copy of its disks, and has reserved what the VM needs. */

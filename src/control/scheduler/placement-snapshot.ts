@@ -4,6 +4,7 @@ import { completeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#model/vm/dis
 import { networkKind } from "#kinds/network.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { hasStopped } from "#model/cluster/node.ts";
+import { keepsFoundDisks } from "#model/vm/vm-disk-sets.ts";
 import { fixedPortsOf, requiredAddressesOf } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { resourcesOfVm } from "#model/cluster/vm-resources.ts";
@@ -94,6 +95,7 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
   // Older disks have a directory of their own, so their node can get the VM or a copy. Otherwise, two nodes would wait for each other.
   const isLeaving = (nodeId: string): boolean =>
     nodeId !== reservedNodeId && (nodeId === placement?.nodeId || !view.hasRemoved(nodeId, intent.id));
+  const leavingNodeIds = isFirst ? [] : view.nodeIdsHolding(intent.id).filter(isLeaving);
   return {
     ...publisherOf(intent),
     ...resourcesOfVm({ intent, placement }),
@@ -105,7 +107,10 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
     reservedNodeId,
     // To the node of the copy, only the memory has to be sent.
     preferredNodeIds: copy === undefined ? nodesWithVolumes(view, intent) : [copy.toNodeId],
-    leavingNodeIds: isFirst ? [] : view.nodeIdsHolding(intent.id).filter(isLeaving),
+    leavingNodeIds,
+    foundNodeIds: leavingNodeIds.filter(
+      (id) => placement && keepsFoundDisks(placement, view.status(id, intent.id)?.value),
+    ),
   };
 }
 

@@ -55,6 +55,8 @@ function describeRefusal({ reason, term = "" }: Refusal, room: Room, vm: Pending
       return "is cordoned";
     case "leaving":
       return "still has earlier files of this VM";
+    case "found_disks":
+      return "keeps found disks of this VM in the trash, until you restore or purge them";
     case "constraint":
       return `does not meet the constraint ${term}`;
     case "missing_address":

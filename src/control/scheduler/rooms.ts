@@ -120,7 +120,8 @@ export interface Refusal {
 function findRefusal(room: Room, vm: PendingVm, neighbours: Neighbours): Refusal | undefined {
   if (!room.alive) return { reason: "not_alive" };
   if (room.cordoned) return { reason: "cordoned" };
-  if (vm.leavingNodeIds.includes(room.id)) return { reason: "leaving" };
+  if (vm.leavingNodeIds.includes(room.id))
+    return { reason: vm.foundNodeIds?.includes(room.id) ? "found_disks" : "leaving" };
   const { constraints } = vm.rules;
   for (const term of constraints) if (!matches(term, room.labels)) return { reason: "constraint", term };
   const address = vm.addresses.find((wanted) => room.hostAddresses.length > 0 && !room.hostAddresses.includes(wanted));

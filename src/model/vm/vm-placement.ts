@@ -148,6 +148,7 @@ export const placementRefusalReasons = [
   "insufficient_disk",
   "too_many_vms",
   "leaving",
+  "found_disks",
   "constraint",
   "affinity",
   "anti_affinity",

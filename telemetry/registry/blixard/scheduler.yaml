@@ -25,6 +25,7 @@ groups:
             - { id: insufficient_disk, value: insufficient_disk, brief: "`insufficient_disk`.", stability: development }
             - { id: too_many_vms, value: too_many_vms, brief: "`too_many_vms`.", stability: development }
             - { id: leaving, value: leaving, brief: "`leaving`.", stability: development }
+            - { id: found_disks, value: found_disks, brief: "`found_disks`.", stability: development }
             - { id: constraint, value: constraint, brief: "`constraint`.", stability: development }
             - { id: affinity, value: affinity, brief: "`affinity`.", stability: development }
             - { id: anti_affinity, value: anti_affinity, brief: "`anti_affinity`.", stability: development }

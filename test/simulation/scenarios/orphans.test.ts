@@ -251,7 +251,8 @@ scenario("a user is warned before a restore takes a deleted VM whose found disks
   assert.match(restoreLossText(item) ?? "", new RegExp(`data on ${second.id} may be newer`));
 });
 
-scenario("a VM says that found disks keep it from getting a copy, until they are purged", TWO, async (scene) => {
+/** The VM `db` runs on node-1. The store has forgotten that it has run on node-2. */
+async function forgetMove(scene: Scene) {
   await scene.nodes.cordonNode({ node: "node-2" });
   const { id, nodeId } = await scene.createVm("db", WITH_COPY);
   await scene.change("stop", "db");
@@ -263,8 +264,24 @@ scenario("a VM says that found disks keep it from getting a copy, until they are
   await forget();
   await scene.change("start", "db");
   await scene.expectVm("db", { state: "running", nodeId });
+  return { id, nodeId };
+}
+
+scenario("a VM says that found disks keep it from getting a copy, until they are purged", TWO, async (scene) => {
+  const { id } = await forgetMove(scene);
   const copy = () => scene.cluster.view().vm(id)?.placement?.diskCopy;
   assert.match(copy()?.reason ?? "", /node-2 \(keeps found disks of the VM in the trash\)/);
   await deleteOlderDisks(scene, "db");
   assert.equal(copy()?.state, "complete");
+});
+
+scenario("a move and a drain say that found disks are in their way, until those are purged", TWO, async (scene) => {
+  const { nodeId: node } = await forgetMove(scene);
+  const refusal = /node-2 keeps found disks of this VM in the trash/;
+  await assert.rejects(scene.vms.migrateVm({ vm: "db" }), refusal);
+  await scene.settle(scene.nodes.drainNode({ node }));
+  const { vms } = await scene.nodes.getDrain({ node });
+  assert.match(String(vms[0]?.refusals), refusal);
+  await deleteOlderDisks(scene, "db");
+  await scene.expectVm("db", { state: "running", nodeId: "node-2" });
 });
