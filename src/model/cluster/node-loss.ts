@@ -25,11 +25,7 @@ export function judgeLostVm(
 ): LostVmVerdict {
   const copy = completeDiskCopy(placement);
   if (spec.onNodeLoss === "hold" && copy === undefined) {
-    const elsewhere = olderDisksOf(placement).findLast(({ nodeId }) => nodeId !== id);
-    const older =
-      elsewhere === undefined
-        ? ""
-        : `. ${elsewhere.nodeId} has older disks; \`blixard trash list\` says what they lack`;
+    const older = describeOlderDisks(placement, id);
     if (removed) {
       return {
         mayMove: false,
@@ -54,4 +50,13 @@ export function judgeLostVm(
     reason: "node_not_fenced",
     message: `${id} does not answer, and the guest may still run there. If the machine is off: blixard node remove --force ${id}`,
   };
+}
+
+/** It names all nodes, because the latest disks may be an incomplete or damaged copy. */
+function describeOlderDisks(placement: VmPlacement | undefined, lostNodeId: string): string {
+  const nodeIds = new Set(olderDisksOf(placement).map(({ nodeId }) => nodeId));
+  nodeIds.delete(lostNodeId);
+  if (nodeIds.size === 0) return "";
+  const verb = nodeIds.size === 1 ? "has" : "have";
+  return `. ${[...nodeIds].toSorted().join(" and ")} ${verb} older disks; \`blixard trash list\` says what they lack`;
 }

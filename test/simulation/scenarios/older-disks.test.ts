@@ -423,3 +423,17 @@ scenario("a VM that a user has put on damaged disks names the way back to its go
   assert.equal(scene.foundOn("own"), last);
   await assertWhole(scene, first);
 });
+
+scenario("a lost VM names all nodes with its older disks, because the latest may be incomplete", async (scene) => {
+  const { first, second } = await scene.createCopiedVm();
+  const third = scene.otherThan(first, second);
+  first.powerOff();
+  await untilCopying(scene);
+  await scene.until("its disk", () => contentsOn(third).length > 0);
+  const restoreStore = await saveStore(scene);
+  second.powerOff();
+  await restoreStore();
+  for (const machine of [first, third]) machine.start();
+  await scene.pass(100_000);
+  assert.match((await scene.vm("db")).message, new RegExp(`${first.id} and ${third.id} have older disks`));
+});
