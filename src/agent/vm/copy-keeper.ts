@@ -14,6 +14,7 @@ import { ownTrace } from "./vm-operation.ts";
 const RETRY = { initialMs: 50, maximumMs: 2_000 };
 const PING_TIMEOUT_MS = 20_000;
 const PING_PERIOD_MS = 60_000;
+const PING_RETRY_MS = 10_000;
 
 /** Returns the route from this node to the copy on another one. */
 export function routeTo(
@@ -41,7 +42,11 @@ export async function whileReachable<T>(
   const filled = new AbortController();
   const unreachable = new AbortController();
   async function watch(until: AbortSignal): Promise<void> {
-    while (await pause(peers.clock, PING_PERIOD_MS, until)) await requireReachable(peers, node, until);
+    while (await pause(peers.clock, PING_PERIOD_MS, until)) {
+      if (await succeeds(requireReachable(peers, node, until))) continue;
+      // One ping can fail on a busy link, and the work of hours may be at stake.
+      if (await pause(peers.clock, PING_RETRY_MS, until)) await requireReachable(peers, node, until);
+    }
   }
 
   watch(AbortSignal.any([signal, filled.signal])).catch((error: unknown) => {

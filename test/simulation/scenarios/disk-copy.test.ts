@@ -300,3 +300,18 @@ scenario("a copy goes to another node if the link is cut while its node prepares
     limitMs: 180_000,
   });
 });
+
+scenario("a copy that takes long survives one ping without an answer", async (scene) => {
+  const copy = () => scene.cluster.view().findVm("db")?.placement?.diskCopy;
+  scene.quirks.refusedCopies = true;
+  await scene.vms.createVm({ name: "db", spec: { image: "small", ...WITH_COPY } });
+  const { epoch, fromNodeId, toNodeId } = await scene.until("a copy", copy);
+  // The sender pings after a minute, and waits for 20 s.
+  await scene.pass(55_000);
+  const heal = scene.cluster.network.cut([fromNodeId], [toNodeId]);
+  await scene.pass(27_000);
+  heal();
+  scene.quirks.refusedCopies = false;
+  await scene.pass(60_000);
+  assert.partialDeepStrictEqual(copy(), { epoch, state: "complete" });
+});
