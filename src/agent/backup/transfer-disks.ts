@@ -38,7 +38,7 @@ import type { AgentVm } from "../agent.ts";
 import { IMAGE_PART, imageRoles } from "../backups.ts";
 import type { ControlPlane } from "../control-plane.ts";
 import type { ImageSource } from "../image-source.ts";
-import { markDisksAsMade } from "../vm/claim-disks.ts";
+import { claimForRestore, markDisksAsMade } from "../vm/claim-disks.ts";
 
 export interface TransferEnvironment {
   readonly nodeId: string;
@@ -166,8 +166,9 @@ async function restore(
   const { archive, runtime } = environment;
   const assignment = requireAssignment(environment, vmId);
   const { vmName, project, spec, rootResetTimeMs } = assignment;
+  if (environment.findVm(vmId)?.machine === undefined) await claimForRestore(runtime.diskSets, assignment);
   // A store that was restored from a snapshot may repeat the job, although a guest has written to these disks since.
-  if ((await runtime.describe(vmId))?.description !== undefined || (await runtime.wasCopy(vmId))) {
+  if (await isRestored(environment, vmId)) {
     // The job's volumes may have arrived again, and their empty files would replace these disks.
     for (const disk of attachedVolumes(assignment))
       if (disk.volume.sourceSetId === "") await runtime.volumes.unstage(vmId, disk);
@@ -191,6 +192,12 @@ async function restore(
   await disks.commit();
   await markDisksAsMade(runtime.diskSets, vmId);
   return undefined;
+}
+
+async function isRestored({ runtime }: TransferEnvironment, vmId: string): Promise<boolean> {
+  if ((await runtime.describe(vmId))?.description !== undefined) return true;
+  // A copy that never got its disks leaves its description to the next set in the directory.
+  return (await runtime.wasCopy(vmId)) && (await runtime.diskSets.readLabel(vmId))?.isUnfinished !== true;
 }
 
 /**
@@ -313,7 +320,7 @@ async function refuseDamagedCopy({ runtime }: TransferEnvironment, assignment: V
   const damage = await runtime.checkCopy(vmId, "start", diskNamesOf(assignment.spec));
   if (damage === undefined) return;
   throw new BlixardError("DISK_MISSING", `the copy of the disks of VM ${vmName} is damaged: ${damage}`, {
-    hint: `Start it: \`blixard vm start ${vmName}\`. It then goes back to the disks on its previous node.`,
+    hint: `Start it: \`blixard vm start ${vmName}\`. After a failover, it then goes back to the disks on its previous node. Otherwise, choose other disks from \`blixard trash list\`.`,
   });
 }
 

@@ -5,7 +5,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { type DiskSet, isLive, newDiskSetId, PURGED } from "#model/disks/disk-set.ts";
-import { diskNamesOf } from "#model/vm/vm-volumes.ts";
+import { diskNamesOf, isOwn } from "#model/vm/vm-volumes.ts";
 import type { DiskSetReport, VmAssignment } from "#model/vm/vm.ts";
 import type { DiskSets } from "#runtime/runtime.ts";
 
@@ -32,6 +32,24 @@ export async function activateDisks(disks: DiskSets, assignment: VmAssignment, h
   } else if (!hasDisks && !(await disks.hasDisks(vmId))) {
     await disks.activate(vmId, set.id);
   }
+}
+
+/** Resolves with whether the assigned set has yet to come into the VM's directory. */
+export async function areDisksIdle(disks: DiskSets, assignment: VmAssignment): Promise<boolean> {
+  const set = assignedDiskSet(assignment);
+  return set !== undefined && isIdle(disks, assignment.vmId, set);
+}
+
+/**
+ * A recovered store may repeat a restore after the VM has left this node and come back with another set. This makes that
+ * set idle, so that it does not pass for the restored one. The VM must have no machine.
+ */
+export async function claimForRestore(disks: DiskSets, assignment: VmAssignment): Promise<void> {
+  if (assignment.recoveryTimeMs === undefined || (await disks.readLabel(assignment.vmId)) === undefined) return;
+  // A restore cannot go on without the files of volumes. The VM does not start without them either, so its user notices.
+  if (!assignment.spec.disks.every(isOwn)) return;
+  // Only the VM's supervisor may bring an idle set back, because that replaces the directory.
+  if (!(await areDisksIdle(disks, assignment))) await activateDisks(disks, assignment, false);
 }
 
 /** Call this before a guest writes to the disks in the VM's directory. */

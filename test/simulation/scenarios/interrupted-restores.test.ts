@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { MEBIBYTE } from "../workload/operation.ts";
 import type { Spec } from "../workload/vm-operations.ts";
 import { addTarget, MINUTE_MS } from "./backup-steps.ts";
-import { adoptOrphan, listTrash, restoreFromTrash, saveStore } from "./recovery.ts";
+import { adoptOrphan, expectEarlierData, listTrash, restoreFromTrash, saveStore } from "./recovery.ts";
 import { scenario, type Scene, WITH_DISK } from "./scene.ts";
 
 /** The VM `db` has an own disk, the volume `data`, and a backup. */
@@ -215,3 +215,32 @@ scenario("a restore that a recovered store repeats keeps disks that have become 
   await scene.expectVm("copy", { state: "running" });
   assert.ok((scene.foundOn("own") ?? 0) > moved);
 });
+
+for (const left of ["a copy without disks", "an incomplete copy", "later disks"] as const) {
+  scenario(`a restore that a recovered store repeats does not take ${left} for its own work`, async (scene) => {
+    const backups = await addTarget(scene);
+    await scene.createVm("db", WITH_DISK);
+    await backups.make("db");
+    const job = await backups.restore("db", "copy");
+    await backups.halfDone(job);
+    const recover = await saveStore(scene);
+    await scene.settle(backups.result(job));
+    const restored = scene.foundOn("own");
+    const { id, nodeId } = await scene.vm("copy");
+    const first = scene.machine(nodeId);
+    await scene.settle(scene.vms.migrateVm({ vm: "copy" }));
+    await scene.vms.migrateVm({ vm: "copy", node: first.id });
+    const files = first.host.createRuntime(scene.cluster.clock);
+    await scene.until("the description of the copy", () => files.wasCopy(id), { stepMs: 1, limitMs: 2000 });
+    if (left === "an incomplete copy") await scene.until("its disk", () => files.diskSets.hasDisks(id));
+    if (left === "later disks") await scene.pass();
+    else first.killDaemon();
+    await scene.change("stop", "copy");
+    await recover();
+    expectEarlierData(scene);
+    for (const machine of scene.machines) machine.start();
+    assert.equal(await scene.settle(backups.result(job)), "succeeded");
+    await scene.expectVm("copy", { state: "running", nodeId });
+    assert.equal(scene.foundOn("own"), restored);
+  });
+}
