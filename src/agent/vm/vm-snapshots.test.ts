@@ -53,6 +53,16 @@ test("the status of a VM names its snapshots, also those that an earlier daemon 
   assert.deepEqual(reported(), ["unreported"]);
 });
 
+test("the snapshots of an orphan do not change, because its node cannot know whether it has a copy", async (t) => {
+  const { agent, clock, controlPlane, start } = createAgentBench(t);
+  await start(anAssignment({}, { disks: [data] }));
+  controlPlane.send({ kind: "withdrawn", vmId: "vm-1" });
+  await clock.advance(1000);
+  const refusal = { code: "VM_NOT_ON_NODE", message: /not assigned to this node any more/ };
+  await assert.rejects(agent.changeSnapshots("vm-1", change("create", "a")), refusal);
+  assert.deepEqual(await agent.listSnapshots("vm-1"), []);
+});
+
 test("a VM that may start elsewhere without its snapshots cannot have any", async (t) => {
   for (const [spec, hint] of [
     [{ disks: [{ ...data, kind: "ephemeral" }] }, /--on-node-loss hold/],

@@ -6,6 +6,7 @@ import { isSender } from "#model/vm/vm-migration.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { requireSteadyVolumes, type SnapshotChange, type VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import { guestSpecOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { areDisksIdle } from "./claim-disks.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { DiskCopier } from "./disk-copier.ts";
 
@@ -27,6 +28,7 @@ export async function changeVmSnapshots(
     const { vmId, spec } = assignment;
     // If it is repeated without the copy, the operation ID prevents a second change.
     return copier.change("a change of the snapshots", async (copy) => {
+      if (await areDisksIdle(runtime.diskSets, assignment)) throw disksNotReady(assignment);
       for (const disk of volumeDisksOf(guestSpecOf(spec))) await runtime.volumes.adopt(vmId, disk);
       return runtime.changeSnapshots(vmId, change, copy);
     });
@@ -59,5 +61,12 @@ function refuseSnapshot({ vmName, spec }: VmAssignment): BlixardError {
   return new BlixardError("SNAPSHOT_UNSUPPORTED", `VM ${vmName} may start on another node, without its snapshots`, {
     field: "vm",
     hint: `Stop it, and let it stay on its node: \`blixard vm update ${vmName} --on-node-loss hold\`.`,
+  });
+}
+
+function disksNotReady({ vmName }: VmAssignment): BlixardError {
+  return new BlixardError("VM_STATE_CONFLICT", `the disks of VM ${vmName} are not back from the trash yet`, {
+    field: "vm",
+    hint: `Try again in a moment. \`blixard vm get ${vmName}\` shows its state.`,
   });
 }

@@ -21,7 +21,6 @@ import { createMachine, type SimulatedMachine } from "./machine.ts";
 import { simulatedState } from "./migration.ts";
 import { openSession } from "./sessions.ts";
 import { openSnapshotDisks } from "./snapshots.ts";
-import { forgetSuspension } from "./vm-disks.ts";
 import { createVolumes } from "./volumes.ts";
 
 interface Parts {
@@ -208,10 +207,7 @@ function whileHalted({ daemon, halts }: Parts, guest: Guest, work: () => Promise
       requireCompleteCopy(guest);
       await work();
     } finally {
-      if (!guest.isPaused) {
-        await forgetSuspension(daemon, daemon.host.files.vms.get(guest.vmId));
-        guest.resume();
-      }
+      if (!guest.isPaused && daemon.host.files.vms.get(guest.vmId)?.isSuspended !== true) guest.resume();
     }
   });
 }

@@ -57,6 +57,12 @@ interface Quirks {
   beforeBackup?: Promise<void>;
   /** Changes of snapshots wait for this after their node has accepted them. */
   beforeSnapshot?: Promise<void>;
+  /** Hosts wait for this before they save the memory of a guest. */
+  beforeSuspension?: Promise<void>;
+  /** Hypervisors wait for this before they end on request. */
+  beforeShutdown?: Promise<void>;
+  /** Hosts wait for this before they bring idle disks back into their VM's directory. */
+  beforeActivation?: Promise<void>;
 }
 
 type Story = (scene: Scene) => Promise<void>;
@@ -286,6 +292,27 @@ function withQuirks(runtime: Runtime, quirks: Quirks): Runtime {
     async changeSnapshots(...request) {
       await quirks.beforeSnapshot;
       return runtime.changeSnapshots(...request);
+    },
+    async suspend(vmId) {
+      await quirks.beforeSuspension;
+      return runtime.suspend(vmId);
+    },
+    async launch(...request) {
+      const machine = await runtime.launch(...request);
+      return {
+        ...machine,
+        async shutdown(options) {
+          await quirks.beforeShutdown;
+          return machine.shutdown(options);
+        },
+      };
+    },
+    diskSets: {
+      ...runtime.diskSets,
+      async activate(...request) {
+        await quirks.beforeActivation;
+        return runtime.diskSets.activate(...request);
+      },
     },
     volumes: {
       ...runtime.volumes,

@@ -5,6 +5,7 @@ import { succeeds } from "#base/waiting.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { allowGoingBack } from "../workload/permits.ts";
 import { addTarget } from "./backup-steps.ts";
+import { restoreFromTrash } from "./recovery.ts";
 import { contentsOn, type Scene, scenario, WITH_DISK } from "./scene.ts";
 
 const FAILOVER_MS = 90_000;
@@ -139,4 +140,34 @@ scenario("the first snapshot that a restarted daemon accepts also reaches the co
   first.powerOff();
   await scene.pass(60_000);
   await scene.expectVm("db", { nodeId: second.id, snapshots: ["before"] });
+});
+
+scenario("a suspended guest keeps its memory if a snapshot is deleted before its hypervisor ends", async (scene) => {
+  await scene.createCopiedVm();
+  await scene.vms.createVmSnapshot({ vm: "db", name: "before" });
+  const turn = Promise.withResolvers<void>();
+  scene.quirks.beforeShutdown = turn.promise;
+  // Meanwhile, the leader begins a new copy. With a copy, the deletion halts the guest for a moment.
+  scene.quirks.beforeSuspension = scene.pass(10_000);
+  await scene.change("suspend", "db");
+  await scene.vms.deleteVmSnapshot({ vm: "db", name: "before" });
+  turn.resolve();
+  await scene.pass();
+  await scene.change("start", "db");
+  await scene.expectVm("db", { state: "running", diskCopy: { state: "complete" } });
+  assert.equal(scene.boots, 1);
+});
+
+scenario("a snapshot is not called missing while its disks come back from the trash", async (scene) => {
+  await scene.createVm("db", WITH_DISK);
+  await scene.vms.createVmSnapshot({ vm: "db", name: "before" });
+  await scene.change("delete", "db");
+  const turn = Promise.withResolvers<void>();
+  scene.quirks.beforeActivation = turn.promise;
+  await restoreFromTrash(scene, "db");
+  await assert.rejects(scene.vms.restoreVmSnapshot(RESTORE), { code: "VM_STATE_CONFLICT", hint: /Try again/ });
+  turn.resolve();
+  await scene.pass();
+  allowGoingBack([...scene.ledger.disks.values()]);
+  await scene.vms.restoreVmSnapshot(RESTORE);
 });

@@ -243,3 +243,10 @@ describe("a guest that is being paused", () => {
     assert.deepEqual([isRunning(), reported], [false, ["paused"]]);
   });
 });
+
+test("a guest whose memory is saved stays halted after a change of its snapshots", async () => {
+  const { pause, enter, isRunning } = createGuest();
+  await pause.halt(() => enter("postmigrate"));
+  await pause.whileHalted(async () => undefined);
+  assert.equal(isRunning(), false);
+});

@@ -32,7 +32,7 @@ export interface GuestPause {
   run(): Promise<void>;
   /** Does `work` while the guest is halted and its programs are frozen. The guest must not be halted yet. */
   whileFrozen(agent: { freeze(): Promise<void>; thaw(): Promise<void> }, work: HaltedWork): Promise<void>;
-  /** Does a short `work` while the guest is halted. It continues afterwards, unless it was paused. */
+  /** Does a short `work` while the guest is halted. It continues afterwards, unless it was paused, suspended or sent. */
   whileHalted(work: () => Promise<void>): Promise<void>;
   /** Halts the guest and does `work`. The guest stays halted, unless this fails. */
   halt(work: HaltedWork): Promise<void>;
@@ -208,6 +208,8 @@ function createSavingHalts({ execute, hasEnded, onRunning }: GuestPauseOptions, 
         await cancelRetries();
         await succeeds(driver.starting());
         if (state().phase.kind === "paused" && !wasBlocked) return work();
+        // Its saved memory matches its disks only until it runs again.
+        if ((await readActivity(execute).catch(() => undefined)) === "sent") return work();
         try {
           await execute("stop");
           await work();
