@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createDecipheriv, createHmac, hash, hkdfSync } from "node:crypto";
-import { cp, mkdir, readFile, rename, rm, truncate, utimes, writeFile } from "node:fs/promises";
+import { cp, mkdir, readFile, rename, rm, stat, truncate, utimes, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
 import { zstdDecompressSync } from "node:zlib";
@@ -325,6 +325,19 @@ describe("a target that misbehaves", () => {
     assert.equal((await archive.prune(target, call)).isComplete, false);
     await late[0]?.();
     await assertContent("one", "a");
+  });
+
+  it("lets a lock from a clock that was ahead age from now on", async (context) => {
+    const { root, target, leaveChunks } = await aScene(context);
+    await leaveChunks("a");
+    const lock = join(root, "locks", `backup-${"1".repeat(16)}-1-1-${"2".repeat(16)}`);
+    const nextMonth = new Date(Date.now() + 30 * 86_400_000);
+    await writeFile(lock, "");
+    await utimes(lock, nextMonth, nextMonth);
+    assert.equal((await archive.prune(target, call)).isComplete, false, "its holder may still work");
+    const older = new Date((await stat(lock)).mtimeMs - 16 * 60_000);
+    await utimes(lock, older, older);
+    assert.equal((await archive.prune(target, call)).isComplete, true);
   });
 
   it("fails a backup if it stops answering", async (context) => {

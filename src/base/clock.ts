@@ -26,3 +26,19 @@ export interface Moment {
 export function momentOf(clock: Clock): Moment {
   return { timeMs: clock.now(), monotonicMs: clock.monotonicMs() };
 }
+
+/** The clocks of two healthy machines differ by less than this. */
+export const CLOCK_TOLERANCE_MS = 60_000;
+
+/**
+ * Returns whether the time of something that has happened is still to come. Then a clock is or was wrong, and the age is
+ * unknown. Nothing may wait for such a time, and nothing may be deleted because of it.
+ */
+export function isInFuture(timeMs: number, nowMs: number): boolean {
+  return timeMs > nowMs + CLOCK_TOLERANCE_MS;
+}
+
+/** Returns whether it is known to have happened less than `periodMs` ago. */
+export function isWithinLast(periodMs: number, timeMs: number, nowMs: number): boolean {
+  return nowMs - timeMs < periodMs && !isInFuture(timeMs, nowMs);
+}

@@ -5,7 +5,7 @@
  * Work whose error has a receiver, such as a waiting caller or a connection, is not a task. It passes the error on with
  * `.catch`.
  */
-import type { Clock } from "./clock.ts";
+import { type Clock, isWithinLast } from "./clock.ts";
 import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "./errors.ts";
 import type { TaskName } from "./task-names.ts";
 import { atMost, type Backoff, backoffMs, pause } from "./waiting.ts";
@@ -110,7 +110,7 @@ export function createTasks({ now, log, countersOf, detach = (work) => work() }:
   const count = ({ name }: Task): TaskCounters | undefined =>
     counters.getOrInsertComputed(name, () => countersOf?.(name));
   const isCurrent = ({ timeMs, retryTimeMs }: TaskFailure): boolean =>
-    retryTimeMs !== undefined || now() - timeMs < REMEMBER_MS;
+    retryTimeMs !== undefined || isWithinLast(REMEMBER_MS, timeMs, now());
 
   function record(
     key: string | symbol,

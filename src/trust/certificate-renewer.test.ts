@@ -98,6 +98,16 @@ describe("a certificate is renewed", () => {
     assert.ok(clock.now() < validToDate.getTime());
   });
 
+  it("as often if it was issued while the clock was a year ahead", async () => {
+    const rightMs = clock.now();
+    clock.setTime(rightMs + 365 * DAY_MS);
+    await clock.advance(300_000);
+    await waitFor("a certificate from the future", () => saved.length === 1 && clock.pending > 0);
+    clock.setTime(rightMs);
+    await clock.advance(61 * DAY_MS);
+    await waitFor("a good certificate", () => saved.length === 2);
+  });
+
   it("rarely while the clock of this machine is months ahead of that of the cluster", async () => {
     issuerAheadMs = -200 * DAY_MS;
     clock.setTime(clock.now() - issuerAheadMs);

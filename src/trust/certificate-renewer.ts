@@ -77,6 +77,8 @@ export function createCertificateRenewer(options: CertificateRenewerOptions): Ce
 
   /** Returns the delay until the next check. */
   async function renewWhenDue(signal: AbortSignal): Promise<number> {
+    // The clock may have been ahead when the certificate arrived.
+    endTimeMs = limit(endTimeMs);
     const waitMs = planRenewal({ holder: "node", expireTimeMs: endTimeMs }, moment, clock.now());
     if (waitMs > 0) return Math.min(waitMs, LOOK_AGAIN_MS);
     try {
@@ -93,7 +95,9 @@ export function createCertificateRenewer(options: CertificateRenewerOptions): Ce
   async function renewWithNextKey(signal: AbortSignal): Promise<void> {
     const next = await requestCertificate((requestPem) => options.renew(requestPem, signal), nextKey);
     const nextExpireTimeMs = expireTimeOf(next);
-    if (nextExpireTimeMs < expireTimeMs) throw expiresEarlier(nextExpireTimeMs);
+    // A certificate from a clock that was ahead outlasts every good one, so its own end is not the measure.
+    if (nextExpireTimeMs < Math.min(expireTimeMs, Math.max(endTimeMs, clock.now())))
+      throw expiresEarlier(nextExpireTimeMs);
     await use(next);
     nextKey = createKeyPair();
   }

@@ -2,6 +2,7 @@
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupCheck, VmBackups } from "#gen/api/blixard/v1/vm_pb.ts";
+import { isInFuture } from "#base/clock.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { type BackupJobKind, isOfVolume, kindOfJob, readyText } from "#kinds/backup-view.ts";
 import { enumText } from "./enum-text.ts";
@@ -29,6 +30,7 @@ export function backupsText(backups: VmBackups | undefined, nowMs: number): stri
 function clockText(time: Timestamp | undefined, nowMs: number): string {
   const timeMs = timestampMs(time) ?? 0;
   const local = new Date(timeMs - new Date(timeMs).getTimezoneOffset() * 60_000).toISOString();
+  if (isInFuture(timeMs, nowMs)) return `${local.slice(0, 16).replace("T", " ")} (in the future)`;
   return local.slice(nowMs - timeMs < DAY_MS ? 11 : 0, 16).replace("T", " ");
 }
 

@@ -1,6 +1,7 @@
 /** Formats times for humans. */
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
+import { isInFuture } from "#base/clock.ts";
 
 /** A timestamp and a duration have the same fields. */
 type Time = Pick<Timestamp, "seconds" | "nanos">;
@@ -38,10 +39,11 @@ export function timestampMs(timestamp: Time | undefined): number | undefined {
   return timestamp === undefined ? undefined : Number(timestamp.seconds) * 1000 + timestamp.nanos / 1e6;
 }
 
-/** Time since then, for a table. Empty if there is no time. */
+/** Time since then, for a table. Empty if there is no time, and `future` if a clock is or was wrong. */
 export function ageText(timestamp: Time | undefined, nowMs: number): string {
   const timeMs = timestampMs(timestamp);
   if (timeMs === undefined) return "";
+  if (isInFuture(timeMs, nowMs)) return "future";
   const ageMs = Math.max(0, nowMs - timeMs);
   return ageMs < 60_000 ? `${Math.floor(ageMs / 1000)}s` : shortDuration(ageMs);
 }

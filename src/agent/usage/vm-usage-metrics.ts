@@ -18,7 +18,7 @@ import {
   vmUsageAge,
   vmVcpuLimit,
 } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#base/clock.ts";
+import { type Clock, isInFuture } from "#base/clock.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import { recentUsage } from "#model/usage.ts";
 import type { GuestFigures } from "#runtime/guest-channel.ts";
@@ -72,7 +72,8 @@ function observeVm(observer: Observer, vm: MeasuredVm, reading: VmReading | unde
   if (vm.machine === undefined) return;
   // Guests keep running while their node restarts, so their totals can be older than this process.
   const { startTimeMs } = vm.machine;
-  observer.observe(vmUptime, Math.max(0, nowMs - startTimeMs) / 1000, attributes);
+  // A lasting 0 would look like a guest that restarts all the time.
+  if (!isInFuture(startTimeMs, nowMs)) observer.observe(vmUptime, Math.max(0, nowMs - startTimeMs) / 1000, attributes);
   observer.observe(vmUsageAge, Math.max(0, nowMs - (reading?.timeMs ?? startTimeMs)) / 1000, attributes);
   if (reading === undefined) return;
   const { cpuSeconds, cpuWaitSeconds, cpuThrottledSeconds: throttled, memoryResidentBytes, disks } = reading.usage;

@@ -33,6 +33,8 @@ export function createDiskScrubber(
   const changed = createWakeSignal(clock);
   let assigned: VmDiskCopy | undefined;
   let hurried = new AbortController();
+  /** The node learned of the last comparison at this monotonic time. */
+  let learnedMs = clock.monotonicMs();
 
   async function scrub(copied: CopiedMachine, requestTimeMs: number | undefined, signal: AbortSignal): Promise<void> {
     const { assignment, copy, machine } = copied;
@@ -50,6 +52,8 @@ export function createDiskScrubber(
 
   return {
     follow(copy) {
+      if (copy?.timeMs !== assigned?.timeMs || copy?.scrub?.timeMs !== assigned?.scrub?.timeMs)
+        learnedMs = clock.monotonicMs();
       assigned = copy;
       if (copy?.scrubRequestTimeMs !== undefined) hurried.abort();
       changed.wake();
@@ -61,7 +65,9 @@ export function createDiskScrubber(
       async function scrubIfDue(): Promise<number> {
         const copy = assigned;
         const isNews = copy?.state === "complete" && copy !== reported;
-        const leftMs = isNews ? nextScrubTimeMs(copy, scrubIntervalMs) - clock.now() : Infinity;
+        const nowMs = clock.now();
+        const knownSinceMs = nowMs - (clock.monotonicMs() - learnedMs);
+        const leftMs = isNews ? nextScrubTimeMs(copy, scrubIntervalMs, { nowMs, knownSinceMs }) - nowMs : Infinity;
         if (copy === undefined || leftMs > 0) return leftMs;
         try {
           await scrub(copied, copy.scrubRequestTimeMs, signal);

@@ -4,32 +4,33 @@ import { type ExplainService, TimelineEntrySchema } from "#gen/api/blixard/v1/ex
 import { backupEntries } from "#control/backup/explain-backups.ts";
 import { explainNode } from "#control/explain/explain-node.ts";
 import { explainVm } from "#control/explain/explain-vm.ts";
-import { inOrder, type TimelineEntry } from "#control/explain/timeline.ts";
+import { inOrder, markIfInFuture, type TimelineEntry } from "#control/explain/timeline.ts";
 import { findNode, findVm } from "#store/cache/find.ts";
 import { mapModel } from "#wire/mapping.ts";
 import type { ServerPorts } from "../ports.ts";
 import { readDrain } from "./read-drain.ts";
 
 export function createExplainHandler(ports: ServerPorts): ServiceImpl<typeof ExplainService> {
-  const { cache } = ports;
+  const { cache, clock } = ports;
+  const present = (entry: TimelineEntry) => toMessage(markIfInFuture(entry, clock.now()));
   return {
     explainVm({ vm: reference, project }) {
       const view = cache.snapshot();
       const vm = findVm(view, reference, project);
       const { summary, entries } = explainVm(view, vm);
       const all = inOrder([...entries, ...backupEntries(view.backups, vm.intent)]);
-      return { vmId: vm.intent.id, name: vm.intent.name, summary, entries: all.map(toMessage) };
+      return { vmId: vm.intent.id, name: vm.intent.name, summary, entries: all.map(present) };
     },
     async explainNode({ node: reference }, { signal }) {
       const view = cache.snapshot();
       const node = findNode(view, reference);
       const { summary, entries } = explainNode(view, node);
       const drain = node.draining && !node.removed ? await readDrain(ports, node.id, signal) : undefined;
-      return { nodeId: node.id, summary, entries: entries.map(toMessage), switchOff: drain?.switchOff };
+      return { nodeId: node.id, summary, entries: entries.map(present), switchOff: drain?.switchOff };
     },
   };
 }
 
-const toMessage = mapModel<TimelineEntry>().oneWayTo(TimelineEntrySchema, {
+const toMessage = mapModel<Omit<TimelineEntry, "sortTimeMs">>().oneWayTo(TimelineEntrySchema, {
   traceId: { property: "trace", toWire: (trace: { readonly traceId: string }) => trace.traceId },
 });

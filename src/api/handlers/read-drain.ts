@@ -35,7 +35,8 @@ export async function readDrain(ports: ServerPorts, reference: string, signal: A
   const remaining = explainDrain(view, id, ports.maximumVmsPerNode);
   const members = cache.outdatedSinceMs === undefined ? listed : undefined;
   const answers = own?.answers === true;
-  const { safe, obstacles, warnings } = judgeSwitchOff(view, node, { remaining, answers, members, images });
+  const facts = { remaining, answers, members, images, nowMs: ports.clock.now() };
+  const { safe, obstacles, warnings } = judgeSwitchOff(view, node, facts);
   const switchOff = create(SwitchOffSchema, { safe, obstacles: [...obstacles], warnings: [...warnings] });
   return { node, remaining, switchOff };
 }

@@ -84,6 +84,8 @@ export async function takeLock(
       const isAbandoned = ageMs > ABANDONED_MS || (hasEnded && (!objects.isRemote || ageMs > SETTLED_MS));
       if (isAbandoned) await objects.delete(`${LOCKS}/${lock.name}`);
       else found ||= otherKind !== kind;
+      // The target's clock was ahead. The holder may still work, so its lock gets the present time and ages from there.
+      if (!isAbandoned && ageMs < -ABANDONED_MS) await objects.put(`${LOCKS}/${lock.name}`, Buffer.alloc(0));
     }
     requireFresh();
     return found;

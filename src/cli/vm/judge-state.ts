@@ -1,5 +1,6 @@
 /** Decides whether a VM has reached the state that was asked for, or has failed to. Pure. */
 import { DesiredVmState, type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { isInFuture } from "#base/clock.ts";
 import { BlixardError, isPassing } from "#base/errors.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import { SUSPENDED } from "#model/vm/vm.ts";
@@ -43,7 +44,10 @@ export function judgeState(goal: keyof typeof GOAL_STATES | "deleted", vm: Vm, a
   if (state === VmState.FAILED && status.nextRestartTime === undefined) return failed(vm, `${vm.name} failed${why}`);
   const exitTimeMs = timestampMs(status.lastExit?.time);
   const askedTimeMs = timestampMs(asked.operations[0]?.time ?? asked.createTime) ?? 0;
-  const hasEnded = GOAL_STATES[goal] === VmState.RUNNING && exitTimeMs !== undefined && exitTimeMs >= askedTimeMs;
+  // An exit that is dated after the present state is an earlier one, from a clock that was ahead.
+  const stateTimeMs = timestampMs(status.stateTime) ?? Infinity;
+  const isNewExit = exitTimeMs !== undefined && exitTimeMs >= askedTimeMs && !isInFuture(exitTimeMs, stateTimeMs);
+  const hasEnded = GOAL_STATES[goal] === VmState.RUNNING && isNewExit;
   const cause = hasEnded ? status.lastExit?.cause : undefined;
   // A short job may end before it counts as running.
   if (cause === "completed") return { kind: "reached" };

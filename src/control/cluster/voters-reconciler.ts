@@ -4,7 +4,7 @@
  * was interrupted.
  */
 import type { PeerMember, ServerPart } from "#model/cluster/consensus.ts";
-import type { Clock } from "#base/clock.ts";
+import { type Clock, isInFuture } from "#base/clock.ts";
 import { BlixardError, causeChain } from "#base/errors.ts";
 import type { Consensus, ConsensusMember } from "#store/kv/consensus.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
@@ -128,6 +128,12 @@ export function planServerParts(view: StoreView, members: readonly NodeMember[],
     else if (invitation !== undefined && !memberIds.has(invitation.memberId)) {
       changed.push({ ...value, invitation: undefined, changeTimeMs: nowMs });
     }
+  }
+  // Until such a time, a former server would keep its rights, and the voters would never count as settled.
+  const planned = new Set([...changed.map(({ nodeId }) => nodeId), ...forgotten]);
+  for (const { value } of view.serverParts.values()) {
+    if (isInFuture(value.changeTimeMs, nowMs) && !planned.has(value.nodeId))
+      changed.push({ ...value, changeTimeMs: nowMs });
   }
   return { changed, forgotten };
 }

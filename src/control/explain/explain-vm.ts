@@ -12,7 +12,7 @@ import { exitsOf } from "#model/vm/vm-history.ts";
 import { expireTimeOf } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
-import { actorOf, type Explanation, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
+import { actorOf, type Explanation, fromHistory, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
 import { describeVmDisk, effectiveSpecOf, isLeaving, volumesOf } from "#model/vm/vm-volumes.ts";
 
 export type VmHistoryView = Pick<StoreView, "nodeHistories" | "policy" | "status">;
@@ -26,11 +26,11 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
   return {
     summary: summarize(vm, placements) + lifetimeSentence(vm),
     entries: inOrder([
-      ...intent.operations.map(operationEntry),
+      ...fromHistory(intent.operations.map(operationEntry)),
       ...nodeEntriesDuring(view, placements),
-      ...placements.map((event) => placementEntry(event, vm)),
+      ...fromHistory(placementsOf(vm).map((event) => placementEntry(event, vm))),
       ...failedMigration(vm),
-      ...exitEntries(view, vm, placements),
+      ...fromHistory(exitEntries(view, vm, placements).toReversed()),
       ...volumeEntries(vm),
       ...diskCopyEntry(vm),
       ...olderDisksEntries(vm),

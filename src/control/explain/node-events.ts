@@ -1,7 +1,7 @@
 /** Converts events of a node to timeline entries. Pure. */
 import type { NodeLifeEventKind } from "#model/cluster/node-history.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { actorOf, type TimelineEntry } from "./timeline.ts";
+import { actorOf, fromHistory, type TimelineEntry } from "./timeline.ts";
 
 const lifeMessages: Readonly<Record<NodeLifeEventKind, string>> = {
   joined: "joined the cluster",
@@ -21,22 +21,21 @@ export function nodeEntries(
 ): readonly TimelineEntry[] {
   const lived = view.nodeHistories.get(nodeId)?.value.events ?? [];
   const decided = view.policy(nodeId)?.events ?? [];
-  return [
-    ...lived.toReversed().map(({ kind, timeMs }) => ({
-      timeMs,
-      kind,
-      actor: "leader",
-      message: `${nodeId} ${lifeMessages[kind]}`,
-      reasons: [],
-      trace: undefined,
-    })),
-    ...decided.toReversed().map(({ change, timeMs, caller, trace }) => ({
-      timeMs,
-      kind: change,
-      actor: actorOf(caller),
-      message: `${policyVerbs[change]} ${nodeId}`,
-      reasons: [],
-      trace,
-    })),
-  ];
+  const ofLife = lived.map(({ kind, timeMs }) => ({
+    timeMs,
+    kind,
+    actor: "leader",
+    message: `${nodeId} ${lifeMessages[kind]}`,
+    reasons: [],
+    trace: undefined,
+  }));
+  const ofUsers = decided.map(({ change, timeMs, caller, trace }) => ({
+    timeMs,
+    kind: change,
+    actor: actorOf(caller),
+    message: `${policyVerbs[change]} ${nodeId}`,
+    reasons: [],
+    trace,
+  }));
+  return [...fromHistory(ofLife), ...fromHistory(ofUsers)];
 }

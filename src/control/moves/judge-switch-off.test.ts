@@ -29,6 +29,7 @@ async function judge(cluster: string, answers = true): Promise<string> {
   }
   const view = (await scene.openCache()).snapshot();
   const { obstacles, warnings } = judgeSwitchOff(view, view.node("a") ?? assert.fail(), {
+    nowMs: Date.now(),
     remaining: [],
     answers,
     members,

@@ -5,6 +5,7 @@
  * other servers have a majority.
  * Servers that are drained too count as switched off, because somebody may have been told that they can be.
  */
+import { CLOCK_TOLERANCE_MS, isInFuture } from "#base/clock.ts";
 import { quorumOf } from "#model/cluster/consensus.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
 import { listFirst } from "#model/names.ts";
@@ -61,6 +62,7 @@ export interface SwitchOffMember {
 
 /** The caller supplies these facts, because the store's view does not have them. */
 export interface SwitchOffFacts {
+  readonly nowMs: number;
   /** `explainDrain` returns this list. */
   readonly remaining: readonly RemainingVm[];
   /** The node has just answered. Its lease outlives its machine by seconds. */
@@ -78,8 +80,6 @@ type Finding = Obstacle | string;
 
 const MAXIMUM_FINDINGS = 50;
 const MAXIMUM_NAMES = 10;
-/** Different servers note the times of a drain and of a disk copy. */
-const CLOCK_TOLERANCE_MS = 60_000;
 
 export function judgeSwitchOff(view: StoreView, node: Node, facts: SwitchOffFacts): SwitchOff {
   const findings = findAll(view, node, facts);
@@ -121,7 +121,7 @@ function findAll(view: StoreView, node: Node, facts: SwitchOffFacts): readonly F
   return [
     ...findInVms(view, node, remaining),
     ...findOtherGuests(view, id),
-    ...findInDiskCopies(view, id),
+    ...findInDiskCopies(view, id, facts.nowMs),
     ...findInOlderDisks(view, id),
     ...findInVolumes(view, id),
     ...findInImages(view, id, facts.images),
@@ -219,11 +219,12 @@ function findOtherGuests(view: StoreView, nodeId: string): readonly Finding[] {
 // --- Disk copies
 
 /** A new copy does not say which one it replaces, so all count that have changed during the drain. */
-function findInDiskCopies(view: StoreView, nodeId: string): readonly Finding[] {
+function findInDiskCopies(view: StoreView, nodeId: string, nowMs: number): readonly Finding[] {
   const events = view.policy(nodeId)?.events ?? [];
   const end = events.findIndex(({ change }) => change === "uncordon");
   const first = events.slice(0, end < 0 ? undefined : end).findLast(({ change }) => change === "drain");
-  const sinceMs = (first?.timeMs ?? 0) - CLOCK_TOLERANCE_MS;
+  // Different servers record the times of a drain and of a disk copy.
+  const sinceMs = first === undefined || isInFuture(first.timeMs, nowMs) ? 0 : first.timeMs - CLOCK_TOLERANCE_MS;
   const findings: Finding[] = [];
   for (const [vmId, { value: placement }] of view.placements) {
     const { diskCopy } = placement;

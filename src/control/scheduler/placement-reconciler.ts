@@ -14,7 +14,7 @@ import {
   vmPlacementDuration,
 } from "#gen/telemetry/metrics.ts";
 import { nodeLost, vmPlace, vmWait } from "#gen/telemetry/spans.ts";
-import type { Clock } from "#base/clock.ts";
+import { type Clock, isWithinLast } from "#base/clock.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LoopChanges } from "#model/cluster/loop-pass.ts";
 import type { TraceContext } from "#base/trace-context.ts";
@@ -216,7 +216,7 @@ function isKnown(decision: PlacementDecision, candidate: Candidate, nowMs: numbe
   const { refusals } = decision;
   const [newest] = candidate.records.vm.value.operations;
   const isUpdated = newest?.kind === "update" && newest.timeMs >= previous.timeMs;
-  const isOld = isUpdated || nowMs - previous.timeMs >= REFUSAL_UPDATE_MS;
+  const isOld = isUpdated || !isWithinLast(REFUSAL_UPDATE_MS, previous.timeMs, nowMs);
   return (
     refusals.length === previous.refusals.length &&
     refusals.every(({ nodeId, reason, message }, index) => {

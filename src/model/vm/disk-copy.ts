@@ -14,6 +14,7 @@
  * A complete copy is replaced without a gap. A next copy on a third node is filled while both get every write, and the
  * transaction that calls it complete makes it the copy. It can end alone, and it ends whenever the complete copy does.
  */
+import { isInFuture } from "#base/clock.ts";
 import { backoffMs } from "#base/waiting.ts";
 import { type Cause, enterDiskState } from "../disks/disk-set.ts";
 import { changeDisksOn, olderDisksOf, retireDisksOn } from "./vm-disk-sets.ts";
@@ -128,9 +129,18 @@ function endCopy(placement: VmPlacement, which: "diskCopy" | "nextDiskCopy", end
   };
 }
 
-/** Returns when a complete copy is compared next. Making the copy counts as a comparison. */
-export function nextScrubTimeMs({ timeMs, scrub, scrubRequestTimeMs }: VmDiskCopy, intervalMs: number): number {
-  return scrubRequestTimeMs === undefined ? (scrub?.timeMs ?? timeMs) + intervalMs : 0;
+/**
+ * Returns when a complete copy is compared next. Making the copy counts as a comparison. If the last one is dated in the
+ * future, it counts from when the node learned of it. Comparing at once would never end while a server's clock is ahead.
+ */
+export function nextScrubTimeMs(
+  { timeMs, scrub, scrubRequestTimeMs }: VmDiskCopy,
+  intervalMs: number,
+  { nowMs, knownSinceMs }: { readonly nowMs: number; readonly knownSinceMs: number },
+): number {
+  if (scrubRequestTimeMs !== undefined) return 0;
+  const lastMs = scrub?.timeMs ?? timeMs;
+  return (isInFuture(lastMs, nowMs) ? knownSinceMs : lastMs) + intervalMs;
 }
 
 /** A time beyond the longest delay comes from a clock that was wrong, and must not leave the VM without a copy. */

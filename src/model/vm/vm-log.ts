@@ -6,6 +6,7 @@
  *   <epoch>-<offset>.log    a piece of a part. A gap between pieces is output that was dropped
  *   <epoch>-<offset>.end    empty: the VM left the node of this part when the part had this length
  */
+import { isWithinLast } from "#base/clock.ts";
 import { outgoingCopyOf } from "./disk-copy.ts";
 import type { VmPlacement } from "./vm-placement.ts";
 import type { VmAssignment } from "./vm.ts";
@@ -150,6 +151,6 @@ export function earlierStays(
   const { history = [], epoch: current = 0, timeMs = 0 } = placement ?? {};
   return history.toReversed().flatMap(({ nodeId, epoch = 0 }) => {
     if (nodeId === undefined || epoch === 0 || epoch >= current) return [];
-    return { epoch, nodeId, isExpected: nowMs - timeMs < HAND_OVER_MS && isAlive(nodeId) };
+    return { epoch, nodeId, isExpected: isWithinLast(HAND_OVER_MS, timeMs, nowMs) && isAlive(nodeId) };
   });
 }

@@ -2,6 +2,7 @@
  * Limits how often the same message is logged. Within a time window, a number of messages of each kind pass; the rest
  * are counted and reported later.
  */
+import { isWithinLast } from "#base/clock.ts";
 export interface MessageRateLimit {
   /** `suppressed`: number of dropped messages of this kind since the last one that passed. */
   admit(kind: string, nowMs: number): { readonly pass: boolean; readonly suppressed: number };
@@ -24,7 +25,7 @@ interface Window {
 
 export function createMessageRateLimit(options: MessageRateLimitOptions): MessageRateLimit {
   const windows = new Map<string, Window>();
-  let nextSweepMs = 0;
+  let sweptMs = -Infinity;
 
   const isOver = (window: Window, nowMs: number): boolean =>
     nowMs >= window.startMs + options.windowMs || nowMs < window.startMs;
@@ -45,8 +46,8 @@ export function createMessageRateLimit(options: MessageRateLimitOptions): Messag
       return { pass: true, suppressed: fresh ? (known?.suppressed ?? 0) : 0 };
     },
     takeUnreported(nowMs) {
-      if (nowMs < nextSweepMs) return [];
-      nextSweepMs = nowMs + options.windowMs;
+      if (isWithinLast(options.windowMs, sweptMs, nowMs)) return [];
+      sweptMs = nowMs;
       const unreported: { kind: string; suppressed: number }[] = [];
       for (const [kind, window] of windows) {
         if (!isOver(window, nowMs)) continue;

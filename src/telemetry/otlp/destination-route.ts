@@ -9,7 +9,7 @@ import {
   telemetrySpoolReplayed,
   telemetrySpoolUsage,
 } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#base/clock.ts";
+import { type Clock, isWithinLast } from "#base/clock.ts";
 import type { Repetition, Tasks } from "#base/tasks.ts";
 import type { SpanScope } from "#model/telemetry/recorded-span.ts";
 import type { OtlpOptions, SpoolOptions } from "../telemetry-options.ts";
@@ -71,7 +71,8 @@ export function createDestinationRoute(
   const folder = place && createFolder(place);
   // Many backends refuse points that are older than their newest. Guests can send more than a replay delivers.
   const keepsOrder = signal === "metrics" && options.owner === undefined;
-  const mustFollowStored = (): boolean => keepsOrder && (folder?.usage().oldestMs ?? -Infinity) > now() - KEEP_ORDER_MS;
+  const mustFollowStored = (): boolean =>
+    keepsOrder && isWithinLast(KEEP_ORDER_MS, folder?.usage().oldestMs ?? -Infinity, now());
   const transport = createTransport(destination, signal, `${scope.name}/${scope.version}`);
   const { random } = Math;
   const sender = createSignalSender({ transport, signals, clock, random, keep: folder?.append, mustFollowStored });

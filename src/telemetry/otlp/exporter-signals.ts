@@ -14,6 +14,7 @@ import {
   otelSdkExporterSpanInflight,
   telemetryDestinationState,
 } from "#gen/telemetry/metrics.ts";
+import { isWithinLast } from "#base/clock.ts";
 import type { Logger, Metrics } from "../port.ts";
 import type { Destination, OtlpSignal } from "./destination.ts";
 import {
@@ -147,11 +148,11 @@ function describe(state: DestinationState, signal: OtlpSignal, display: string):
 
 function createLossReport({ signal, stderrLogger, now }: ExporterSignalsOptions, where: Where) {
   let lostItems = 0;
-  let nextReportMs = 0;
+  let reportedMs = -Infinity;
   return (items: number, error?: unknown): void => {
     lostItems += items;
-    if (now() < nextReportMs) return;
-    nextReportMs = now() + LOSS_REPORT_INTERVAL_MS;
+    if (isWithinLast(LOSS_REPORT_INTERVAL_MS, reportedMs, now())) return;
+    reportedMs = now();
     const attributes = { ...where, "blixard.telemetry.item_count": lostItems };
     stderrLogger.warn(`${signal} were lost: they could not be exported`, attributes, error);
     lostItems = 0;

@@ -4,7 +4,7 @@
  */
 import { chmod, chown, mkdir, open, readdir, readFile, rename, rm, stat, utimes } from "node:fs/promises";
 import { join } from "node:path";
-import type { Clock } from "#base/clock.ts";
+import { type Clock, isInFuture } from "#base/clock.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { isUnchanged, markUnchanged } from "#process/unchanged-file.ts";
 import type { TemplateFiles } from "./capture-template.ts";
@@ -32,7 +32,8 @@ export function createPreparedGuestStore(directory: string, clock: Clock): Prepa
     const folders = await Promise.all(
       (await readdir(directory)).map(async (name) => {
         const path = join(directory, name);
-        return { path, usedMs: (await stat(join(path, DESCRIPTION)).catch(() => undefined))?.mtimeMs ?? 0 };
+        const usedMs = (await stat(join(path, DESCRIPTION)).catch(() => undefined))?.mtimeMs ?? 0;
+        return { path, usedMs: isInFuture(usedMs, clock.now()) ? 0 : usedMs };
       }),
     );
     const oldest = folders.toSorted((a, b) => b.usedMs - a.usedMs).slice(MAXIMUM_PREPARED);
