@@ -25,6 +25,7 @@ import { flagField, integerField, sizeField } from "#model/vm/vm-field-kinds.ts"
 import { findVolumeReport, hasArrived, isLeaving, isWanted, type VolumeDisk, volumesOf } from "#model/vm/vm-volumes.ts";
 import { minuteText } from "./backup-view.ts";
 import { defineKind, type Kind, type KindView, nameOf, type ObjectOf, TRASH } from "./kind.ts";
+import { projectKind } from "./project.ts";
 
 export type VolumeObject = ObjectOf<Volume>;
 type VolumeView = Pick<KindView, "usersOf" | "vm" | "node">;
@@ -78,7 +79,8 @@ export const volumeKind: Kind<Volume> = defineKind({
     if (user !== undefined && !isWanted(user.vm.intent, user.disk)) throw volumeInUse(user, "name");
     const diskSets = expireWithOwner(dataOf(volume).diskSets, time && timestampMs(time) + TRASH_MS);
     if (diskSets.length === 0) return undefined;
-    const deletion = create(VolumeDeletionSchema, { project, name, time });
+    const projectId = view.object(projectKind, project, project)?.metadata.id ?? "";
+    const deletion = create(VolumeDeletionSchema, { project, projectId, name, time });
     return { ...withData(volume, { deletion, diskSets }), metadata: { ...volume.metadata, project: TRASH, name: id } };
   },
   status: (volume, view) => statusOfVolume(view, volume),

@@ -10,6 +10,7 @@ import {
   TrashService,
 } from "#gen/api/blixard/v1/trash_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { TRASH_MS } from "#model/disks/disk-set.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { ageText } from "#view/time.ts";
 import { canRestore, keptDataText, kindText, ownerText, purgeLossText, restoreLossText } from "#view/trash-texts.ts";
@@ -161,6 +162,7 @@ function restoredSentences(item: TrashItem): readonly string[] {
 
 function timeLeftText({ purgeTime }: TrashItem, nowMs: number): string {
   if (purgeTime === undefined) return "";
-  const hours = Math.floor((timestampMs(purgeTime) - nowMs) / HOUR_MS);
+  // A later time comes from a clock that was ahead, and the leader does not wait for it.
+  const hours = Math.floor(Math.min(timestampMs(purgeTime) - nowMs, TRASH_MS) / HOUR_MS);
   return hours < 1 ? "<1h" : `${hours}h`;
 }

@@ -15,7 +15,7 @@ import {
   type DiskSet,
   type DiskSetState,
   enterDiskState,
-  hasExpired,
+  type HasExpired,
   isLive,
   isRestorable,
   newDiskSet,
@@ -34,10 +34,11 @@ export function planVolume(
   volume: VolumeObject,
   free: () => FreeSpace,
   timeMs: number,
+  hasExpired: HasExpired,
 ): VolumeObject | undefined {
   const data = dataOf(volume);
   const user = userOf(view, volume);
-  const isOver = data.deletion !== undefined && data.diskSets.some((set) => isLive(set) && hasExpired(set, timeMs));
+  const isOver = data.deletion !== undefined && data.diskSets.some((set) => isLive(set) && hasExpired(set));
   const files = isOver
     ? data.diskSets.map((set) => retireDiskSet(set, { reason: "the volume has left the trash", timeMs }))
     : planFiles(view, volume, user, free, timeMs);
@@ -45,7 +46,7 @@ export function planVolume(
     ? 1 + Number(completeDiskCopy(user.vm.placement) !== undefined)
     : files.filter(({ state, nodeId }) => state === "current" && isGoodNode(view.node(nodeId))).length;
   const successor = { goodCopies, wantedCopies: volume.spec.copies, isUsable: true };
-  const diskSets = withoutUnreachable(view, planDeletions(files, successor, timeMs));
+  const diskSets = withoutUnreachable(view, planDeletions(files, successor, timeMs, hasExpired));
   if (data.deletion !== undefined && diskSets.length === 0) return undefined;
   const addresses = diskSets.flatMap(({ nodeId }) => {
     const address = view.node(nodeId)?.apiAddress;

@@ -8,7 +8,7 @@ import { objectAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { hasRole, type Principal, type ProjectSelection, selectProjects } from "#model/access/principal.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
-import { isDiskSetId } from "#model/disks/disk-set.ts";
+import { isDiskSetId, NOTHING_TO_KEEP } from "#model/disks/disk-set.ts";
 import { parseVmReference } from "#model/names.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -48,9 +48,10 @@ export function createTrash(options: AdmissionOptions & { readonly repository: T
     // An item without a project may be anybody's. So the role must come from the whole cluster.
     const isShown = (project: string): boolean =>
       project === "" ? hasRole(principal, "viewer") && isSelected(DEFAULT_PROJECT) : isSelected(project);
+    // Only the leader decides that an item has expired, because the clock may be ahead.
     return [...entries].filter(
       ({ item }) =>
-        isShown(item.project) && (item.purgeTime === undefined || timestampMs(item.purgeTime) > clock.now()),
+        isShown(item.project) && (item.purgeTime === undefined || timestampMs(item.purgeTime) > NOTHING_TO_KEEP),
     );
   }
 

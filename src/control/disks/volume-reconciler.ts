@@ -16,8 +16,10 @@ import {
 } from "../loop/reconciler.ts";
 import { placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type FreeSpace, planVolume } from "./plan-volumes.ts";
+import { createTrashExpiry } from "./trash-expiry.ts";
 
 export function createVolumeReconciler({ placements, clock, telemetry }: ReconcilerOptions): Reconciler {
+  const hasExpired = createTrashExpiry(clock, telemetry.logger);
   const gauges = createVolumeGauges(telemetry);
   return {
     name: "volume",
@@ -30,7 +32,7 @@ export function createVolumeReconciler({ placements, clock, telemetry }: Reconci
         const volume = view().objectById(volumeKind, id);
         gauges.follow(view(), id, volume);
         if (volume === undefined) return [];
-        const after = planVolume(view(), volume, () => (free ??= freeSpaceOf(view())), clock.now());
+        const after = planVolume(view(), volume, () => (free ??= freeSpaceOf(view())), clock.now(), hasExpired);
         if (hasSameContent(after, volume)) return [];
         return toVolumeWrite({ before: versionedVolume(view(), volume), after });
       });

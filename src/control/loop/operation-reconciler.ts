@@ -6,6 +6,7 @@ import type { Clock } from "#base/clock.ts";
 import { largestOf } from "#base/shares.ts";
 import { OPERATION_RETENTION_MS, type OperationRepository } from "#store/writes/operations.ts";
 import type { Logger } from "#telemetry/port.ts";
+import { createSteadyClock } from "./expiry.ts";
 import { nothingDone, outcomeOf, type Reconciler } from "./reconciler.ts";
 
 export interface OperationReconcilerOptions {
@@ -17,8 +18,6 @@ export interface OperationReconcilerOptions {
 }
 
 const PERIOD_MS = 600_000;
-/** This is more than NTP corrects without setting the clock. */
-const CLOCK_CHANGE_MS = 60_000;
 export const MAXIMUM_OPERATION_BYTES = 2 ** 30;
 
 export function createOperationReconciler(options: OperationReconcilerOptions): Reconciler {
@@ -27,22 +26,13 @@ export function createOperationReconciler(options: OperationReconcilerOptions): 
   const retentions = new Map<string, number>();
   const retentionOf = (project: string): number => retentions.get(project) ?? OPERATION_RETENTION_MS;
   let nextSweepMs = 0;
-  /** Difference between both clocks at the last pass. */
-  let offsetMs: number | undefined;
-
-  /** A clock that is wrong after a start is usually set soon. Until then, new records could look old. */
-  function waitForClock(): void {
-    const offsetNowMs = clock.now() - clock.monotonicMs();
-    const isSteady = offsetMs !== undefined && Math.abs(offsetNowMs - offsetMs) < CLOCK_CHANGE_MS;
-    if (!isSteady) nextSweepMs = clock.monotonicMs() + PERIOD_MS;
-    offsetMs = offsetNowMs;
-  }
+  const steady = createSteadyClock(clock);
 
   return {
     name: "operations",
     async reconcile({ term }) {
-      waitForClock();
-      if (clock.monotonicMs() < nextSweepMs) return nothingDone;
+      // While the clock is ahead, new records look old.
+      if (!steady.isSettled() || clock.monotonicMs() < nextSweepMs) return nothingDone;
       const nowMs = clock.now();
       const { removed, remainingBytes } = await operations.removeBefore(
         term,
@@ -64,7 +54,6 @@ export function createOperationReconciler(options: OperationReconcilerOptions): 
     },
     termEnded() {
       retentions.clear();
-      offsetMs = undefined;
     },
   };
 }

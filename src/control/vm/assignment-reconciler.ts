@@ -4,6 +4,7 @@ import { userOf, volumeKind } from "#kinds/volume.ts";
 import { newestOperation } from "#model/vm/vm-assignments.ts";
 import type { ControlWrite } from "#store/writes/control-batch.ts";
 import { type PlacementWrite, toPlacementWrite, toWithdrawal } from "#store/writes/placement-write.ts";
+import { createTrashExpiry } from "../disks/trash-expiry.ts";
 import {
   outcomeOf,
   planEach,
@@ -14,6 +15,7 @@ import {
 import { planVm } from "./plan-vm.ts";
 
 export function createAssignmentReconciler({ placements, clock, telemetry }: ReconcilerOptions): Reconciler {
+  const hasExpired = createTrashExpiry(clock, telemetry.logger);
   return {
     name: "assignment",
     kinds: [volumeKind.name],
@@ -22,7 +24,7 @@ export function createAssignmentReconciler({ placements, clock, telemetry }: Rec
     async reconcile(pass) {
       const writes: ControlWrite[] = [];
       const plans = await planEach(pass, scopeOf(pass), (vmId) => {
-        const plan = planVm(pass.view(), vmId, clock.now());
+        const plan = planVm(pass.view(), vmId, clock.now(), hasExpired);
         const write = plan === undefined ? toWithdrawal(pass.view(), vmId) : toPlacementWrite(plan);
         if (write === undefined || write.operations.length === 0) return [];
         writes.push(write);

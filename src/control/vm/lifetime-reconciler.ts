@@ -12,6 +12,7 @@ import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { expireTimeOf, LIFETIME_CALLER } from "#model/vm/vm-lifetime.ts";
 import type { Logger } from "#telemetry/port.ts";
+import { createExpiry } from "../loop/expiry.ts";
 import { outcomeOf, type Reconciler } from "../loop/reconciler.ts";
 import type { VmAdmission } from "./vm-admission.ts";
 
@@ -26,8 +27,16 @@ const CONCURRENT_DELETIONS = 16;
 const PAUSE = { minimumMs: 1000, maximumMs: 15_000 };
 
 export function createLifetimeReconciler({ admission, clock, logger }: LifetimeReconcilerOptions): Reconciler {
-  let nextTimeMs = Infinity;
-  const isOver = (intent: VmIntent): boolean => (expireTimeOf(intent) ?? Infinity) <= clock.now();
+  const expiry = createExpiry(clock, logger);
+  /** The next lifetime ends at this monotonic time. */
+  let nextEndMs = Infinity;
+  const isOver = (intent: VmIntent): boolean => leftMsOf(intent) <= 0;
+
+  function leftMsOf(intent: VmIntent): number {
+    if (expireTimeOf(intent) === undefined) return Infinity;
+    const { id, createTimeMs, spec } = intent;
+    return expiry({ subject: `the lifetime of VM ${id}`, startTimeMs: createTimeMs, durationMs: spec.lifetimeMs });
+  }
 
   /** False if the VM has changed meanwhile. */
   async function expire({ id, name, project, spec }: VmIntent, signal: AbortSignal): Promise<boolean> {
@@ -45,13 +54,13 @@ export function createLifetimeReconciler({ admission, clock, logger }: LifetimeR
   return {
     name: "lifetime",
     async reconcile({ term, view, vmIds, turns }) {
-      if (vmIds === undefined) nextTimeMs = Infinity;
+      if (vmIds === undefined) nextEndMs = Infinity;
       const due = await flatMapInTurns([...(vmIds ?? view().expiringVmIds)], turns, (vmId) => {
         const intent = view().intents.get(vmId)?.value;
-        const timeMs = intent && expireTimeOf(intent);
-        if (intent === undefined || timeMs === undefined) return [];
-        if (timeMs <= clock.now()) return intent;
-        nextTimeMs = Math.min(nextTimeMs, timeMs);
+        if (intent === undefined) return [];
+        const leftMs = leftMsOf(intent);
+        if (leftMs <= 0) return intent;
+        nextEndMs = Math.min(nextEndMs, clock.monotonicMs() + leftMs);
         return [];
       });
       let expired = 0;
@@ -61,6 +70,6 @@ export function createLifetimeReconciler({ admission, clock, logger }: LifetimeR
       // Admission has waited for the cache.
       return outcomeOf(undefined, { expired });
     },
-    lookAgainAfterMs: () => Math.min(Math.max(nextTimeMs - clock.now(), PAUSE.minimumMs), PAUSE.maximumMs),
+    lookAgainAfterMs: () => Math.min(Math.max(nextEndMs - clock.monotonicMs(), PAUSE.minimumMs), PAUSE.maximumMs),
   };
 }

@@ -4,7 +4,7 @@
  */
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { isGone } from "#model/cluster/node.ts";
-import { expireWithOwner, planDeletions } from "#model/disks/disk-set.ts";
+import { expireWithOwner, type HasExpired, planDeletions } from "#model/disks/disk-set.ts";
 import { completeDiskCopy, endDiskCopy } from "#model/vm/disk-copy.ts";
 import { newPlacement } from "#model/vm/move-vm.ts";
 import { newestOperation, roleOf } from "#model/vm/vm-assignments.ts";
@@ -22,7 +22,12 @@ import { freshRequest } from "../scheduler/fresh-request.ts";
 import { damageOf } from "../scheduler/plan-moves.ts";
 
 /** The VM may be in the trash. */
-export function planVm(view: StoreView, vmId: string, timeMs: number): PlacementWrite | undefined {
+export function planVm(
+  view: StoreView,
+  vmId: string,
+  timeMs: number,
+  hasExpired: HasExpired,
+): PlacementWrite | undefined {
   if (!view.intents.has(vmId) && !view.trashedVms.has(vmId)) return undefined;
   const records = recordsOf(view, vmId);
   const intent = records.vm.value;
@@ -36,7 +41,7 @@ export function planVm(view: StoreView, vmId: string, timeMs: number): Placement
   const staying = failure === undefined ? stored : callOffMigration(stored, failure, timeMs);
   const attachments = planAttachments(view, { ...vm, placement: staying }, timeMs);
   const leaving = followLeaving(view, intent, attachments.placement, timeMs);
-  const placement = followDiskSets(view, { ...vm, placement: leaving }, timeMs);
+  const placement = followDiskSets(view, { ...vm, placement: leaving }, timeMs, hasExpired);
   const assigned = records.assignments.get(placement.nodeId ?? "")?.value;
   const isBehind = assigned?.generation !== intent.generation || stored.isLeaving !== placement.isLeaving;
   // A VM that a drain takes away gets the request on its next node.
@@ -76,7 +81,12 @@ function followLeaving(view: StoreView, intent: VmIntent, placement: VmPlacement
   return isCalledOff ? { ...placement, isLeaving: false } : placement;
 }
 
-function followDiskSets(view: StoreView, vm: Vm & { readonly placement: VmPlacement }, timeMs: number): VmPlacement {
+function followDiskSets(
+  view: StoreView,
+  vm: Vm & { readonly placement: VmPlacement },
+  timeMs: number,
+  hasExpired: HasExpired,
+): VmPlacement {
   const { intent, status } = vm;
   let { placement } = vm;
   for (const nodeId of view.nodeIdsHolding(intent.id)) {
@@ -88,7 +98,7 @@ function followDiskSets(view: StoreView, vm: Vm & { readonly placement: VmPlacem
   const copy = completeDiskCopy(placement);
   const successor = successorOf(vm, copy !== undefined && damageOf(view, intent.id, copy) === undefined);
   const hasReports = successor.wantedCopies > 1 && hasReported(status);
-  const diskSets = withoutUnreachable(view, planDeletions(placement.diskSets, successor, timeMs));
+  const diskSets = withoutUnreachable(view, planDeletions(placement.diskSets, successor, timeMs, hasExpired));
   return { ...placement, diskSets, ...(hasReports && { guestReports: true }) };
 }
 

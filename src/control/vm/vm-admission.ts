@@ -6,6 +6,7 @@
  */
 import { vmAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { projectKind } from "#kinds/project.ts";
 import { parseImageName, parseVmName, parseVmReference } from "#model/names.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
 import { imageNameOf, type NewVmSpecInput, parseNewVmSpec } from "#model/image/vm-from-image.ts";
@@ -136,6 +137,10 @@ async function changeVm(
     if (kind === "suspend" && !isSuspended(vm)) {
       const request = { project: current.project, title: `the memory of VM ${current.name}` };
       checkHolding(cache.snapshot(), request, "keptBytes", current.spec.memoryBytes);
+    }
+    if (kind === "delete" && next !== current) {
+      const project = cache.snapshot().object(projectKind, current.project, current.project);
+      return { ...next, trashProjectId: project?.metadata.id };
     }
     return startsWithPendingSettings(cache.snapshot(), kind, vm) ? withPendingSettings(next, current) : next;
   };

@@ -16,6 +16,7 @@ import {
   type Successor,
 } from "./disk-set.ts";
 
+const expiredAt = (nowMs: number) => (set: DiskSet) => (set.expiryTimeMs ?? Infinity) <= nowMs;
 const NOW = 1000;
 const cause = { reason: "something happened", timeMs: NOW };
 const proven: Successor = { goodCopies: 2, wantedCopies: 2, isUsable: true };
@@ -24,7 +25,7 @@ const unproven: Successor = { ...proven, isUsable: false };
 const oneOfEach = diskSetStates.filter((state) => state !== "obsolete").map((state) => aDiskSet({ id: state, state }));
 
 function deletedOf(sets: readonly DiskSet[], successor: Successor, nowMs = NOW): readonly string[] {
-  return planDeletions(sets, successor, nowMs)
+  return planDeletions(sets, successor, nowMs, expiredAt(nowMs))
     .filter(({ state }) => state === "obsolete")
     .map(({ id }) => id);
 }
@@ -88,8 +89,8 @@ test("of many older sets, the first four and the last four stay, and so does eac
 });
 
 test("planning the deletions again changes nothing", () => {
-  const planned = planDeletions(expireWithOwner(oneOfEach, NOW), proven, NOW);
-  assert.deepEqual(planDeletions(planned, proven, NOW + 1), planned);
+  const planned = planDeletions(expireWithOwner(oneOfEach, NOW), proven, NOW, expiredAt(NOW));
+  assert.deepEqual(planDeletions(planned, proven, NOW + 1, expiredAt(NOW + 1)), planned);
 });
 
 test("sets that begin at different times get different, valid IDs", () => {

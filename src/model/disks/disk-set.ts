@@ -85,8 +85,16 @@ export const MAXIMUM_FOUND_SETS_PER_NODE = 16;
 /** The first older sets have proved good, and the last ones have the newest data. */
 const KEPT_AT_EACH_END = 4;
 
+/** Returns whether `expiryTimeMs` has come. A clock can be wrong, so a comparison is not enough. */
+export type HasExpired = (set: DiskSet) => boolean;
+
 /** Marks the sets that their nodes may delete now. */
-export function planDeletions(sets: readonly DiskSet[], successor: Successor, nowMs: number): readonly DiskSet[] {
+export function planDeletions(
+  sets: readonly DiskSet[],
+  successor: Successor,
+  nowMs: number,
+  hasExpired: HasExpired,
+): readonly DiskSet[] {
   const hasProvedGood = successor.isUsable && successor.goodCopies >= successor.wantedCopies;
   const surplus = sets.filter(({ state }) => state === "older").slice(KEPT_AT_EACH_END, -KEPT_AT_EACH_END);
 
@@ -94,7 +102,7 @@ export function planDeletions(sets: readonly DiskSet[], successor: Successor, no
     if (set.state === "obsolete" || set.state === "receiving") return undefined;
     if (set.state === "abandoned") return "it never became complete";
     if (set.state === "older" && hasProvedGood) return "its successor has proved good";
-    if (hasExpired(set, nowMs)) return "it has expired";
+    if (hasExpired(set)) return "it has expired";
     return surplus.includes(set) ? "its owner has too many older sets" : undefined;
   }
 
@@ -102,10 +110,6 @@ export function planDeletions(sets: readonly DiskSet[], successor: Successor, no
     const reason = whyDeleted(set);
     return reason === undefined ? set : enter(set, "obsolete", { reason, timeMs: nowMs });
   });
-}
-
-export function hasExpired({ expiryTimeMs = Infinity }: DiskSet, nowMs: number): boolean {
-  return expiryTimeMs <= nowMs;
 }
 
 /**

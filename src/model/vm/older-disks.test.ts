@@ -85,7 +85,8 @@ function obsoleteOn(placement: VmPlacement, nodeId: string): readonly string[] {
 }
 
 function withDeletions(placement: VmPlacement, successor: Successor): VmPlacement {
-  return { ...placement, diskSets: planDeletions(placement.diskSets, successor, NOW) };
+  const hasExpired = ({ expiryTimeMs = Infinity }: DiskSet): boolean => expiryTimeMs <= NOW;
+  return { ...placement, diskSets: planDeletions(placement.diskSets, successor, NOW, hasExpired) };
 }
 
 /** The epoch serves as the time, so that each move has its own. */

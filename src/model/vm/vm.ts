@@ -111,6 +111,8 @@ export interface VmIntent extends VmSettings {
   readonly isDeletionComplete?: boolean | undefined;
   /** A user has deleted it, and its disks stay in the trash until then. */
   readonly purgeTimeMs?: number | undefined;
+  /** Its project had this ID when it was deleted. A later project with the same name must not get its disks. */
+  readonly trashProjectId?: string | undefined;
   /** The set of the `blixard apply` that created it. */
   readonly appliedFrom?: string | undefined;
   /** The last apply took its secrets from these references. */

@@ -25,6 +25,12 @@ export type VolumeEntry = Listed & { readonly kind: "volume"; readonly volume: V
 export type OrphanEntry = { readonly kind: "orphan"; readonly item: TrashItem; readonly orphan: Orphan };
 export type TrashEntry = VmEntry | VolumeEntry | OrphanEntry;
 
+interface Deletion {
+  readonly timeMs: number;
+  /** Older records lack it. */
+  readonly projectId: string | undefined;
+}
+
 type Owner = Pick<TrashItem, "kind" | "ownerId" | "name" | "project" | "sizeBytes">;
 
 /** It includes what has expired, until the leader has told the nodes. An item has no project if nobody knows its users. */
@@ -37,8 +43,10 @@ export function* listTrash(view: StoreView): Generator<TrashEntry> {
     if (!isDeleted && isEnding({ intent, placement })) continue;
     const sizeBytes = BigInt(resourcesOfVm({ intent, placement }).diskBytes);
     const owner = { kind: "vm", ownerId: vmId, name: intent.name, project: intent.project, sizeBytes };
-    const deleteTimeMs = isDeleted ? newestOperation(intent).timeMs : undefined;
-    for (const listed of listSets(view, owner, placement.diskSets, deleteTimeMs)) {
+    const deleted = isDeleted
+      ? { timeMs: newestOperation(intent).timeMs, projectId: intent.trashProjectId }
+      : undefined;
+    for (const listed of listSets(view, owner, placement.diskSets, deleted)) {
       yield { kind: "vm", intent, placement, ...listed };
     }
   }
@@ -49,8 +57,8 @@ export function* listTrash(view: StoreView): Generator<TrashEntry> {
     const { deletion, diskSets } = dataOf(volume);
     const { name, project } = deletion ?? volume.metadata;
     const owner = { kind: "volume", ownerId: volume.metadata.id, name, project, sizeBytes: volume.spec.sizeBytes };
-    const deleteTimeMs = deletion?.time && timestampMs(deletion.time);
-    for (const listed of listSets(view, owner, diskSets, deleteTimeMs)) yield { kind: "volume", volume, ...listed };
+    const deleted = deletion?.time && { timeMs: timestampMs(deletion.time), projectId: deletion.projectId };
+    for (const listed of listSets(view, owner, diskSets, deleted)) yield { kind: "volume", volume, ...listed };
   }
   yield* listOrphans(view);
 }
@@ -64,10 +72,10 @@ function* listSets(
   view: StoreView,
   known: Owner,
   all: readonly DiskSet[],
-  deleteTimeMs: number | undefined,
+  deletion: Deletion | undefined,
 ): Generator<Listed> {
-  const isDeleted = deleteTimeMs !== undefined;
-  const owner = isDeleted && !isSameProject(view, known.project, deleteTimeMs) ? { ...known, project: "" } : known;
+  const isDeleted = deletion !== undefined;
+  const owner = isDeleted && !isSameProject(view, known.project, deletion) ? { ...known, project: "" } : known;
   const isReachable = ({ nodeId }: DiskSet): boolean => !isGone(view.node(nodeId));
   const single = all.filter((set) => isRestorable(set) && isReachable(set) && (!isDeleted || set.state === "found"));
   // The files of a volume can share their ID.
@@ -81,7 +89,7 @@ function* listSets(
   const best = sets.at(-1);
   if (best === undefined) return;
   const foundNodeIds = [...new Set(single.map(({ nodeId }) => nodeId))];
-  const deleted = { id: owner.ownerId, state: "deleted", reason: "", timeMs: deleteTimeMs, foundNodeIds };
+  const deleted = { id: owner.ownerId, state: "deleted", reason: "", timeMs: deletion.timeMs, foundNodeIds };
   if (!isReachable(best) || !isComplete(best))
     yield toListed(owner, sets, { ...deleted, reason: "no node of the cluster has its data" });
   else if (best.state === "current") yield toListed(owner, sets, deleted);
@@ -124,9 +132,10 @@ function toListed(
 }
 
 /** An earlier project with the same name had other users. */
-function isSameProject(view: StoreView, project: string, deleteTimeMs: number): boolean {
-  const createTime = view.object(projectKind, project, project)?.metadata.created?.time;
-  return createTime === undefined || Math.round(deleteTimeMs) >= timestampMs(createTime);
+function isSameProject(view: StoreView, project: string, { timeMs, projectId }: Deletion): boolean {
+  const { id, created } = view.object(projectKind, project, project)?.metadata ?? {};
+  if (created?.time === undefined) return true;
+  return projectId ? projectId === id : Math.round(timeMs) >= timestampMs(created.time);
 }
 
 /** A VM that several nodes have reported is one item. What the others have is listed as soon as it has a record. */

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { NodeLossPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
 import { volumeCopyMissing, volumeSize } from "#gen/telemetry/metrics.ts";
+import { CLOCK_SETTLING_MS } from "#control/loop/expiry.ts";
 import { VOLUME_CHANNEL } from "#runtime/other-hosts.ts";
 import { placementKey, STORE_PREFIX, vmKey } from "#store/kv/keys.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
@@ -190,7 +191,7 @@ scenario(
     assert.deepEqual(await listTrash(scene), ["data", "old"]);
     for (const machine of scene.machines) machine.stepClock(DAY_MS);
     scene.data.letTrashExpire();
-    await scene.pass(30_000);
+    await scene.pass(CLOCK_SETTLING_MS + 30_000);
     assert.equal(countFiles(scene), 0);
     assert.deepEqual(await listTrash(scene), []);
     assert.deepEqual(await scene.storeKeysWith(metadata?.id ?? ""), []);
