@@ -45,6 +45,8 @@ export const commandTable: CommandTable = {
   "backup job list": async () => (await import("./commands/backup/jobs.ts")).backupJobList,
   "backup job wait": async () => (await import("./commands/backup/jobs.ts")).backupJobWait,
   "backup job cancel": async () => (await import("./commands/backup/jobs.ts")).backupJobCancel,
+  "backup policy pause": async () => (await import("./commands/backup/policy.ts")).backupPolicyPause,
+  "backup policy resume": async () => (await import("./commands/backup/policy.ts")).backupPolicyResume,
   "backup key create": async () => (await import("./commands/backup/change.ts")).backupKeyCreate,
 
   "volume attach": async () => (await import("./commands/volume/attach.ts")).volumeAttach,

@@ -6,15 +6,17 @@ import {
   type BackupPolicySpec,
 } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import type { Backup, BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
+import { isInFuture } from "#base/clock.ts";
 import type { Retention } from "#model/backup/plan-retention.ts";
-import { checkSchedule, nextRunMs } from "#model/backup/schedule.ts";
+import { nextRunMs, parseSchedule } from "#model/backup/schedule.ts";
 import { readSelector } from "#model/network/network-texts.ts";
 import { selects } from "#model/network/plan-connection.ts";
+import { projectOption } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { choiceField, integerField, termsField, textField } from "#model/vm/vm-field-kinds.ts";
+import { choiceField, flagField, integerField, termsField, textField } from "#model/vm/vm-field-kinds.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { backupTargetKind } from "./backup-target.ts";
-import { lastResult, minuteText, msOf, newest, timeOf } from "./backup-view.ts";
+import { countFutureBackups, futureWarnings, lastResult, minuteText, msOf, newest, timeOf } from "./backup-view.ts";
 import { defineKind, type Kind, type KindView, type ObjectOf } from "./kind.ts";
 
 const KEEP_FIELDS = ["keepLast", "keepHourly", "keepDaily", "keepWeekly", "keepMonthly"] as const;
@@ -46,7 +48,7 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
     }),
     schedule: textField({
       title: "Schedule",
-      summary: "When it runs, as a cron expression: minute, hour, day, month and weekday",
+      summary: "When it runs, as a cron expression (minute, hour, day, month and weekday), @daily or '@every 6h'",
       placeholder: "CRON",
       maximumLength: 128,
       expectation: "a cron expression such as '0 3 * * *'",
@@ -74,16 +76,18 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
       choices: CHECKS,
       default: "none",
     }),
+    paused: flagField({ title: "Paused", summary: "Begin no backups and delete none", default: false }),
   },
   required: ["target", "schedule"],
-  changeable: ["select", "schedule", "timeZone", "verify", ...KEEP_FIELDS],
-  normalize(spec) {
-    const complete = { ...spec, timeZone: spec.timeZone || "UTC" };
-    checkSchedule(complete);
-    return complete;
-  },
+  changeable: ["select", "schedule", "timeZone", "verify", "paused", ...KEEP_FIELDS],
+  normalize: (spec) => ({ ...spec, ...parseSchedule(spec) }),
   uses: ({ target }) => [{ kind: backupTargetKind.name, name: target, field: "spec.target" }],
+  assign({ metadata, spec, assigned }, view) {
+    const resumes = !spec.paused && view.objectById(backupPolicyKind, metadata.id)?.spec.paused === true;
+    return { resumeTime: resumes ? metadata.updated?.time : assigned?.resumeTime };
+  },
   weakensBackups(before, after) {
+    if (after.paused && !before.paused) return "paused";
     if (after.select.some((term) => !before.select.includes(term))) return "select";
     // A faster schedule pushes older backups out of `keepLast`, and another zone changes which ones are of the same day.
     const timing = (["schedule", "timeZone"] as const).find((name) => before[name] !== after[name]);
@@ -94,17 +98,20 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
     if (keepsAll(after)) return undefined;
     return KEEP_FIELDS.find((name) => (keepsAll(before) ? after[name] > 0 : after[name] < before[name]));
   },
-  status(policy, view) {
+  status(policy, view, nowMs) {
     const vms = selectedVms(view, policy).toArray();
     const jobs = vms.map((vm) => backupJobsOf(view, policy, vm));
-    const sinceMs = vms.reduce((least, vm) => Math.min(least, lastTurnMs(view, policy, vm)), Infinity);
-    const nextMs = vms.length === 0 ? Infinity : nextRunMs(policy.spec, sinceMs);
+    const sinceMs = vms.reduce((least, vm) => Math.min(least, lastTurnMs(view, policy, vm, nowMs)), Infinity);
+    const dueMs = Number.isFinite(sinceMs) ? nextRunMs(policy.spec, sinceMs) : nowMs;
+    const nextMs = vms.length === 0 || policy.spec.paused ? Infinity : dueMs;
+    const { own, earlier } = backupsOfPolicy(view, policy);
     return {
       selectedCount: vms.length,
-      failedCount: jobs.filter((own) => lastResult(own)?.failure !== undefined).length,
-      lastRunTime: newest(jobs.flat(), ({ created }) => created?.time)?.created?.time,
+      failedCount: jobs.filter((ofVm) => lastResult(ofVm)?.failure !== undefined).length,
+      lastRunTime: newest(jobs.flat())?.created?.time,
       nextRunTime: nextMs === Infinity ? undefined : timeOf(nextMs),
-      earlierBackupCount: backupsOfPolicy(view, policy).earlier.length,
+      earlierBackupCount: earlier.length,
+      futureBackupCount: countFutureBackups(own, nowMs),
     };
   },
   columns: [
@@ -113,10 +120,14 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
     { title: "Schedule", text: ({ spec }) => spec.schedule },
     { title: "VMs", text: ({ status }) => String(status?.selectedCount ?? 0) },
     { title: "Failed", text: ({ status }) => String(status?.failedCount ?? 0) },
-    { title: "Next run", text: ({ status }) => minuteText(status?.nextRunTime) },
+    { title: "Next run", text: ({ spec, status }) => (spec.paused ? "paused" : minuteText(status?.nextRunTime)) },
   ],
   details: ({ status }) => [["Last run", minuteText(status?.lastRunTime)]],
-  warnings: ({ spec, status }) => [
+  warnings: ({ metadata: { name, project }, spec, status }) => [
+    ...(spec.paused
+      ? [`It makes no backups until you resume it: \`blixard backup policy resume ${name}${projectOption(project)}\`.`]
+      : []),
+    ...futureWarnings(status?.futureBackupCount),
     ...(status?.selectedCount === 0 && spec.select.length > 0 ? [`No VM matches ${spec.select.join(",")} now.`] : []),
     ...(status?.failedCount ? ["The last backup of a VM has failed. `blixard backup job list` says why."] : []),
     ...(status?.earlierBackupCount
@@ -132,13 +143,15 @@ export function retentionOf(spec: BackupPolicySpec): Retention {
   return { last, hourly, daily, weekly, monthly };
 }
 
-/** Backups name their policy only by its name. Those from before its creation were made under other rules. */
+/** An earlier policy with the same name had other rules. If a backup lacks the ID of its policy, its time decides. */
 export function backupsOfPolicy(view: KindView, { metadata, spec }: ObjectOf<BackupPolicy>) {
   const targetId = view.object(backupTargetKind, metadata.project, spec.target)?.metadata.id ?? "";
   const all: Iterable<Backup> = view.backups.inTargets.get(targetId)?.values() ?? [];
+  const isOwn = ({ policyId, time }: Backup): boolean =>
+    policyId === "" ? msOf(time) >= msOf(metadata.created?.time) : policyId === metadata.id;
   const { own = [], earlier = [] } = Object.groupBy(
     Iterator.from(all).filter(({ foreign, policy }) => !foreign && policy === metadata.name),
-    ({ time }) => (msOf(time) < msOf(metadata.created?.time) ? "earlier" : "own"),
+    (backup) => (isOwn(backup) ? "own" : "earlier"),
   );
   return { own, earlier };
 }
@@ -159,8 +172,12 @@ export function backupJobsOf(view: KindView, { metadata }: ObjectOf<BackupPolicy
 /**
  * The VM's next backup is due at the first run after this time. So any number of missed runs become one, and runs
  * during a backup are left out.
+ * @returns -Infinity if the turn is dated in the future. Nobody knows how long ago it was, so the VM is due at once
  */
-export function lastTurnMs(view: KindView, policy: ObjectOf<BackupPolicy>, vm: Vm): number {
-  const turns = backupJobsOf(view, policy, vm).flatMap(({ created, endTime }) => [msOf(created?.time), msOf(endTime)]);
-  return Math.max(msOf(policy.metadata.created?.time), vm.intent.createTimeMs, ...turns);
+export function lastTurnMs(view: KindView, policy: ObjectOf<BackupPolicy>, vm: Vm, nowMs: number): number {
+  const job = newest(backupJobsOf(view, policy, vm));
+  const jobMs = Math.max(msOf(job?.created?.time), msOf(job?.endTime));
+  const { id, created } = policy.metadata;
+  const turnMs = job?.policyId === id ? jobMs : Math.max(jobMs, msOf(created?.time), vm.intent.createTimeMs);
+  return isInFuture(turnMs, nowMs) ? -Infinity : turnMs;
 }

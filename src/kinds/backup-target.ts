@@ -12,7 +12,7 @@ import { MINIMUM_KEY_BYTES, s3Addressings, sseAlgorithms, type TargetAccess } fr
 import { reaches } from "#model/backup/endpoint-reach.ts";
 import { invalid } from "#model/names.ts";
 import { choiceField, flagField, textField } from "#model/vm/vm-field-kinds.ts";
-import { minuteText, newest } from "./backup-view.ts";
+import { countFutureBackups, futureWarnings, minuteText, newest } from "./backup-view.ts";
 import { defineKind, type Kind } from "./kind.ts";
 
 const S3_URL = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/([\w./-]*))?$/;
@@ -162,11 +162,12 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
   },
   // Each can lead to another place, or make all backups fail.
   weakensBackups: (before, after) => CONNECTION.find((name) => before[name] !== after[name]),
-  status({ metadata }, { backups }) {
+  status({ metadata }, { backups }, nowMs) {
     const inside = backups.inTargets.get(metadata.id);
     const { readTime, problem = "", unreadable = [] } = backups.listings.get(metadata.id) ?? {};
-    const lastBackupTime = newest(inside?.values() ?? [], ({ time }) => time)?.time;
-    return { readTime, problem, unreadable, backupCount: inside?.size ?? 0, lastBackupTime };
+    const lastBackupTime = newest(inside?.values() ?? [])?.time;
+    const futureBackupCount = countFutureBackups(inside?.values() ?? [], nowMs);
+    return { readTime, problem, unreadable, backupCount: inside?.size ?? 0, lastBackupTime, futureBackupCount };
   },
   columns: [
     { title: "URL", text: ({ spec }) => spec.url },
@@ -176,7 +177,10 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     { title: "Problem", text: ({ status }) => status?.problem ?? "" },
   ],
   details: ({ status }) => [["Last read", minuteText(status?.readTime)]],
-  warnings: ({ status }) => (status?.unreadable ?? []).map((text) => `Backup ${text}.`),
+  warnings: ({ status }) => [
+    ...(status?.unreadable ?? []).map((text) => `Backup ${text}.`),
+    ...futureWarnings(status?.futureBackupCount),
+  ],
 });
 
 /** @param spec with its secrets */

@@ -7,6 +7,7 @@ import { durationMs, type Timestamp, timestampFromMs, timestampMs } from "@bufbu
 import { type Backup, type BackupJob, BackupJobState, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupTargetStatus } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import type { BackupCheck } from "#gen/api/blixard/v1/vm_pb.ts";
+import { isInFuture } from "#base/clock.ts";
 import type { BackupSummary } from "#model/backup/archive.ts";
 import { isDiskName, MAXIMUM_DISKS } from "#model/vm/vm-disk.ts";
 
@@ -27,6 +28,8 @@ export interface BackupView {
   ofVm(vm: VmInProject): readonly Backup[];
   /** The result of each target's last listing, by the ID of the target. */
   readonly listings: ReadonlyMap<string, BackupTargetStatus>;
+  /** No job or backup of the project has a higher `sequenceOf`. */
+  lastSequence(project: string): number;
 }
 
 /** This name stands for jobs in `StoreChange.objectIds`, and in the `kinds` of a reconciler. */
@@ -53,16 +56,52 @@ export function timeOf(timeMs: number): Timestamp {
   return timestampFromMs(Math.round(timeMs));
 }
 
-export function newest<T>(items: Iterable<T>, time: (item: T) => Timestamp | undefined): T | undefined {
+type Sequenced = Backup | BackupJob;
+
+/**
+ * Returns the number for a new job or backup. This is a hybrid logical clock: the Unix time in ms, but above all earlier
+ * numbers. So it never goes back, and can still be compared with those of other clusters.
+ */
+export function nextSequence(view: BackupView, project: string, nowMs: number): bigint {
+  // The writer of a target can choose the highest number. Then all later ones are equal, and their times decide.
+  return BigInt(Math.min(Math.max(Math.round(nowMs), view.lastSequence(project) + 1), Number.MAX_SAFE_INTEGER));
+}
+
+/** Older records have only a time. */
+export function sequenceOf(record: Sequenced): number {
+  return Number(record.sequence) || timeMsOf(record);
+}
+
+function timeMsOf(record: Sequenced): number {
+  return msOf("kind" in record ? record.created?.time : record.time);
+}
+
+export function oldestFirst(left: Sequenced, right: Sequenced): number {
+  return sequenceOf(left) - sequenceOf(right) || timeMsOf(left) - timeMsOf(right);
+}
+
+export function newest<T extends Sequenced>(records: Iterable<T>): T | undefined {
   let found: T | undefined;
-  for (const item of items) if (found === undefined || msOf(time(item)) > msOf(time(found))) found = item;
+  for (const record of records) if (found === undefined || oldestFirst(record, found) > 0) found = record;
   return found;
 }
 
-/** Returns the job that ended last. Cancelled jobs do not count. */
+export function countFutureBackups(backups: Iterable<Backup>, nowMs: number): number {
+  return Iterator.from(backups).reduce((count, { time }) => count + Number(isInFuture(msOf(time), nowMs)), 0);
+}
+
+export function futureWarnings(count = 0): readonly string[] {
+  if (count === 0) return [];
+  const subject = count === 1 ? "1 backup is" : `${count} backups are`;
+  return [
+    `${subject} dated in the future, so a clock is or was wrong. Such backups displace no others. Find them with \`blixard backup list\`, and delete those that you do not need.`,
+  ];
+}
+
+/** Returns the newest job that has ended. Cancelled jobs do not count. */
 export function lastResult(jobs: Iterable<BackupJob>): BackupJob | undefined {
   const ended = [...jobs].filter((job) => hasEnded(job) && job.failure?.detail?.code !== "CANCELLED");
-  return newest(ended, ({ endTime }) => endTime);
+  return newest(ended);
 }
 
 /** @param place the target in this cluster */
@@ -82,6 +121,8 @@ export function backupOf(
     vmId: summary.vmId,
     time: timeOf(summary.timeMs),
     policy: summary.policy,
+    policyId: summary.policyId ?? "",
+    sequence: BigInt(summary.sequence || Math.round(summary.timeMs)),
     sizeBytes: BigInt(sizeBytes),
     storedBytes: BigInt(summary.addedBytes),
     guest: summary.guest,

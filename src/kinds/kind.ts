@@ -156,7 +156,7 @@ interface KindRules<T extends KindMessage> {
    */
   remains?(object: ObjectOf<T>, change: Change, view: KindView): ObjectOf<T> | undefined;
   /** Computes the part `status` for get, list and watch. */
-  status?(object: ObjectOf<T>, view: KindView): InitOf<T["status"]>;
+  status?(object: ObjectOf<T>, view: KindView, nowMs: number): InitOf<T["status"]>;
   /** Columns of lists, after the name. */
   readonly columns: readonly { readonly title: string; text(object: ObjectOf<T>): string }[];
   /** More lines for `get` and the console, each with its title. Only the first line of a list needs one. */

@@ -139,8 +139,13 @@ function complete<T extends KindMessage>(view: KindView, kind: Kind<T>, object: 
 }
 
 /** The object with its live status, if its kind has one. */
-export function withStatus<T extends KindMessage>(view: KindView, kind: Kind<T>, object: ObjectOf<T>): ObjectOf<T> {
-  return kind.status === undefined ? object : withPart(kind, object, "status", kind.status(object, view));
+export function withStatus<T extends KindMessage>(
+  view: KindView,
+  kind: Kind<T>,
+  object: ObjectOf<T>,
+  nowMs: number,
+): ObjectOf<T> {
+  return kind.status === undefined ? object : withPart(kind, object, "status", kind.status(object, view, nowMs));
 }
 
 function withPart<T extends KindMessage>(

@@ -67,7 +67,7 @@ test("an operator can make a policy stronger, but not weaker", async (context) =
   );
   const weaker = [
     ...["--keep-last 2", "--reset keep-last --keep-daily 30", "--schedule @hourly", "--schedule @yearly"],
-    ...["--time-zone Asia/Tokyo", "--select tier=none", "--verify none"],
+    ...["--time-zone Asia/Tokyo", "--select tier=none", "--verify none", "--paused"],
   ];
   for (const change of weaker) assert.match(await ada.fail(`backup policy update nightly ${change}`), DENIED, change);
   assert.match(await ada.fail("backup policy delete nightly"), DENIED);

@@ -227,3 +227,14 @@ test("a policy refuses a schedule or a time zone that would never work", async (
   await owner.run(`${create} @daily --time-zone Europe/Berlin`);
   assert.match(await owner.fail("backup target delete nas"), /is used by backup policy nightly/);
 });
+
+test("a policy is paused and resumed", async (context) => {
+  const { owner, place } = await start(context);
+  await owner.run(`backup target create nas ${place} --no-encryption`);
+  await owner.run("backup policy create nightly --target nas --schedule @daily");
+  await owner.run("backup policy pause nightly");
+  await owner.run("backup policy update nightly --keep-last 3");
+  assert.match(await owner.run("backup policy list"), /nightly .* paused/);
+  await owner.run("backup policy resume nightly");
+  assert.match(await owner.run("backup policy get nightly"), /^Paused +no$/m);
+});

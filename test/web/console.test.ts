@@ -220,6 +220,16 @@ test("a backup is created and tested", async () => {
   await see(/restore tested/);
 });
 
+test("a backup policy is paused and resumed", async () => {
+  await node.json(["backup", "policy", "create", "yearly", "--target", "here", "--schedule", "@yearly"]);
+  await page.goto(`${origin}/backup-policies/yearly`);
+  await confirm("Pause", "Pause");
+  await see(/makes no backups until you resume it/);
+  await press("Resume");
+  await page.getByText(/makes no backups/).waitFor({ state: "detached" });
+  await node.json(["backup", "policy", "delete", "yearly"]);
+});
+
 test("a VM's page leads to its volumes", async () => {
   await node.json(["volume", "create", "data", "--size", "64MiB"]);
   await node.json(["vm", "update", "made", "--volume", "data"]);

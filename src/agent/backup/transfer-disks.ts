@@ -119,7 +119,7 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
   requireRequestedVolumes(job, requireAssignment(environment, vmId));
   const settings = { ...create(BackupSettingsSchema), ...transfer.settings, image: describeImage(manifest) };
   const request = {
-    description: { id: job.backupId, clusterId, project, vmId, vmName, policy: job.policy, timeMs, guest },
+    description: { ...identify(job, transfer), clusterId, project, vmId, vmName, timeMs, guest },
     settings: toJsonString(BackupSettingsSchema, settings),
     parts: [...reading.parts, ...partsOfImage(manifest, image)],
     hint,
@@ -134,6 +134,10 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
     "blixard.backup.added_size": summary.addedBytes,
   });
   return backupOf(summary, { ...job, clusterId });
+}
+
+function identify({ backupId, policy, policyId }: BackupJob, { sequence }: Transfer) {
+  return { id: backupId, policy, policyId, sequence: Number(sequence) };
 }
 
 /** Another volume may have taken the name of one, so only the IDs count. */
@@ -214,16 +218,18 @@ function doesNotFit(name: string): BlixardError {
 async function backUpVolume(
   { archive, clock, clusterId, runtime }: TransferEnvironment,
   { job, access, call }: Work,
-  { settings = create(BackupSettingsSchema) }: Transfer,
+  transfer: Transfer,
   volume: TransferredVolume,
 ): Promise<Backup> {
   await using reading = await runtime.backups.readVolume(
     { volumeId: volume.id, diskSetId: volume.diskSetId },
     volume.part,
   );
-  const { backupId: id, project, vmId, vm: vmName, policy } = job;
+  const { project, vmId, vm: vmName } = job;
+  const { settings = create(BackupSettingsSchema) } = transfer;
+  const timeMs = Math.round(clock.now());
   const request = {
-    description: { id, clusterId, project, vmId, vmName, policy, timeMs: Math.round(clock.now()), guest: "none" },
+    description: { ...identify(job, transfer), clusterId, project, vmId, vmName, timeMs, guest: "none" },
     settings: toJsonString(BackupSettingsSchema, settings),
     parts: reading.parts,
   } as const;

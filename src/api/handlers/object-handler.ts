@@ -18,7 +18,8 @@ import { parsePageRequest, readPage } from "./pages.ts";
 const STATUS_INTERVAL_MS = 250;
 
 export function createObjectHandler(kind: Kind, { objects, cache, clock }: ServerPorts): ServiceImpl<DescService> {
-  const present = (object: ObjectOf): ObjectOf => withoutSecrets(kind, withStatus(cache.snapshot(), kind, object));
+  const present = (object: ObjectOf): ObjectOf =>
+    withoutSecrets(kind, withStatus(cache.snapshot(), kind, object, clock.now()));
 
   const change =
     (verb: ObjectVerb): ObjectCalls<HandlerContext>["update"] =>

@@ -102,10 +102,7 @@ export function createTelemetryHandler(ports: ServerPorts): ServiceImpl<typeof T
 
   function traceIdOfVm(vm: Vm, operation: string): string {
     const backups = operation === "backup" ? cache.snapshot().backups.jobsOfVm(vm.intent) : [];
-    const backup = newest(
-      backups.filter(({ kind }) => kind === "backup"),
-      ({ created }) => created?.time,
-    );
+    const backup = newest(backups.filter(({ kind }) => kind === "backup"));
     const traceId =
       backup?.created?.trace?.traceId ??
       (operation === "move" ? vm.placement?.move?.trace?.traceId : traceIdOfOperation(vm.intent, operation));

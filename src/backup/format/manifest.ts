@@ -36,6 +36,8 @@ const manifestSchema = z.object({
   vmId: z.string(),
   vmName: z.string(),
   policy: z.string(),
+  policyId: z.optional(z.string()),
+  sequence: z.optional(z.int().check(z.gte(0))),
   timeMs: z.number(),
   guest: z.enum(["frozen", "running", "stopped", "none"]),
   dataBytes: bytes,

@@ -39,7 +39,7 @@ const LISTING_TIMEOUT_MS = 1_800_000;
 /** The store lists at most this many backups of each target. */
 const MAXIMUM_BACKUPS = 50_000;
 /** The record of a backup with its key, if every name is as long as it can be. */
-const MAXIMUM_RECORD_BYTES = 960;
+const MAXIMUM_RECORD_BYTES = 1010;
 const MAXIMUM_UNREADABLE = 10;
 const MAXIMUM_TEXT_LENGTH = 512;
 
@@ -168,11 +168,12 @@ function planListing(view: StoreView, target: Target, listing: Listing): Listing
 
 /** Everyone who can write to the target chooses these values. */
 function isPlausible(summary: BackupSummary): boolean {
-  const { id, clusterId, project, vmId, vmName, policy, timeMs, addedBytes, parts } = summary;
+  const { id, clusterId, project, vmId, vmName, policy, policyId = "", timeMs, addedBytes, parts } = summary;
   const sizes = parts.map(({ sizeBytes }) => sizeBytes);
   const numbers = [Math.round(timeMs), addedBytes, ...sizes, sizes.reduce((sum, size) => sum + size, 0)];
   return (
     BACKUP_ID.test(id) &&
+    /^[a-z0-9-]{0,36}$/.test(policyId) &&
     [clusterId, project, vmId, vmName, policy].every((text) => /^[a-z0-9-]{0,63}$/.test(text)) &&
     numbers.every((number) => Number.isSafeInteger(number) && number >= 0) &&
     timeMs < Date.UTC(9999, 0)

@@ -1,8 +1,17 @@
 /** The age and the results of backups, as the store has them. Only the leader reports these. */
-import { backupAge, backupFailed, backupOverdue, backupTargetUp } from "#gen/telemetry/metrics.ts";
+import {
+  backupAge,
+  backupFailed,
+  backupFuture,
+  backupOverdue,
+  backupPolicyPaused,
+  backupTargetUp,
+} from "#gen/telemetry/metrics.ts";
+import type { Backup } from "#gen/api/blixard/v1/backup_pb.ts";
+import { isInFuture } from "#base/clock.ts";
 import { backupPolicyKind, selectedVms } from "#kinds/backup-policy.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
-import { kindOfJob, lastResult, msOf } from "#kinds/backup-view.ts";
+import { countFutureBackups, kindOfJob, lastResult, msOf, newest } from "#kinds/backup-view.ts";
 import { lastRunMs, nextRunMs } from "#model/backup/schedule.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -10,14 +19,15 @@ import type { Observer } from "#telemetry/port.ts";
 import type { BackupEnvironment } from "./backup-environment.ts";
 
 export function observeBackups({ cache, clock, telemetry }: BackupEnvironment): Disposable {
+  const startMs = clock.monotonicMs();
   return telemetry.metrics.observeGroup({
     name: "backups",
-    metrics: [backupAge, backupOverdue, backupFailed, backupTargetUp],
+    metrics: [backupAge, backupOverdue, backupFailed, backupFuture, backupPolicyPaused, backupTargetUp],
     intervalMs: 5_000,
     timeoutMs: 5_000,
     async collect(observer) {
       observeTargets(observer, cache.snapshot(), clock.now());
-      observePolicies(observer, cache.snapshot(), clock.now());
+      observePolicies(observer, cache.snapshot(), clock.now(), clock.monotonicMs() - startMs);
       observeResults(observer, cache.snapshot());
     },
   });
@@ -28,34 +38,46 @@ function observeTargets(observer: Observer, view: StoreView, nowMs: number): voi
     const target = { "blixard.project.name": metadata.project, "blixard.backup.target": metadata.name };
     const listing = view.backups.listings.get(metadata.id);
     if (listing !== undefined) observer.observe(backupTargetUp, listing.problem === "" ? 1 : 0, target);
-    for (const [vmId, backups] of Map.groupBy(
-      view.backups.inTargets.get(metadata.id)?.values() ?? [],
-      (each) => each.vmId,
-    )) {
+    const all = [...(view.backups.inTargets.get(metadata.id)?.values() ?? [])];
+    observer.observe(backupFuture, countFutureBackups(all, nowMs), target);
+    for (const [vmId, backups] of Map.groupBy(all, (each) => each.vmId)) {
       const intent = view.vm(vmId)?.intent;
       if (intent?.project !== metadata.project) continue;
-      const lastMs = backups.reduce((latest, { time }) => Math.max(latest, msOf(time)), 0);
+      // No backup is older than its VM.
+      const lastMs = lastBackupMs(backups, nowMs) ?? intent.createTimeMs;
+      if (isInFuture(lastMs, nowMs)) continue;
       observer.observe(backupAge, Math.max(0, nowMs - lastMs) / 1000, { ...intentAttributes(intent), ...target });
     }
   }
 }
 
-function observePolicies(observer: Observer, view: StoreView, nowMs: number): void {
+/** Backups that are dated in the future do not count, because they may have any age. */
+function lastBackupMs(backups: readonly Backup[], nowMs: number): number | undefined {
+  const last = newest(backups.filter(({ time }) => !isInFuture(msOf(time), nowMs)));
+  return last && msOf(last.time);
+}
+
+/** @param ledMs this node has been the leader for so long. It counts if all stored times are in the future */
+function observePolicies(observer: Observer, view: StoreView, nowMs: number, ledMs: number): void {
+  const isPast = (timeMs: number | undefined): timeMs is number => timeMs !== undefined && !isInFuture(timeMs, nowMs);
   for (const policy of view.objects(backupPolicyKind)) {
-    const { metadata, spec } = policy;
+    const { metadata, spec, assigned } = policy;
+    const attributes = { "blixard.project.name": metadata.project, "blixard.backup.policy": metadata.name };
+    observer.observe(backupPolicyPaused, spec.paused ? 1 : 0, attributes);
     const runMs = lastRunMs(spec, nowMs);
+    const resumeMs = isPast(msOf(assigned?.resumeTime)) ? msOf(assigned?.resumeTime) : 0;
     for (const { intent } of selectedVms(view, policy)) {
       // A user's backup to the same target protects the VM as well.
       const made = view.backups
         .ofVm(intent)
         .filter(({ target, dataCheck }) => target === spec.target && !dataCheck?.failure);
-      const sinceMs = Math.max(
-        msOf(metadata.created?.time),
-        intent.createTimeMs,
-        ...made.map(({ time }) => msOf(time)),
-      );
-      const seconds = sinceMs >= runMs ? 0 : (nowMs - nextRunMs(spec, sinceMs)) / 1000;
-      observer.observe(backupOverdue, seconds, { ...intentAttributes(intent), "blixard.backup.policy": metadata.name });
+      const times = [msOf(metadata.created?.time), intent.createTimeMs, lastBackupMs(made, nowMs)].filter(isPast);
+      const sinceMs = times.length > 0 ? Math.max(...times) : nowMs - ledMs;
+      const dueMs = spec.paused || sinceMs >= runMs ? nowMs : Math.max(nextRunMs(spec, sinceMs), resumeMs);
+      observer.observe(backupOverdue, Math.max(0, nowMs - dueMs) / 1000, {
+        ...intentAttributes(intent),
+        ...attributes,
+      });
     }
   }
 }

@@ -6,14 +6,15 @@ import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { backupSchedule } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
-import { backupPolicyKind } from "#kinds/backup-policy.ts";
+import { backupJobsOf, backupPolicyKind, lastTurnMs } from "#kinds/backup-policy.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
-import { BACKUP_JOBS, hasEnded, kindOfJob, timeOf } from "#kinds/backup-view.ts";
+import { BACKUP_JOBS, hasEnded, kindOfJob, newest, nextSequence, timeOf } from "#kinds/backup-view.ts";
 import { nextRunMs } from "#model/backup/schedule.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
+import { createSteadyClock } from "../loop/expiry.ts";
 import {
   joinOutcomes,
   nothingDone,
@@ -49,13 +50,15 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
   const running = new Map<string, AbortController>();
   /** The key is the ID and the generation of a target. */
   let refreshedMs = new Map<string, number>();
+  const steadyClock = createSteadyClock(clock);
   let nextRunAtMs = Infinity;
   let metrics: Disposable | undefined;
 
   function keepRunning(environment: JobEnvironment, term: LeaderTerm, first: BackupJob): void {
     const cancelled = new AbortController();
     running.set(first.id, cancelled);
-    const run = { ...environment, catalog, term, signal: AbortSignal.any([term.signal, cancelled.signal]), job: first };
+    const signal = AbortSignal.any([term.signal, cancelled.signal]);
+    const run = { ...environment, catalog, steadyClock, term, signal, job: first };
     const kind = kindOfJob(first);
     const isActive = (): boolean => !hasEnded(run.job) && cache.snapshot().backups.activeJobs.has(first.id);
     const warning = "a backup job was interrupted; retrying";
@@ -131,18 +134,28 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
 
 function dueJobs({ telemetry }: BackupEnvironment, view: StoreView, nowMs: number): readonly BackupJob[] {
   return [...view.objects(backupPolicyKind)].flatMap((policy) => {
-    const { project, name } = policy.metadata;
+    const { id: policyId, project, name } = policy.metadata;
     const { target } = policy.spec;
     const targetId = view.object(backupTargetKind, project, target)?.metadata.id ?? "";
     const { runMs, vms } = planDueVms(view, policy, nowMs);
-    return vms.map(({ intent }) => {
+    const sequence = nextSequence(view.backups, project, nowMs);
+    return vms.map((vm) => {
+      const { intent } = vm;
       const attributes = { ...intentAttributes(intent), "blixard.backup.policy": name };
+      if (lastTurnMs(view, policy, vm, nowMs) === -Infinity) {
+        const message =
+          "the last run of a backup policy is dated in the future, so a clock is or was wrong; backing up now";
+        telemetry.logger.warn(message, attributes);
+      }
       const span = telemetry.tracing.startSpan(backupSchedule, { attributes, parent: null });
       span.end();
       const { traceId, spanId, sampled } = span.context;
       const created = { time: timeOf(nowMs), caller: `policy ${name}`, trace: { traceId, spanId, sampled } };
-      const id = jobIdOf(project, `${policy.metadata.id} ${intent.id} ${runMs}`);
-      return newJob({ id, project, kind: "backup", target, targetId, ...subjectOfVm(intent), policy: name, created });
+      // A clock that was ahead has already used the time of this run.
+      const previousId = newest(backupJobsOf(view, policy, vm))?.id ?? "";
+      const id = jobIdOf(project, `${policyId} ${intent.id} ${runMs} ${previousId}`);
+      const cause = { policy: name, policyId, created, sequence };
+      return newJob({ id, project, kind: "backup", target, targetId, ...subjectOfVm(intent), ...cause });
     });
   });
 }

@@ -14,7 +14,7 @@ import { backupAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
 import { accessOf } from "#kinds/backup-target.ts";
-import { type BackupJobKind, hasEnded, isOfVolume, msOf } from "#kinds/backup-view.ts";
+import { type BackupJobKind, hasEnded, isOfVolume, msOf, nextSequence } from "#kinds/backup-view.ts";
 import { statusOfVolume, userOf } from "#kinds/volume.ts";
 import { allRights, hasRight, requireRight } from "#model/access/principal.ts";
 import { describe, invalid, isObjectId, parseVmName } from "#model/names.ts";
@@ -174,7 +174,8 @@ async function submit(
       const id = jobIdOf(project, options.newOperationId());
       const planJob = async (): Promise<BackupJob> => {
         requireRoom(options.cache.snapshot(), project);
-        const planned = newJob({ ...(await plan(id)), id, project, kind, created: changeOf(operation) });
+        const sequence = nextSequence(options.cache.snapshot().backups, project, operation.timeMs);
+        const planned = newJob({ ...(await plan(id)), id, project, kind, sequence, created: changeOf(operation) });
         return (await complete?.(planned)) ?? planned;
       };
       // A project at its quota must be able to free room.

@@ -2,10 +2,10 @@
 import { create } from "@bufbuild/protobuf";
 import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { BackupCheckSchema, type VmBackups, VmBackupsSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { type BackupView, hasEnded, lastResult, msOf, newest } from "#kinds/backup-view.ts";
+import { type BackupView, hasEnded, lastResult, msOf, newest, oldestFirst } from "#kinds/backup-view.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
-import { actorOf, type TimelineEntry } from "../explain/timeline.ts";
+import { actorOf, fromHistory, type TimelineEntry } from "../explain/timeline.ts";
 import { jobIdOfStep } from "./backup-environment.ts";
 
 /** Returns undefined if there is nothing to say. */
@@ -18,13 +18,14 @@ export function summarizeBackups(view: BackupView, intent: VmIntent): VmBackups 
   const test = lastOf("test");
   if (backups.length === 0 && backup?.failure === undefined && restoreJobId === "") return undefined;
   const failedTest = test?.failure && create(BackupCheckSchema, { time: test.endTime, failure: test.message });
-  const tests = [...backups.map(({ bootCheck }) => bootCheck), failedTest].filter((check) => check !== undefined);
-  const last = newest(backups, ({ time }) => time);
+  const tested = backups.filter(({ bootCheck }) => bootCheck !== undefined);
+  const lastTested = tested.find(({ id }) => id === test?.backupId) ?? newest(tested);
+  const last = newest(backups);
   const damage = last?.dataCheck?.failure ?? "";
   return create(VmBackupsSchema, {
     lastTime: last?.time,
     failure: backup?.failure === undefined ? damage : backup.message,
-    bootCheck: newest(tests, ({ time }) => time),
+    bootCheck: failedTest ?? lastTested?.bootCheck,
     restoreJobId,
   });
 }
@@ -33,14 +34,26 @@ export function summarizeBackups(view: BackupView, intent: VmIntent): VmBackups 
 export function backupEntries(view: BackupView, intent: VmIntent): readonly TimelineEntry[] {
   const origin = view.jobs.get(jobIdOfStep(intent.createOperationId) ?? "");
   const jobs = [...view.jobsOfVm(intent), ...(origin?.project === intent.project ? [origin] : [])];
-  return jobs.map((job) => ({
-    timeMs: msOf(job.endTime ?? job.created?.time),
+  // Jobs overlap, so only their requests have a known order.
+  const requests = fromHistory(jobs.toSorted(oldestFirst).map(requestEntry).toReversed());
+  return [...requests, ...jobs.filter(hasEnded).map(endEntry)];
+}
+
+function requestEntry(job: BackupJob): TimelineEntry {
+  return {
+    timeMs: msOf(job.created?.time),
     kind: job.kind === "backup" ? "backup" : `backup_${job.kind}`,
     actor: actorOf(job.created?.caller),
-    message: `requested ${requestText(job)}${hasEnded(job) && job.failure !== undefined ? ", which failed" : ""}`,
-    reasons: [job.message],
+    message: `requested ${requestText(job)}`,
+    reasons: hasEnded(job) ? [] : [job.message],
     trace: traceContextFromMessage(job.created?.trace),
-  }));
+  };
+}
+
+function endEntry(job: BackupJob): TimelineEntry {
+  const { kind, trace } = requestEntry(job);
+  const message = `${job.failure === undefined ? "completed" : "could not complete"} ${requestText(job)}`;
+  return { timeMs: msOf(job.endTime), kind: `${kind}_ended`, actor: "leader", message, reasons: [job.message], trace };
 }
 
 function requestText({ kind, target, backupId, restore }: BackupJob): string {

@@ -113,12 +113,11 @@ export function findBackup(view: KindView, project: string, reference: Reference
 
 /** Another cluster's VM with the same name may have other data, or be the same VM after a restore. Only the user knows. */
 function chooseNewest(backups: readonly Backup[]): Backup | undefined {
-  const timeOf = ({ time }: Backup) => time;
-  const found = newest(backups, timeOf);
+  const found = newest(backups);
   const origins = Map.groupBy(backups, originText);
   if (found?.foreign !== true || origins.size === 1) return found;
   const choices = [...origins.entries().take(MAXIMUM_CHOICES)].map(
-    ([origin, own]) => `${newest(own, timeOf)?.id} from ${origin || "this project"}`,
+    ([origin, own]) => `${newest(own)?.id} from ${origin || "this project"}`,
   );
   throw invalid(
     "backup",

@@ -6,7 +6,7 @@ import type { ArchiveCall } from "#backup/archive.ts";
 import { BlixardError, type ErrorCode, toBlixardError } from "#base/errors.ts";
 import { backoffMs, succeeds, withDeadline } from "#base/waiting.ts";
 import { accessOf, backupTargetKind } from "#kinds/backup-target.ts";
-import { timeOf } from "#kinds/backup-view.ts";
+import { nextSequence, timeOf } from "#kinds/backup-view.ts";
 import { objectNotFound } from "#kinds/object-errors.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import { isGone } from "#model/cluster/node.ts";
@@ -18,11 +18,13 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
 import { traceContextToMessage } from "#wire/common-codec.ts";
+import type { SteadyClock } from "../loop/expiry.ts";
 import type { BackupCatalog, Target } from "./backup-catalog.ts";
 import type { JobEnvironment } from "./backup-environment.ts";
 
 export interface JobRun extends JobEnvironment {
   readonly catalog: BackupCatalog;
+  readonly steadyClock: SteadyClock;
   readonly term: LeaderTerm;
   /** It is aborted with the term, and when a user cancels the job. */
   readonly signal: AbortSignal;
@@ -226,6 +228,7 @@ async function transferOnce(run: JobRun, plan: TransferPlan, place: TransferPlac
     job: run.job,
     target: targetOf(run).spec,
     trace: traceContextToMessage(telemetry.tracing.active()),
+    sequence: nextSequence(run.cache.snapshot().backups, run.job.project, clock.now()),
     ...place.fields,
   });
   try {

@@ -1,4 +1,5 @@
 /** Decides which backups are due, which jobs may run, and what can be forgotten or deleted. Pure. */
+import { isInFuture, isWithinLast } from "#base/clock.ts";
 import { addCount } from "#base/maps.ts";
 import { isWithinShare } from "#base/shares.ts";
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
@@ -13,10 +14,10 @@ import {
   selectedVms,
 } from "#kinds/backup-policy.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
-import { type BackupJobKind, hasEnded, kindOfJob, msOf } from "#kinds/backup-view.ts";
+import { type BackupJobKind, hasEnded, kindOfJob, msOf, oldestFirst, sequenceOf } from "#kinds/backup-view.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { volumeKind } from "#kinds/volume.ts";
-import { planExpiry, type RetainedBackup } from "#model/backup/plan-retention.ts";
+import { planExpiry, type Present, type RetainedBackup } from "#model/backup/plan-retention.ts";
 import { lastRunMs } from "#model/backup/schedule.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { filesOf } from "./detached-volumes.ts";
@@ -25,8 +26,8 @@ import { filesOf } from "./detached-volumes.ts";
 export function planDueVms(view: KindView, policy: ObjectOf<BackupPolicy>, nowMs: number) {
   const runMs = lastRunMs(policy.spec, nowMs);
   const isBusy = (vm: Vm): boolean => !backupJobsOf(view, policy, vm).every(hasEnded);
-  const vms = selectedVms(view, policy).filter((vm) => lastTurnMs(view, policy, vm) < runMs && !isBusy(vm));
-  return { runMs, vms: vms.toArray() };
+  const vms = selectedVms(view, policy).filter((vm) => lastTurnMs(view, policy, vm, nowMs) < runMs && !isBusy(vm));
+  return { runMs, vms: policy.spec.paused ? [] : vms.toArray() };
 }
 
 /** Each project gets a share of these limits (`base/shares.ts`), because a slow target can hold a job for hours. */
@@ -50,7 +51,8 @@ const PRUNE_PATIENCE_MS = 3_600_000;
 function planTurnsOfTargets(active: readonly BackupJob[], hasBegun: (job: BackupJob) => boolean, nowMs: number) {
   const targetsOf = (isWanted: (job: BackupJob) => boolean) =>
     new Set(active.filter(isWanted).map(({ targetId }) => targetId));
-  const periodsOf = ({ created }: BackupJob): number => Math.floor((nowMs - msOf(created?.time)) / PRUNE_PATIENCE_MS);
+  const periodsOf = ({ created }: BackupJob): number =>
+    isInFuture(msOf(created?.time), nowMs) ? Infinity : Math.floor((nowMs - msOf(created?.time)) / PRUNE_PATIENCE_MS);
   const busy = targetsOf(({ kind }) => kind !== "prune");
   const written = targetsOf((job) => job.kind === "backup" && hasBegun(job));
   const drained = targetsOf((job) => job.kind === "prune" && job.policy !== "" && periodsOf(job) === 1);
@@ -71,7 +73,7 @@ export function planRunningJobs(view: KindView, begun: ReadonlySet<string>, nowM
   const waitsForTarget = planTurnsOfTargets(active, hasBegun, nowMs);
   const used = new Map<string, number>();
   return active
-    .toSorted((a, b) => +hasBegun(b) - +hasBegun(a) || msOf(a.created?.time) - msOf(b.created?.time))
+    .toSorted((a, b) => +hasBegun(b) - +hasBegun(a) || oldestFirst(a, b))
     .filter((job) => {
       const kind = kindOfJob(job);
       if (kind === undefined) return false;
@@ -116,11 +118,11 @@ export function planForgottenJobs(view: KindView, nowMs: number): readonly strin
   const sorts = Map.groupBy(ended, ({ targetId, vmId, kind, policy }) => [targetId, vmId, kind, policy].join());
   return [...sorts.values()].flatMap((jobs) =>
     jobs
-      .toSorted((a, b) => msOf(b.endTime) - msOf(a.endTime))
+      .toSorted((a, b) => oldestFirst(b, a))
       .filter(({ targetId, vmId, endTime }, index) => {
         const ageMs = nowMs - msOf(endTime);
         if (view.objectById(backupTargetKind, targetId) === undefined) return true;
-        if (index >= HISTORY.jobs) return ageMs > HISTORY.minimumMs;
+        if (index >= HISTORY.jobs) return !isWithinLast(HISTORY.minimumMs, msOf(endTime), nowMs);
         return ageMs > HISTORY.maximumMs && (index > 0 || view.vm(vmId) === undefined);
       })
       .map(({ id }) => id),
@@ -131,16 +133,21 @@ export function planForgottenJobs(view: KindView, nowMs: number): readonly strin
  * The backups in a target that their policy no longer keeps. Those of users, of deleted policies and of other clusters
  * stay. Each VM counts by itself, so a new VM with an old name never displaces the backups of the old one.
  */
-export function planExpiredBackups(view: KindView, { metadata }: ObjectOf<BackupTarget>): readonly string[] {
+export function planExpiredBackups(
+  view: KindView,
+  { metadata }: ObjectOf<BackupTarget>,
+  present: Present,
+): readonly string[] {
   const inUse = new Set(view.backups.activeJobs.values().map(({ backupId }) => backupId));
   const policies = view.objects(backupPolicyKind, { project: metadata.project });
-  return [...policies.filter(({ spec }) => spec.target === metadata.name)].flatMap((policy) => {
+  return [...policies.filter(({ spec }) => spec.target === metadata.name && !spec.paused)].flatMap((policy) => {
     // A backup that waits for its test must not displace one that is known to be good.
     const settled = backupsOfPolicy(view, policy).own.filter(({ id }) => !inUse.has(id));
     return [...Map.groupBy(settled, ({ vmId }) => vmId).values()].flatMap((backups) =>
       planExpiry(
         backups.map((backup) => ({ ...retained(backup), volumes: existingVolumes(view, backup) })),
         retentionOf(policy.spec),
+        present,
         policy.spec.timeZone,
       ),
     );
@@ -151,8 +158,9 @@ function existingVolumes(view: KindView, { project, disks }: Backup): readonly s
   return disks.map(({ name }) => name).filter((name) => view.object(volumeKind, project, name) !== undefined);
 }
 
-function retained({ id, time, dataCheck, bootCheck }: Backup): RetainedBackup {
+function retained(backup: Backup): RetainedBackup {
+  const { id, time, dataCheck, bootCheck } = backup;
   const checks = [dataCheck, bootCheck].flatMap((check) => (check === undefined || check.advisory ? [] : [check]));
   const result = checks.some(({ failure }) => failure !== "") ? "failed" : "passed";
-  return { id, timeMs: msOf(time), verified: checks.length === 0 ? undefined : result };
+  return { id, timeMs: msOf(time), sequence: sequenceOf(backup), verified: checks.length === 0 ? undefined : result };
 }

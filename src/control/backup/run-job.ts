@@ -21,7 +21,7 @@ import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/
 import { approximateSize } from "#base/quantity.ts";
 import { succeeds } from "#base/waiting.ts";
 import { backupPolicyKind } from "#kinds/backup-policy.ts";
-import { type BackupJobKind, hasEnded, listedDisks, msOf, timeOf } from "#kinds/backup-view.ts";
+import { type BackupJobKind, hasEnded, listedDisks, msOf, nextSequence, timeOf } from "#kinds/backup-view.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
 import { jobIdOf, newJob } from "./backup-environment.ts";
@@ -141,11 +141,11 @@ async function backUp(run: JobRun): Promise<void> {
   const described = await transfer(run, planBackup(run.job));
   if (described === undefined) throw new BlixardError("INTERNAL", "the node has not described the backup");
   // The node knows only the content. It must not name another VM or project, or say that the backup was tested.
-  const { time, sizeBytes, storedBytes, guest } = described;
-  const { backupId: id, project, target, targetId, vm, vmId, policy } = run.job;
-  const ofJob = { id, project, target, targetId, vm, vmId, policy };
+  const { time, sequence, sizeBytes, storedBytes, guest } = described;
+  const { backupId: id, project, target, targetId, vm, vmId, policy, policyId } = run.job;
+  const ofJob = { id, project, target, targetId, vm, vmId, policy, policyId };
   const disks = listedDisks(described.disks);
-  const backup = create(BackupSchema, { ...ofJob, time, sizeBytes, storedBytes, guest, disks });
+  const backup = create(BackupSchema, { ...ofJob, time, sequence, sizeBytes, storedBytes, guest, disks });
   const added = `${approximateSize(Number(backup.storedBytes))} added to ${backup.target}`;
   await succeed(run, `backup ${backup.id} of ${backup.vm} is complete: ${added}`, {
     backup: () => backup,
@@ -161,7 +161,8 @@ function planNext({ job, cache, clock }: JobRun, { hasBackup = false } = {}): re
   if (verify === undefined || job.kind === "prune") return [];
   const id = jobIdOf(project, `after ${job.id}`);
   const created = job.created && { ...job.created, time: timeOf(clock.now()) };
-  const common = { id, project, target, targetId, policy, created };
+  const sequence = nextSequence(view.backups, project, clock.now());
+  const common = { id, project, target, targetId, policy, created, sequence };
   if (hasBackup && verify === "data") return [newJob({ ...common, kind: "verify", vm, vmId, backupId })];
   if (hasBackup && verify === "boot")
     return [newJob({ ...common, kind: "test", vm, vmId, backupId, restore: testOf(id, vm) })];
@@ -193,7 +194,8 @@ async function prune(run: JobRun): Promise<void> {
     const hint = `\`blixard backup target get ${run.job.target}\` shows its settings.`;
     throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", `the target cannot be read: ${problem}`, { hint });
   }
-  const expired = planExpiredBackups(run.cache.snapshot(), target);
+  const present = { nowMs: run.clock.now(), isClockSettled: run.steadyClock.isSettled() };
+  const expired = planExpiredBackups(run.cache.snapshot(), target, present);
   if (expired.length > 0) {
     await withProgress(run, "deletes expired backups", (access, call) => run.archive.delete(access, expired, call));
     await run.catalog.refresh(target, run.signal);

@@ -1,14 +1,14 @@
 // Generated from telemetry/registry by scripts/generate.ts. Do not edit.
 import { attributes } from "./attributes.ts";
 
-/** Time since the moment that the newest backup of the VM in the target shows. Only the leader reports it. */
+/** Time since the moment that the newest backup of the VM in the target shows. Backups that are dated in the future do not count. Only the leader reports it. */
 export const backupAge = {
   name: "blixard.backup.age",
   prometheusName: "blixard_backup_age_seconds",
   instrument: "gauge",
   unit: "s",
   valueType: "double",
-  brief: "Time since the moment that the newest backup of the VM in the target shows. Only the leader reports it.",
+  brief: "Time since the moment that the newest backup of the VM in the target shows. Backups that are dated in the future do not count. Only the leader reports it.",
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
@@ -18,14 +18,14 @@ export const backupAge = {
   seriesLimit: 50000,
 } as const;
 
-/** Time since a policy should have made a backup of the VM that does not exist yet, or 0. Only the leader reports it. */
+/** Time since a policy should have made a backup of the VM that does not exist yet, or 0. A pause of the policy does not count. Only the leader reports it. */
 export const backupOverdue = {
   name: "blixard.backup.overdue",
   prometheusName: "blixard_backup_overdue_seconds",
   instrument: "gauge",
   unit: "s",
   valueType: "double",
-  brief: "Time since a policy should have made a backup of the VM that does not exist yet, or 0. Only the leader reports it.",
+  brief: "Time since a policy should have made a backup of the VM that does not exist yet, or 0. A pause of the policy does not count. Only the leader reports it.",
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
@@ -33,6 +33,34 @@ export const backupOverdue = {
     "blixard.backup.policy": { type: "string", requirement: "required" },
   },
   seriesLimit: 50000,
+} as const;
+
+/** Backups in the target that are dated in the future, because a clock is or was wrong. Only the leader reports it. */
+export const backupFuture = {
+  name: "blixard.backup.future",
+  prometheusName: "blixard_backup_future",
+  instrument: "gauge",
+  unit: "{backup}",
+  valueType: "int",
+  brief: "Backups in the target that are dated in the future, because a clock is or was wrong. Only the leader reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.backup.target": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** 1 if the backup policy is paused, otherwise 0. Only the leader reports it. */
+export const backupPolicyPaused = {
+  name: "blixard.backup.policy.paused",
+  prometheusName: "blixard_backup_policy_paused",
+  instrument: "gauge",
+  unit: "{policy}",
+  valueType: "int",
+  brief: "1 if the backup policy is paused, otherwise 0. Only the leader reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.backup.policy": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** 1 if the last job of this kind has failed, otherwise 0. Pruning has no VM. Only the leader reports it. */

@@ -6,11 +6,17 @@ const NONE: Retention = { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 };
 const at = (id: string, verified?: RetainedBackup["verified"]): RetainedBackup => ({
   id,
   timeMs: Date.parse(`2026-${id}Z`),
+  sequence: Date.parse(`2026-${id}Z`),
   verified,
 });
 
 function kept(backups: readonly RetainedBackup[], rules: Partial<Retention>, timeZone?: string): readonly string[] {
-  const expired = planExpiry(backups, { ...NONE, ...rules }, timeZone);
+  const expired = planExpiry(
+    backups,
+    { ...NONE, ...rules },
+    { nowMs: Date.parse("2026-03-10"), isClockSettled: true },
+    timeZone,
+  );
   return backups.flatMap(({ id }) => (expired.includes(id) ? [] : [id])).toReversed();
 }
 
@@ -53,6 +59,26 @@ describe("retention", () => {
       at("03-04T03:00", "failed"),
     ];
     assert.deepEqual(kept(tested, { last: 1 }), ["03-04T03:00", "03-02T03:00", "03-01T03:00"]);
+  });
+
+  it("never lets a backup from the future push out another one", () => {
+    assert.deepEqual(kept([...backups, at("04-09T03:00")], { daily: 2 }), [
+      "04-09T03:00",
+      "03-03T03:00",
+      "03-02T03:30",
+    ]);
+  });
+
+  it("knows that a backup from a clock that was ahead is old, also when its time has come", () => {
+    assert.deepEqual(kept([...backups, { ...at("03-09T03:00"), sequence: 1 }], { last: 1 }), ["03-03T03:00"]);
+  });
+
+  it("gives up no month for one that a clock may only have jumped to", () => {
+    const ahead = at("04-09T03:00");
+    const monthly = [at("02-27T03:00"), at("03-03T03:00"), ahead];
+    const expired = (isClockSettled: boolean) =>
+      planExpiry(monthly, { ...NONE, monthly: 2 }, { nowMs: ahead.timeMs, isClockSettled });
+    assert.deepEqual([expired(false), expired(true)], [[], ["02-27T03:00"]]);
   });
 
   it("removes nothing if all have failed their test", () => {

@@ -1,4 +1,5 @@
 /** Decides which backups of one VM stay. Pure. */
+import { isInFuture } from "#base/clock.ts";
 
 /** Each number counts periods that have a backup, so nothing expires while no backups are made. 0: none. */
 export interface Retention {
@@ -12,10 +13,18 @@ export interface Retention {
 export interface RetainedBackup {
   readonly id: string;
   readonly timeMs: number;
+  /** A later backup has a higher number, whatever its time says. */
+  readonly sequence: number;
   /** Result of a test of its restore. Undefined: there was none. */
   readonly verified?: "passed" | "failed" | undefined;
   /** Names of its volumes that still exist. Each keeps its newest good backup, also after it has left the VM. */
   readonly volumes?: readonly string[];
+}
+
+export interface Present {
+  readonly nowMs: number;
+  /** If false, the clock may be ahead. The newest period may then be a false one, so each rule keeps one more. */
+  readonly isClockSettled: boolean;
 }
 
 const RULES = ["last", "hourly", "daily", "weekly", "monthly"] as const;
@@ -27,11 +36,24 @@ const DAY_MS = 24 * HOUR_MS;
  *
  * Each rule keeps the newest backup of each of its periods; a backup stays if any rule keeps it. Without rules, all stay.
  * A backup that failed its test never takes the place of a good one. It stays only while it is the newest.
+ * Backups that are dated in the future count apart from the others, because either group may have the wrong times.
  * @param backups complete ones, in any order
  * @param timeZone of the periods, such as `Europe/Berlin`. Weeks begin on Monday
  */
-export function planExpiry(backups: readonly RetainedBackup[], retention: Retention, timeZone = "UTC"): string[] {
-  const sorted = backups.toSorted((left, right) => right.timeMs - left.timeMs || right.id.localeCompare(left.id));
+export function planExpiry(
+  backups: readonly RetainedBackup[],
+  retention: Retention,
+  present: Present,
+  timeZone = "UTC",
+): string[] {
+  const groups = Map.groupBy(backups, ({ timeMs }) => isInFuture(timeMs, present.nowMs));
+  return [...groups.values()].flatMap((group) => planGroup(group, retention, present, timeZone));
+}
+
+function planGroup(backups: readonly RetainedBackup[], retention: Retention, present: Present, timeZone: string) {
+  const sorted = backups.toSorted(
+    (left, right) => right.sequence - left.sequence || right.timeMs - left.timeMs || right.id.localeCompare(left.id),
+  );
   const good = sorted.filter(({ verified }) => verified !== "failed");
   // The test may be at fault. Without any good backup, each one may be the only one that works.
   if (good.length === 0 || RULES.every((rule) => retention[rule] === 0)) return [];
@@ -42,7 +64,8 @@ export function planExpiry(backups: readonly RetainedBackup[], retention: Retent
   const localTimeMs = localTimeIn(timeZone);
   for (const rule of RULES) {
     const periods = Map.groupBy(good, ({ id, timeMs }) => (rule === "last" ? id : periodOf(rule, localTimeMs(timeMs))));
-    for (const [newest] of periods.values().take(retention[rule])) kept.add(newest);
+    const spare = present.isClockSettled || rule === "last" || retention[rule] === 0 ? 0 : 1;
+    for (const [newest] of periods.values().take(retention[rule] + spare)) kept.add(newest);
   }
   return sorted.filter((backup) => !kept.has(backup)).map(({ id }) => id);
 }

@@ -2,7 +2,7 @@
 import { setIn, setOrDelete } from "#base/maps.ts";
 import type { Backup, BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupTargetStatus } from "#gen/api/blixard/v1/backup_target_pb.ts";
-import { BACKUP_JOBS, type BackupView, hasEnded } from "#kinds/backup-view.ts";
+import { BACKUP_JOBS, type BackupView, hasEnded, sequenceOf } from "#kinds/backup-view.ts";
 import { backupCodec, backupJobCodec, backupListingCodec } from "../records/codecs.ts";
 import { recordsIn, type SomeTables, valueOf } from "./record-table.ts";
 
@@ -15,10 +15,18 @@ export function createBackupIndex() {
   const inTargets: Groups<Backup> = new Map();
   const ofVms: Groups<Backup> = new Map();
   const listings = new Map<string, BackupTargetStatus>();
+  const lastSequences = new Map<string, number>();
+  const lastSequence = (project: string): number => lastSequences.get(project) ?? 0;
+
+  function followSequence(record: Backup | BackupJob | undefined): void {
+    if (record) lastSequences.set(record.project, Math.max(lastSequence(record.project), sequenceOf(record)));
+  }
+
   const tables = {
     backups(targetId, backupId, entry) {
       const before = inTargets.get(targetId)?.get(backupId);
       const after = entry && backupCodec.decode(entry).value;
+      followSequence(after);
       setIn(inTargets, targetId, backupId, after);
       setIn(ofVms, vmOf(before), `${targetId}/${backupId}`, undefined);
       setIn(ofVms, vmOf(after), `${targetId}/${backupId}`, after);
@@ -26,6 +34,7 @@ export function createBackupIndex() {
     "backup-jobs"(jobId, _, entry) {
       const before = jobs.get(jobId);
       const after = entry && backupJobCodec.decode(entry).value;
+      followSequence(after);
       setOrDelete(jobs, jobId, after);
       setOrDelete(activeJobs, jobId, after === undefined || hasEnded(after) ? undefined : after);
       setIn(jobsOfVms, vmOf(after ?? before), jobId, after);
@@ -40,6 +49,7 @@ export function createBackupIndex() {
     inTargets,
     ofVm: ({ project, id }) => [...(ofVms.get(`${project}/${id}`)?.values() ?? [])],
     listings,
+    lastSequence,
   };
   return { tables, view };
 }

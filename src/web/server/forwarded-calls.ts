@@ -6,6 +6,7 @@ import { universalRequestFromNodeRequest } from "@connectrpc/connect-node";
 import { toConnectError } from "#api/call/errors.ts";
 import { writeResponse } from "#api/call/write-response.ts";
 import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
+import { BackupPolicyService } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
@@ -66,6 +67,7 @@ const unaryMethods: readonly DescMethodUnary[] = [
   UsageService.method.getNodeUsage,
   UsageService.method.listNodeUsage,
   ConnectionService.method.inspectNetwork,
+  BackupPolicyService.method.updateBackupPolicy,
   ConnectionService.method.explainConnection,
   NodeService.method.listNodes,
   NodeService.method.diagnoseNode,

@@ -151,7 +151,7 @@ groups:
     type: metric
     metric_name: blixard.backup.age
     stability: development
-    brief: Time since the moment that the newest backup of the VM in the target shows. Only the leader reports it.
+    brief: Time since the moment that the newest backup of the VM in the target shows. Backups that are dated in the future do not count. Only the leader reports it.
     instrument: gauge
     unit: s
     annotations:
@@ -166,7 +166,7 @@ groups:
     type: metric
     metric_name: blixard.backup.overdue
     stability: development
-    brief: Time since a policy should have made a backup of the VM that does not exist yet, or 0. Only the leader reports it.
+    brief: Time since a policy should have made a backup of the VM that does not exist yet, or 0. A pause of the policy does not count. Only the leader reports it.
     instrument: gauge
     unit: s
     annotations:
@@ -174,6 +174,28 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
+      - { ref: blixard.backup.policy, requirement_level: required }
+
+  - id: metric.blixard.backup.future
+    type: metric
+    metric_name: blixard.backup.future
+    stability: development
+    brief: Backups in the target that are dated in the future, because a clock is or was wrong. Only the leader reports it.
+    instrument: gauge
+    unit: "{backup}"
+    attributes:
+      - { ref: blixard.project.name, requirement_level: required }
+      - { ref: blixard.backup.target, requirement_level: required }
+
+  - id: metric.blixard.backup.policy.paused
+    type: metric
+    metric_name: blixard.backup.policy.paused
+    stability: development
+    brief: 1 if the backup policy is paused, otherwise 0. Only the leader reports it.
+    instrument: gauge
+    unit: "{policy}"
+    attributes:
       - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.backup.policy, requirement_level: required }
 

@@ -1,11 +1,12 @@
 /** Backups, policies and restores work while daemons die, leaders change and VMs move. */
 import assert from "node:assert/strict";
 import { type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
+import { BackupPolicyService } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { BackupTargetService } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
-import { backupAge, backupFailed, backupOverdue } from "#gen/telemetry/metrics.ts";
+import { backupAge, backupFailed, backupOverdue, backupPolicyPaused } from "#gen/telemetry/metrics.ts";
 import { backupsText } from "#view/backup-texts.ts";
 import { MEBIBYTE } from "../workload/operation.ts";
 import { importRequests } from "../workload/object-operations.ts";
@@ -286,6 +287,39 @@ scenario("missed runs become one, nothing expires while the target is full, and 
   await scene.until("the next backup", () => targets.begunWrites > begunWrites);
   await scene.pass(TRANSFER_MS);
   assert.deepEqual([targets.begunWrites - begunWrites, stored.has(manual.id)], [1, true]);
+});
+
+scenario("a paused policy makes and deletes nothing, is not overdue, and catches up once", async (scene) => {
+  const { stored, ...backups } = await addTarget(scene);
+  const policies = scene.client(BackupPolicyService);
+  const { collect, series } = scene.telemetry;
+  const measure = () =>
+    collect().then(() =>
+      [series(backupPolicyPaused), series(backupOverdue)].map(([only]) => Math.floor(only?.value ?? -1)),
+    );
+  await scene.createVm("db", WITH_DISK);
+  await backups.addPolicy({ schedule: "@every 1m" });
+  await scene.until("two backups", () => stored.size === 2).then(backups.untilQuiet);
+  await policies.updateBackupPolicy({ name: "often", spec: { paused: true, keepLast: 1 } });
+  await backups.api.pruneBackups({ name: "nas" });
+  await scene.pass(3 * MINUTE_MS);
+  assert.deepEqual([scene.cluster.targets.begunWrites, stored.size, await measure()], [2, 2, [1, 0]]);
+  await policies.updateBackupPolicy({ name: "often", resetFields: ["paused"] });
+  assert.deepEqual(await measure(), [0, 0]);
+  await scene.pass(3 * TRANSFER_MS);
+  assert.deepEqual([scene.cluster.targets.begunWrites, stored.size], [3, 1]);
+});
+
+scenario("the history of a VM has the request of a backup and its end, each with its time", async (scene) => {
+  const backups = await addTarget(scene);
+  await scene.createVm("db", WITH_DISK);
+  await backups.make("db");
+  const [job] = await backups.listJobs();
+  const { entries } = await scene.client(ExplainService).explainVm({ vm: "db" });
+  assert.partialDeepStrictEqual(entries, [
+    { message: "requested a backup to nas", time: job?.created?.time },
+    { message: "completed a backup to nas", time: job?.endTime },
+  ]);
 });
 
 scenario("a new policy leaves the backups of a deleted one with its name alone", async (scene) => {

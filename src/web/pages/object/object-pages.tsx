@@ -1,5 +1,7 @@
 /** The pages of every kind: the list of its objects, and one object. */
+import { isMessage } from "@bufbuild/protobuf";
 import type { ComponentChildren } from "preact";
+import { BackupPolicySchema } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { type Kind, nounOf, type ObjectOf } from "#kinds/kind.ts";
 import { labelsText } from "#view/labels-text.ts";
 import { kindTitle, objectProperties } from "#view/object-texts.ts";
@@ -10,6 +12,7 @@ import { listAll } from "../data/node-calls.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import { CommandLine, Loaded, PageHeader, Paragraph, Properties, Section, Sentence, Time } from "../parts/parts.tsx";
 import { type Column, ListTable } from "../parts/table.tsx";
+import { PausePolicy } from "./pause-policy.tsx";
 
 const INTERVAL_MS = 2_000;
 
@@ -97,6 +100,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
                 <Paragraph text={text} />
               </div>
             ))}
+            {isMessage(known, BackupPolicySchema) && <PausePolicy policy={known} />}
             {details}
             <Section title={`Settings of the ${noun}`}>
               <Properties of={objectProperties(kind, known)} />

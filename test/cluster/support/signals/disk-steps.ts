@@ -74,6 +74,8 @@ async function backUp({ watch, blixard }: SignalScene): Promise<void> {
     "event blixard.backup.ended",
     "metric blixard.backup.age",
     "metric blixard.backup.overdue",
+    "metric blixard.backup.future",
+    "metric blixard.backup.policy.paused",
     "metric blixard.backup.failed",
     "metric blixard.backup.target.up",
     "metric blixard.backup.job.duration",

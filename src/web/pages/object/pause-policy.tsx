@@ -1,0 +1,31 @@
+/** The button that pauses or resumes a backup policy. */
+import { create } from "@bufbuild/protobuf";
+import { type BackupPolicy, BackupPolicySpecSchema } from "#gen/api/blixard/v1/backup_policy_pb.ts";
+import { backupPolicyKind } from "#kinds/backup-policy.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
+import { commandInProject } from "../data/address.ts";
+import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
+
+export function PausePolicy({ policy: { metadata, spec } }: { readonly policy: ObjectOf<BackupPolicy> }) {
+  const changes = useChanges();
+  const paused = !spec.paused;
+  const answer = paused ? "Pause" : "Resume";
+  const update = {
+    name: metadata.id,
+    spec: create(BackupPolicySpecSchema, { paused }),
+    resetFields: paused ? [] : ["paused"],
+  };
+  const change: Change = {
+    title: `${answer} the backup policy ${metadata.name}?`,
+    consequence: paused ? "It begins no backups and deletes none until you resume it." : undefined,
+    command: () => commandInProject("backup", "policy", answer.toLowerCase(), metadata.name),
+    answer,
+    run: ({ objects }, { operationId }) => objects(backupPolicyKind).update({ ...update, operationId }, {}),
+  };
+  return (
+    <div>
+      <ChangeButton changes={changes} change={change} />
+      {changes.dialog}
+    </div>
+  );
+}

@@ -1,0 +1,118 @@
+/** All clocks are a month ahead for a while. Afterwards, nothing is lost and nothing waits for that month. */
+import assert from "node:assert/strict";
+import { BackupPolicyService } from "#gen/api/blixard/v1/backup_policy_pb.ts";
+import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { backupAge, backupFailed, backupOverdue } from "#gen/telemetry/metrics.ts";
+import { msOf } from "#kinds/backup-view.ts";
+import { addTarget, MINUTE_MS } from "./backup-steps.ts";
+import { listTrash, restoreFromTrash } from "./recovery.ts";
+import { type Scene, scenario, WITH_DISK } from "./scene.ts";
+
+const ONE = { nodes: 1, servers: 1 };
+const MONTH_MS = 30 * 24 * 60 * MINUTE_MS;
+
+async function whileAhead<T>(scene: Scene, work: () => Promise<T>): Promise<T> {
+  for (const machine of scene.machines) machine.stepClock(MONTH_MS);
+  const result = await work();
+  for (const machine of scene.machines) machine.stepClock(-MONTH_MS);
+  return result;
+}
+
+scenario("a policy goes on, keeps the good backups, and reports those from the future", ONE, async (scene) => {
+  const { stored, ...backups } = await addTarget(scene);
+  await scene.createVm("db", WITH_DISK);
+  await backups.addPolicy({ keepLast: 2 });
+  await whileAhead(scene, () => scene.until("a backup", () => stored.size === 1).then(backups.untilQuiet));
+  await scene.pass(3 * MINUTE_MS);
+  await backups.untilQuiet();
+  const nowMs = scene.cluster.clock.now();
+  assert.deepEqual([...stored.values().map(({ timeMs }) => timeMs > nowMs)], [true, false, false]);
+  const { status } = await scene.client(BackupPolicyService).getBackupPolicy({ name: "often" });
+  assert.equal(status?.futureBackupCount, 1);
+  assert.ok(msOf(status.nextRunTime) <= nowMs + MINUTE_MS);
+});
+
+scenario("the metrics show that backups fail, although one from the future has succeeded", ONE, async (scene) => {
+  const { stored, ...backups } = await addTarget(scene);
+  await scene.createVm("db", WITH_DISK);
+  await backups.addPolicy();
+  await scene.until("a backup", () => stored.size === 1);
+  await whileAhead(scene, () => scene.until("another", () => stored.size === 2).then(backups.untilQuiet));
+  scene.cluster.targets.fault = "BACKUP_TARGET_FULL";
+  await scene.pass(3 * MINUTE_MS);
+  const { collect, series } = scene.telemetry;
+  await collect();
+  const minutes = [series(backupAge), series(backupOverdue)].map(([only]) => Math.floor((only?.value ?? 0) / 60));
+  assert.deepEqual(minutes, [3, 2]);
+  assert.ok(series(backupFailed).some(({ value }) => value === 1));
+});
+
+scenario("a policy and a VM that were created in the future get their backups, which expire", ONE, async (scene) => {
+  const { stored, ...backups } = await addTarget(scene);
+  await whileAhead(scene, () => scene.createVm("db", WITH_DISK).then(() => backups.addPolicy({ keepLast: 1 })));
+  await scene.until("three backups", () => scene.cluster.targets.begunWrites === 3);
+  await backups.untilQuiet();
+  assert.equal(stored.size, 1);
+});
+
+scenario("a restore takes the backup that was made last", ONE, async (scene) => {
+  const backups = await addTarget(scene);
+  await scene.createVm("db", WITH_DISK);
+  const first = await whileAhead(scene, () => backups.make("db"));
+  const second = await backups.make("db");
+  const listed = (await backups.api.listBackups({ refresh: true })).backups.map(({ id }) => id);
+  assert.deepEqual(listed, [first.id, second.id]);
+  assert.equal((await backups.restore("db", "db-2")).backupId, second.id);
+});
+
+for (const restarts of [false, true]) {
+  scenario(
+    `lifetimes and the trash outlast a clock that ${restarts ? "starts" : "jumps"} ahead`,
+    ONE,
+    async (scene) => {
+      await scene.createVm("brief", { lifetime: { seconds: 3600n } });
+      await scene.createVm("db", WITH_DISK);
+      await scene.change("delete", "db");
+      await whileAhead(scene, async () => {
+        for (const machine of restarts ? scene.machines : []) await machine.stopDaemon().then(() => machine.start());
+        await scene.pass(2 * MINUTE_MS);
+      });
+      assert.deepEqual([await scene.vmNames(), await listTrash(scene)], [["brief"], ["db"]]);
+      await restoreFromTrash(scene, "db");
+    },
+  );
+}
+
+scenario("a VM that was created in the future lives as long as it should", ONE, async (scene) => {
+  await whileAhead(scene, () => scene.createVm("brief", { lifetime: { seconds: 90n } }));
+  await scene.pass(MINUTE_MS);
+  assert.deepEqual(await scene.vmNames(), ["brief"]);
+  await scene.pass(40_000);
+  assert.deepEqual(await scene.vmNames(), []);
+});
+
+scenario("a new project does not get the trash of an earlier one with its name", ONE, async (scene) => {
+  const projects = scene.client(ProjectService);
+  const listShop = async () => (await scene.client(TrashService).listTrash({ project: "shop" })).items;
+  await scene.client(ImageService).shareImage({ name: "small" });
+  await projects.createProject({ name: "shop" });
+  await scene.settle(scene.vms.createVm({ project: "shop", name: "db", spec: { image: "small", ...WITH_DISK } }));
+  await whileAhead(scene, () => scene.settle(scene.vms.deleteVm({ project: "shop", vm: "db" })));
+  assert.equal((await listShop()).length, 1);
+  await projects.deleteProject({ name: "shop" });
+  await projects.createProject({ name: "shop" });
+  assert.deepEqual(await listShop(), []);
+});
+
+scenario("the history of a VM keeps the order of requests, and points out the wrong time", ONE, async (scene) => {
+  await scene.createVm("db");
+  await whileAhead(scene, () => scene.change("stop", "db"));
+  await scene.change("start", "db");
+  const { entries } = await scene.client(ExplainService).explainVm({ vm: "db" });
+  const [stop, start] = entries.filter(({ kind }) => kind === "stop" || kind === "start");
+  assert.deepEqual([stop?.kind, start?.kind], ["stop", "start"]);
+  assert.match(stop?.reasons.join() ?? "", /in the future/);
+});
