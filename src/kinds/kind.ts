@@ -156,7 +156,7 @@ interface KindRules<T extends KindMessage> {
    */
   remains?(object: ObjectOf<T>, change: Change, view: KindView): ObjectOf<T> | undefined;
   /** Computes the part `status` for get, list and watch. */
-  status?(object: ObjectOf<T>, view: KindView): InitOf<T["status"]>;
+  status?(object: ObjectOf<T>, view: KindView, nowMs: number): InitOf<T["status"]>;
   /** Columns of lists, after the name. If a text begins with the name of a VM, `vm` makes that a link in the console. */
   readonly columns: readonly {
     readonly title: string;

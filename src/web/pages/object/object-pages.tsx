@@ -1,5 +1,7 @@
 /** The pages of every kind: the list of its objects, and one object. */
+import { isMessage } from "@bufbuild/protobuf";
 import type { ComponentChildren } from "preact";
+import { BackupPolicySchema } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import { type Kind, nounOf, type ObjectOf } from "#kinds/kind.ts";
 import { countText } from "#view/counts.ts";
 import { labelsText } from "#view/labels-text.ts";
@@ -22,6 +24,7 @@ import {
   Warnings,
 } from "../parts/parts.tsx";
 import { type Column, ListTable } from "../parts/table.tsx";
+import { PausePolicy } from "./pause-policy.tsx";
 
 const INTERVAL_MS = 2_000;
 
@@ -124,6 +127,7 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
         {(known) => (
           <>
             <Warnings of={kind.warnings?.(known) ?? []} isFailure={kind.isFailing?.(known) === true} />
+            {isMessage(known, BackupPolicySchema) && <PausePolicy policy={known} />}
             {details}
             <Section title={`Settings of the ${noun}`}>
               <Properties of={objectProperties(kind, known)} />
