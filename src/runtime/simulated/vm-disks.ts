@@ -1,8 +1,8 @@
 /** Creates the disks of a VM, and replaces its root disk, as in `qemu/disks/` and `qemu/launch/launch.ts`. */
 import { BlixardError } from "#base/errors.ts";
-import { withoutRoot } from "#model/vm/vm-snapshot.ts";
+import { withDiskTags, withoutRoot } from "#model/vm/vm-snapshot.ts";
 import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
-import { identityOf } from "../qemu/disks/root-disk.ts";
+import { bootsFromFreshRoot, identityOf } from "../qemu/disks/root-disk.ts";
 import { descriptionOf } from "../qemu/disks/vm-description.ts";
 import type { LaunchRequest } from "../runtime.ts";
 import type { OpenDisk } from "./guest.ts";
@@ -52,6 +52,7 @@ export async function makeDisks(daemon: Daemon, request: LaunchRequest, signal: 
   const { vmId, spec, arriving } = request;
   const { files } = daemon.host;
   const hasNewRoot = arriving === undefined && (await replaceRootDisk(daemon, request));
+  if (bootsFromFreshRoot(request)) await discardRootDisk(daemon, vmId);
   const before = lastDescriptionOf(files.vms.get(vmId));
   async function describe(): Promise<void> {
     await daemon.beforeChange();
@@ -69,6 +70,16 @@ export async function forgetSuspension(daemon: Daemon, directory: VmDirectory | 
   if (directory?.isSuspended !== true) return;
   await daemon.beforeChange();
   directory.isSuspended = false;
+}
+
+async function discardRootDisk(daemon: Daemon, vmId: string): Promise<void> {
+  const { files, onEvent } = daemon.host;
+  const directory = files.vms.get(vmId);
+  if (directory?.files.has(ROOT) !== true || directory.isSuspended === true) return;
+  await daemon.beforeChange();
+  directory.record = withDiskTags(directory.record, ROOT, []);
+  await daemon.wait("file");
+  if (files.unlink(directory.files, ROOT)) onEvent({ kind: "erased", what: `vms/${vmId}/${ROOT}` });
 }
 
 /** Resolves with whether the root disk may be missing now, and has to be created. */

@@ -5,6 +5,7 @@ import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import type { Kind } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/project.ts";
+import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
 import type { Request } from "./calls.ts";
 import {
   IMAGES,
@@ -115,7 +116,8 @@ function operationsOf(kind: Kind): readonly Operation[] {
 export function importRequests(name: string, project: string): Request<typeof ImageService.method.importImage>[] {
   const kernel = { role: ImageFileRole.KERNEL, sizeBytes: 4096n };
   const files = name === "small" ? [kernel] : [kernel, { role: ImageFileRole.DISK, sizeBytes: MEBIBYTE }];
-  return [{ project, message: { case: "header", value: { name, files, guestAgent: name !== "silent" } } }];
+  const commandLine = name === "disk" ? CONTAINER_WORKLOAD : "";
+  return [{ project, message: { case: "header", value: { name, files, commandLine, guestAgent: name !== "silent" } } }];
 }
 
 function aboutImage(method: DescMethod, weight: number): Operation {

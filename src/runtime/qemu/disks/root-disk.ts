@@ -10,9 +10,10 @@ import { link, mkdir, readdir, rename, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { unlessMissing } from "#base/system-error.ts";
+import { isContainerImage } from "#model/image/image.ts";
 import type { VmDescription } from "#model/vm/vm.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
-import { withoutRoot } from "#model/vm/vm-snapshot.ts";
+import { withDiskTags, withoutRoot } from "#model/vm/vm-snapshot.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
@@ -62,6 +63,27 @@ export async function replaceRootDisk(
     await syncDirectory(directory.root);
   });
   return true;
+}
+
+/**
+ * Returns whether a boot begins with the image's files, as a new container does. Other guests reboot to finish an update
+ * or their first boot. With two copies, a new root disk would end the complete copy, which also protects the volumes.
+ */
+export function bootsFromFreshRoot({ spec, image, arriving, copy }: LaunchRequest): boolean {
+  const hasOneCopy = spec.diskCopies === 1 && copy === undefined;
+  return spec.rootDisk === "ephemeral" && isContainerImage(image) && hasOneCopy && arriving === undefined;
+}
+
+/** The VM must have no saved memory of its own. Its snapshots keep their other disks. */
+export async function discardRootDisk(directory: VmDirectory): Promise<void> {
+  const overlay = join(directory.guest, diskFileName(OVERLAY_NAME));
+  if (!(await exists(overlay))) return;
+  await withStorageErrors(async () => {
+    await changeSnapshotRecord(directory, (record) => withDiskTags(record, OVERLAY_NAME, []));
+    await rm(overlay);
+    // The disk of a prepared guest has the files of a program that ran.
+    await rm(directory.base, { force: true });
+  });
 }
 
 /** Call it when the guest has shown that its root disk is good. */

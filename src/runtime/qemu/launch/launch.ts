@@ -20,13 +20,13 @@ import { containerSettings } from "../seed/container-settings.ts";
 import type { QemuDisk, QemuPlan } from "../plan/qemu-plan.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { descriptionOf, readLastDescription, writeVmDescription } from "../disks/vm-description.ts";
-import { onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
+import { bootsFromFreshRoot, discardRootDisk, onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { hasEgress, type Launch, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
 import { findResumeSource } from "../saved/resume-source.ts";
 import { planStartError } from "./start-error.ts";
-import { forgetSuspension } from "../saved/suspended-guest.ts";
+import { forgetSuspension, readSuspension } from "../saved/suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { planContinuation } from "../plan/machine-compatibility.ts";
 import { networkQueuesOf } from "../plan/guest-devices.ts";
@@ -57,6 +57,7 @@ export async function launchVm(
     const hasNewRoot = await replaceRootDisk({ vmId: asked.vmId, directory, host }, asked, () =>
       giveUpSavedState(directory),
     );
+    if (bootsFromFreshRoot(asked) && (await readSuspension(directory)) === undefined) await discardRootDisk(directory);
     const based = await onOwnBase(directory, asked);
     return { request: based, disks: await makeDisks(based, { directory, hasNewRoot }, host, signal) };
   });

@@ -83,10 +83,11 @@ export const vmSnapshotRestore = defineCommand({
 function restoredLines(vm: string, name: string, snapshot: VmSnapshot | undefined): readonly string[] {
   const { disks = [], missingDisks = [], image = "" } = snapshot ?? {};
   if (missingDisks.length === 0) return [`the disks of ${vm} are as in ${name}`];
-  const explain = (disk: string): string =>
-    disk === "root"
-      ? `Its root disk is newer than the snapshot, and stays as it is. To go back to the image, too: blixard vm update ${vm} --image ${image}`
-      : `Volume ${disk} was detached after the snapshot, and stays as it is.`;
+  function explain(disk: string): string {
+    if (disk !== "root") return `Volume ${disk} was detached after the snapshot, and stays as it is.`;
+    if (image === "") return "Its root disk is ephemeral, so the snapshot no longer has it.";
+    return `Its root disk is newer than the snapshot, and stays as it is. To go back to the image, too: blixard vm update ${vm} --image ${image}`;
+  }
   return [`these disks of ${vm} are as in ${name}: ${disks.join(", ")}`, ...missingDisks.map(explain)];
 }
 
