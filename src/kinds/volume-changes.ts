@@ -16,7 +16,7 @@ import {
 import { currentDiskCopy, mayStartElsewhere, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
-import { MAXIMUM_DISKS, splitVolume, type WantedVolume } from "#model/vm/vm-disk.ts";
+import { MAXIMUM_DISKS, requireMountableSize, splitVolume, type WantedVolume } from "#model/vm/vm-disk.ts";
 import { isBeingDeleted, isStopped, isSuspended, wantedSettings } from "#model/vm/vm-intent.ts";
 import {
   effectiveSpecOf,
@@ -59,7 +59,9 @@ export function withVolumes(view: KindView, before: VmIntent | undefined, asked:
   }
   const volumes = asked.spec.volumes.map(splitVolume).map(({ name, path }) => {
     const known = before?.volumes?.find((volume) => volume.name === name);
-    return { ...(known ?? findWantedVolume(view, asked, name)), path };
+    const wanted = { ...(known ?? findWantedVolume(view, asked, name)), path };
+    if (path !== known?.path) requireMountableSize("volume", wanted);
+    return wanted;
   });
   const next = { ...asked, volumes };
   if (vm !== undefined) checkChange(vm, next);

@@ -59,8 +59,8 @@ test("a backup completes beside a copy, and through a snapshot, changes of volum
   withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
     const scene = await prepare(context, cluster);
     const { run, inGuest } = scene;
-    await run("volume create data --size 32MiB --copies 2");
-    await run("volume create logs --size 32MiB");
+    await run("volume create data --size 64MiB --copies 2");
+    await run("volume create logs --size 64MiB");
     await run(`vm create db --volume data:/data ${APP}`);
     async function protectedNode(): Promise<ClusterMachine> {
       const { nodeIds } = await waitFor("both copies", async () => {
@@ -73,7 +73,7 @@ test("a backup completes beside a copy, and through a snapshot, changes of volum
       nothing: async () => {},
       snapshot: () => run("vm snapshot create db one").then(() => run("vm snapshot delete db one")),
       attach: () => run("volume attach logs:/logs db --wait"),
-      grow: () => run("volume update data --size 48MiB"),
+      grow: () => run("volume update data --size 80MiB"),
       move: () => run("vm migrate db --wait"),
       reboot: () => run("vm restart db --wait"),
       daemon: (machine) => machine.killDaemon().then(() => machine.start()),

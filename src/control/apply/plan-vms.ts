@@ -37,7 +37,7 @@ import type { QuotaCheck } from "./plan-quotas.ts";
 import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import { refuseVolumesOfSuspended, requireFreeVolume } from "#kinds/volume-changes.ts";
-import { splitVolume } from "#model/vm/vm-disk.ts";
+import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
 import { usageOfVm } from "#model/quota.ts";
 
 /** All VMs of one declaration share these values. */
@@ -108,7 +108,9 @@ function claimVolumes(planning: Planning, target: Target, before: VmIntent | und
   refuseBusyVolumes(view, before, { project, spec });
   const { claims } = linksOfVm({ project, spec });
   const held = new Set(linksOfVm(before).claims.map(({ description }) => description));
-  for (const { name } of spec.volumes.map(splitVolume)) {
+  for (const { name, path } of spec.volumes.map(splitVolume)) {
+    const planned = planning.planned.object(volumeKind, project, name);
+    if (planned) requireMountableSize("volume", { name, path, sizeBytes: Number(planned.spec.sizeBytes) });
     const volume = view.object(volumeKind, project, name);
     if (volume !== undefined && !held.has(`volume ${name}`)) requireFreeVolume(view, volume);
   }

@@ -20,6 +20,7 @@ import {
   type VmSpecInput,
 } from "../vm/vm-spec.ts";
 import { requireSingleValues } from "../vm/vm-update.ts";
+import { requireMountableSize } from "../vm/vm-disk.ts";
 import { type ImageManifest, isContainerImage, minimumMemoryBytesOf } from "./image.ts";
 import { checkFitsTemplate, fillFromTemplate } from "./template.ts";
 
@@ -78,6 +79,7 @@ export function fitToImage(values: VmSpecValues, image: ImageManifest | undefine
     isContainerImage: image === undefined || isContainerImage(image),
     minimumMemoryBytes: image === undefined ? 0 : minimumMemoryBytesOf(image),
   });
+  for (const disk of spec.disks) requireMountableSize("disk", disk);
   return {
     spec,
     imageDigest: image?.digest ?? "",

@@ -1,4 +1,5 @@
 /** Additional disks of a VM's spec, and the volumes that it names. */
+import { formatSize } from "#base/quantity.ts";
 import { describe, invalid } from "../names.ts";
 import { parseChoice, parseSizeWithin } from "./vm-field-kinds.ts";
 
@@ -60,7 +61,10 @@ const DISK_NAME = /^[a-z][a-z0-9-]{0,19}$/;
 const TAKEN_NAMES: ReadonlySet<string> = new Set(["root", "cidata"]);
 /** The guest gets paths in a list of words, and through an option of QEMU. */
 const MOUNT_PATH = /^(?=.{1,200}$)(?:\/(?!\.\.?(?:\/|$))[\w.@+-]+)+$/;
-const SYSTEM_PATH = /^\/(?:(?:proc|sys|dev|run\/blixard|\.blixard)(?:\/|$)|run$)/;
+const SYSTEM_PATH =
+  /^\/(?:(?:proc|sys|dev|run\/blixard|\.blixard)(?:\/|$)|(?:run|etc(?:\/(?:hosts|hostname|resolv\.conf))?)$)/;
+/** On a smaller disk, the journal of ext4 would take much of the space, or be missing. Growth does not add one. */
+const MINIMUM_MOUNTED_BYTES = 64 * 1024 ** 2;
 const DISK_KINDS = ["ephemeral", "persistent"] as const satisfies readonly VmDisk["kind"][];
 
 /** @throws BlixardError INVALID_ARGUMENT */
@@ -121,6 +125,20 @@ function parseMountPath(value: unknown, field: string): string {
   }
   if (SYSTEM_PATH.test(path)) throw invalid(field, `the guest itself needs ${path}`, "Choose another path.");
   return path;
+}
+
+/** @throws BlixardError INVALID_ARGUMENT if it has a path, and is too small for a file system */
+export function requireMountableSize(
+  kind: "disk" | "volume",
+  { name, path, sizeBytes }: Pick<VmDisk, "name" | "path" | "sizeBytes">,
+): void {
+  if (path === undefined || sizeBytes >= MINIMUM_MOUNTED_BYTES) return;
+  const minimum = formatSize(MINIMUM_MOUNTED_BYTES);
+  throw invalid(
+    `spec.${kind}s`,
+    `${kind} ${name} has ${formatSize(sizeBytes)}, and needs at least ${minimum} to be mounted at ${path}`,
+    kind === "disk" ? "Make it larger." : `Make it larger: \`blixard volume update ${name} --size ${minimum}\`.`,
+  );
 }
 
 /** `NAME` or `NAME:/path`, as `parseVmVolumes` returns it. */

@@ -21,7 +21,8 @@ import { createDisk, diskFileName, replaceFile } from "./vm-disks.ts";
 const EXT_MAGIC = { offset: 1080, value: 0xef53 };
 /** The guest grows it to the size of its disk. Some hosts cannot have a larger file. */
 const MAXIMUM_FORMATTED_BYTES = 2 ** 40;
-const BYTES_PER_INODE = 16_384;
+/** Growth adds groups with as many inodes as the first ones have, so a partial group gets those of a whole one. */
+const BLOCK_GROUP = { bytes: 128 * 2 ** 20, inodes: 8192 };
 const TIMEOUT_MS = 10 * 60_000;
 
 const extents = z.array(
@@ -84,10 +85,11 @@ export async function formatIfBlank(
     await mkdir(folder, { mode: 0o700 });
     try {
       await writeFile(config, MKE2FS_CONFIG);
-      const size = `${Math.min(sizeBytes, MAXIMUM_FORMATTED_BYTES) / 1024}K`;
+      const bytes = Math.min(sizeBytes, MAXIMUM_FORMATTED_BYTES);
+      const inodes = Math.ceil(bytes / BLOCK_GROUP.bytes) * BLOCK_GROUP.inodes;
       await createDisk({ findQemuImg: () => findTool("qemu-img", tools), signal }, target, [], sizeBytes);
       if (user !== undefined) for (const path of [config, folder, target]) await chown(path, user.uid, user.gid);
-      await run("mkfs.ext4", ["-q", "-m", "0", "-i", String(BYTES_PER_INODE), "-L", name.slice(0, 16), raw, size]);
+      await run("mkfs.ext4", ["-q", "-m", "0", "-N", String(inodes), "-L", name.slice(0, 16), raw, `${bytes / 1024}K`]);
       await run("qemu-img", ["convert", "-n", "--target-is-zero", "-f", "raw", "-O", "qcow2", raw, target], [target]);
     } finally {
       await removeTree(folder);
