@@ -157,7 +157,7 @@ struct launch {
 
 // Like fork: returns true in the new process, whose standard descriptors belong to the new stream.
 bool fork_for_stream(uint32_t id, const struct launch *launch);
-// In such a process: ends it, and its stream with this error.
+// In such a process: ends it, and its stream with this error. Without a stream, it prints the error.
 _Noreturn void fail(long error, const char *step);
 // Returns the result of a system call, unless it is an error.
 long or_fail(long result, const char *step);
@@ -188,18 +188,25 @@ struct user become_user(const char *text);
 // Enters the root, the user and the directory of commands. Empty texts choose the defaults.
 void enter_guest(const char *user, const char *directory, bool is_outside);
 void run_command(uint32_t stream, char **words);
-// Executes a program on the PATH. If that fails, exits as a shell would. `busybox` may be empty.
-_Noreturn void become_program(char **arguments, char **environment, const char *busybox);
+// The words are variables, and then a program with its arguments. PATH and HOME have defaults, as in Docker.
+_Noreturn void enter_image(const char *root, const char *directory, const char *user, char **words);
 
 // --- files.c
 
 void serve_file(uint32_t stream, char **words);
 
+// --- hosts.c
+
+// Replaces the guest's own line in this /etc/hosts. An empty address stays as it was. The domain may be empty, and
+// applies only to a name without dots.
+bool write_own_name(int file, const char *name, const char *address, const char *domain);
+
 // --- mounts.c
 
 void report_figures(uint32_t stream, char **words);
 void freeze_file_systems(uint32_t stream, char **words);
-bool grow_file_system(const char *directory, const char *blocks);
+// If it fails, it writes the reason to the standard error.
+bool grow_file_system(const char *directory, const char *device);
 
 // --- renewal.c
 

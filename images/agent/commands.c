@@ -81,7 +81,8 @@ static long execute(const char *path, char **arguments, char **variables) {
   return error;
 }
 
-void become_program(char **arguments, char **variables, const char *busybox) {
+// Executes a program on the PATH. If that fails, exits as a shell would. `busybox` may be empty.
+static _Noreturn void become_program(char **arguments, char **variables, const char *busybox) {
   const char *name = arguments[0], *search_path = find_variable(variables, "PATH=");
   bool is_path = false;
   for (const char *at = name; *at != 0; at++) is_path |= *at == '/';
@@ -98,9 +99,24 @@ void become_program(char **arguments, char **variables, const char *busybox) {
   if (status == NOT_FOUND && !is_path && *name != 0 && *busybox != 0) sys(execve, busybox, arguments, variables);
 
   const char *why = status == NOT_FOUND ? ": the program or its interpreter was not found\n" : ": cannot be executed\n";
-  write_fully(2, name, length_of(name));
-  write_fully(2, why, length_of(why));
+  complain(WORDS(name, why));
   exit_with(status);
+}
+
+static bool is_assignment(const char *word) {
+  while (*word != 0 && *word != '=') word++;
+  return *word == '=';
+}
+
+void enter_image(const char *root, const char *directory, const char *user, char **words) {
+  char home[PATH_MAX];
+  sys(close, REPORT_FILE);
+  or_fail(sys(chroot, root), "root");
+  or_fail(sys(chdir, directory), "working directory");
+  set_variable(DEFAULT_PATH);
+  set_variable(JOIN(home, "HOME=", become_user(user).home));
+  for (; words[1] != NULL && is_assignment(*words); words++) set_variable(*words);
+  become_program(words, environment, "");
 }
 
 // The account of a service has a shell that only refuses the login, so containers get the usual one.

@@ -105,8 +105,26 @@ void freeze_file_systems(uint32_t stream, char **words) {
   exit_with(!is_in_time);
 }
 
-bool grow_file_system(const char *directory, const char *blocks) {
-  long count;
-  return parse_number(blocks, LONG_MAX, &count) &&
-         sys(ioctl, open_file(directory, O_RDONLY), EXT4_IOC_RESIZE_FS, &count) == 0;
+// The kernel also refuses a damaged file system that has its size already, and statfs does not show that size.
+// Source of the offsets: the kernel's documentation of ext4.
+static uint64_t read_block_count(int device) {
+  uint32_t superblock[256];
+  sys(pread64, device, superblock, sizeof superblock, 1024);
+  return (uint64_t)superblock[0x150 / 4] << 32 | superblock[0x4 / 4];
+}
+
+static long grow(int directory, int device) {
+  struct statfs space;
+  long bytes = sys(lseek, device, 0, SEEK_END), result = bytes < 0 ? bytes : sys(fstatfs, directory, &space);
+  if (result < 0) return result;
+  uint64_t count = bytes / space.f_bsize;
+  return count <= read_block_count(device) ? 0 : sys(ioctl, directory, EXT4_IOC_RESIZE_FS, &count);
+}
+
+bool grow_file_system(const char *directory, const char *device) {
+  long result = grow(open_file(directory, O_RDONLY), open_file(device, O_RDONLY));
+  if (result == -EPERM) complain(WORDS("it has errors, which e2fsck must repair\n"));
+  else if (result == -EROFS) complain(WORDS("it is read-only\n"));
+  else if (result != 0) complain(WORDS("the kernel reports error ", decimal(-result).text, ", and dmesg may say why\n"));
+  return result == 0;
 }

@@ -98,7 +98,8 @@ static void detach(int *files, int count) {
 void fail(long error, const char *step) {
   struct failure failure = {.error = error};
   JOIN(failure.step, step);
-  sys(write, REPORT_FILE, &failure, sizeof failure);
+  if (sys(write, REPORT_FILE, &failure, sizeof failure) == -EBADF)
+    complain(WORDS("the program's ", step, error == -ENOENT ? " does not exist\n" : " cannot be used\n"));
   exit_with(1);
 }
 

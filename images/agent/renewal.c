@@ -33,7 +33,7 @@ static bool is_frozen;
 static int freezers[MAXIMUM_GROUPS];
 static size_t freezer_count;
 static struct {
-  int random, socket, boot_id, machine_id, image_machine_id, image_hosts, resolver;
+  int random, socket, boot_id, machine_id, image_machine_id, image_hostname, hosts, resolver;
 } files;
 static struct ifreq interface;
 static long dhcp_client;
@@ -117,7 +117,8 @@ static void open_files(void) {
   files.boot_id = open_boot_id();
   files.machine_id = open_file(MACHINE_ID, O_WRONLY);
   files.image_machine_id = has_image ? open_file(JOIN(path, settings.root, MACHINE_ID), O_WRONLY) : -1;
-  files.image_hosts = has_image ? open_file(JOIN(path, settings.root, "/etc/hosts"), O_RDWR) : -1;
+  files.image_hostname = has_image ? open_file(JOIN(path, settings.root, "/etc/hostname"), O_WRONLY) : -1;
+  files.hosts = open_file(JOIN(path, settings.root, "/etc/hosts"), O_RDWR);
   files.resolver = equal(settings.renewal, "dhcp") ? open_file("/etc/resolv.conf", O_WRONLY) : -1;
   find_interface();
   dhcp_client = 0;
@@ -155,8 +156,8 @@ static void let_programs_run(uint32_t stream) {
   else send_error(stream, -EIO, "thaw");
   flush_port();
   is_frozen = false;
-  int *all[] = {&files.random,           &files.socket,      &files.boot_id, &files.machine_id,
-                &files.image_machine_id, &files.image_hosts, &files.resolver};
+  int *all[] = {&files.random,           &files.socket,         &files.boot_id, &files.machine_id,
+                &files.image_machine_id, &files.image_hostname, &files.hosts,   &files.resolver};
   for (size_t index = 0; index < COUNT_OF(all); index++) close_file(all[index]);
   set_urgent(false);
 }
@@ -172,11 +173,10 @@ void thaw_programs(uint32_t stream, char **) {
 // --- In another guest
 
 // Changes the file in place, because it may be mounted elsewhere.
-static bool replace_from(int file, long offset, const char *const *parts) {
+static bool replace_text(int file, const char *const *parts) {
   char text[512];
   long length = length_of(join(text, sizeof text, parts));
-  return length > 0 && sys(pwrite64, file, text, length, offset) == length &&
-         sys(ftruncate, file, offset + length) == 0;
+  return length > 0 && sys(pwrite64, file, text, length, 0) == length && sys(ftruncate, file, length) == 0;
 }
 
 // Writing to /dev/urandom is not enough: the kernel would use the new entropy only at its next reseeding.
@@ -191,22 +191,13 @@ static bool reseed(const char *seed) {
          sys(ioctl, files.random, RNDRESEEDCRNG) == 0;
 }
 
-// Programs look up their own name. images/demo/container has written it to the last line of the image's list.
-static void set_name_in_hosts(const char *hostname) {
-  char text[1024];
-  long end = sys(pread64, files.image_hosts, text, sizeof text, 0) - 1, start = end;
-  if (end <= 0 || end == sizeof text - 1 || text[end] != '\n') return;
-  while (start > 0 && text[start - 1] != '\n') start--;
-  const char *name = after(text + start, "127.0.1.1 ");
-  if (name != NULL) replace_from(files.image_hosts, name - text, WORDS(hostname, "\n"));
-}
-
 static bool set_names(const struct identity *identity) {
   // Not every guest has these files.
-  if (files.machine_id >= 0) replace_from(files.machine_id, 0, WORDS(identity->machine_id, "\n"));
-  if (files.image_machine_id >= 0) replace_from(files.image_machine_id, 0, WORDS(identity->machine_id, "\n"));
-  if (files.image_hosts >= 0) set_name_in_hosts(identity->hostname);
-  return replace_from(files.boot_id, 0, WORDS(identity->boot_id, "\n")) &&
+  if (files.machine_id >= 0) replace_text(files.machine_id, WORDS(identity->machine_id, "\n"));
+  if (files.image_machine_id >= 0) replace_text(files.image_machine_id, WORDS(identity->machine_id, "\n"));
+  if (files.image_hostname >= 0) replace_text(files.image_hostname, WORDS(identity->hostname, "\n"));
+  if (files.hosts >= 0) write_own_name(files.hosts, identity->hostname, identity->address, identity->domain);
+  return replace_text(files.boot_id, WORDS(identity->boot_id, "\n")) &&
          sys(sethostname, identity->hostname, length_of(identity->hostname)) == 0;
 }
 
@@ -242,7 +233,7 @@ static bool set_lease(const struct identity *lease) {
     return false;
   long result = sys(ioctl, files.socket, SIOCADDRT, &route);
   return (result == 0 || result == -EEXIST) &&
-         replace_from(files.resolver, 0, WORDS("nameserver ", lease->gateway, "\nsearch ", lease->domain, "\n"));
+         replace_text(files.resolver, WORDS("nameserver ", lease->gateway, "\nsearch ", lease->domain, "\n"));
 }
 
 // Returns the step that has failed, or NULL.

@@ -161,6 +161,10 @@ long write_fully(int file, const void *source, size_t size) {
   return 0;
 }
 
+void complain(const char *const *parts) {
+  for (; *parts != NULL; parts++) write_fully(2, *parts, length_of(*parts));
+}
+
 size_t (read_text)(const char *path, char *target, size_t size) {
   int file = open_file(path, O_RDONLY);
   long length = file < 0 ? 0 : read_fully(file, target, size - 1);

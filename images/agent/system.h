@@ -64,6 +64,8 @@ void close_file(int *file);
 long read_fully(int file, void *target, size_t size);
 // Returns 0, or a negative error.
 long write_fully(int file, const void *source, size_t size);
+// Writes the texts to the standard error.
+void complain(const char *const *parts);
 // Reads the beginning of a file as text. Returns its length; 0 if the file cannot be read.
 size_t read_text(const char *path, char *target, size_t size);
 // The first line of a file, without its line break.

@@ -2,6 +2,8 @@
 
 #include "agent.h"
 
+#include <sys/stat.h>
+
 enum { MAXIMUM_LIST_BYTES = 8 * 1024 * 1024, MAXIMUM_GROUPS = 256, LAST_ID = UINT32_MAX - 1L };
 
 // A missing file is an empty list.
@@ -37,10 +39,11 @@ static bool is_member(char *members, const char *name) {
   return false;
 }
 
-// Sets the user's group to the wanted one, unless that is empty. Returns the number of groups that list the user.
+// Sets the user's group to the wanted one, unless that is empty. Returns the number of its groups: that one, and those
+// that list the user. With a wanted group, the OCI image specification leaves these out.
 static size_t find_groups(struct user *user, const char *wanted, uint32_t groups[static MAXIMUM_GROUPS]) {
   bool is_found = *wanted == 0 || parse_number(wanted, LAST_ID, &user->group);
-  size_t count = 0;
+  size_t count = 1;
   for (char *lines = load("/etc/group"); lines != NULL;) {
     char *fields = split(&lines, '\n'), *name = split(&fields, ':');
     long id;
@@ -50,10 +53,16 @@ static size_t find_groups(struct user *user, const char *wanted, uint32_t groups
       user->group = id;
       is_found = true;
     }
-    if (count < MAXIMUM_GROUPS && is_member(fields, user->name)) groups[count++] = id;
+    if (*wanted == 0 && id != user->group && count < MAXIMUM_GROUPS && is_member(fields, user->name)) groups[count++] = id;
   }
   if (!is_found) fail(-ENOENT, "group");
+  groups[0] = user->group;
   return count;
+}
+
+static bool is_null_device(int file) {
+  struct stat status;
+  return sys(fstat, file, &status) == 0 && S_ISCHR(status.st_mode) && status.st_rdev == (1 << 8 | 3);
 }
 
 struct user become_user(const char *text) {
@@ -65,7 +74,8 @@ struct user become_user(const char *text) {
   // An agent without privileges can only stay who it is.
   if (user.id != 0 && user.id == sys(getuid)) return user;
   // Programs open them again, as /dev/stdout or as their terminal.
-  for (int file = 0; file < REPORT_FILE && user.id != 0; file++) sys(fchown, file, user.id, user.group);
+  for (int file = 0; file < REPORT_FILE && user.id != 0; file++)
+    if (!is_null_device(file)) sys(fchown, file, user.id, user.group);
   or_fail(sys(setgroups, count, groups), "user");
   or_fail(sys(setgid, user.group), "user");
   or_fail(sys(setuid, user.id), "user");

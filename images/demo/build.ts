@@ -63,6 +63,8 @@ const GUEST_FILES = [
   { source: "container", path: "bin/container" },
   { source: "disks", path: "bin/blixard-disks" },
   { source: "enter-container", path: "bin/enter-container" },
+  { source: "mounts", path: "bin/mounts" },
+  { source: "own-name", path: "bin/own-name" },
   { source: "ssh-session", path: "bin/ssh-session" },
   { source: "telemetry", path: "bin/telemetry" },
   { source: "index.cgi", path: "www/cgi-bin/index.cgi" },

@@ -4,6 +4,7 @@ import { open, readlink, type FileHandle } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
+import { isCompressed } from "#model/vm/cloud-init.ts";
 
 /** Maximum size of a configuration file. */
 export const MAXIMUM_CONFIG_BYTES = 1024 * 1024;
@@ -85,13 +86,27 @@ async function readWhenReady(
  * @throws Error with the reason
  */
 export function readSubstitute(path: string): string {
-  return readRegularFile(path, MAXIMUM_SUBSTITUTE_BYTES).replace(/\r?\n$/, "");
+  return textOf(readRegularFile(path, MAXIMUM_SUBSTITUTE_BYTES));
+}
+
+/** Like `readSubstitute`, but returns a file with gzip in base64, as the API takes compressed user data. */
+export function readSubstituteOrGzip(path: string): string {
+  return textOrGzipOf(readRegularFile(path, MAXIMUM_SUBSTITUTE_BYTES));
+}
+
+function textOf(bytes: Buffer): string {
+  return new TextDecoder("utf-8", { fatal: true }).decode(bytes).replace(/\r?\n$/, "");
+}
+
+function textOrGzipOf(bytes: Buffer): string {
+  const base64 = bytes.toString("base64");
+  return isCompressed(base64) ? base64 : textOf(bytes);
 }
 
 /** Returns why a file cannot contain certificates or keys. Undefined if it can. */
 export function pemProblem(path: string): string | undefined {
   try {
-    return readRegularFile(path, MAXIMUM_CONFIG_BYTES).includes("-----BEGIN ")
+    return textOf(readRegularFile(path, MAXIMUM_CONFIG_BYTES)).includes("-----BEGIN ")
       ? undefined
       : `${path} holds neither certificates nor keys in PEM`;
   } catch (error) {
@@ -102,12 +117,12 @@ export function pemProblem(path: string): string | undefined {
 
 /**
  * Reads a file, a pipe or the standard input (`-`) of at most 64 KiB, without the final newline. Blocks the process until
- * everything is written, so it is for commands only.
+ * everything is written, so it is for commands only. It returns gzip in base64.
  * @throws Error with the reason
  */
 export function readInput(path: string): string {
   const descriptor = path === "-" ? openStandardInput() : openSync(path, constants.O_RDONLY);
-  return readDescriptor(descriptor, MAXIMUM_SUBSTITUTE_BYTES).replace(/\r?\n$/, "");
+  return textOrGzipOf(readDescriptor(descriptor, MAXIMUM_SUBSTITUTE_BYTES));
 }
 
 /** Opened again, because others may have made it non-blocking. */
@@ -122,7 +137,7 @@ function openStandardInput(): number {
 }
 
 /** @throws Error with the reason */
-function readRegularFile(path: string, maximumBytes: number): string {
+function readRegularFile(path: string, maximumBytes: number): Buffer {
   const descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   if (fstatSync(descriptor).isFile()) return readDescriptor(descriptor, maximumBytes);
   closeSync(descriptor);
@@ -130,14 +145,14 @@ function readRegularFile(path: string, maximumBytes: number): string {
 }
 
 /** Closes it, too. @throws Error with the reason */
-function readDescriptor(descriptor: number, maximumBytes: number): string {
+function readDescriptor(descriptor: number, maximumBytes: number): Buffer {
   try {
     const buffer = Buffer.alloc(maximumBytes + 1);
     let length = 0;
     for (let bytesRead = -1; bytesRead !== 0 && length < buffer.length; length += bytesRead)
       bytesRead = readSync(descriptor, buffer, length, buffer.length - length, null);
     if (length > maximumBytes) throw new Error(`it is larger than ${maximumBytes / 1024} KiB`);
-    return new TextDecoder("utf-8", { fatal: true }).decode(buffer.subarray(0, length));
+    return buffer.subarray(0, length);
   } finally {
     closeSync(descriptor);
   }

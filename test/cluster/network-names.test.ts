@@ -8,11 +8,12 @@ import { importDemoImage } from "#test/support/demo-image.ts";
 import { createNetworkLab } from "#test/support/network-lab.ts";
 import { TestNode } from "#test/support/test-node.ts";
 
-/** Prints the guest's MTU, its address, the address of its own name, and whether `db` answers by both of its names. */
+/** Prints the guest's MTU, its address, the address and the full form of its own name, and whether `db` answers by both of its names. */
 const QUESTIONS = String.raw`
 cat /sys/class/net/eth0/mtu
 ip -4 -o address show dev eth0 | grep -o 'inet [0-9.]*' | cut -c6-
 hostname -i
+hostname -f
 for name in db db.shop.internal; do nc $name 80 -e true && echo found; done
 `;
 
@@ -32,13 +33,30 @@ test("the demo guest, a container image and a clone have their own address, the 
   ]);
   await node.json(["template", "create", "ready", "--image", "app", "--network", "shop"]);
   await create("clone", "--template", "ready");
+  // The first has the name of another VM, and the second that of a service.
+  await node.json(["service", "create", "queue", "--network", "shop", "--select", "app=queue", "--port", "80"]);
+  await create("twin", "--image", "app", "--network", "shop", "--hostname", "app");
+  await create("rabbit", "--image", "demo", "--network", "shop", "--hostname", "queue");
+  await create("mail", "--template", "ready", "--hostname", "mx.example.com");
+  const fullNames = {
+    db: "db.shop.internal",
+    app: "app.shop.internal",
+    clone: "clone.shop.internal",
+    twin: "app.shop.internal",
+    rabbit: "queue.shop.internal",
+    mail: "mx.example.com",
+  };
 
   const addresses = new Set<string | undefined>();
-  for (const name of ["db", "app", "clone"]) {
+  for (const [name, fullName] of Object.entries(fullNames)) {
     const { stdout, stderr } = await node.cli(["vm", "exec", name, "--", "sh", "-c", QUESTIONS]);
     const [mtu, address, ...rest] = stdout.trim().split("\n");
-    assert.deepEqual([mtu, ...rest], ["1390", address, "found", "found"], `${name}: ${stderr}`);
+    assert.deepEqual([mtu, ...rest], ["1390", address, fullName, "found", "found"], `${name}: ${stderr}`);
     addresses.add(address);
   }
-  assert.equal(addresses.size, 3);
+  assert.equal(addresses.size, 6);
+  assert.equal(
+    (await node.cli(["vm", "exec", "mail", "--", "sh", "-c", "cat /etc/hostname"])).stdout,
+    "mx.example.com\n",
+  );
 });

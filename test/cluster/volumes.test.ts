@@ -37,7 +37,7 @@ async function setUp(cluster: TestCluster) {
 test("a VM keeps its copy while volumes come, grow and go, and fails over with all of them", (context) =>
   withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
     const { run, inGuest, create, statusOf, getVm, crash } = await setUp(cluster);
-    for (const name of ["data", "logs", "late"]) await run(`volume create ${name} --size 32MiB --copies 2`);
+    for (const name of ["data", "logs", "late"]) await run(`volume create ${name} --size 64MiB --copies 2`);
     await create("--volume data:/data");
     await waitFor("both copies", async () => (await statusOf("data"))?.hasAllCopies);
     const { diskCopy, status: before } = await getVm();
@@ -54,11 +54,11 @@ test("a VM keeps its copy while volumes come, grow and go, and fails over with a
     await inGuest("echo second >>/logs/file; sync");
     await whileProtected("volume detach logs --wait");
     await whileProtected("volume attach logs:/logs app --wait");
-    await whileProtected("vm update app --disk name=own,size=16MiB,persistent,path=/own");
+    await whileProtected("vm update app --disk name=own,size=64MiB,persistent,path=/own");
     await waitFor("the disk", async () => (await getVm()).volumesSettled);
     await whileProtected("vm stop app --wait");
     await whileProtected("volume attach late:/late app --wait");
-    await whileProtected("volume update data --size 64MiB");
+    await whileProtected("volume update data --size 96MiB");
     await whileProtected("vm start app --wait");
     await inGuest("echo third | tee -a /logs/file /late/file /data/file /own/file; sync");
     assert.deepEqual((await getVm()).diskCopy, diskCopy);
@@ -80,8 +80,8 @@ test("a VM keeps its copy while volumes come, grow and go, and fails over with a
 test("volumes keep their data through growth, a suspension, a move, a snapshot, a new image, another VM and the loss of a node", (context) =>
   withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
     const { cli, run, inGuest, create, statusOf, crash } = await setUp(cluster);
-    await run("volume create data --size 32MiB --copies 2");
-    for (const name of ["logs", "raw"]) await run(`volume create ${name} --size 32MiB`);
+    await run("volume create data --size 64MiB --copies 2");
+    for (const name of ["logs", "raw"]) await run(`volume create ${name} --size 64MiB`);
     const untilProtected = () => waitFor("both copies", async () => (await statusOf("data"))?.hasAllCopies);
 
     await create("--volume data:/srv/data --volume raw");
@@ -104,7 +104,7 @@ test("volumes keep their data through growth, a suspension, a move, a snapshot, 
     await untilProtected();
     await run("vm migrate app --wait");
     assert.equal(await inGuest("cat /srv/data/file /srv/data/logs/file"), "precious\nnoted\n");
-    assert.match((await cli("volume detach data --wait")).stderr, /a program in the guest uses \/srv\/data/);
+    assert.match((await cli("volume detach data --wait")).stderr, /logs at \/srv\/data\/logs is inside \/srv\/data/);
     await run("volume attach data:/srv/data app --wait");
 
     // It is still on the first node.

@@ -73,9 +73,6 @@ describe("a guest that continues from a template", () => {
     const withDisk = { ...image, disk: { path, format: "raw", firmware: "bios" } } as const;
     const request = launchRequest(withDisk, guestSpec);
     const source = await launchReady(request);
-    // As in a guest with a container image.
-    const hosts = "/container/etc/hosts";
-    await runInGuest(runtime, source, `mkdir -p /container/etc; echo "127.0.1.1 $(hostname)" >${hosts}`);
     // The disk stays open, because the kernel writes everything when it is closed.
     await runInGuest(runtime, source, "exec 5<>/dev/vda; echo written >&5");
     template = await saveTemplate(scene, runtime, source.vmId, { image: withDisk, spec: request.spec });
@@ -99,7 +96,7 @@ describe("a guest that continues from a template", () => {
       "cat /sys/class/net/eth0/address",
       "hostname",
       "cat /sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard/name/raw",
-      `cut -d " " -f 2 ${hosts}`,
+      "hostname -f || echo unknown",
     ];
     const ask = `echo; ${questions.map((question) => `echo answer=$(${question})`).join("; ")}`;
     const clones = await Promise.all(

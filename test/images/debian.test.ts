@@ -6,6 +6,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
+import { gzipSync } from "node:zlib";
 import { createNetworkLab } from "#test/support/network-lab.ts";
 import { makeSshKey } from "#test/support/ssh-guest.ts";
 import { TestNode } from "#test/support/test-node.ts";
@@ -48,7 +49,7 @@ async function createVm(
     const { stdout } = await node.cli(["vm", "logs", "web", "--tail", "50"]);
     throw new Error(`the guest did not boot:\n${stdout}`, { cause });
   });
-  assert.equal(vm.status.readiness, "READINESS_SOURCE_SSH");
+  assert.equal(vm.status.readiness, `READINESS_SOURCE_${options.includes("--guest-agent") ? "GUEST" : "SSH"}`);
   const run = (script: string): Promise<string> => runIn(node, "web", keyPath, script);
   return { keyPath, run };
 }
@@ -193,14 +194,36 @@ test("VMs of a template of a running Debian have their own names and keys", asyn
   assert.match(trace.stdout, /continues from a saved state, instead of a boot of/);
 });
 
-test("Debian in a private network has its address and the MTU, and finds VMs by their short names", async () => {
+test("Debian in a private network has its address, its own name and the MTU, and finds VMs by their short names", async () => {
   await using lab = await createNetworkLab();
   await using node = await TestNode.start({ prefix: ["nsenter", `--net=${(await lab.addMachine(1)).path}`] });
   await importSystem(node, await buildDebianImage("bookworm"));
   await node.json(["network", "create", "shop"]);
-  const guest = await createVm(node, "debian", [], "shop");
+  // Debian's cloud images have this setting.
+  const userData = join(node.directory, "user-data.gz");
+  await writeFile(userData, gzipSync("#cloud-config\nmanage_etc_hosts: true\n"));
+  const options = ["--hostname", "mx.example.com", "--user-data", userData, "--guest-agent", "yes"];
+  const guest = await createVm(node, "debian", options, "shop");
+  await guest.run("grep manage_etc_hosts /etc/hosts");
+  const ownName = "hostname -I; hostname -i; hostname -f";
+  assert.match(await guest.run(ownName), /^([\d.]+) \n\1\nmx\.example\.com\n$/);
   // Its own name is also in /etc/hosts, so it asks for a service.
   await node.json(["service", "create", "db", "--network", "shop", "--select", "app=db", "--port", "5432"]);
   const questions = "cat /sys/class/net/e*/mtu; for name in db db.shop.internal; do getent hosts $name; done";
   assert.match(await guest.run(questions), /^1390\n([\d.]+) +db\.shop\.internal\n\1 +db\.shop\.internal\n$/);
+
+  await node.json(["template", "create", "ready", "--vm", "web"]);
+  await node.json(["vm", "create", "clone", "--template", "ready", "--hostname", "db", "--wait"]);
+  await waitFor("the lease of the clone", async () => {
+    const [address, resolved] = (await runIn(node, "clone", guest.keyPath, ownName)).split(/\s+/);
+    return address === resolved;
+  });
+  assert.match(await runIn(node, "clone", guest.keyPath, ownName), /^([\d.]+) \n\1\ndb\.shop\.internal\n$/);
+
+  await node.json(["volume", "create", "data", "--size", "64MiB"]);
+  await node.json(["volume", "attach", "data", "web", "--wait"]);
+  await guest.run(`sudo sh -ec 'udevadm wait ${DATA_DEVICE}; mkfs.ext4 ${DATA_DEVICE}; mount ${DATA_DEVICE} /mnt'`);
+  assert.match((await node.cli(["volume", "detach", "data", "--wait"])).stderr, /the guest has mounted it/);
+  await guest.run("sudo umount /mnt");
+  await waitFor("the detach", async () => (await node.cli(["volume", "detach", "data", "--wait"])).exitCode === 0);
 });

@@ -309,7 +309,7 @@ test("a container image is converted to a disk with its files, user, directory, 
   assert.match(await look("stat /outside"), /Fast link dest: "\/etc"/);
   assert.match(await look("stat /bin/su"), /Mode: +04755/);
   const program = await look("cat /.blixard/program");
-  assert.match(program, /^user=1000:1000 /);
+  assert.match(program, /^user=web /);
   assert.match(program, /^enter_image\(\) \{ enter_container \/srv .*'GREETING=it'\\''s me'/m);
   assert.match(program, /^image_program\(\) .* set -- -c id; enter sh "\$@"; \}$/m);
   assert.deepEqual(await readdir(join(directory, "images", "temporary")), []);

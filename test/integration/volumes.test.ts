@@ -52,12 +52,30 @@ test("bad input gets an error that says what to do", async (context) => {
   await refuse("volume create a-name-that-is-much-too-long --size 1GiB", /1 to 20 lower-case/);
   await refuse("vm create other --image app --volume missing", /there is no volume missing/);
   await refuse("vm create other --image v1 --volume data:/data", /not a container image/);
-  await refuse("vm create other --image app --volume data:/proc/x", /the guest itself needs/);
+  for (const path of ["/proc/x", "/etc/", "/etc/hosts"])
+    await refuse(`vm create other --image app --volume data:${path}`, /the guest itself needs/);
+  await refuse("vm create other --image app --shm-size 1GiB", /part of the VM's 256MiB of memory/);
+  await refuse("vm create other --image v1 --shm-size 64MiB", /not a container image/);
   await refuse("vm create other --image app --volume data:/a/../b", /is not a path for a disk/);
   await refuse("vm create other --image app --volume data --disk name=data,size=1GiB", /a disk named "data", too/);
   await refuse("vm update db --on-node-loss restart", /only starts where its data is/);
   await run("volume detach data");
   await run("vm create other --image app --volume data");
+});
+
+test("a disk or a volume with a path has at least 64 MiB", async (context) => {
+  const { run, refuse, diff, apply } = await createScene(context);
+  const tooSmall = /small has 63MiB, and needs at least 64MiB/;
+  await refuse("vm create db --image app --disk name=small,size=63MiB,path=/data", tooSmall);
+  const file = (size: string) =>
+    `[[volume]]\nname = "small"\nsize = "${size}"\n${vmTable("db", 'volumes = ["small:/data"]')}`;
+  assert.match((await diff(file("63MiB"))).errors, tooSmall);
+  await run("volume create small --size 63MiB");
+  await refuse("vm create db --image app --volume small:/data", tooSmall);
+  await run("vm create db --image app");
+  await refuse("volume attach small:/data db", /volume update small --size 64MiB/);
+  await refuse("vm update db --disk name=small,size=63MiB,path=/data", tooSmall);
+  assert.equal((await apply(file("64MiB"))).errors, "");
 });
 
 test("of two VMs that want a volume at the same moment, one gets it", async (context) => {

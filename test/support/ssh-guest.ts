@@ -19,6 +19,7 @@ const PROGRAMS = ["usr/sbin/sshd", "usr/lib/openssh/sftp-server", "usr/sbin/qemu
 
 /** Replaces the agent of the demo image. */
 const FIRST_BOOT = String.raw`#!/bin/sh
+[ "$1" = serve ] || exit 0
 for module in cdrom isofs; do insmod "/lib/$module.ko"; done
 mkdir -p /seed /dev/pts /home/ada/.ssh
 mount -t devpts devpts /dev/pts

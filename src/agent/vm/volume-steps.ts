@@ -76,7 +76,8 @@ async function followDisk(
     const why = [causeChain(failure).join(": "), failure.hint].filter(Boolean).join(". ");
     // The next attempt needs no guest, or has a new one.
     const passes = isPassing(failure) || failure instanceof GuestEndedError;
-    const problem = `it cannot be ${isLeaving(disk) ? "detached" : "attached"}${passes ? " yet" : ""}: ${why}`;
+    const what = `it cannot be ${isLeaving(disk) ? "detached" : "attached"}${passes ? " yet" : ""}`;
+    const problem = failure.code === "DISK_NOT_GROWN" ? why : `${what}: ${why}`;
     return { isDone, isPassing: passes, problem: problem.slice(0, MAXIMUM_PROBLEM_LENGTH) };
   }
 }

@@ -8,7 +8,7 @@ import type { Environment } from "#config/paths.ts";
 import { ConfigError, formatProblem, type Place, type Problem } from "#config/problem.ts";
 import { readTable } from "#config/read-section.ts";
 import { optional, type SectionKeys } from "#config/schema-types.ts";
-import { readSubstitute, readTextFile } from "#config/text-files.ts";
+import { readSubstituteOrGzip, readTextFile } from "#config/text-files.ts";
 import { parseTomlDocument, type Position, type TomlNode, type TomlTable } from "#config/toml-document.ts";
 import { isSecretReference } from "#model/applied.ts";
 import type { CommandContext } from "../context.ts";
@@ -86,7 +86,7 @@ export function parseFile(file: string, text: string, environment: Environment):
   const document = parseTomlDocument(file, text);
   const problems = [...document.problems];
   const baseDirectory = dirname(resolve(file));
-  const reading = { file, baseDirectory, environment, readSubstitute, subject: "", problems };
+  const reading = { file, baseDirectory, environment, readSubstitute: readSubstituteOrGzip, subject: "", problems };
   const read = (node: TomlTable, keys: SectionKeys, where: string): TableValues => {
     const values = readTable(node, keys, { ...reading, where, warnings: [] });
     return Object.fromEntries(values.entries().map(([key, { value }]) => [key, value]));

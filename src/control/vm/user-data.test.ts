@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { gzipSync } from "node:zlib";
 import { BlixardError } from "#base/errors.ts";
 import { checkUserData } from "./user-data.ts";
 
@@ -12,6 +13,17 @@ function refusalOf(userData: string): string {
     return error.message;
   }
 }
+
+it("user data with gzip is checked like its text, and has a limit", () => {
+  const compress = (text: string): string => gzipSync(text).toString("base64");
+  const longest = "#!/bin/sh\n".padEnd(256 * 1024, "#");
+  assert.equal(refusalOf(compress(longest)), "");
+  assert.match(refusalOf(compress(`${longest}#`)), /more than 256 KiB/);
+  assert.match(refusalOf(compress(longest).slice(0, -12)), /cannot be decompressed/);
+  assert.match(refusalOf(compress("#cloud-config\na: [")), /is not valid YAML/);
+  assert.match(refusalOf(compress("packages: []")), /would ignore/);
+  assert.match(refusalOf(compress("#!\0")), /is not text/);
+});
 
 describe("user data with broken YAML", () => {
   it("is refused with its line number", () => {

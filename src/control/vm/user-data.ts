@@ -2,9 +2,12 @@
  * Checks that cloud-init can parse YAML in user data. Otherwise, the guest would boot without the user's settings, and
  * report it only in a log that nobody can reach without them.
  */
+import { isUtf8 } from "node:buffer";
+import { gunzipSync } from "node:zlib";
 import { type Document, isAlias, isMap, isSeq, Lexer, LineCounter, parseDocument, visit, type YAMLError } from "yaml";
+import { messageOf } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
-import { markerOf } from "#model/vm/cloud-init.ts";
+import { isCompressed, markerOf, MAXIMUM_UNPACKED_USER_DATA_BYTES, parsePlainUserData } from "#model/vm/cloud-init.ts";
 
 /** Parsing takes a few microseconds for each. Texts of any length, such as scripts, count as one. */
 const MAXIMUM_TOKENS = 5_000;
@@ -13,7 +16,8 @@ const MAXIMUM_TOKENS = 5_000;
  * Accepts text whose check would block the node for long; cloud-init checks it in the guest.
  * @throws BlixardError INVALID_ARGUMENT with the line
  */
-export function checkUserData(userData: string, field = "spec.userData"): void {
+export function checkUserData(given: string, field = "spec.userData"): void {
+  const userData = isCompressed(given) ? parsePlainUserData(decompress(given, field), field) : given;
   const marker = markerOf(userData);
   if (marker !== "#cloud-config" && marker !== "#cloud-config-archive") return;
   if (new Lexer().lex(userData).drop(MAXIMUM_TOKENS).next().done !== true) return;
@@ -68,4 +72,17 @@ function findUnknownName(document: Document): { readonly offset: number; readonl
 function withoutText(message: string): string {
   if (message.includes("call stack")) return "it is nested too deeply";
   return message.replace(/(?<=\w): .*|(?<=escape sequence) .*/s, "").replaceAll(/(["'`]).*\1/g, "…");
+}
+
+function decompress(base64: string, field: string): string {
+  try {
+    const bytes = gunzipSync(Buffer.from(base64, "base64"), { maxOutputLength: MAXIMUM_UNPACKED_USER_DATA_BYTES });
+    if (isUtf8(bytes) && !bytes.includes(0)) return bytes.toString();
+  } catch (error) {
+    if (!(error instanceof RangeError))
+      throw invalid(field, `the user data cannot be decompressed: ${messageOf(error)}`, "Compress it again with gzip.");
+    const problem = `the user data has more than ${MAXIMUM_UNPACKED_USER_DATA_BYTES / 1024} KiB when it is decompressed`;
+    throw invalid(field, problem, "Let the guest download the rest.");
+  }
+  throw invalid(field, "the decompressed user data is not text", "Compress one file in UTF-8, not an archive.");
 }

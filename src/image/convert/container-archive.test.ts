@@ -115,6 +115,6 @@ test("no value of any type in the documents of an archive causes an internal err
   await assertWrongTypesRefused({ os: "linux", architecture: "amd64", config }, "IMAGE_INVALID", (json) => {
     const image = parseOciJson(ociConfigSchema, json, "config");
     requireOciPlatform(image);
-    planProgram({ args: ["sh", "-c"] }, image);
+    planProgram(image);
   });
 });

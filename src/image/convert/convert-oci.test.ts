@@ -16,8 +16,8 @@ test("the disk of a large container image is not larger than the tools may write
 });
 
 test("the program of a container image gets its volumes and its stop signal", () => {
-  const process = { args: ["/app"], cwd: "/srv" };
-  const program = planProgram(process, { config: { StopSignal: "SIGQUIT", Volumes: { "/it's": {}, "/data": {} } } });
+  const app = { Cmd: ["/app"], WorkingDir: "/srv" };
+  const program = planProgram({ config: { ...app, StopSignal: "SIGQUIT", Volumes: { "/it's": {}, "/data": {} } } });
   assert.match(program, /stop_signal=3$/m);
   assert.match(program, / mkdir -p \/srv '\/it'\\''s' \/data; \}$/m);
   for (const [signal, expected] of [
@@ -27,20 +27,20 @@ test("the program of a container image gets its volumes and its stop signal", ()
     ["9", "9"],
     ["SIGRTMIN+3", "37"],
   ]) {
-    assert.match(planProgram(process, { config: { StopSignal: signal } }), new RegExp(`stop_signal=${expected}$`, "m"));
+    assert.match(planProgram({ config: { ...app, StopSignal: signal } }), new RegExp(`stop_signal=${expected}$`, "m"));
   }
   for (const StopSignal of ["$(reboot)", "SIGFOO", "0", "65"]) {
-    assert.throws(() => planProgram(process, { config: { StopSignal } }), /unknown stop signal/);
+    assert.throws(() => planProgram({ config: { ...app, StopSignal } }), /unknown stop signal/);
   }
-  const whole = { args: ["/run.sh", "serve", "all files"], env: ["A=it's"], cwd: "/srv" };
-  const lines = planProgram(whole, { config: { Entrypoint: ["/run.sh"] } }).split("\n");
-  assert.equal(lines[2], String.raw`enter_image() { enter_container /srv HOME=/ 'A=it'\''s' "$@"; }`);
+  const whole = { Entrypoint: ["/run.sh"], Cmd: ["serve", "all files"], Env: ["A=it's"], WorkingDir: "/srv" };
+  const lines = planProgram({ config: whole }).split("\n");
+  assert.equal(lines[2], String.raw`enter_image() { enter_container /srv 'A=it'\''s' "$@"; }`);
   assert.equal(lines[3], `image_program() { [ $# -gt 0 ] || set -- serve 'all files'; enter /run.sh "$@"; }`);
-  assert.throws(() => planProgram({}, {}), /does not say which program to start/);
+  assert.throws(() => planProgram({}), /does not say which program to start/);
 });
 
 test('an image with `ENTRYPOINT [""]` runs its command, as in Docker', () => {
-  const image = { config: { Entrypoint: [""] } };
-  assert.match(planProgram({ args: ["", "serve"] }, image), /set -- serve; enter +"\$@"/);
-  assert.throws(() => planProgram({ args: [""] }, image), /does not say which program to start/);
+  const config = { Entrypoint: [""] };
+  assert.match(planProgram({ config: { ...config, Cmd: ["serve"] } }), /set -- serve; enter +"\$@"/);
+  assert.throws(() => planProgram({ config }), /does not say which program to start/);
 });

@@ -10,9 +10,7 @@ import { createHash } from "node:crypto";
 import { mkdir, mkdtemp, readFile, realpath, rm, stat, writeFile } from "node:fs/promises";
 import { constants } from "node:os";
 import { join } from "node:path";
-import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
-import { omittable } from "#base/json.ts";
 import {
   invalidOciImage,
   MAXIMUM_OCI_JSON_BYTES,
@@ -22,7 +20,7 @@ import {
   parseOciJson,
   requireOciPlatform,
 } from "#model/image/oci-image.ts";
-import { quoteWordsForShell } from "#base/shell-words.ts";
+import { quoteForShell, quoteWordsForShell } from "#base/shell-words.ts";
 import { type DiskUsage, measureDiskUsage } from "#process/disk-usage.ts";
 import { ForeignFolder, removeTree } from "#process/foreign-folder.ts";
 import type { JailUser } from "#process/jail/user-ids.ts";
@@ -162,22 +160,10 @@ async function writeLayout(layout: string, config: OciConfig, layers: readonly P
   await writeFile(join(layout, "oci-layout"), '{"imageLayoutVersion":"1.0.0"}');
 }
 
-/** umoci converts the image's config to this form, which the OCI runtime specification defines. */
-const processSchema = z.object({
-  user: omittable(z.object({ uid: omittable(z.int()), gid: omittable(z.int()) })),
-  args: omittable(z.array(z.string())),
-  env: omittable(z.array(z.string())),
-  cwd: omittable(z.string()),
-});
-const bundleSchema = z.object({ process: omittable(processSchema) });
-
 /** The guest's first process runs this script: see images/demo/container. */
 async function writeStart(directory: string, image: OciConfig): Promise<void> {
   await using bundle = await ForeignFolder.below(directory, "bundle");
-  await using config = await bundle.openFile("config.json");
-  if ((await config.stat()).size > 2 * MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its config is too large");
-  const { process = {} } = parseOciJson(bundleSchema, await config.readFile("utf8"), "config.json of umoci");
-  const program = planProgram(process, image);
+  const program = planProgram(image);
   await using root = await bundle.openFolder("rootfs");
   await root.at(".blixard", mkdir).catch((cause: unknown) => {
     throw new BlixardError("IMAGE_INVALID", "the container image has a file /.blixard", {
@@ -189,15 +175,16 @@ async function writeStart(directory: string, image: OciConfig): Promise<void> {
   await folder.at("program", (path) => writeFile(path, program, { flag: "wx" }));
 }
 
-/** The functions that images/demo/enter-container describes. Pure. @throws BlixardError IMAGE_INVALID */
-export function planProgram(
-  { args = [], env = [], cwd = "/", user = {} }: z.output<typeof processSchema>,
-  { config = {} }: OciConfig,
-): string {
-  // umoci joins the entrypoint with the command. As in Docker, `ENTRYPOINT [""]` only removes that of the base image.
-  const { Entrypoint = [] } = config;
+/**
+ * The functions that images/demo/enter-container describes. Pure. umoci's own conversion of the config is not used: it
+ * replaces the image's HOME, and adds TERM.
+ * @throws BlixardError IMAGE_INVALID
+ */
+export function planProgram({ config = {} }: OciConfig): string {
+  const { Entrypoint = [], Cmd: command = [], Env = [], User, WorkingDir = "" } = config;
+  // As in Docker, `ENTRYPOINT [""]` only removes that of the base image.
   const entrypoint = Entrypoint.length === 1 && Entrypoint[0] === "" ? [] : Entrypoint;
-  const command = args.slice(Entrypoint.length);
+  const cwd = join("/", WorkingDir);
   if (entrypoint.length + command.length === 0) {
     throw new BlixardError("IMAGE_INVALID", "the container image does not say which program to start", {
       hint: "Give it an ENTRYPOINT or a CMD.",
@@ -205,9 +192,9 @@ export function planProgram(
   }
   const volumes = Object.keys(config.Volumes ?? {});
   return [
-    `user=${user.uid ?? 0}:${user.gid ?? 0} stop_signal=${parseStopSignal(config.StopSignal)}`,
+    `user=${quoteForShell(User || "0")} stop_signal=${parseStopSignal(config.StopSignal)}`,
     `make_folders() { chroot /container /run/blixard/busybox mkdir -p ${quoteWordsForShell([cwd, ...volumes])}; }`,
-    `enter_image() { enter_container ${quoteWordsForShell([cwd, "HOME=/", ...env])} "$@"; }`,
+    `enter_image() { enter_container ${quoteWordsForShell([cwd, ...Env])} "$@"; }`,
     `image_program() { [ $# -gt 0 ] || set -- ${quoteWordsForShell(command)}; enter ${quoteWordsForShell(entrypoint)} "$@"; }`,
     "",
   ].join("\n");

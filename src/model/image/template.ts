@@ -11,7 +11,7 @@ import { isAbsent, type VmSpecInput } from "../vm/vm-spec.ts";
 const decidedFields = [
   ...(["vcpus", "cpu", "memoryBytes", "disks", "diskSizeBytes"] as const),
   ...(["commandLine", "sshKeys", "userData", "guestAgent", "machine", "readyCommand", "watchdog"] as const),
-  ...(["environment", "entrypoint", "command", "user", "guestTelemetry"] as const),
+  ...(["environment", "entrypoint", "command", "user", "shmSizeBytes", "guestTelemetry"] as const),
 ] satisfies readonly VmFieldName[];
 
 /** A VM gets these from its template, unless it has its own. */

@@ -8,6 +8,7 @@ export const MAXIMUM_SSH_KEYS = 32;
 /** The longest common keys, RSA with 16,384 bits, have about 2,800 characters. */
 const MAXIMUM_SSH_KEY_LENGTH = 4096;
 export const MAXIMUM_USER_DATA_BYTES = 64 * 1024;
+export const MAXIMUM_UNPACKED_USER_DATA_BYTES = 256 * 1024;
 
 /** Returns whether the text looks like a public key (valid or not) and not like a file's path. */
 export function looksLikeSshKey(text: string): boolean {
@@ -102,11 +103,19 @@ function whyIgnored(userData: string): string | undefined {
   return /mime-version:/i.test(userData.slice(0, 4096)) ? undefined : "the message has no header MIME-Version";
 }
 
-/** Checks the general format. `control/vm/user-data.ts` checks the YAML syntax. @throws BlixardError INVALID_ARGUMENT */
+/** Compressed user data is gzip in base64, so it begins with the three fixed bytes of RFC 1952. */
+export function isCompressed(userData: string): boolean {
+  return userData.startsWith("H4sI");
+}
+
+/**
+ * Checks the general format. `control/vm/user-data.ts` checks the YAML syntax, and the content of compressed data.
+ * @throws BlixardError INVALID_ARGUMENT
+ */
 export function parseUserData(value: unknown, path: string): string {
   if (value === undefined || value === "") return "";
   if (typeof value !== "string" || !value.isWellFormed() || value.includes("\0")) {
-    throw invalid(path, "the user data is not text", "Give plain text, not compressed.");
+    throw invalid(path, "the user data is not text", "Give plain text, or gzip in base64.");
   }
   // Each UTF-16 unit needs 1 to 3 bytes.
   const bytes = value.length * 3 > MAXIMUM_USER_DATA_BYTES ? utf8Length(value) : 0;
@@ -114,9 +123,14 @@ export function parseUserData(value: unknown, path: string): string {
     throw invalid(
       path,
       `${bytes} bytes of user data are too many`,
-      `Use at most ${MAXIMUM_USER_DATA_BYTES} bytes, and let the guest download the rest.`,
+      `Use at most ${MAXIMUM_USER_DATA_BYTES} bytes. Compress it with gzip to 48 KiB, or let the guest download the rest.`,
     );
   }
+  return isCompressed(value) ? value : parsePlainUserData(value, path);
+}
+
+/** Does not check the size. @throws BlixardError INVALID_ARGUMENT */
+export function parsePlainUserData(value: string, path: string): string {
   const reason = whyIgnored(value);
   // cloud-init recognizes a script after white space, but the kernel would refuse to run it.
   if (reason === undefined) return markerOf(value) === "#!" ? value.trimStart() : value;

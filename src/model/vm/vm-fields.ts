@@ -108,12 +108,13 @@ export const vmFields = {
   hostname: textField({
     title: "Host name",
     change: "new-root-disk",
-    summary: "Host name of the guest",
+    summary: "Host name of the guest, with or without a domain",
     otherwise: "the VM's name",
     placeholder: "NAME",
     maximumLength: 63,
-    pattern: /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/,
-    expectation: "lower-case letters, digits and '-', starting and ending with a letter or a digit",
+    // A name that ends with a dot and a number would be read as an address.
+    pattern: /^(?!.*\.\d+$)[a-z0-9](?:[a-z0-9-]*[a-z0-9])?(?:\.[a-z0-9](?:[a-z0-9-]*[a-z0-9])?)*$/,
+    expectation: "a name such as db-1 or mail.example.com, with lower-case letters, digits and '-'",
   }),
   sshKeys: {
     kind: "keys",
@@ -127,7 +128,8 @@ export const vmFields = {
     kind: "document",
     title: "User data",
     change: "new-root-disk",
-    summary: "Data for cloud-init: a file that begins with #cloud-config, a script, or a multi-part message",
+    summary:
+      "Data for cloud-init: a file that begins with #cloud-config, a script, or a multi-part message, also with gzip",
     placeholder: "FILE",
     parse: parseUserData,
   },
@@ -175,6 +177,16 @@ export const vmFields = {
     pattern: /^[A-Za-z0-9_][A-Za-z0-9_.-]*(?::[A-Za-z0-9_][A-Za-z0-9_.-]*)?$/,
     expectation: "USER or USER:GROUP",
   }),
+  shmSizeBytes: sizeField({
+    title: "Shared memory",
+    change: "next-start",
+    summary: "Size of /dev/shm in a container image. Its files use the VM's memory",
+    otherwise: "half of the guest's memory",
+    minimum: MEBIBYTE,
+    maximum: 4 * TEBIBYTE,
+    multipleOf: MEBIBYTE,
+    default: 0,
+  }),
   network: {
     kind: "network",
     title: "Network",
@@ -210,8 +222,7 @@ export const vmFields = {
   rootDisk: choiceField({
     title: "Root disk",
     change: "never",
-    summary:
-      "Whether the VM's copy of the image's disk stays on one node, or is created again whenever the VM is placed on a node",
+    summary: "Whether the root disk stays on one node, or is new on each node, and for a container image at each boot",
     otherwise: "persistent when the image has a disk",
     option: "root",
     fileKey: "root",

@@ -44,7 +44,9 @@ describe("a VM's spec", () => {
     assert.equal(refusedField({ image: "" }), "spec.image");
     assert.equal(refusedField({ vcpus: 65 }), "spec.vcpus");
     assert.equal(refusedField({ hostname: "db_1" }), "spec.hostname");
-    assert.equal(refusedField({ hostname: "-db" }), "spec.hostname");
+    for (const hostname of ["-db", "db.", "a..b", "a-.b", "10.0.0.1"])
+      assert.equal(refusedField({ hostname }), "spec.hostname");
+    assert.equal(parseVmSpec({ image: "app", hostname: "mx.example.com" }).hostname, "mx.example.com");
     assert.equal(refusedField({ vcpus: 1.5 }), "spec.vcpus");
     assert.equal(refusedField({ memoryBytes: 1 }), "spec.memoryBytes");
     assert.equal(refusedField({ memoryBytes: 64 * 1024 * 1024 + 1 }), "spec.memoryBytes");

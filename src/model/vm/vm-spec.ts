@@ -97,6 +97,13 @@ export function completeVmSpec(values: VmSpecValues, context: SpecContext, field
     );
   }
   if (context.isContainerImage === false) refuseContainerSettings(values, field);
+  if (values.shmSizeBytes > values.memoryBytes) {
+    throw invalid(
+      `${field}.shmSizeBytes`,
+      `/dev/shm is part of the VM's ${formatSize(values.memoryBytes)} of memory, so it cannot have ${formatSize(values.shmSizeBytes)}`,
+      "Give the VM more memory, or use a smaller size.",
+    );
+  }
   checkDisksAndVolumes(values, context, field);
   if (values.entrypoint.length > 0 && programOf(values).length === 0) {
     throw invalid(`${field}.entrypoint`, "it is empty, and there is no command", "Give the command after `--`.");
@@ -199,7 +206,9 @@ export function refuseHoldWithCopies({ onNodeLoss }: VmSpecInput, diskCopies: nu
 }
 
 function refuseContainerSettings(values: VmSpecValues, field: string): void {
-  const given = (["environment", "entrypoint", "command", "user"] as const).find((name) => values[name].length > 0);
+  const given = (["environment", "entrypoint", "command", "user", "shmSizeBytes"] as const).find(
+    (name) => !isAbsent(values, name),
+  );
   if (given === undefined) return;
   throw invalid(
     `${field}.${given}`,

@@ -58,7 +58,8 @@ export function answerDhcp(request: Buffer, zone: Pick<Zone, "settings" | "hostW
     // Guests need a router even without egress: clients of published services come from outside the range.
     option(codes.router, gateway),
     option(codes.nameServer, gateway),
-    option(codes.hostName, Buffer.from(host.name)),
+    // A guest that has a name keeps it: it may differ from that of its VM.
+    options.has(codes.hostName) ? [] : option(codes.hostName, Buffer.from(host.name)),
     option(codes.domain, Buffer.from(domain)),
     option(
       codes.searchDomains,

@@ -129,6 +129,15 @@ describe("DHCP", () => {
     assert.equal(answerDhcp(request(3, [50, 4, 10, 9, 0, 7]), shop()).kind, "refused");
   });
 
+  test("only a guest without a host name gets that of its VM", () => {
+    const { name = "" } = shop().hostWithMac("52:00:00:00:00:01") ?? {};
+    const getsName = (options: readonly number[]): boolean => {
+      const result = answerDhcp(request(1, options), shop());
+      return result.kind === "answered" && result.reply.includes(Buffer.from([12, name.length, ...Buffer.from(name)]));
+    };
+    assert.deepEqual([getsName([]), getsName([12, 2, ...Buffer.from("mx")])], [true, false]);
+  });
+
   test("a MAC address of no VM gets nothing", () => {
     assert.deepEqual(answerDhcp(request(1, [], 9), shop()), { kind: "unknown" });
   });

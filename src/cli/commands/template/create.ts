@@ -39,6 +39,7 @@ const sourceOptions = pick(vmSpecOptions, [
   "egressRange",
   "env",
   "user",
+  "shmSize",
   "constraint",
   "guestTelemetry",
 ]);

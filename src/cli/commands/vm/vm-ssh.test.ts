@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { gzipSync } from "node:zlib";
 import { toConnectError } from "#api/call/errors.ts";
 import { BlixardError } from "#base/errors.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
@@ -159,9 +160,15 @@ test("vm create reads keys and user data from files", async () => {
     await runOn(node, ["vm", "create", "web", "--image", "debian", ...options]);
     await runOn(node, ["vm", "create", "web", "-f", file("vm.toml")]);
     const userData = "#cloud-config\npackages: [nginx]";
+    const compressed = gzipSync(userData);
+    await writeFile(file("cloud.yaml"), compressed);
+    await runOn(node, ["vm", "create", "web", "--image", "debian", "--user-data", file("cloud.yaml")]);
+    await runOn(node, ["vm", "create", "web", "-f", file("vm.toml")]);
     assert.deepEqual(specs, [
       [[`${key} ada@laptop`, key], userData],
       [[key], userData],
+      [[], compressed.toString("base64")],
+      [[key], compressed.toString("base64")],
     ]);
     const { io } = await runOn(node, ["vm", "create", "web", "--image", "debian", "--ssh-key", file("id")]);
     assert.match(io.errors, /no public keys.*\n?.*\.pub/);

@@ -2,6 +2,8 @@
  * Configuration for cloud-init in the guest (data source NoCloud): a small disk with the guest's name, the SSH keys of
  * its users, the user data and Blixard's own part.
  */
+import { gunzipSync } from "node:zlib";
+import { isCompressed, MAXIMUM_UNPACKED_USER_DATA_BYTES, parsePlainUserData } from "#model/vm/cloud-init.ts";
 import { agentServiceScript } from "../seed/guest-agent-service.ts";
 import { SETTINGS_SCRIPT, settingsScript } from "../seed/guest-settings-service.ts";
 import type { QemuNetwork } from "../plan/qemu-plan.ts";
@@ -30,11 +32,24 @@ export function buildCloudInitSeed(options: SeedOptions): Buffer {
     // JSON is valid YAML.
     "meta-data": `${JSON.stringify(metaData, null, 2)}\n`,
     // The file must exist.
-    "user-data": userData === "" ? "#cloud-config\n{}\n" : `${userData}\n`,
-    "vendor-data": `#cloud-boothook\n#!/bin/sh\n${agentServiceScript(hasTelemetry)}`,
+    "user-data": userData === "" ? "#cloud-config\n{}\n" : `${plainTextOf(userData)}\n`,
+    "vendor-data": `#cloud-boothook\n#!/bin/sh\n${agentServiceScript(hasTelemetry, { hostname, ...ownAddressOf(network) })}`,
     [SETTINGS_SCRIPT]: settingsScript(hostname, sshKeys),
     ...(network === undefined ? {} : { "network-config": `${JSON.stringify(planNetworkConfig(network), null, 2)}\n` }),
   });
+}
+
+/** Not every reader of the seed knows gzip. */
+function plainTextOf(userData: string): string {
+  if (!isCompressed(userData)) return userData;
+  const bytes = gunzipSync(Buffer.from(userData, "base64"), { maxOutputLength: MAXIMUM_UNPACKED_USER_DATA_BYTES });
+  return parsePlainUserData(bytes.toString(), "spec.userData");
+}
+
+/** On a bridge, another DHCP server may change the address at any time. Debian uses 127.0.1.1 for such machines. */
+function ownAddressOf(network: QemuNetwork | undefined): { readonly address: string; readonly domain: string } {
+  if (network?.kind === "user") return { address: userNetworkAddresses.guest, domain: "" };
+  return network?.lease ?? { address: "127.0.1.1", domain: "" };
 }
 
 /**

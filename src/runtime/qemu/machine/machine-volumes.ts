@@ -32,6 +32,20 @@ const UNPLUG = { attempts: 100, pauseMs: 50 };
 const GUEST_TIMEOUT_MS = 120_000;
 const MAXIMUM_MESSAGE_LENGTH = 300;
 const NOT_FOUND_EXIT_CODE = 127;
+const NOT_GROWN_EXIT_CODE = 3;
+/** Runs the command after the disk's name, unless the guest uses that disk or a partition. Every guest has these tools. */
+const UNLESS_IN_USE = String.raw`link=/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_$0
+[ -e "$link" ] || exec "$@"
+device=$(basename "$(readlink "$link")")
+use=
+for holder in /sys/block/$device/holders/* /sys/block/$device/$device*/holders/*; do
+	[ ! -e "$holder" ] || use="uses it for LVM, RAID or encryption. End that"
+done
+! grep -qs "^/dev/$device[0-9]* " /proc/swaps || use="swaps to it. Run swapoff"
+! grep -qE "^(/dev/$device[0-9]*|$link) " /proc/mounts || use="has mounted it. Unmount it"
+[ -n "$use" ] || exec "$@"
+echo "the guest $use there, or stop the VM" >&2
+exit 1`;
 
 export function createMachineVolumes(launched: InstanceNote, execute: Execute, clock: Clock): MachineVolumes {
   let { disks } = launched;
@@ -108,7 +122,7 @@ export function createMachineVolumes(launched: InstanceNote, execute: Execute, c
 
 /**
  * Runs `images/demo/disks` in the guest. Other guests find disks without a path themselves.
- * @throws BlixardError GUEST_*
+ * @throws BlixardError GUEST_*, DISK_NOT_GROWN
  */
 export async function tellGuest(
   { guest, volumes }: { readonly guest: GuestChannel; readonly volumes: MachineVolumes },
@@ -117,8 +131,9 @@ export async function tellGuest(
   disk: VmDisk,
 ): Promise<void> {
   const word = guestDiskWord(disk, volumes.slotOf(disk));
-  const command = { argv: ["/bin/blixard-disks", verb, word], isOutsideContainer: true };
   const isOptional = disk.path === undefined;
+  const guard = isOptional && verb === "remove" ? ["/bin/sh", "-c", UNLESS_IN_USE, disk.name] : [];
+  const command = { argv: [...guard, "/bin/blixard-disks", verb, word], isOutsideContainer: true };
   try {
     await withDeadline(clock, GUEST_TIMEOUT_MS, undefined, async (signal) => {
       using program = await guest.run(command, signal);
@@ -132,7 +147,8 @@ export async function tellGuest(
       const exit = await program.exit;
       const code = exit.kind === "exited" ? exit.code : 1;
       if (code === NOT_FOUND_EXIT_CODE) throw new BlixardError("GUEST_AGENT_MISSING", "the guest cannot mount disks");
-      if (code !== 0) throw new BlixardError("GUEST_REQUEST_FAILED", message.trim().replaceAll("\n", "; "));
+      const failure = code === NOT_GROWN_EXIT_CODE ? "DISK_NOT_GROWN" : "GUEST_REQUEST_FAILED";
+      if (code !== 0) throw new BlixardError(failure, message.trim().replaceAll("\n", "; "));
     });
   } catch (error) {
     // Such a guest finds the disk without the agent, so it does not matter whether that answers.

@@ -16,7 +16,7 @@ const started = (settings = ""): string =>
   execFileSync("sh", { input: `${IMAGE}${settings}program`, encoding: "utf8" });
 
 test("a container image runs its own program, or the one in the VM's settings", () => {
-  const unchanged = { environment: [], entrypoint: [], command: [], user: "" };
+  const unchanged = { environment: [], entrypoint: [], command: [], user: "", shmSizeBytes: 0 };
   assert.equal(containerSettings(unchanged), undefined);
   assert.equal(started(), "5:6\n<A=image></run.sh><serve>");
   assert.equal(
@@ -31,7 +31,7 @@ test("a container image runs its own program, or the one in the VM's settings", 
 
 test("--entrypoint replaces the image's entrypoint and its command, as in Docker", () => {
   const run = (entrypoint: string[], command: string[]): string =>
-    started(containerSettings({ environment: [], user: "", entrypoint, command }));
+    started(containerSettings({ environment: [], user: "", shmSizeBytes: 0, entrypoint, command }));
   assert.equal(run(["sh"], []), "5:6\n<A=image><sh>");
   assert.equal(run(["sh"], ["-c", "id"]), "5:6\n<A=image><sh><-c><id>");
   assert.equal(run([""], ["id"]), "5:6\n<A=image><id>");

@@ -8,12 +8,13 @@ import { programOf } from "#model/vm/vm-spec.ts";
 
 /** Undefined: the image decides everything. */
 export function containerSettings(
-  spec: Pick<VmSpec, "environment" | "entrypoint" | "command" | "user">,
+  spec: Pick<VmSpec, "environment" | "entrypoint" | "command" | "user" | "shmSizeBytes">,
 ): string | undefined {
-  const { environment, entrypoint, command, user } = spec;
+  const { environment, entrypoint, command, user, shmSizeBytes } = spec;
   const start = entrypoint.length === 0 ? "image_program" : "enter";
   const lines = [
     ...(user === "" ? [] : [`user=${quoteForShell(user)}`]),
+    ...(shmSizeBytes === 0 ? [] : [`shm_bytes=${shmSizeBytes}`]),
     ...(environment.length === 0 ? [] : [`enter() { enter_image ${quoteWordsForShell(environment)} "$@"; }`]),
     ...(entrypoint.length + command.length === 0
       ? []

@@ -2,11 +2,20 @@
  * Starts Blixard's agent in a guest with cloud-init: a shell script that runs early at every boot, and installs nothing.
  * The agent reports that the guest is ready after cloud-init has applied the user data.
  */
+import { quoteWordsForShell } from "#base/shell-words.ts";
 import { agentHooksScript } from "./agent-hooks.ts";
 import { agentProgram } from "./agent-program.ts";
 
+interface OwnName {
+  readonly hostname: string;
+  readonly address: string;
+  /** It is empty outside private networks. */
+  readonly domain: string;
+}
+
 /** @param hasTelemetry the agent listens on the OTLP ports, and programs learn of them */
-export function agentServiceScript(hasTelemetry: boolean): string {
+export function agentServiceScript(hasTelemetry: boolean, { hostname, address, domain }: OwnName): string {
+  const naming = `${OWN_NAME}\nname_self() { write_own_name ${quoteWordsForShell([hostname, address, domain])}; }`;
   return `# Blixard's agent: reports that the guest is ready, runs commands, serves ssh and relays telemetry, without a network.
 state=/run/blixard telemetry=${hasTelemetry ? "4317,4318" : ""}
 ${PREPARE}
@@ -14,7 +23,9 @@ base64 -d >$state/bin/blixard-agent <<'END'
 ${agentProgram.replace(/.{76}/g, "$&\n").trimEnd()}
 END
 cat >$state/hooks <<'END'
+${naming}
 ${HOOKS}${agentHooksScript}END
+${naming}
 ${START}
 `;
 }
@@ -24,7 +35,22 @@ const PREPARE = String.raw`modprobe -a qemu_fw_cfg virtio_console 2>/dev/null
 # /run may forbid to start programs.
 mkdir -p $state/bin && mount -t tmpfs -o mode=700,size=256k blixard $state/bin`;
 
+/** User data may choose another name. With `manage_etc_hosts`, cloud-init gives the name the address 127.0.1.1. */
+const OWN_NAME = String.raw`write_own_name() {
+	IFS=. read -r short rest </proc/sys/kernel/hostname
+	[ "$short" != localhost ] || return 0
+	[ -e /etc/hosts ] || (umask 022 && echo '127.0.0.1 localhost' >/etc/hosts)
+	full=$(sed -nE "s/^[0-9.]+\s+($short\.\S+)\s+$short(\s.*)?$/\1/p" /etc/hosts | tail -n 1)
+	# A restored VM may be in another network.
+	case $full in '' | *.internal) full=$short ;; esac
+	case $1 in "$short".*) full=$1 ;; esac
+	[ -z "$rest" ] || full=$short.$rest
+	$state/bin/blixard-agent name /etc/hosts "$full" "$2" "$3" &&
+		sed -i -E "1!{/^127\.0\.1\.1\s(.*\s)?$short(\s|$)/d}" /etc/hosts
+}`;
+
 const START = String.raw`chmod 700 $state/bin/blixard-agent
+name_self
 echo $PPID >$state/cloud-init.pid
 variables=
 [ -z "$telemetry" ] || variables="OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318 OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
@@ -84,6 +110,9 @@ when() {
 
 await_boot() {
 	await_users
+	# cloud-init may have written the name and the file since the agent started.
+	name_self
+	: >$state/named
 	if has_systemd; then
 		await_units cloud-final.service
 	else
@@ -119,7 +148,10 @@ await_host_keys() {
 	until ls /etc/ssh/ssh_host_*_key.pub >/dev/null 2>&1; do sleep 1; done
 }
 
-await_ssh() { find_sshd && await_users && await_host_keys; }
+await_ssh() {
+	find_sshd && await_users && await_host_keys || return
+	until [ -e $state/named ]; do sleep 1; done
+}
 
 describe_ssh() {
 	find_sshd && await_host_keys || return

@@ -18,7 +18,7 @@ const groups: readonly (readonly [title: string, names: string])[] = [
   ["Basics", "name label image template vcpus memory network publish"],
   ["Disks", "volume diskSize disk root diskCopies protect"],
   ["Login and first boot", "sshKey userData hostname"],
-  ["Container", "env command entrypoint user"],
+  ["Container", "env command entrypoint user shmSize"],
   ["Network", "egress egressRange macAddress"],
   ["Placement", "placement constraint affinity antiAffinity onNodeLoss acceptDiskLoss"],
   ["Start and restart", "stopped restart lifetime readyPort readyCommand bootTimeout stopTimeout watchdog"],
