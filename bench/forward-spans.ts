@@ -51,7 +51,7 @@ export async function benchForwardSpans(): Promise<BenchmarkRow[]> {
   );
   const forward = (encoding: GuestRequest["encoding"], bytes: Buffer) => async () => {
     forwarded = 0;
-    await inlet.receive({ signal: "traces", encoding, isGzip: false, body: bytes });
+    await inlet.receive({ signal: "traces", encoding, compression: undefined, body: bytes });
     if (forwarded !== SPANS) throw new Error("the spans were not forwarded");
   };
   const blocks: { readonly protobuf: number; readonly json: number; readonly codec: number }[] = [];

@@ -69,11 +69,13 @@ export interface GuestInlet extends Disposable {
   ): Promise<void>;
 }
 
+export const guestCompressions = ["gzip", "zstd"] as const;
+
 /** An OTLP export request. */
 export interface GuestRequest {
   readonly signal: GuestSignal;
   readonly encoding: "protobuf" | "json";
-  readonly isGzip: boolean;
+  readonly compression: (typeof guestCompressions)[number] | undefined;
   readonly body: Buffer;
 }
 
@@ -81,7 +83,7 @@ export interface GuestRequest {
 export type GuestRefusal = "rate_limited" | "unavailable" | "too_large" | "malformed" | "unsupported";
 
 export type GuestAnswer =
-  /** `message` says why items were dropped. */
+  /** `message` says what was dropped and why. It is empty if nothing was. */
   | { readonly kind: "accepted"; readonly droppedItems: number; readonly message: string }
   | { readonly kind: "refused"; readonly reason: GuestRefusal; readonly message: string };
 

@@ -63,7 +63,7 @@ test("each SDK joins the trace of its command, or is linked to it", async (conte
     const [joined, alone] = ofPrograms(receiver.spans, language);
     assert.deepEqual([joined?.traceId, joined?.resource["telemetry.sdk.language"]], [traceId, language]);
     const links = alone?.message.links.map((link) => Buffer.from(link.traceId).toString("hex"));
-    assert.deepEqual([links?.at(-1), alone?.attributes], [traceId, {}]);
+    assert.deepEqual([links?.at(-1), alone?.attributes], [traceId, { "exported_blixard.vm.name": "forged" }]);
     assert.equal(ofPrograms(receiver.points, language).find(({ name }) => name === "shop.orders")?.value, 3);
   }
   assert.ok(traces.get("boot")?.spans.some(({ name, service }) => name === "joined" && service === "boot"));

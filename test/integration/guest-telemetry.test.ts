@@ -2,12 +2,13 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdtemp, readdir, rm } from "node:fs/promises";
+import { connect as connectHttp2 } from "node:http2";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { describe, test, type TestContext } from "node:test";
-import { gzipSync } from "node:zlib";
+import { gzipSync, zstdCompressSync } from "node:zlib";
 import { Client, credentials, type ServiceError, status } from "@grpc/grpc-js";
 import { createOtlpReceiver } from "#api/guest/otlp-receiver.ts";
 import { Secret } from "#base/secret.ts";
@@ -123,6 +124,43 @@ describe("a program in a guest", () => {
       "blixard.node.id": "node-1",
     });
     assert.equal(await counted(/^blixard_vm_telemetry_accepted_total.*"web"/), 5);
+  });
+
+  test("may use zstd, also in several frames, within the same limit", async (t) => {
+    const { site, startGuest } = await startNode(t, { bytesPerSecond: 1 << 26, maximumSeries: 100 });
+    const { port, post } = await startGuest("web");
+    const packed = (name: string) => zstdCompressSync(named(name));
+    const send = async (...frames: Buffer[]) =>
+      (await post("traces", Buffer.concat(frames), { ...PROTOBUF, "content-encoding": "zstd" })).status;
+    const zeros = zstdCompressSync(Buffer.alloc(3 << 20));
+    assert.equal(await send(packed("one"), packed("two")), 200);
+    assert.equal(await send(zstdCompressSync(Buffer.alloc(1 << 25))), 413);
+    assert.equal(await send(zeros, zeros), 413);
+    assert.equal(await send(packed("cut off").subarray(0, -5)), 400);
+    assert.equal(await send(named("plain")), 400);
+
+    // The gRPC library of Node.js has no zstd.
+    const session = connectHttp2(`http://127.0.0.1:${port}`);
+    const headers = { "content-type": "application/grpc", "grpc-encoding": "zstd" };
+    const call = session.request({ ":method": "POST", ":path": otlpService("traces")["Export"]?.path, ...headers });
+    const message = packed("grpc");
+    call.end(Buffer.concat([Uint8Array.of(1, 0, 0, 0, message.length), message])).resume();
+    assert.partialDeepStrictEqual((await once(call, "trailers"))[0], { "grpc-status": "0" });
+    session.destroy();
+    await site.waitFor(({ spans }) => spans.map(({ name }) => name).join() === "one,two,grpc");
+  });
+
+  test("loses no span to a byte that is not UTF-8, and only the one that is malformed", async (t) => {
+    const { site, startGuest, counted } = await startNode(t);
+    const { post, call } = await startGuest("web");
+    const request = tracesRequest(["cafe", "broken", "good"].map((name) => aGuestSpan({ name })));
+    request.write("café", request.indexOf("cafe"), "latin1");
+    request[request.indexOf("broken") - 1] = 127;
+    const reason = "1 were dropped: they are not valid OTLP; the first fault: a field is longer than its message";
+    for (const answer of [await call("traces", request), Buffer.from(await (await post("traces", request)).bytes())])
+      assert.deepEqual(parseExportResponse("traces", answer), { kind: "partial", rejectedItems: 1, reason });
+    await site.waitFor(({ spans }) => spans.map(({ name }) => name).join() === "caf\uFFFD,good,caf\uFFFD,good");
+    assert.equal(await counted(/^blixard_vm_telemetry_dropped_total.*"malformed"/), 2);
   });
 
   test("learns which points were dropped, and the others arrive", async (t) => {

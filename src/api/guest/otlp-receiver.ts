@@ -14,6 +14,7 @@ import { isBug, type Tasks } from "#base/tasks.ts";
 import { createTokenBucket } from "#base/token-bucket.ts";
 import {
   type GuestAnswer,
+  guestCompressions,
   type GuestInlet,
   type GuestRefusal,
   type GuestRequest,
@@ -64,7 +65,7 @@ const refusals: Readonly<Record<GuestRefusal, { readonly status: number; readonl
 /** An export has 10 s with all its retries. */
 const RETRY_AFTER_SECONDS = 1;
 const GRPC_PREFIX_BYTES = 5;
-/** The limit leaves room for the headers of gRPC and gzip. */
+/** The limit leaves room for the headers of gRPC and of the compression. */
 const MAXIMUM_BODY_BYTES = MAXIMUM_GUEST_REQUEST_BYTES + 1024;
 /** The limit applies to the sum of all requests that are being read or wait for their turn. */
 const MAXIMUM_HELD_BYTES = 3 * MAXIMUM_GUEST_REQUEST_BYTES;
@@ -141,17 +142,18 @@ export function createOtlpReceiver({ inlet, bytesPerSecond, clock, tasks }: Otlp
   ): Promise<GuestAnswer> {
     if (!Buffer.isBuffer(body)) return body;
     if (format === undefined) return refuse("unsupported", "use application/x-protobuf or application/json");
-    const compression = String(headers[format === "grpc" ? "grpc-encoding" : "content-encoding"] ?? "identity");
-    if (!/^(gzip|identity|none|)$/i.test(compression)) return refuse("unsupported", "use gzip, or no compression");
-    const isGzip = compression.toLowerCase() === "gzip";
-    if (format !== "grpc") return inlet.receive({ signal, encoding: format, isGzip, body });
+    const named = String(headers[format === "grpc" ? "grpc-encoding" : "content-encoding"] ?? "").toLowerCase();
+    const compression = guestCompressions.find((each) => each === named);
+    if (compression === undefined && !/^(identity|none|)$/.test(named))
+      return refuse("unsupported", "use gzip, zstd, or no compression");
+    if (format !== "grpc") return inlet.receive({ signal, encoding: format, compression, body });
     if (body.length < GRPC_PREFIX_BYTES || body.readUInt32BE(1) !== body.length - GRPC_PREFIX_BYTES) {
       return refuse("malformed", "the call must have exactly one message");
     }
     return inlet.receive({
       signal,
       encoding: "protobuf",
-      isGzip: body[0] === 1,
+      compression: body[0] === 1 ? compression : undefined,
       body: body.subarray(GRPC_PREFIX_BYTES),
     });
   }
@@ -192,7 +194,7 @@ function respond(
 }
 
 function respondWithGrpc(response: HttpResponse, answer: GuestAnswer): void {
-  response.setHeader("grpc-accept-encoding", "gzip");
+  response.setHeader("grpc-accept-encoding", guestCompressions.join());
   const message = protobufOf(answer);
   if (answer.kind === "accepted") {
     const prefix = Buffer.alloc(GRPC_PREFIX_BYTES);
@@ -217,7 +219,7 @@ function isRetryable(answer: GuestAnswer): boolean {
 
 function jsonOf(signal: GuestSignal, answer: GuestAnswer): object {
   if (answer.kind === "refused") return { code: refusals[answer.reason].code, message: answer.message };
-  if (answer.droppedItems === 0) return {};
+  if (answer.message === "") return {};
   return { partialSuccess: { [rejectedFields[signal]]: String(answer.droppedItems), errorMessage: answer.message } };
 }
 
@@ -226,7 +228,7 @@ function protobufOf(answer: GuestAnswer): Uint8Array {
   const writer = new BinaryWriter();
   const delimited = (field: number): BinaryWriter => writer.tag(field, WireType.LengthDelimited);
   if (answer.kind === "accepted") {
-    if (answer.droppedItems === 0) return writer.finish();
+    if (answer.message === "") return writer.finish();
     delimited(1).fork().tag(1, WireType.Varint).int64(answer.droppedItems);
     return delimited(2).string(answer.message).join().finish();
   }

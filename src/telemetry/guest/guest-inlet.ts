@@ -1,11 +1,11 @@
 /**
  * The telemetry of one machine, from its requests to the destinations. Every limit here is the VM's own.
  *
- *   rate ─► gunzip ─► JSON to protobuf ─► stamp ─┬──────────────────────┬─► kept for `vm trace`
+ *   rate ─► unpack ─► JSON to protobuf ─► stamp ─┬──────────────────────┬─► kept for `vm trace`
  *                                                └─► the host's spans ──┴─► forwarded
  */
 import { promisify } from "node:util";
-import { gunzip as gunzipCallback } from "node:zlib";
+import { gunzip, zstdDecompress } from "node:zlib";
 import {
   vmTelemetryAccepted,
   vmTelemetryAttributesRemoved,
@@ -62,7 +62,7 @@ export interface InletEnvironment {
   readonly logger: Logger;
 }
 
-const gunzip = promisify(gunzipCallback);
+const decoders = { gzip: promisify(gunzip), zstd: promisify(zstdDecompress) };
 const BURST_SECONDS = 8;
 /** Requests and items cost the node and the backends more than their bytes show. */
 const LEAST_REQUEST_BYTES = 8_192;
@@ -77,6 +77,8 @@ const dropTexts: Readonly<Record<DropReason, string>> = {
   series_limit: "the VM has too many series",
   reserved_name: "their metric has a reserved name",
   invalid_id: "a trace ID or a span ID is not valid",
+  malformed: "they are not valid OTLP",
+  too_large: "they are too large",
 };
 
 /** The sources of one machine's telemetry share this pipeline: its rate, its limits, and its destinations. */
@@ -181,20 +183,19 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
   let last: Promise<unknown> = Promise.resolve();
   let lastFigures: SystemFigures | undefined;
 
-  async function receive({ signal, encoding, isGzip, body }: GuestRequest): Promise<GuestAnswer> {
+  async function receive({ signal, encoding, compression, body }: GuestRequest): Promise<GuestAnswer> {
     if (!routes.isReady) return refuse("unavailable", "the node is starting");
     if (rate.waitMs() > 0) return refuse("rate_limited", "the VM sends more than its limit allows");
     let costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
     const spent = { cpuMs: 0 };
     try {
-      const plain = isGzip ? await unpack(body) : body;
+      const plain = compression === undefined ? body : await unpack(compression, body);
       costBytes = plain.length;
       const bytes = encoding === "json" ? await inTurns(jsonToProtobuf(signal, plain), spent) : plain;
       const stamped = await inTurns(pass(signal, bytes), spent);
       const droppedItems = stamped.dropped.values().reduce((sum, count) => sum + count, 0);
       costBytes = Math.max(costBytes, stamped.bytes.length, (stamped.items + droppedItems) * LEAST_ITEM_BYTES);
-      const reasons = [...stamped.dropped].map(([reason, count]) => `${count} were dropped: ${dropTexts[reason]}`);
-      return { kind: "accepted", droppedItems, message: reasons.join("; ") };
+      return { kind: "accepted", droppedItems, message: describeLosses(stamped) };
     } catch (error) {
       if (error instanceof TooLargeError) costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
       return refuseFor(error);
@@ -248,13 +249,21 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
   };
 }
 
+function describeLosses({ dropped, removedAttributes, firstFault }: StampedRequest): string {
+  return [
+    ...dropped.entries().map(([reason, count]) => `${count} were dropped: ${dropTexts[reason]}`),
+    ...(removedAttributes === 0 ? [] : [`${removedAttributes} attributes were removed`]),
+    ...(firstFault === undefined ? [] : [`the first fault: ${firstFault}`]),
+  ].join("; ");
+}
+
 /** @throws TooLargeError, MalformedError */
-async function unpack(body: Buffer): Promise<Buffer> {
+async function unpack(compression: keyof typeof decoders, body: Buffer): Promise<Buffer> {
   try {
-    return await gunzip(body, { maxOutputLength: MAXIMUM_GUEST_REQUEST_BYTES });
+    return await decoders[compression](body, { maxOutputLength: MAXIMUM_GUEST_REQUEST_BYTES });
   } catch (cause) {
     if (systemCodeOf(cause) === "ERR_BUFFER_TOO_LARGE") throw new TooLargeError("it unpacks to over 4 MiB", { cause });
-    throw new MalformedError("it is not gzip", { cause });
+    throw new MalformedError(`it is not ${compression}`, { cause });
   }
 }
 

@@ -2,6 +2,7 @@
  * Reads JSON one value at a time. `JSON.parse` cannot pause, and needs most of a second for 4 MiB of small objects. It
  * also rounds integers of 64 bits. Source: RFC 8259.
  */
+import { isUtf8 } from "node:buffer";
 import { MalformedError } from "../otlp/encode/wire-reader.ts";
 
 const QUOTE = 0x22;
@@ -11,15 +12,22 @@ const LAST_ASCII = 0x7f;
 const WHITESPACE = new Set(Buffer.from(" \t\r\n"));
 const AFTER_VALUE = new Set([...WHITESPACE, ...Buffer.from(",]}")]);
 const LONG_INTEGER = /^-?[1-9]\d{15,19}$/;
+/** These are not JSON, but Python writes them. */
+const NOT_FINITE = /^(NaN|-?Infinity)$/;
+
+/** Gets a text that had a lone surrogate or was not UTF-8, and its bytes. Returns the text to use. */
+type Repair = (text: string, original: Buffer) => string;
 
 /** All methods throw MalformedError. */
 export class JsonReader {
   readonly #bytes: Buffer;
   /** One character for each byte. A slice of it costs far less than a conversion of bytes. */
   readonly #text: string;
+  readonly #repair: Repair;
   #at = 0;
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, repair: Repair) {
+    this.#repair = repair;
     this.#bytes = bytes;
     this.#text = bytes.toString("latin1");
   }
@@ -48,9 +56,10 @@ export class JsonReader {
     throw notJson();
   }
 
-  /** Undefined: an object or an array begins. Integers that a number may not hold are bigints. */
+  /** Undefined: an object or an array begins, and nothing was consumed. Integers that a number may not hold are bigints. */
   scalar(): unknown {
-    if (this.take("{") || this.take("[")) return undefined;
+    this.#skipWhitespace();
+    if (this.#text[this.#at] === "{" || this.#text[this.#at] === "[") return undefined;
     return this.#bytes[this.#at] === QUOTE ? this.#string() : this.#literal();
   }
 
@@ -70,13 +79,17 @@ export class JsonReader {
       end += byte === BACKSLASH ? 2 : 1;
     }
     this.#at = end + 1;
-    return isPlain ? this.#text.slice(start + 1, end) : parse(bytes.toString("utf8", start, end + 1));
+    if (isPlain) return this.#text.slice(start + 1, end);
+    const original = bytes.subarray(start + 1, end);
+    const text = String(parse(`"${original.toString()}"`));
+    return text.isWellFormed() && isUtf8(original) ? text : this.#repair(text, original);
   }
 
   #literal(): unknown {
     const start = this.#at;
     while (!AFTER_VALUE.has(this.#bytes[this.#at] ?? SPACE)) this.#at++;
     const text = this.#text.slice(start, this.#at);
+    if (NOT_FINITE.test(text)) return Number(text);
     return LONG_INTEGER.test(text) ? BigInt(text) : parse(text);
   }
 

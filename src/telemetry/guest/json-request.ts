@@ -2,6 +2,8 @@
  * Converts OTLP/JSON to protobuf, so that one walker checks both. It writes the wire format directly, because building
  * messages first would cost several times as much. Unknown members are ignored. Pure.
  *
+ * A value of the wrong type gets the wrong wire type, so that the walker drops the item that has it.
+ *
  * Source: OTLP 1.x, "JSON Protobuf Encoding": IDs are hexadecimal, and 64-bit integers are texts or numbers.
  */
 import { ScalarType } from "@bufbuild/protobuf";
@@ -12,52 +14,78 @@ import { ProtobufWriter } from "../otlp/encode/protobuf-writer.ts";
 import { MalformedError } from "../otlp/encode/wire-reader.ts";
 import { JsonReader } from "./json-reader.ts";
 import { MAXIMUM_DEPTH, TooLargeError, VALUES_PER_STEP } from "./stamp-request.ts";
+import { withDigest } from "./wire-values.ts";
 
-const HEXADECIMAL = /^[0-9a-f]{0,64}$/i;
+const HEXADECIMAL = /^([0-9a-f]{2}){0,32}$/i;
+/** No ID has this length. */
+const INVALID_ID = "00";
 const INTEGER = /^-?\d{1,20}$/;
 /** More than 4 MiB of real telemetry has. */
 const MAXIMUM_VALUES = 500_000;
 
 /** @throws MalformedError, TooLargeError */
 export function* jsonToProtobuf(signal: GuestSignal, body: Buffer): Steps<Buffer> {
-  const json = new JsonReader(body);
+  const json = new JsonReader(body, signal === "metrics" ? withDigest : (text) => text);
   const writer = new ProtobufWriter();
   let values = 0;
 
-  /** @param rule undefined: the members are skipped */
-  function* readMembers(rule: MessageRule | undefined, depth: number): Steps<void> {
+  function* readMembers(rule: MessageRule, depth: number): Steps<void> {
     for (let isFirst = true; json.hasMember("}", isFirst); isFirst = false) {
-      const name = json.name();
-      const field = rule?.named.get(name);
+      const field = rule.named.get(json.name());
       if (endsStep()) yield;
       if (json.take("null")) continue;
-      if (field?.isRepeated === false && field.message === undefined) writeScalar(writer, field, json.scalar());
-      else if (field?.isRepeated !== true) yield* readValue(field, depth);
-      else if (json.take("[")) yield* readElements(field, depth);
-      else throw wrongType(field);
+      if (field === undefined) yield* skipValue();
+      else if (field.isRepeated) yield* readList(field, depth);
+      else if (field.message !== undefined) yield* readMessage(field.number, field.message, depth);
+      else if (!readScalar(field)) yield* skipValue();
     }
   }
 
-  function* readElements(field: FieldRule | undefined, depth: number): Steps<void> {
+  function* readList(field: FieldRule, depth: number): Steps<void> {
+    if (!json.take("[")) {
+      writeWrongType(writer, field);
+      return yield* skipValue();
+    }
     for (let isFirst = true; json.hasMember("]", isFirst); isFirst = false) {
       if (endsStep()) yield;
-      yield* readValue(field, depth);
+      if (field.message !== undefined) yield* readMessage(field.number, field.message, depth);
+      else if (!readScalar(field)) yield* skipValue();
     }
   }
 
-  /** @param field undefined: the value is skipped */
-  function* readValue(field: FieldRule | undefined, depth: number): Steps<void> {
-    if (depth > MAXIMUM_DEPTH) throw new MalformedError("its values are nested too deeply");
-    if (field === undefined) {
-      if (json.take("{")) yield* readMembers(undefined, depth + 1);
-      else if (json.take("[")) yield* readElements(undefined, depth + 1);
-      else json.scalar();
-    } else if (field.message === undefined) writeScalar(writer, field, json.scalar());
+  function* readMessage(number: number, rule: MessageRule, depth: number): Steps<void> {
+    const mark = writer.begin(number);
+    if (depth < MAXIMUM_DEPTH && json.take("{")) yield* readMembers(rule, depth + 1);
     else {
-      if (!json.take("{")) throw wrongType(field);
-      const mark = writer.begin(field.number);
-      yield* readMembers(field.message, depth + 1);
-      writer.end(mark);
+      // The fault must be inside of the message. Otherwise, it would cost the other members of its list too.
+      const [first] = rule.named.values();
+      if (first !== undefined) writeWrongType(writer, first);
+      yield* skipValue();
+    }
+    writer.end(mark);
+  }
+
+  /** Returns false if an object or an array comes instead. */
+  function readScalar(field: FieldRule): boolean {
+    const value = json.scalar();
+    writeScalar(writer, field, value);
+    return value !== undefined;
+  }
+
+  /** It has a stack of its own, because the value may be nested to any depth. */
+  function* skipValue(): Steps<void> {
+    const ends: ("}" | "]")[] = [];
+    for (;;) {
+      let isFirst = json.scalar() === undefined;
+      if (isFirst && json.take("{")) ends.push("}");
+      else if (isFirst && json.take("[")) ends.push("]");
+      for (let end = ends.at(-1); end !== undefined && !json.hasMember(end, isFirst); end = ends.at(-1)) {
+        ends.pop();
+        isFirst = false;
+      }
+      if (ends.length === 0) return;
+      if (ends.at(-1) === "}") json.name();
+      if (endsStep()) yield;
     }
   }
 
@@ -77,56 +105,55 @@ function writeScalar(writer: ProtobufWriter, field: FieldRule, value: unknown): 
   const { number, scalar } = field;
   switch (scalar) {
     case ScalarType.STRING:
-      return writer.string(number, textOf(field, value));
+      return typeof value === "string" ? writer.string(number, value) : writeWrongType(writer, field);
     case ScalarType.BYTES:
-      return writer.hex(number, hexOf(field, textOf(field, value)));
+      return typeof value === "string" ? writer.hex(number, hexOf(field, value)) : writeWrongType(writer, field);
     case ScalarType.BOOL:
-      if (typeof value !== "boolean") throw wrongType(field);
-      return writer.bool(number, value);
+      return typeof value === "boolean" ? writer.bool(number, value) : writeWrongType(writer, field);
     case ScalarType.DOUBLE:
-      return writer.double(number, doubleOf(field, value));
-    case ScalarType.FIXED32:
-      return writer.fixed32(number, Number(integerOf(field, value)));
-    case ScalarType.FIXED64:
-    case ScalarType.SFIXED64:
-      return writer.fixed64(number, integerOf(field, value));
-    case ScalarType.SINT32:
-      return writer.sint32(number, Number(BigInt.asIntN(32, integerOf(field, value))));
+      return isNumber(value) ? writer.double(number, Number(value)) : writeWrongType(writer, field);
     default:
-      return writer.int64(number, integerOf(field, value));
+      return writeInteger(writer, field, value);
   }
 }
 
-function textOf(field: FieldRule, value: unknown): string {
-  if (typeof value === "string") return value;
-  throw wrongType(field);
+function writeInteger(writer: ProtobufWriter, field: FieldRule, value: unknown): void {
+  const { number, scalar, descriptor } = field;
+  const integer = integerOf(field, value);
+  const isUnsigned = scalar === ScalarType.FIXED64 || scalar === ScalarType.UINT64;
+  if (integer === undefined || integer !== (isUnsigned ? BigInt.asUintN(64, integer) : BigInt.asIntN(64, integer))) {
+    // JavaScript takes 1e21 for an integer. The values of attributes and points can be doubles instead.
+    const double = descriptor.oneof?.fields.find((each) => each.scalar === ScalarType.DOUBLE);
+    if (double !== undefined && isNumber(value)) writer.double(double.number, Number(value));
+    else writeWrongType(writer, field);
+  } else if (scalar === ScalarType.FIXED32) writer.fixed32(number, Number(integer));
+  else if (scalar === ScalarType.FIXED64 || scalar === ScalarType.SFIXED64) writer.fixed64(number, integer);
+  else if (scalar === ScalarType.SINT32) writer.sint32(number, Number(BigInt.asIntN(32, integer)));
+  else writer.int64(number, integer);
+}
+
+function writeWrongType(writer: ProtobufWriter, { number, scalar }: FieldRule): void {
+  if (scalar === ScalarType.FIXED32) writer.bool(number, false);
+  else writer.fixed32(number, 0);
 }
 
 function hexOf(field: FieldRule, text: string): string {
   if (!field.name.endsWith("_id")) return Buffer.from(text, "base64").toString("hex");
-  if (HEXADECIMAL.test(text) && text.length % 2 === 0) return text;
-  throw new MalformedError(`${field.descriptor.jsonName} is not hexadecimal`);
+  return HEXADECIMAL.test(text) ? text : INVALID_ID;
 }
 
-/** Also accepts "NaN" and "Infinity". */
-function doubleOf(field: FieldRule, value: unknown): number {
-  if (typeof value === "number" || typeof value === "bigint") return Number(value);
-  const number = Number(textOf(field, value));
-  if (Number.isNaN(number) && value !== "NaN") throw wrongType(field);
-  return number;
+/** Also accepts texts, such as "NaN" and "Infinity". */
+function isNumber(value: unknown): boolean {
+  if (typeof value !== "string") return typeof value === "number" || typeof value === "bigint";
+  return value === "NaN" || (value.trim() !== "" && !Number.isNaN(Number(value)));
 }
 
 /** The specification forbids names of enums, but the Collector accepts them, so programs rely on it. */
-function integerOf(field: FieldRule, value: unknown): bigint {
+function integerOf(field: FieldRule, value: unknown): bigint | undefined {
   if (typeof value === "bigint") return value;
   if (typeof value === "number" ? Number.isInteger(value) : typeof value === "string" && INTEGER.test(value)) {
     return BigInt(value as number | string);
   }
   const named = field.descriptor.enum?.values.find(({ name }) => name === value);
-  if (named === undefined) throw wrongType(field);
-  return BigInt(named.number);
-}
-
-function wrongType({ descriptor }: FieldRule): MalformedError {
-  return new MalformedError(`${descriptor.jsonName} has the wrong type`);
+  return named && BigInt(named.number);
 }

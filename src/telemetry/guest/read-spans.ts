@@ -11,7 +11,7 @@ import {
 } from "#model/telemetry/recorded-span.ts";
 import { WireReader } from "../otlp/encode/wire-reader.ts";
 import { ingestLimits, trimSpan } from "../recorder/ingest.ts";
-import { textsOf } from "./stamp-request.ts";
+import { textsOf } from "./wire-values.ts";
 
 export interface SpanHead {
   traceId: string;
@@ -124,5 +124,5 @@ function hexOf(bytes: Uint8Array): string {
 }
 
 function harmless(text: string): string {
-  return text.replaceAll(CONTROL, "\uFFFD");
+  return text.toWellFormed().replaceAll(CONTROL, "\uFFFD");
 }

@@ -4,7 +4,7 @@ import { create, type DescMessage, fromBinary, toBinary, toJson } from "@bufbuil
 import { ExportLogsServiceRequestSchema as Logs } from "#gen/otlp/opentelemetry/proto/collector/logs/v1/logs_service_pb.ts";
 import { ExportMetricsServiceRequestSchema as Metrics } from "#gen/otlp/opentelemetry/proto/collector/metrics/v1/metrics_service_pb.ts";
 import { ExportTraceServiceRequestSchema as Traces } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
-import { AnyValueSchema, KeyValueSchema } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
+import { KeyValueSchema } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
 import { Span_EventSchema, Span_LinkSchema, SpanSchema } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
 import { aGuestSpan, keyValues, metricsRequest, runSteps, tracesRequest } from "#test/support/guest-requests.ts";
 import { collectPoints, collectSpans } from "#test/support/otlp-collect.ts";
@@ -46,6 +46,11 @@ function pointsOf(request: Buffer, own: Partial<Stamp> = {}) {
   return { points: collectPoints(fromBinary(Metrics, bytes)), dropped: Object.fromEntries(dropped) };
 }
 
+function forgedKeys(signal: GuestSignal, bytes: Buffer): string[] {
+  const found = String(encodeJson(signal, bytes)).matchAll(/"key":"([^"]*)","value":\{"stringValue":"forged"/g);
+  return [...found].map(([, key = ""]) => key);
+}
+
 /** A message with these encoded fields, as a field. */
 function nested(field: number, ...parts: readonly Uint8Array[]): Buffer {
   const writer = new ProtobufWriter();
@@ -59,8 +64,8 @@ function nested(field: number, ...parts: readonly Uint8Array[]): Buffer {
 describe("the stamp", () => {
   test("says which VM sent a span, and leaves the span as it is", () => {
     const span = aGuestSpan({ attributes: { "server.address": "shop", hostname: "a", größe: "💥" } });
-    const [stamped] = spansOf(tracesRequest([span], { "service.name": "shop", "service.version": "2" }));
-    const service = { "service.name": "shop", "service.version": "2", "service.instance.id": "vm-1/boot" };
+    const [stamped] = spansOf(tracesRequest([span], { "service.name": "shop", "service.version": "2", "service.instance.id": "a" }));
+    const service = { "service.name": "shop", "service.version": "2", "service.instance.id": "vm-1/boot/a" };
     assert.deepEqual(stamped?.resource, { ...service, ...IDENTITY });
     assert.deepEqual(toJson(SpanSchema, stamped.message), toJson(SpanSchema, span));
   });
@@ -90,8 +95,12 @@ describe("the stamp", () => {
     const traces = stampAtOnce("traces", tracesRequest([span], { ...forged, service_name: "forged" }), stamp);
     const labels = { ...forged, job: "forged", instance: "forged", __name__: "forged" };
     const metrics = stampAtOnce("metrics", metricsRequest("shop.orders", [{ attributes: labels }], labels), stamp);
-    for (const { bytes, items } of [traces, metrics]) assert.deepEqual([items, bytes.includes("forged")], [1, false]);
-    assert.deepEqual([traces.removedAttributes, metrics.removedAttributes], [32, 18]);
+    const ofTraces = forgedKeys("traces", traces.bytes);
+    const ofMetrics = forgedKeys("metrics", metrics.bytes);
+    assert.deepEqual([ofTraces.length, ofMetrics.length], [32, 18]);
+    assert.deepEqual([...ofTraces, ...ofMetrics].filter((key) => !key.startsWith("exported_")), ["id"]);
+    const [stamped] = collectSpans(fromBinary(Traces, traces.bytes));
+    assert.deepEqual(stamped?.message.attributes.slice(-2).map(({ key }) => key), ["exported_host", "order"]);
   });
 
   test("is the only resource, also if the guest sends two, or one in a field that only some backends read", () => {
@@ -106,7 +115,9 @@ describe("the stamp", () => {
       nested(1, attribute("host.id"), attribute("blixard.vm.id")),
       nested(1000, attribute("a")),
     );
-    assert.ok(!stampAtOnce("traces", request, stamp).bytes.includes("forged"));
+    const { bytes } = stampAtOnce("traces", request, stamp);
+    assert.deepEqual(forgedKeys("traces", bytes), ["exported_host.id", "exported_blixard.vm.id"]);
+    assert.equal(bytes.toString().match(/forged/g)?.length, 2);
     assert.equal(spansOf(request)[0]?.resource["host.id"], "vm-1");
   });
 
@@ -168,27 +179,10 @@ describe("what would make a backend refuse the data of others is dropped:", () =
 });
 
 describe("a request is refused", () => {
-  test("if its values are nested without end", () => {
-    let value = create(AnyValueSchema);
-    for (let level = 0; level < 20; level++) {
-      value = create(AnyValueSchema, { value: { case: "arrayValue", value: { values: [value] } } });
-    }
-    const span = aGuestSpan();
-    span.attributes.push(create(KeyValueSchema, { key: "deep", value }));
-    const request = tracesRequest([span]);
-    assert.throws(() => stampAtOnce("traces", request, stamp), MalformedError);
-    assert.throws(() => convertAtOnce("traces", encodeJson("traces", request)), MalformedError);
-  });
-
   test("if it has so many tiny values that it would block the node", () => {
     const attributes = Buffer.concat(Array.from({ length: 1000 }, () => Uint8Array.of(9 * 8 + 2, 0)));
-    const request = nested(1, nested(2, nested(2, ...Array.from({ length: 140 }, () => attributes))));
+    const request = nested(1, nested(2, ...Array.from({ length: 140 }, () => nested(2, attributes))));
     assert.throws(() => stampAtOnce("traces", request, stamp), TooLargeError);
-  });
-
-  test("if one point is so large that finding its series would block the node", () => {
-    const request = metricsRequest("shop.orders", [{ attributes: { large: "x".repeat(2 ** 20) } }]);
-    assert.throws(() => stampAtOnce("metrics", request, stamp), TooLargeError);
   });
 
   test("if its stamps would make it many times as large", () => {

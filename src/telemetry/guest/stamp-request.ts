@@ -5,47 +5,40 @@
  * The copy is valid whatever the guest sent, because a Collector joins the requests of many VMs, and a backend refuses
  * them together. Unknown fields are left out: one of them could hide a second identity. Appending a resource would be
  * simpler, but backends disagree about which one counts.
+ *
+ * SDKs do not repeat a request that was refused. So text is repaired, and any other fault costs only the part that has it.
  */
-import { isUtf8 } from "node:buffer";
-import { hash } from "node:crypto";
 import { ScalarType } from "@bufbuild/protobuf";
 import type { Steps } from "#base/turns.ts";
 import type { SpanAttributes } from "#model/telemetry/recorded-span.ts";
-import { type GuestCause, type GuestSignal, MAXIMUM_GUEST_REQUEST_BYTES } from "../guest-port.ts";
+import { type GuestSignal, MAXIMUM_GUEST_REQUEST_BYTES } from "../guest-port.ts";
 import { writeAttribute, writeAttributes } from "../otlp/encode/encode-common.ts";
-import { writeLink } from "../otlp/encode/encode-spans.ts";
-import { type FieldRule, type MessageRule, requestRules } from "../otlp/encode/message-rules.ts";
+import { type MessageRule, requestRules } from "../otlp/encode/message-rules.ts";
 import { ProtobufWriter } from "../otlp/encode/protobuf-writer.ts";
-import { MalformedError, varintEnd, WireReader, wireTypes } from "../otlp/encode/wire-reader.ts";
-import {
-  isReservedAttribute,
-  isReservedMetric,
-  looseName,
-  MAXIMUM_KEY_BYTES,
-  mayBeReserved,
-} from "./reserved-names.ts";
+import { MalformedError, WireReader, wireTypes } from "../otlp/encode/wire-reader.ts";
+import { ItemChecks, type ItemContext, type ItemFault } from "./item-checks.ts";
+import { forwardedKey, labelOf, mayBeReserved } from "./reserved-names.ts";
+import { checkType, isPlainAttribute, isValidText, shortDigestOf, textsOf, withDigest } from "./wire-values.ts";
 
-export interface Stamp {
+export interface Stamp extends ItemContext {
   /** Added to every resource. All keys must be reserved. */
   readonly attributes: SpanAttributes;
-  /** `service.instance.id` begins with it, and ends with the guest's own value. */
+  /** `service.instance.id` begins with it, and ends with the guest's own value or a digest of its resource. */
   readonly instance: string;
   /** The node's statement of a service's name, given the guest's. */
   readonly serviceName: (claimed: string) => string;
-  /** The host's Unix time in ms. */
-  readonly nowMs: number;
-  readonly causes: readonly GuestCause[];
-  /** Returns whether the VM may have this series. `weight` is the number of series that a backend makes of it. */
-  readonly admitSeries: (key: string, weight: number) => boolean;
 }
 
-export type DropReason = "future" | "past" | "series_limit" | "reserved_name" | "invalid_id";
+export type DropReason = ItemFault | "malformed" | "too_large";
 
 export interface StampedRequest {
   readonly bytes: Buffer;
   readonly items: number;
   readonly dropped: ReadonlyMap<DropReason, number>;
+  /** These attributes of resources, scopes and metrics were malformed or too large. */
   readonly removedAttributes: number;
+  /** Describes the first part that was malformed or too large. */
+  readonly firstFault: string | undefined;
   /** The period from the first start to the last end of its spans. */
   readonly startTimeMs: number;
   readonly endTimeMs: number;
@@ -54,26 +47,23 @@ export interface StampedRequest {
 /** Too many items or resources, or too large with their stamps. */
 export class TooLargeError extends Error {}
 
+/** Only one part of the request is beyond a limit. */
+class PartTooLargeError extends Error {}
+
 export const MAXIMUM_DEPTH = 32;
 /** A few milliseconds of work at most. */
 export const VALUES_PER_STEP = 2_048;
 const MAXIMUM_ITEMS = 32_768;
 /** Plain attributes do not count as messages. Each costs far more than its few bytes. */
 const MAXIMUM_MESSAGES = 131_072;
+const MAXIMUM_ITEM_MESSAGES = MAXIMUM_MESSAGES / 2;
+/** This limits the lists whose attributes are compared in one step. SDKs allow 128 by default. */
+const MAXIMUM_ATTRIBUTES = 1_024;
 /** Its series is found in one step. More than 20,000 buckets need. */
 const MAXIMUM_POINT_BYTES = 512 * 1024;
 const MAXIMUM_RESOURCES = 4_096;
 const MAXIMUM_OUTPUT_BYTES = 2 * MAXIMUM_GUEST_REQUEST_BYTES;
-const MAXIMUM_NAME_LENGTH = 255;
-const MAXIMUM_LINKS = 4;
-/**
- * Prometheus refuses a whole request for one point that is 11 minutes ahead or 65 behind. A point that is less far ahead
- * blocks its series once the clock is corrected.
- */
-const POINT_FUTURE_MS = 60_000;
-const POINT_PAST_MS = 50 * 60_000;
-/** Spans and log records block nothing, so a guest with a wrong time zone keeps them. */
-const FUTURE_MS = 24 * 3_600_000;
+const MAP_FIELD = 6;
 
 /** Its buffer grows only once. Undefined while a request uses it. */
 let spareWriter: ProtobufWriter | undefined;
@@ -83,35 +73,44 @@ export function* stampRequest(signal: GuestSignal, bytes: Buffer, stamp: Stamp):
   const writer = spareWriter ?? new ProtobufWriter();
   spareWriter = undefined;
   const copy = new RequestCopy(writer, stamp, signal === "metrics");
-  yield* copy.walk({ rule: requestRules[signal], reader: new WireReader(bytes), depth: 0, seenBits: 0 });
-  const { items, dropped, removedAttributes, startTimeMs, endTimeMs } = copy;
+  const at = new WireReader(bytes);
+  at.end = bytes.length;
+  yield* copy.walk({ rule: requestRules[signal], at, reader: at.message(), depth: 0, seenBits: 0 });
+  const { items, dropped, removedAttributes, firstFault } = copy;
+  const { startTimeMs, endTimeMs } = copy.checks;
   spareWriter = writer;
-  return { bytes: writer.take(), items, dropped, removedAttributes, startTimeMs, endTimeMs };
+  return { bytes: writer.take(), items, dropped, removedAttributes, firstFault, startTimeMs, endTimeMs };
 }
 
 /** Tracks how far the fields of one message have been copied. */
 interface Walk {
   readonly rule: MessageRule;
-  readonly reader: WireReader;
+  /** The reader of its parent, which stays at this message. */
+  readonly at: WireReader;
+  reader: WireReader;
   readonly depth: number;
   /** Has a bit for each field that was seen and may occur only once. */
   seenBits: number;
+  /** It is an attribute whose new key has been written. */
+  isRenamed?: boolean;
+  /** The keys of its attributes. They are read when one of them is reserved. */
+  labels?: Set<string>;
 }
 
 interface OpenMessage extends Walk {
-  /** The reader of its parent, which stays at this message. */
-  readonly at: WireReader;
   readonly mark: number;
   readonly lengthBefore: number;
   readonly itemsBefore: number;
+  readonly seenItemsBefore: number;
+  readonly messagesBefore: number;
 }
 
 class RequestCopy {
   items = 0;
   readonly dropped = new Map<DropReason, number>();
   removedAttributes = 0;
-  startTimeMs = Infinity;
-  endTimeMs = -Infinity;
+  firstFault: string | undefined;
+  readonly checks: ItemChecks;
   readonly #writer: ProtobufWriter;
   readonly #stamp: Stamp;
   readonly #isMetrics: boolean;
@@ -119,10 +118,11 @@ class RequestCopy {
   #resources = 0;
   #messages = 0;
   #values = 0;
-  /** The series of the current point shares these parts with other series. */
-  readonly #series = { resource: "", scope: "", metric: "", isReserved: false };
+  /** The item that is being copied. */
+  #item: OpenMessage | undefined;
 
   constructor(writer: ProtobufWriter, stamp: Stamp, isMetrics: boolean) {
+    this.checks = new ItemChecks(writer, stamp);
     this.#writer = writer;
     this.#stamp = stamp;
     this.#isMetrics = isMetrics;
@@ -132,18 +132,24 @@ class RequestCopy {
   *walk(first: Walk): Steps<void> {
     const open: OpenMessage[] = [];
     for (;;) {
-      const current = open.at(-1) ?? first;
-      const next = this.#copyPlainFields(current);
-      if (next === "pause") yield;
-      else if (next === "end") {
-        const ended = open.pop();
-        if (ended === undefined) return;
-        this.#close(ended);
-      } else {
-        const opened = this.#open(next, current.reader, current.depth + 1);
-        if (opened === undefined) continue;
-        if (next.role === "resourceGroup") yield* this.#resource(next, current.reader.message(), opened.depth);
-        open.push(opened);
+      const last = open.at(-1);
+      const current = last ?? first;
+      try {
+        const next = this.#copyPlainFields(current);
+        if (next === "pause") yield;
+        else if (next === "end") {
+          if (last === undefined) return;
+          this.#close(last);
+          open.pop();
+        } else {
+          const opened = this.#open(next, current);
+          open.push(opened);
+          this.#begin(opened, current);
+          if (next.role === "resourceGroup") yield* this.#resource(opened);
+        }
+      } catch (error) {
+        this.#leaveOutPart(open, error);
+        yield;
       }
     }
   }
@@ -155,260 +161,192 @@ class RequestCopy {
     let keptStart = reader.end;
     while (++this.#values % VALUES_PER_STEP !== 0 && reader.next()) {
       const field = rule.fields[reader.field];
-      const isSkipped = field === undefined || field.message?.role === "resource";
+      const isWritten = reader.field === 1 && (rule.role === "resourceGroup" || walk.isRenamed === true);
+      const isSkipped = field === undefined || isWritten;
       if (!isSkipped) {
         // Protobuf allows this, but no encoder does it, and decoders keep different ones.
         if ((walk.seenBits & field.bit) !== 0) throw new MalformedError(`${field.name} is there twice`);
         walk.seenBits |= field.bit;
-        checkValue(field, reader);
-        if (field.message === undefined || (field.message.role === "attribute" && isPlainAttribute(reader))) continue;
+        checkType(field, reader);
+        if (field.message === undefined && (field.scalar !== ScalarType.STRING || isValidText(reader))) continue;
+        if (field.message?.role === "attribute" && isPlainAttribute(reader)) continue;
       }
       this.#writer.copy(reader.bytes, keptStart, reader.tagStart);
       keptStart = reader.end;
-      if (!isSkipped && field.message !== undefined) return field.message;
+      if (isSkipped) continue;
+      if (field.message !== undefined) return field.message;
+      this.#writer.string(field.number, this.#repairedText(reader));
     }
     this.#writer.copy(reader.bytes, keptStart, reader.end);
     return this.#values % VALUES_PER_STEP === 0 ? "pause" : "end";
   }
 
-  /** Undefined: the message is left out. */
-  #open(rule: MessageRule, at: WireReader, depth: number): OpenMessage | undefined {
-    if (depth > MAXIMUM_DEPTH) throw new MalformedError("its values are nested too deeply");
+  /** Bytes that are not UTF-8 become U+FFFD. In metrics, that alone could make one series of two. */
+  #repairedText(reader: WireReader): string {
+    return this.#isMetrics && !isValidText(reader) ? withDigest(reader.text(), reader.value()) : reader.text();
+  }
+
+  #open(rule: MessageRule, { reader: at, depth }: Walk): OpenMessage {
+    return {
+      rule,
+      at,
+      reader: at.message(),
+      depth: depth + 1,
+      seenBits: 0,
+      isRenamed: false,
+      lengthBefore: this.#writer.length,
+      mark: this.#writer.begin(at.field),
+      itemsBefore: this.items,
+      seenItemsBefore: this.#seenItems,
+      messagesBefore: this.#messages,
+    };
+  }
+
+  #begin(message: OpenMessage, parent: Walk): void {
+    const { rule, at, depth } = message;
+    if (rule.isItem) this.#item = message;
     this.#countMessage();
+    if (depth > MAXIMUM_DEPTH) throw new PartTooLargeError("values are nested too deeply");
     if (rule.role === "point" && at.end - at.start > MAXIMUM_POINT_BYTES)
-      throw new TooLargeError("a point has over 512 KiB");
-    if (rule.role === "attribute" && isReservedAttribute(at.message(), this.#isMetrics)) {
-      this.removedAttributes++;
-      return undefined;
-    }
-    if (this.#isMetrics && (rule.role === "scopeGroup" || rule.role === "metric")) this.#beginSeries(rule, at);
-    const lengthBefore = this.#writer.length;
-    const mark = this.#writer.begin(at.field);
-    return { rule, reader: at.message(), depth, seenBits: 0, at, mark, lengthBefore, itemsBefore: this.items };
+      throw new PartTooLargeError("a point has over 512 KiB");
+    if (rule.role === "attribute") this.#renameIfReserved(message, parent);
+    if (this.#isMetrics && (rule.role === "scopeGroup" || rule.role === "metric")) this.checks.beginSeries(rule, at);
   }
 
   #close({ rule, at, mark, lengthBefore, itemsBefore }: OpenMessage): void {
-    if (rule.isItem) this.#endItem(rule, at.message());
+    if (rule.isItem) {
+      const { length } = this.#writer;
+      if (length - lengthBefore > MAXIMUM_GUEST_REQUEST_BYTES)
+        throw new PartTooLargeError("an item has over 4 MiB after its repair");
+      if (length > MAXIMUM_OUTPUT_BYTES) throw new TooLargeError("it is too large with the VM's attributes");
+      this.#countItems(1, this.checks.endItem(rule, at.message()));
+      this.#item = undefined;
+    }
     if ((rule.isGroup || rule.isItem) && this.items === itemsBefore) this.#writer.truncate(lengthBefore);
     else this.#writer.end(mark);
   }
 
-  #countMessage(): void {
-    if (++this.#messages > MAXIMUM_MESSAGES) throw new TooLargeError("it has too many values");
+  /**
+   * Takes back the item that has a fault. Outside of items, it takes back the attribute, or else the innermost group.
+   * @throws the error, if it is about the whole request
+   */
+  #leaveOutPart(open: OpenMessage[], error: unknown): void {
+    const part =
+      this.#item ?? open.find(({ rule }) => rule.role === "attribute") ?? open.findLast(({ rule }) => rule.isGroup);
+    if (part === undefined || !(error instanceof MalformedError || error instanceof PartTooLargeError)) throw error;
+    open.length = open.indexOf(part);
+    this.#writer.truncate(part.lengthBefore);
+    this.#item = undefined;
+    this.firstFault ??= error.message;
+    if (part.rule.role === "attribute") return void this.removedAttributes++;
+    if (part.rule.isItem) this.#messages = part.messagesBefore;
+    this.#seenItems -= this.items - part.itemsBefore;
+    this.items = part.itemsBefore;
+    const droppedBefore = this.#seenItems - part.seenItemsBefore;
+    const count = Math.max(1, this.#itemsIn(part.rule, part.at) - droppedBefore);
+    this.#countItems(count, error instanceof MalformedError ? "malformed" : "too_large");
   }
 
-  /** @param rule of a scope or a metric */
-  #beginSeries(rule: MessageRule, at: WireReader): void {
-    const first = at.message();
-    const isThere = first.find(1);
-    if (rule.role === "scopeGroup") {
-      this.#series.scope = digestOf(this.#series.resource + (isThere ? first.text("latin1") : ""));
-    } else {
-      const name = isThere ? first.text() : "";
-      this.#series.metric = digestOf(this.#series.scope + name);
-      this.#series.isReserved = isReservedMetric(name);
+  /** @throws MalformedError if the items cannot be told apart */
+  #itemsIn(rule: MessageRule | undefined, at: WireReader): number {
+    if (rule?.isItem === true) return 1;
+    if (rule?.isGroup !== true || at.wireType !== wireTypes.delimited) return 0;
+    this.#countMessage();
+    let count = 0;
+    for (const child = at.message(); child.next();) count += this.#itemsIn(rule.fields[child.field]?.message, child);
+    return count;
+  }
+
+  /** @param reason undefined: they are kept */
+  #countItems(count: number, reason: DropReason | undefined): void {
+    this.#seenItems += count;
+    if (this.#seenItems > MAXIMUM_ITEMS) throw new TooLargeError(`it has over ${MAXIMUM_ITEMS} items`);
+    if (reason === undefined) this.items += count;
+    else this.dropped.set(reason, (this.dropped.get(reason) ?? 0) + count);
+  }
+
+  #countMessage(): void {
+    if (++this.#messages > MAXIMUM_MESSAGES) throw new TooLargeError("it has too many values");
+    if (this.#item !== undefined && this.#messages - this.#item.messagesBefore > MAXIMUM_ITEM_MESSAGES)
+      throw new PartTooLargeError("an item has too many values");
+  }
+
+  #renameIfReserved(attribute: OpenMessage, parent: Walk): void {
+    const key = this.#keyIfSuspect(attribute.at);
+    if (key === undefined) return;
+    const value = attribute.at.message();
+    const forwarded = forwardedKey(key, {
+      message: parent.rule.schema.name,
+      isOfMetric: this.#isMetrics,
+      hasMapValue: () => value.find(2) && value.message().find(MAP_FIELD),
+      labels: () => this.#labelsOf(parent),
+    });
+    attribute.isRenamed = forwarded !== key;
+    if (attribute.isRenamed) this.#writer.string(1, forwarded);
+  }
+
+  /** Undefined: the key of this attribute is certainly not reserved. */
+  #keyIfSuspect(attribute: WireReader): string | undefined {
+    const key = attribute.message();
+    if (!key.find(1) || key.start === key.end) return "";
+    const isSuspect = key.wireType === wireTypes.delimited && mayBeReserved(key.bytes, key.start);
+    return isSuspect ? this.#repairedText(key) : undefined;
+  }
+
+  /** Reads a list only once, also if that fails. */
+  #labelsOf(parent: Walk): ReadonlySet<string> {
+    if (parent.labels !== undefined) return parent.labels;
+    parent.labels = new Set();
+    for (let list = parent.at.message(), count = 1; list.find(parent.reader.field); count++) {
+      if (count > MAXIMUM_ATTRIBUTES) throw tooManyAttributes();
+      const key = this.#keyIfSuspect(list);
+      if (key !== undefined) parent.labels.add(labelOf(key));
     }
+    return parent.labels;
   }
 
   /** Writes one resource, also if the group has none or several. */
-  *#resource(rule: MessageRule, group: WireReader, depth: number): Steps<void> {
-    const writer = this.#writer;
+  *#resource(group: OpenMessage): Steps<void> {
+    const [writer, stamp] = [this.#writer, this.#stamp];
     if (++this.#resources > MAXIMUM_RESOURCES) throw new TooLargeError(`it has over ${MAXIMUM_RESOURCES} resources`);
-    const resourceField = rule.fields[1];
-    const attributeField = resourceField?.message?.fields[1];
-    if (resourceField === undefined || attributeField?.message === undefined) throw new Error("OTLP has resources");
+    const field = group.rule.fields[1];
+    const attributeField = field?.message?.fields[1];
+    if (field?.message === undefined || attributeField === undefined) throw new Error("OTLP has resources");
     const mark = writer.begin(1);
     let service = "";
     let instance = "";
-    let content = "";
-    while (group.find(1)) {
-      checkValue(resourceField, group);
+    const others: string[] = [];
+    for (const at = group.at.message(); at.find(1);) {
+      checkType(field, at);
       this.#countMessage();
-      if (this.#isMetrics) content += group.text("latin1");
-      for (const attribute = group.message(); attribute.find(1);) {
+      const resource: Walk = { rule: field.message, at, reader: at, depth: group.depth + 1, seenBits: 0 };
+      for (const attribute = at.message(); attribute.find(1);) {
         if (++this.#values % VALUES_PER_STEP === 0) yield;
-        checkValue(attributeField, attribute);
+        checkType(attributeField, attribute);
         this.#countMessage();
         const [key, value] = textsOf(attribute);
-        if (key === "service.name") service ||= value;
-        else if (key === "service.instance.id") instance ||= value;
-        // Many SDKs detect these, so it is not worth counting that they are replaced.
-        else if (key === "host.name" || key === "host.id") continue;
-        else if (key.length > MAXIMUM_KEY_BYTES || looseName(key) === "service_name") this.removedAttributes++;
-        else {
-          const opened = this.#open(attributeField.message, attribute, depth + 2);
-          if (opened === undefined) continue;
-          yield* this.walk(opened);
-          this.#close(opened);
+        if (key === "service.name" && service === "" && value !== "") service = value;
+        else if (key === "service.instance.id" && instance === "" && value !== "") instance = value;
+        // Many SDKs detect the host's name.
+        else if (stamp.attributes[key] !== value) {
+          if (others.push(attribute.text("latin1")) > MAXIMUM_ATTRIBUTES) throw tooManyAttributes();
+          resource.reader = new WireReader(attribute.bytes, attribute.tagStart, attribute.end);
+          yield* this.walk(resource);
         }
       }
     }
-    const stamp = this.#stamp;
+    // Prometheus tells resources apart only by service and instance. Two processes often differ only in `process.pid`.
+    const content = others.toSorted().join("");
+    if (instance === "" && content !== "") instance = shortDigestOf(content);
+    instance = instance === "" ? stamp.instance : `${stamp.instance}/${instance}`;
     writeAttribute(writer, 1, "service.name", stamp.serviceName(service));
-    writeAttribute(
-      writer,
-      1,
-      "service.instance.id",
-      instance === "" ? stamp.instance : `${stamp.instance}/${instance}`,
-    );
+    writeAttribute(writer, 1, "service.instance.id", instance);
     writeAttributes(writer, 1, stamp.attributes);
     writer.end(mark);
-    if (this.#isMetrics) this.#series.resource = digestOf(stamp.instance + content);
-  }
-
-  /** The item has been copied, so it is valid. */
-  #endItem(rule: MessageRule, item: WireReader): void {
-    if (++this.#seenItems > MAXIMUM_ITEMS) throw new TooLargeError(`it has over ${MAXIMUM_ITEMS} items`);
-    if (this.#writer.length > MAXIMUM_OUTPUT_BYTES) throw new TooLargeError("it is too large with the VM's attributes");
-    const reason =
-      rule.role === "span"
-        ? this.#endSpan(item)
-        : rule.role === "log"
-          ? this.#endLog(item)
-          : this.#endPoint(rule, item);
-    if (reason === undefined) this.items++;
-    else this.dropped.set(reason, (this.dropped.get(reason) ?? 0) + 1);
-  }
-
-  #endSpan(span: WireReader): DropReason | undefined {
-    let ids = 0;
-    let isRoot = true;
-    let startTimeMs = 0;
-    let endTimeMs = 0;
-    while (span.next()) {
-      if (span.field === 1 || span.field === 2) ids += isId(span, span.field === 1 ? 16 : 8) ? 1 : 0;
-      else if (span.field === 7) startTimeMs = span.timeMs();
-      else if (span.field === 8) endTimeMs = span.timeMs();
-      else if (span.field === 4) {
-        if (!fitsId(span, 8)) return "invalid_id";
-        isRoot = !isId(span, 8);
-      } else if (span.field === 13 && !hasFittingIds(span.message(), 1, 2)) return "invalid_id";
-    }
-    if (ids !== 2) return "invalid_id";
-    if (Math.max(startTimeMs, endTimeMs) > this.#stamp.nowMs + FUTURE_MS) return "future";
-    this.startTimeMs = Math.min(this.startTimeMs, startTimeMs);
-    this.endTimeMs = Math.max(this.endTimeMs, endTimeMs);
-    if (isRoot) this.#link(startTimeMs);
-    return undefined;
-  }
-
-  /** No SDK reads TRACEPARENT by itself. Of many commands, the latest ones are the most likely causes. */
-  #link(timeMs: number): void {
-    const causes = this.#stamp.causes.filter(
-      ({ startTimeMs, endTimeMs }) => startTimeMs <= timeMs && timeMs <= endTimeMs,
-    );
-    for (const { relation, context } of causes.slice(-MAXIMUM_LINKS)) {
-      writeLink(this.#writer, 13, { ...context, attributes: { "blixard.link.relation": relation } });
-    }
-  }
-
-  #endLog(record: WireReader): DropReason | undefined {
-    while (record.next()) {
-      const isTime = record.field === 1 || record.field === 11;
-      if (isTime && record.timeMs() > this.#stamp.nowMs + FUTURE_MS) return "future";
-      if ((record.field === 9 && !fitsId(record, 16)) || (record.field === 10 && !fitsId(record, 8)))
-        return "invalid_id";
-    }
-    return undefined;
-  }
-
-  #endPoint(rule: MessageRule, point: WireReader): DropReason | undefined {
-    if (this.#series.isReserved) return "reserved_name";
-    let timeMs = 0;
-    let key = this.#series.metric;
-    let weight = 1;
-    while (point.next()) {
-      switch (rule.fields[point.field]?.name) {
-        case "time_unix_nano":
-          timeMs = point.timeMs();
-          break;
-        case "attributes":
-          key += point.text("latin1");
-          break;
-        // Each bound and each quantile is the value of a label.
-        case "explicit_bounds":
-          key += point.text("latin1");
-          weight += (point.end - point.start) / 8;
-          break;
-        case "quantile_values": {
-          const quantile = point.message();
-          if (quantile.find(1)) key += quantile.text("latin1");
-          weight++;
-          break;
-        }
-        case "exemplars":
-          if (!hasFittingIds(point.message(), 5, 4)) return "invalid_id";
-          break;
-        default:
-      }
-    }
-    if (timeMs > this.#stamp.nowMs + POINT_FUTURE_MS) return "future";
-    if (timeMs < this.#stamp.nowMs - POINT_PAST_MS) return "past";
-    return this.#stamp.admitSeries(digestOf(key), weight) ? undefined : "series_limit";
+    if (this.#isMetrics) this.checks.beginResource(JSON.stringify([service, instance]) + content);
   }
 }
 
-/** @throws MalformedError if a decoder would refuse the current value */
-function checkValue(field: FieldRule, reader: WireReader): void {
-  const { bytes, start, end, wireType } = reader;
-  if (wireType === field.wireType) {
-    if (field.scalar !== ScalarType.STRING || isAscii(bytes, start, end) || isUtf8(reader.value())) return;
-    throw new MalformedError(`${field.name} is not UTF-8`);
-  }
-  const isPacked = field.isRepeated && wireType === wireTypes.delimited;
-  if (isPacked && field.wireType === wireTypes.fixed64 && (end - start) % 8 === 0) return;
-  if (!isPacked || field.wireType !== wireTypes.varint) throw new MalformedError(`${field.name} has the wrong type`);
-  for (let at = start; at < end;) at = varintEnd(bytes, at, end);
-}
-
-/**
- * Most of a request is attributes with a short key and a short text or integer. This recognizes them without a walk:
- *
- *   0a length key · 12 length · (0a length text │ 18 integer)
- */
-function isPlainAttribute({ bytes, start, end }: WireReader): boolean {
-  const value = start + 2 + (bytes[start + 1] ?? 0);
-  if (end - start >= 0x80 || value + 4 > end || bytes[start] !== 0x0a || mayBeReserved(bytes, start + 2)) return false;
-  if (bytes[value] !== 0x12 || bytes[value + 1] !== end - value - 2) return false;
-  if (bytes[value + 2] === 0x0a) return bytes[value + 3] === end - value - 4 && isAscii(bytes, start, end);
-  return bytes[value + 2] === 0x18 && isAscii(bytes, start, value) && varintEnd(bytes, value + 3, end) === end;
-}
-
-/** For short texts, this is faster than a call of `isUtf8`. */
-function isAscii(bytes: Buffer, start: number, end: number): boolean {
-  let bits = 0;
-  for (let at = start; at < end; at++) bits |= bytes[at] ?? 0;
-  return bits < 0x80;
-}
-
-/** The key of the current `KeyValue`, and the beginning of its value if that is a text. */
-export function textsOf(attribute: WireReader): readonly [key: string, value: string] {
-  const key = attribute.message();
-  const value = attribute.message();
-  const text = value.find(2) ? value.message() : undefined;
-  return [key.find(1) ? key.text() : "", text?.find(1) === true ? text.text().slice(0, MAXIMUM_NAME_LENGTH) : ""];
-}
-
-/** An ID may be empty. With any other length, the Collector refuses the whole request. */
-function fitsId({ start, end }: WireReader, length: number): boolean {
-  return end === start || end - start === length;
-}
-
-function isId({ bytes, start, end }: WireReader, length: number): boolean {
-  if (end - start !== length) return false;
-  for (let at = start; at < end; at++) if (bytes[at] !== 0) return true;
-  return false;
-}
-
-function hasFittingIds(reader: WireReader, traceField: number, spanField: number): boolean {
-  while (reader.next()) {
-    if (reader.field === traceField && !fitsId(reader, 16)) return false;
-    if (reader.field === spanField && !fitsId(reader, 8)) return false;
-  }
-  return true;
-}
-
-/** With a simpler hash, a guest could choose many series that count as one. */
-function digestOf(text: string): string {
-  return hash("sha256", text, "base64");
+function tooManyAttributes(): Error {
+  return new PartTooLargeError(`a list has over ${MAXIMUM_ATTRIBUTES} attributes`);
 }

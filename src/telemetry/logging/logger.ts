@@ -134,7 +134,7 @@ function createAttributeFilter(options: LoggerOptions, emit: LogSink) {
   const valueLimit = options.limits?.attributeValueLength;
   // A configured limit is exact. The default limit reports what it removed.
   const shorten = (text: string): string =>
-    valueLimit === undefined ? cut(text, MAXIMUM_VALUE_LENGTH) : text.slice(0, valueLimit);
+    valueLimit === undefined ? cut(text, MAXIMUM_VALUE_LENGTH) : text.slice(0, valueLimit).toWellFormed();
   const named = new Set<string>();
 
   /** This is a bug in Blixard, which the log makes visible. */
@@ -177,5 +177,5 @@ function toLoggedError(error: unknown): LoggedError {
 }
 
 function cut(text: string, maximumLength: number): string {
-  return text.length <= maximumLength ? text : `${text.slice(0, maximumLength)}… (${text.length} characters)`;
+  return text.length <= maximumLength ? text : `${text.slice(0, maximumLength).toWellFormed()}… (${text.length} characters)`;
 }

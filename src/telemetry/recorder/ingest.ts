@@ -135,5 +135,5 @@ function trimValue(value: SpanAttributeValue): SpanAttributeValue {
 
 /** A copy, because a slice would keep the whole text in memory, where nobody counts it. */
 function cut(text: string, length: number): string {
-  return text.length <= length ? text : structuredClone(text.slice(0, length));
+  return text.length <= length ? text : structuredClone(text.slice(0, length).toWellFormed());
 }

@@ -106,9 +106,9 @@ function describe(error: Error): LoggedError {
   const hint = error instanceof BlixardError ? error.hint : undefined;
   return {
     type: errorTypeOf(error),
-    message: errorMessageOf(error).slice(0, MAXIMUM_MESSAGE_LENGTH),
+    message: errorMessageOf(error).slice(0, MAXIMUM_MESSAGE_LENGTH).toWellFormed(),
     ...(hint === undefined ? {} : { hint }),
-    ...(hasStack && error.stack !== undefined ? { stack: error.stack.slice(0, MAXIMUM_STACK_LENGTH) } : {}),
+    ...(hasStack && error.stack !== undefined ? { stack: error.stack.slice(0, MAXIMUM_STACK_LENGTH).toWellFormed() } : {}),
   };
 }
 

@@ -195,7 +195,7 @@ class AttributeList {
       if (this.values[key] === undefined && ++this.#count > this.#maximumCount) continue;
       const plain = plainValue(value);
       const isLong = typeof plain === "string" && plain.length > this.#maximumLength;
-      this.values[key] = isLong ? plain.slice(0, this.#maximumLength) : plain;
+      this.values[key] = isLong ? plain.slice(0, this.#maximumLength).toWellFormed() : plain;
     }
   }
 }

@@ -77,7 +77,7 @@ groups:
     type: metric
     metric_name: blixard.vm.telemetry.dropped
     stability: development
-    brief: Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name` or `invalid_id`.
+    brief: Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name`, `invalid_id`, `malformed` or `too_large`.
     instrument: counter
     unit: "{item}"
     annotations:
@@ -108,7 +108,7 @@ groups:
     type: metric
     metric_name: blixard.vm.telemetry.attributes.removed
     stability: development
-    brief: Attributes that were removed from the requests of a guest, because only the node may set them.
+    brief: Attributes of resources, scopes and metrics that were removed from the requests of a guest, because they were malformed or too large.
     instrument: counter
     unit: "{attribute}"
     annotations:

@@ -50,7 +50,7 @@ async function measureGuests({ cluster, watch, inDb }: SignalScene): Promise<voi
   for (const path of Object.keys(mounts)) await cluster.network.run(2, "umount", "--lazy", path);
 }
 
-/** It sends a span in which its guest was paused, a span from the future, a reserved attribute, and invalid JSON. */
+/** It sends a span in which its guest was paused, a span from the future, a malformed attribute, and invalid JSON. */
 async function sendFromApplication({ watch, blixard, inDb }: SignalScene): Promise<void> {
   const guestTime = async () => BigInt(await inDb("date +%s")) * 1_000_000_000n;
   const post = (body: string) =>
@@ -65,8 +65,8 @@ async function sendFromApplication({ watch, blixard, inDb }: SignalScene): Promi
     spanId: digit.repeat(16),
     startTimeUnixNano: String(startNano),
     endTimeUnixNano: String(endNano),
-    attributes: [{ key: "blixard.vm.id", value: { stringValue: "another" } }],
   });
+  const scope = { name: APPLICATION_SCOPE, attributes: [{ key: "level", value: { intValue: "high" } }] };
   const signals = [
     "span vm.interruption",
     "metric blixard.vm.telemetry.accepted",
@@ -78,7 +78,7 @@ async function sendFromApplication({ watch, blixard, inDb }: SignalScene): Promi
   for (const verb of ["pause", "resume"]) await blixard(`vm ${verb} db --wait`);
   await watch.expect(signals, async () => {
     const spans = [spanOf("1", startNano, await guestTime()), spanOf("2", 2n * startNano, 2n * startNano)];
-    await post(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ scope: { name: APPLICATION_SCOPE }, spans }] }] }));
+    await post(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ scope, spans }] }] }));
     await post("{");
   });
 }
