@@ -72,7 +72,7 @@ const request = fc.oneof(
   ),
   fc.tuple(
     fc.constantFrom("read", "write", "stat", "list", "mkdir", "link").map((operation) => ["file", operation, ""]),
-    fc.array(word, { minLength: 2, maxLength: 3 }),
+    fc.array(word, { minLength: 2, maxLength: 4 }),
   ),
 );
 const [stream, lane] = [fc.integer({ min: 0, max: 6 }), fc.constantFrom(0, 0, 0, 1, 2, 3, 0xffff)];

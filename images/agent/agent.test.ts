@@ -7,6 +7,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { buffer, text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
+import { succeeds } from "#base/system-error.ts";
 import { helloLine, POWER_OFF_LINE } from "#runtime/qemu/channel/frames.ts";
 import type { AgentLink } from "#runtime/qemu/guest/agent-link.ts";
 import { freePort } from "#test/support/free-port.ts";
@@ -160,6 +161,7 @@ describe("a file", () => {
   test("stays as it was if its content or its session breaks", async () => {
     await guest.files().makeDirectory("kept", 0o755, never);
     await guest.files().write("kept/file", piecesOf(Buffer.from("old")), {}, never);
+    await outputOf(guest, "ln kept/file other-name");
     const names = (): Promise<string[]> => readdir(join(agent.directory, "kept"));
     async function* until(breaks: () => void): AsyncGenerator<Uint8Array> {
       yield* piecesOf(randomBytes(500_000));
@@ -174,6 +176,34 @@ describe("a file", () => {
       await assert.rejects(guest.files().write("kept/file", until(breaks), {}, never), error);
       await waitFor("the temporary file to be removed", async () => (await names()).length === 1);
       assert.equal(String(await contentOf(guest, "kept/file")), "old");
+    }
+  });
+
+  test("is written as cp would write it", async () => {
+    await outputOf(guest, "mkdir cp; echo new >cp/new");
+    const scenes = [
+      "mv file name",
+      "ln -s file name",
+      "mkdir a; ln -s ../file a/link; ln -s a/link name",
+      "ln -s missing name",
+      "ln -s name name",
+      "ln -s /dev/null name",
+      "ln file name",
+      "mv file name; chmod 444 name",
+      "mv file name; chmod 555 .",
+    ];
+    const state = "find . ! -type d -printf '%p %y %m %n %l\\n' | sort; cat file name 2>&1; chmod 755 .";
+    for (const [index, scene] of scenes.entries()) {
+      const [ours, theirs] = [`cp/ours-${index}`, `cp/theirs-${index}`];
+      for (const folder of [ours, theirs])
+        await outputOf(guest, `mkdir ${folder}; cd ${folder}; echo the old one >file; chmod 640 file; ${scene}`);
+      const written = guest.files().write(`${ours}/name`, piecesOf(Buffer.from("new\n")), { mode: 0o644, keepsMode: true }, never);
+      const code = (await succeeds(written)) ? 0 : 1;
+      assert.equal(
+        await outputOf(guest, `cd ${ours}; echo ${code}; ${state}`),
+        await outputOf(guest, `cd ${theirs}; cp ../new name 2>/dev/null; echo $?; ${state}`),
+        scene,
+      );
     }
   });
 

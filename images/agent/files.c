@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <sys/random.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 enum { INPUT, OUTPUT, PERMISSIONS = 07777 };
 
@@ -16,10 +17,16 @@ static long parse_mode(const char *text) {
   return mode;
 }
 
+// Returns 0, or a negative error.
+static long copy_content(int source, int target) {
+  long result;
+  while ((result = sys(read, source, buffer, sizeof buffer)) > 0)
+    if ((result = write_fully(target, buffer, result)) < 0) break;
+  return result;
+}
+
 static void read_file(const char *path, char **) {
-  int file = or_fail(open_file(path, O_RDONLY), "file");
-  for (long length; (length = or_fail(sys(read, file, buffer, sizeof buffer), "file")) > 0;)
-    or_fail(write_fully(OUTPUT, buffer, length), "output");
+  or_fail(copy_content(or_fail(open_file(path, O_RDONLY), "file"), OUTPUT), "file");
 }
 
 // The input has pieces that each begin with their length, and ends with an empty one. So a file that is complete
@@ -30,7 +37,8 @@ static long receive_content(int file) {
     if (read_fully(INPUT, &left, sizeof left) != sizeof left) return -EPIPE;
     if (left == 0) return 0;
     while (left > 0) {
-      long length = sys(read, INPUT, buffer, MINIMUM(left, sizeof buffer));
+      // Files in /proc and /sys need their value in one write.
+      long length = read_fully(INPUT, buffer, MINIMUM(left, sizeof buffer));
       long result = length > 0 ? write_fully(file, buffer, length) : -EPIPE;
       if (result < 0) return result;
       left -= length;
@@ -58,29 +66,97 @@ static void replace_unless_failed(long result, const char *temporary, const char
   or_fail(result, "file");
 }
 
-static void write_file(const char *path, char **arguments) {
-  const char *mode_text = arguments[0];
-  long modified_ms = -1;
-  if (arguments[1] != NULL && !parse_number(arguments[1], LONG_MAX, &modified_ms)) fail(-EINVAL, "request");
-  struct stat old;
-  bool exists = sys(stat, path, &old) == 0;
-  long mode = *mode_text != 0 ? parse_mode(mode_text) : exists ? old.st_mode & PERMISSIONS : 0644;
-  // Devices and pipes must stay what they are. A directory fails here.
-  if (exists && !S_ISREG(old.st_mode)) {
-    or_fail(receive_content(or_fail(open_file(path, O_WRONLY), "file")), "file");
+// Negative values are not set.
+struct facts {
+  long mode, modified_ms;
+};
+
+// Returns 0, or a negative error.
+static long finish_file(int file, struct facts facts) {
+  long result = facts.mode < 0 ? 0 : sys(fchmod, file, facts.mode);
+  struct timespec times[] = {{0, UTIME_OMIT}, {facts.modified_ms / 1000, facts.modified_ms % 1000 * 1000000}};
+  // Only the owner may set the time, although others may write.
+  if (facts.modified_ms >= 0) sys(utimensat, file, NULL, times, 0);
+  // Some file systems report a failed write only when a descriptor is closed.
+  return result < 0 ? result : sys(close, sys(dup, file));
+}
+
+static bool is_name_of(const char *path, const struct stat *file) {
+  struct stat named;
+  return sys(lstat, path, &named) == 0 && named.st_dev == file->st_dev && named.st_ino == file->st_ino;
+}
+
+// The kernel follows the links, so that fs.protected_symlinks applies. Without /proc, the path stays as it is.
+static const char *follow_links(const char *path, const struct stat *file) {
+  static char real[PATH_MAX];
+  char descriptor[64];
+  sys(readlink, JOIN(descriptor, "/proc/self/fd/", decimal(open_file(path, O_PATH)).text), real, sizeof real - 1);
+  return is_name_of(real, file) ? real : path;
+}
+
+static void copy_in_place(int source, const char *path, struct facts facts) {
+  int file = or_fail(open_file(path, O_WRONLY), "file");
+  long size = sys(lseek, source, 0, SEEK_CUR);
+  // A full disk must show before the old content is touched.
+  long room = sys(fallocate, file, FALLOC_FL_KEEP_SIZE, 0, size);
+  if (room == -ENOSPC || room == -EDQUOT) fail(room, "file");
+  sys(lseek, source, 0, SEEK_SET);
+  or_fail(copy_content(source, file), "file");
+  or_fail(sys(ftruncate, file, size), "file");
+  or_fail(finish_file(file, facts), "file");
+}
+
+// The result is that of cp. But the content arrives beside the file first, so that a broken stream does not damage it.
+static void overwrite_file(const char *path, const struct stat *old, struct facts facts) {
+  or_fail(sys(access, path, W_OK), "file");
+  char temporary[PATH_MAX];
+  choose_temporary(temporary, path);
+  int file = open_file(temporary, O_RDWR | O_CREAT | O_EXCL);
+  if (file == -ENOSPC || file == -EDQUOT) fail(file, "file");
+  if (file < 0) {
+    // The directory takes no new files, as in /proc.
+    file = or_fail(open_file(path, O_WRONLY | O_TRUNC), "file");
+    or_fail(receive_content(file), "file");
+    or_fail(finish_file(file, facts), "file");
     return;
   }
+  long result = receive_content(file);
+  // A rename is atomic, but it would lose other names, extended attributes such as ACLs, and an owner that only root
+  // can set. It fails for a mount point.
+  bool can_replace = result == 0 && is_name_of(path, old) && old->st_nlink == 1 && sys(listxattr, path, NULL, 0) <= 0 &&
+                     sys(fchown, file, old->st_uid, old->st_gid) == 0;
+  long mode = facts.mode < 0 ? old->st_mode & PERMISSIONS : facts.mode;
+  if (can_replace) result = finish_file(file, (struct facts){mode, facts.modified_ms});
+  if (can_replace && result == 0 && sys(rename, temporary, path) == 0) return;
+  sys(unlink, temporary);
+  or_fail(result, "file");
+  copy_in_place(file, path, facts);
+}
+
+static void create_file(const char *path, struct facts facts) {
+  struct stat link;
+  // GNU cp refuses this too: the link's owner could have a file created anywhere.
+  if (sys(lstat, path, &link) == 0 && S_ISLNK(link.st_mode)) fail(-ENOENT, "link");
   char temporary[PATH_MAX];
   choose_temporary(temporary, path);
   int file = or_fail(open_file(temporary, O_WRONLY | O_CREAT | O_EXCL), "file");
   long result = receive_content(file);
-  // Only root may keep the owner.
-  if (exists) sys(fchown, file, old.st_uid, old.st_gid);
-  if (result == 0) result = sys(fchmod, file, mode);
-  struct timespec times[] = {{0, UTIME_OMIT}, {modified_ms / 1000, modified_ms % 1000 * 1000000}};
-  if (result == 0 && modified_ms >= 0) result = sys(utimensat, file, NULL, times, 0);
-  if (result == 0) result = sys(close, file);
-  replace_unless_failed(result, temporary, path);
+  replace_unless_failed(result < 0 ? result : finish_file(file, facts), temporary, path);
+}
+
+static void write_file(const char *path, char **arguments) {
+  long mode = *arguments[0] == 0 ? -1 : parse_mode(arguments[0]), modified_ms = -1;
+  const char *time = arguments[1];
+  if (time != NULL && *time != 0 && !parse_number(time, LONG_MAX, &modified_ms)) fail(-EINVAL, "request");
+  bool keeps_mode = time != NULL && arguments[2] != NULL;
+  struct stat old;
+  long result = sys(stat, path, &old);
+  if (result == -ENOENT) return create_file(path, (struct facts){mode < 0 ? 0644 : mode, modified_ms});
+  or_fail(result, "file");
+  if (S_ISREG(old.st_mode))
+    return overwrite_file(follow_links(path, &old), &old, (struct facts){keeps_mode ? -1 : mode, modified_ms});
+  // Devices and pipes must stay what they are. A directory fails here.
+  or_fail(receive_content(or_fail(open_file(path, O_WRONLY), "file")), "file");
 }
 
 static void make_link(const char *path, char **arguments) {
@@ -146,8 +222,8 @@ static const struct {
     {"list", list_directory}, {"mkdir", make_directory}, {"link", make_link},
 };
 
-// file OPERATION USER PATH ARGUMENT [MODIFIED_MS] → WAIT_STATUS
-// The argument is a mode, the target of a link, or empty. Only `write` takes the time.
+// file OPERATION USER PATH ARGUMENT [MODIFIED_MS [keep-mode]] → WAIT_STATUS
+// The argument is a mode, the target of a link, or empty. Only `write` takes the rest. Its time may be empty.
 void serve_file(uint32_t stream, char **words) {
   size_t index = 0;
   while (index < COUNT_OF(operations) && !equal(words[0], operations[index].name)) index++;

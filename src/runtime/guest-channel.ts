@@ -93,7 +93,10 @@ export type GuestProcessExit =
 export interface GuestFiles {
   /** Follows symbolic links. The iteration throws unless the content is complete. */
   read(path: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** Replaces the file when all content has arrived; after a failure, it is unchanged. Its directory must exist. */
+  /**
+   * Writes as cp does, also through links. After a failure, a plain file is unchanged, unless its directory takes no new
+   * files. That directory must exist.
+   */
   write(path: string, content: AsyncIterable<Uint8Array>, facts: NewFileFacts, signal: AbortSignal): Promise<void>;
   /** Does not follow a symbolic link, unless the path ends with a slash. */
   stat(path: string, signal: AbortSignal): Promise<GuestFileInfo>;
@@ -108,6 +111,8 @@ export interface GuestFiles {
 interface NewFileFacts {
   /** Permission bits. Default: those of the file that it replaces, or else 0644. */
   readonly mode?: number | undefined;
+  /** The mode applies only to a new file. */
+  readonly keepsMode?: boolean;
   /** Default: the guest's present time. */
   readonly modifiedTimeMs?: number | undefined;
 }
@@ -120,6 +125,8 @@ export interface GuestFileInfo {
   readonly modifiedTimeMs: number;
   /** Only a link has a target. */
   readonly target?: string | undefined;
+  /** Its name or its target is not UTF-8, and has U+FFFD in place of some bytes. */
+  readonly isGarbled?: boolean;
 }
 
 export interface GuestFigures {

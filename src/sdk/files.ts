@@ -70,7 +70,7 @@ async function write(
 ): Promise<void> {
   const { user = "", mode } = options;
   async function* requests(): AsyncGenerator<Request> {
-    yield { message: { case: "start", value: { vm, user, path } } };
+    yield { message: { case: "start", value: { vm, user, path, createParents: kind === FileKind.FILE } } };
     yield { message: { case: "entry", value: { kind, ...(mode !== undefined && { mode }) } } };
     yield* rest;
   }

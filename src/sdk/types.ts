@@ -70,7 +70,7 @@ export interface Vm {
   readFile(path: string, options?: ReadOptions): Promise<Uint8Array>;
   /** Decodes UTF-8. */
   readTextFile(path: string, options?: ReadOptions): Promise<string>;
-  /** Replaces the file when all content has arrived. Its directory must exist. */
+  /** Writes as cp does, also through a link, when all content has arrived. Also creates missing parents. */
   writeFile(path: string, content: Content, options?: WriteOptions): Promise<void>;
   /** Also creates missing parents. */
   makeDirectory(path: string, options?: WriteOptions): Promise<void>;

@@ -121,6 +121,37 @@ test("vm cp copies a folder in and out", async () => {
   for (const path of [join(back, "link"), `${back}.file`]) assert.ok(content.equals(await readFile(path)));
 });
 
+test("writeFile makes missing folders, and keeps mounts, pipes, files of the kernel and owners", async () => {
+  await vm.writeFile("/tmp/new/folder/source", "the old one");
+  const inFolder = async (line: string) => (await vm.run(`exec 2>&1; ${line}`, { directory: "/tmp/new/folder" })).stdout;
+  await inFolder("touch mounted owned; mount --bind source mounted; mkfifo pipe; chown 7:8 owned; chmod 777 . owned");
+  const piped = inFolder("cat pipe");
+  for (const name of ["mounted", "pipe", "owned"]) await vm.writeFile(`/tmp/new/folder/${name}`, `${name} `);
+  await vm.writeFile("/tmp/new/folder/owned", "shared ", { user: "9:9" });
+  await vm.writeFile("/proc/sys/vm/swappiness", "17");
+  await vm.writeFile("/sys/class/net/lo/mtu", "9000");
+  assert.equal(await piped, "pipe ");
+  assert.equal(
+    await inFolder("cat source owned /proc/sys/vm/swappiness /sys/class/net/lo/mtu; stat -c %u:%g:%a owned; ls -A"),
+    "mounted shared 17\n9000\n7:8:777\nmounted\nowned\npipe\nsource\n",
+  );
+});
+
+test("vm cp names each file that it cannot copy, and copies the others", async () => {
+  const [odd, back] = [join(node.directory, "odd"), join(node.directory, "odd-back")];
+  await mkdir(odd);
+  await writeFile(join(odd, "broken"), randomBytes(2_000_000));
+  for (const name of ["café", "link"]) await writeFile(Buffer.from(join(odd, name), "latin1"), "new");
+  await vm.run("mkdir /tmp/odd; cd /tmp/odd; ln -s gone broken; touch file $(printf 'th\\351'); ln -s file link");
+  const sent = await node.cli(["vm", "cp", odd, "box:/tmp"]);
+  assert.match(sent.stderr, /^.*caf\uFFFD was not copied: .*not UTF-8.*\n.*broken: it is a link to a file that .*\n$/);
+  const fetched = await node.cli(["vm", "cp", "box:/tmp/odd", back]);
+  assert.match(fetched.stderr, /^.*th\uFFFD was not copied: .*not UTF-8.*\n$/);
+  assert.deepEqual([sent.exitCode, fetched.exitCode, await readFile(join(back, "file"), "utf8")], [2, 2, "new"]);
+  assert.equal((await vm.listFiles("/tmp/odd")).map(({ name }) => name).join(), "broken,file,link,th\uFFFD");
+  assert.equal((await node.cli(["vm", "cp", "box:/tmp/odd/link", "/dev/stdout"])).stdout, "new");
+});
+
 test("its load, disk latency and waits are on the metrics page and in vm get", async () => {
   await vm.run("dd if=/dev/zero of=/dev/sda bs=64k count=16 conv=fsync");
   const { metrics } = await node.endpoints();

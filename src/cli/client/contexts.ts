@@ -8,7 +8,7 @@
  * `local` always exists: it is the node on this machine.
  */
 import { readFileSync } from "node:fs";
-import { mkdir, readdir, rm, writeFile } from "node:fs/promises";
+import { mkdir, readdir, realpath, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
@@ -67,7 +67,7 @@ export function openContextFiles(environment: Environment) {
   }
 
   async function writeContext({ name, ...content }: ClusterContext): Promise<void> {
-    await replaceDurableFile(join(directoryOf(name), "context.json"), `${JSON.stringify(content, null, 2)}\n`);
+    await replaceSetting(join(directoryOf(name), "context.json"), `${JSON.stringify(content, null, 2)}\n`);
   }
 
   async function list(): Promise<readonly ClusterContext[]> {
@@ -127,21 +127,30 @@ export function openContextFiles(environment: Environment) {
       await read(name);
       await rm(directoryOf(name), { recursive: true });
       await rm(projectFileOf(name), { force: true });
-      if (readOptional(currentFile)?.trim() === name) await rm(currentFile, { force: true });
+      if (readOptional(currentFile)?.trim() === name) await clearSetting(currentFile);
     },
     projectOf: (name: string) => readOptional(projectFileOf(name))?.trim() || undefined,
     async useProject(name: string, project: string | undefined) {
-      if (project === undefined) return rm(projectFileOf(name), { force: true });
+      if (project === undefined) return clearSetting(projectFileOf(name));
       await mkdir(join(directory, "projects"), { recursive: true, mode: 0o700 });
-      await replaceDurableFile(projectFileOf(name), `${project}\n`);
+      await replaceSetting(projectFileOf(name), `${project}\n`);
     },
     current: async () => readOptional(currentFile)?.trim() || LOCAL_CONTEXT,
     async use(name: string) {
-      if (name === LOCAL_CONTEXT) return rm(currentFile, { force: true });
+      if (name === LOCAL_CONTEXT) return clearSetting(currentFile);
       await read(name);
-      await replaceDurableFile(currentFile, `${name}\n`);
+      await replaceSetting(currentFile, `${name}\n`);
     },
   };
+}
+
+/** People keep their settings elsewhere and link to them, so a link must stay. */
+async function replaceSetting(path: string, text: string): Promise<void> {
+  await replaceDurableFile((await unlessMissing(realpath(path))) ?? path, text);
+}
+
+async function clearSetting(path: string): Promise<void> {
+  if (readOptional(path) !== undefined) await replaceSetting(path, "");
 }
 
 /** `$XDG_CONFIG_HOME/blixard`, else `~/.config/blixard`. */

@@ -41,25 +41,26 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
     return first?.event.case === "entry" ? first.event.value.kind : undefined;
   }
 
+  /** Among several sources, one that the guest refuses is only reported. */
+  const failureOf = (source: string) => async (error: unknown) => {
+    const { code, message } = fromRpcError(error);
+    if (sources.length === 1 || (code !== "GUEST_FILE_NOT_FOUND" && code !== "GUEST_REQUEST_FAILED")) throw error;
+    await onFailure(source, message);
+  };
+
   if (copy.direction === "in") {
-    const kind = await kindInGuest(pathInGuest(target));
-    const isFolder = kind === FileKind.DIRECTORY;
+    const isFolder = (await kindInGuest(pathInGuest(target))) === FileKind.DIRECTORY;
     requireFolderIfNeeded(isFolder, copy);
     for (const source of sources) {
       const path = isFolder ? `${pathInGuest(target).replace(/\/$/, "")}/${nameOfCopy(source)}` : pathInGuest(target);
-      const keepsMode = (isFolder ? await kindInGuest(path) : kind) === FileKind.FILE;
-      await uploadFiles(guests, { vm, user, source, target: path, keepsMode, onFailure, signal });
+      await uploadFiles(guests, { vm, user, source, target: path, onFailure, signal }).catch(failureOf(source));
     }
     return exitCode;
   }
   requireFolderIfNeeded(isLocalFolder(target), copy);
   for (const source of sources) {
     const responses = guests.readFiles({ vm, user, path: pathInGuest(source) }, { timeoutMs: 0 });
-    await downloadFiles(responses, downloadOf(copy, source, io, onFailure)).catch(async (error: unknown) => {
-      const { code, message } = fromRpcError(error);
-      if (sources.length === 1 || (code !== "GUEST_FILE_NOT_FOUND" && code !== "GUEST_REQUEST_FAILED")) throw error;
-      await onFailure(source, message);
-    });
+    await downloadFiles(responses, downloadOf(copy, source, io, onFailure)).catch(failureOf(source));
   }
   return exitCode;
 }
@@ -78,6 +79,7 @@ export function downloadOf(copy: Copy, source: string, io: CliIo, onFailure: Dow
   };
   return {
     target: copy.target,
+    stdout: io.stdout,
     name: nameOfCopy(source),
     onFailure: (path, message) => onFailure(posix.join(source, path), message),
     onOutsideLink: copy.keepsAllLinks ? undefined : warn,

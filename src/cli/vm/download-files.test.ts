@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { mkdir, mkdtempDisposable, readdir, readFile, stat, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { FileKind, type ReadFilesResponse, ReadFilesResponseSchema } from "#gen/api/blixard/v1/guest_pb.ts";
+import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { downloadFiles } from "./download-files.ts";
 
 type Event = NonNullable<MessageInitShape<typeof ReadFilesResponseSchema>["event"]>;
@@ -34,7 +36,7 @@ async function download(
   }
   const leftOut: string[] = [];
   const onFailure = async (path: string) => void leftOut.push(path);
-  await downloadFiles(responses(), { target, name, onFailure, onOutsideLink: keepsAllLinks ? undefined : onFailure });
+  await downloadFiles(responses(), { target, stdout: new FakeCliIo().stdout, name, onFailure, onOutsideLink: keepsAllLinks ? undefined : onFailure });
   return leftOut;
 }
 
@@ -105,4 +107,12 @@ test("a file that does not arrive completely leaves the old one, and a complete 
   assert.deepEqual([await readdir(directory.path), await readFile(target, "utf8")], [["notes"], "old"]);
   await download(target, file(""));
   assert.deepEqual([await readFile(target, "utf8"), (await stat(target)).mode & 0o777], ["from the guest", 0o600]);
+});
+
+test("a guest neither writes into a pipe or a hard link in the target folder, nor replaces the pipe", async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-copy-"));
+  const shell = (line: string) => execFileSync("sh", ["-ec", line], { cwd: directory.path, encoding: "utf8" });
+  shell("mkdir copy; mkfifo copy/pipe; echo mine >kept; ln kept copy/hard");
+  assert.deepEqual(await download(join(directory.path, "copy"), [folder(""), ...file("pipe"), ...file("hard")]), ["pipe"]);
+  assert.equal(shell("test -p copy/pipe; cat kept copy/hard"), "mine\nfrom the guest");
 });

@@ -5,17 +5,22 @@
  */
 import { randomUUID } from "node:crypto";
 import { type Stats, statSync } from "node:fs";
-import { type FileHandle, lstat, open, realpath, rename, rm, stat, symlink } from "node:fs/promises";
+import { lstat, open, realpath, rename, rm, symlink } from "node:fs/promises";
 import { basename, dirname, join, posix } from "node:path";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { BlixardError, messageOf } from "#base/errors.ts";
+import { succeeds } from "#base/system-error.ts";
 import { type FileEntry, FileKind, type ReadFilesResponse } from "#gen/api/blixard/v1/guest_pb.ts";
 import { isPathBelow } from "#model/vm/guest-command.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
+import { OutputClosedError } from "../failure.ts";
+import type { OutputStream } from "../io.ts";
+import { openOutputFile, type OutputFile } from "../output/output-file.ts";
 
 export interface Download {
   /** The user has chosen it, so it may be a link or a device. */
   readonly target: string;
+  readonly stdout: OutputStream;
   /** The name of the copy, if the target is a folder. An earlier copy may have put anything there. */
   readonly name: string;
   /** Called for each entry that cannot be stored. */
@@ -30,11 +35,8 @@ export interface Download {
 /** Archives also have `again`: the current file has the content of an earlier one, which is named. */
 export type DownloadEvent = ReadFilesResponse["event"] | { readonly case: "again"; readonly value: string };
 
-/** A file whose content is arriving. Disposing of it before `finish` leaves nothing behind. */
-interface ArrivingFile extends AsyncDisposable {
+interface ArrivingFile extends OutputFile {
   readonly path: string;
-  readonly handle: FileHandle;
-  finish(): Promise<void>;
 }
 
 const PERMISSIONS = 0o777;
@@ -46,7 +48,7 @@ export function isLocalFolder(path: string): boolean {
 /** @throws BlixardError FILE_UNUSABLE; errors of the call */
 export async function downloadFiles(
   responses: AsyncIterable<{ readonly event: DownloadEvent }>,
-  { target, name, onFailure, onOutsideLink }: Download,
+  { target, stdout, name, onFailure, onOutsideLink }: Download,
 ): Promise<void> {
   const isInto = isLocalFolder(target);
   const real = await realpath(target).catch(() => target);
@@ -61,10 +63,12 @@ export async function downloadFiles(
     const { path, kind, mode = 0o644 } = entry;
     const isInside = path === "" ? folders.size === 0 : isPathBelow(path) && folders.has(posix.dirname(path));
     if (!isInside) throw new Error("it is not in a folder of this copy");
+    if (files.has(path)) throw new Error("another file of this copy has the same name in UTF-8");
     const local = join(top, path);
     if (kind === FileKind.FILE) {
-      const isDevice = path === "" && !isInto && (await stat(target).catch(() => undefined))?.isFile() === false;
-      if (isDevice) return openDevice(target);
+      const modifiedTime = entry.modifyTime && timestampDate(entry.modifyTime);
+      if (path === "" && !isInto)
+        return { path, ...(await openOutputFile(target, { stdout, mode: mode & PERMISSIONS, modifiedTime })) };
       return openFile(entry, await root.openFolder(dirname(local)), basename(local), mode & PERMISSIONS);
     }
     if (kind === FileKind.DIRECTORY) {
@@ -78,10 +82,10 @@ export async function downloadFiles(
     return undefined;
   }
 
-  async function fillFrom(earlier: string, { handle }: ArrivingFile): Promise<true> {
+  async function fillFrom(earlier: string, arriving: ArrivingFile): Promise<true> {
     if (!files.has(earlier)) throw new Error("it is a hard link to a file outside this copy");
     await using source = await root.openFile(join(top, earlier));
-    for await (const piece of source.createReadStream({ autoClose: false })) await handle.writeFile(piece as Buffer);
+    for await (const piece of source.createReadStream({ autoClose: false })) await arriving.write(piece as Buffer);
     return true;
   }
 
@@ -109,7 +113,7 @@ export async function downloadFiles(
   try {
     for await (const { event } of responses) {
       if (event.case === "data") {
-        await file?.handle.writeFile(event.value).catch(failAll);
+        await file?.write(event.value).catch(failAll);
       } else if (event.case === "entry") {
         await endFile(true);
         file = await attempt(event.value.path, store(event.value));
@@ -145,26 +149,26 @@ async function makeLink(root: ForeignFolder, path: string, target: string): Prom
   });
 }
 
-async function openDevice(target: string): Promise<ArrivingFile> {
-  const handle = await open(target, "w");
-  return { path: "", handle, finish: () => handle.close(), [Symbol.asyncDispose]: () => handle.close() };
-}
-
 /** A file gets its name when it is complete. Renaming replaces a link, and does not follow it. It closes `folder`. */
 async function openFile(entry: FileEntry, folder: ForeignFolder, name: string, mode: number): Promise<ArrivingFile> {
   await using opening = new AsyncDisposableStack();
   opening.use(folder);
   const existing: Stats | undefined = await folder.at(name, (path) => lstat(path)).catch(() => undefined);
+  if (existing !== undefined && !existing.isFile() && !existing.isSymbolicLink())
+    throw new Error("a folder, a device, a pipe or a socket has its name");
   const temporary = temporaryName();
   const handle = opening.use(await folder.at(temporary, (path) => open(path, "wx", mode)));
   opening.defer(() => folder.remove(temporary));
   const opened = opening.move();
   return {
     path: entry.path,
-    handle,
+    write: (data) => handle.writeFile(data),
     async finish() {
-      // As with cp, a file that is replaced keeps its permissions.
-      if (existing?.isFile() === true) await handle.chmod(existing.mode & PERMISSIONS);
+      if (existing?.isFile() === true) {
+        // As with cp, a file that is replaced keeps its permissions. Only root can keep another user as its owner.
+        await succeeds(handle.chown(existing.uid, existing.gid));
+        await handle.chmod(existing.mode & PERMISSIONS);
+      }
       if (entry.modifyTime !== undefined) await handle.utimes(new Date(), timestampDate(entry.modifyTime));
       await handle.close();
       await folder.at(temporary, (from) => folder.at(name, (to) => rename(from, to)));
@@ -177,7 +181,8 @@ function temporaryName(): string {
   return `.blixard-${randomUUID()}`;
 }
 
-function cannotWrite(target: string, cause: unknown): BlixardError {
+function cannotWrite(target: string, cause: unknown): Error {
+  if (cause instanceof OutputClosedError || cause instanceof BlixardError) return cause;
   return new BlixardError("FILE_UNUSABLE", `cannot copy to ${target}`, {
     cause,
     hint: "Check the path, its permissions and the free space.",

@@ -1,11 +1,13 @@
 /** Copies a file or a folder of this machine into a guest, in one call. */
+import { isUtf8 } from "node:buffer";
 import type { Stats } from "node:fs";
-import { lstat, open, readlink, stat } from "node:fs/promises";
+import { lstat, open, readdir, readlink, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { Client } from "@connectrpc/connect";
 import { messageOf } from "#base/errors.ts";
+import { NOT_UTF8 } from "#model/vm/guest-command.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
 import { FileKind, type GuestService, type WriteFilesRequestSchema } from "#gen/api/blixard/v1/guest_pb.ts";
 
@@ -16,8 +18,6 @@ export interface Upload {
   readonly source: string;
   /** A path in the guest. */
   readonly target: string;
-  /** A file that is replaced keeps its permissions, as with cp. */
-  readonly keepsMode: boolean;
   /** Called for each path that is left out. */
   readonly onFailure: (path: string, message: string) => Promise<void>;
   readonly signal: AbortSignal;
@@ -51,20 +51,22 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
       yield { message: { case: "entry", value: { path, kind: FileKind.DIRECTORY, mode: mode | 0o700 } } };
       await using folder = await attempt(path, parent?.openFolder(name) ?? ForeignFolder.open(source));
       if (folder === undefined) return;
-      for (const entry of (await attempt(path, folder.list())) ?? []) {
-        const child = join(path, entry);
-        const childFacts = folder.at(entry, (each) => lstat(each));
+      const entries = folder.at(".", (each) => readdir(each, "buffer"));
+      for (const entry of (await attempt(path, entries)) ?? []) {
+        const child = join(path, entry.toString());
+        const childFacts = Promise.try(() => folder.at(textOf(entry), (each) => lstat(each)));
         yield* send(child, await attempt(child, childFacts), folder);
       }
     } else if (facts.isSymbolicLink() && parent !== undefined) {
-      const linkTarget = await parent.at(name, (each) => readlink(each));
+      const linkTarget = await attempt(path, parent.at(name, (each) => readlink(each, "buffer")).then(textOf));
+      if (linkTarget === undefined) return;
       yield { message: { case: "entry", value: { path, kind: FileKind.LINK, target: linkTarget } } };
     } else if (facts.isFile() || path === "") {
       await using file = await attempt(path, parent?.openFile(name) ?? open(source));
       if (file === undefined) return;
       const time = facts.isFile() && { modifyTime: timestampFromMs(Math.floor(facts.mtimeMs)) };
       yield {
-        message: { case: "entry", value: { path, ...time, ...(path === "" && upload.keepsMode ? {} : { mode }) } },
+        message: { case: "entry", value: { path, ...time, mode } },
       };
       for await (const value of file.createReadStream({ highWaterMark: PIECE_BYTES, autoClose: false })) {
         yield { message: { case: "data", value: value as Buffer } };
@@ -74,9 +76,15 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
   }
 
   async function* requests(): AsyncGenerator<Request> {
-    yield { message: { case: "start", value: { vm, user, path: target } } };
+    yield { message: { case: "start", value: { vm, user, path: target, keepModes: true, keepGoing: true } } };
     yield* send("", await attempt("", stat(source)));
   }
 
-  await guests.writeFiles(requests(), { signal, timeoutMs: 0 });
+  const { failures } = await guests.writeFiles(requests(), { signal, timeoutMs: 0 });
+  for (const { path, message } of failures) await onFailure(join(source, path), message);
+}
+
+function textOf(name: Buffer): string {
+  if (!isUtf8(name)) throw new Error(NOT_UTF8);
+  return name.toString();
 }

@@ -161,6 +161,11 @@ function createFiles(clock: Clock): GuestFiles {
     return entry;
   }
 
+  function follow(path: string): string {
+    const target = entries.get(resolve(path))?.target;
+    return target === undefined ? path : posix.resolve("/", path, "..", target);
+  }
+
   function put(
     path: string,
     entry: Pick<Entry, "kind" | "mode" | "content" | "target">,
@@ -180,14 +185,14 @@ function createFiles(clock: Clock): GuestFiles {
   makeDirectory("/tmp", 0o1777);
   return {
     async *read(path) {
-      const { target } = find(path);
-      const { content } = find(target === undefined ? path : posix.resolve("/", path, "..", target), "file");
+      const { content } = find(follow(path), "file");
       if (content !== undefined && content.length > 0) yield content;
     },
-    async write(path, content, { mode, modifiedTimeMs }, signal) {
+    async write(path, content, { mode, keepsMode, modifiedTimeMs }, signal) {
       const pieces = await unlessAborted(Array.fromAsync(content), signal);
-      const kept = entries.get(resolve(path))?.mode;
-      put(path, { kind: "file", mode: mode ?? kept ?? 0o644, content: Buffer.concat(pieces) }, modifiedTimeMs);
+      const kept = entries.has(resolve(path)) ? find(follow(path), "file").mode : undefined;
+      const wanted = keepsMode === true ? (kept ?? mode) : (mode ?? kept);
+      put(follow(path), { kind: "file", mode: wanted ?? 0o644, content: Buffer.concat(pieces) }, modifiedTimeMs);
     },
     stat: async (path) => describe(find(path)),
     async *list(path) {

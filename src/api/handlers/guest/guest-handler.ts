@@ -19,6 +19,7 @@ import {
   type RunCommandRequest,
   type SignalCommandRequest,
   type WriteFilesRequest,
+  type WriteFilesResponse,
 } from "#gen/api/blixard/v1/guest_pb.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
 import { MAXIMUM_GUEST_DATA_BYTES } from "#model/vm/guest-command.ts";
@@ -41,7 +42,7 @@ interface GuestCalls {
   exec(requests: AsyncIterable<ExecRequest>, context: CallContext): AsyncIterable<ExecResponse>;
   signalCommand(request: SignalCommandRequest, context: CallContext): Promise<object>;
   readFiles(request: ReadFilesRequest, context: CallContext): AsyncIterable<ReadFilesResponse>;
-  writeFiles(requests: AsyncIterable<WriteFilesRequest>, context: CallContext): Promise<object>;
+  writeFiles(requests: AsyncIterable<WriteFilesRequest>, context: CallContext): Promise<WriteFilesResponse>;
 }
 
 export function createNodeGuestHandler(ports: NodePorts): GuestCalls {
@@ -52,7 +53,7 @@ export function createNodeGuestHandler(ports: NodePorts): GuestCalls {
       return {};
     },
     readFiles: (request, { signal }) => readFiles(ports.guests, request, signal),
-    writeFiles: (requests, { signal }) => writeFiles(ports.guests, requests, signal).then(() => ({})),
+    writeFiles: (requests, { signal }) => writeFiles(ports.guests, requests, signal),
   };
 }
 
@@ -91,8 +92,7 @@ export function createGuestHandler(ports: ServerPorts): ServiceImpl<typeof Guest
       const { first, start, rest } = await readStart(requests);
       const { vmId, calls, context } = locate(start.vm, first.project, signal);
       const message = { case: "start", value: { ...start, vm: vmId } } as const;
-      await translateRpcErrors(() => calls.writeFiles(streamOf({ ...first, message }, rest), context));
-      return {};
+      return translateRpcErrors(() => calls.writeFiles(streamOf({ ...first, message }, rest), context));
     },
   };
 }

@@ -14,9 +14,11 @@ import {
   type ReadFilesResponse,
   ReadFilesResponseSchema,
   type WriteFilesRequest,
+  type WriteFilesResponse,
+  WriteFilesResponseSchema,
 } from "#gen/api/blixard/v1/guest_pb.ts";
 import { invalid } from "#model/names.ts";
-import { isPathBelow, MAXIMUM_GUEST_PATH_BYTES, parseGuestPath, parseGuestUser } from "#model/vm/guest-command.ts";
+import { isPathBelow, MAXIMUM_GUEST_PATH_BYTES, NOT_UTF8, parseGuestPath, parseGuestUser } from "#model/vm/guest-command.ts";
 import type { GuestFileInfo, GuestFiles } from "#runtime/guest-channel.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import { limitData, outOfOrder, readStart } from "../streamed-requests.ts";
@@ -30,6 +32,7 @@ const DIRECTORY_OVERHEAD_BYTES = 128;
 /** The end of the year 9999, as for a Timestamp. */
 const MAXIMUM_TIME_MS = 253_402_300_799_000;
 const MAXIMUM_MODE = 0o7777;
+const MAXIMUM_FAILURES = 256;
 const kinds = { file: FileKind.FILE, directory: FileKind.DIRECTORY, link: FileKind.LINK, other: FileKind.OTHER };
 const writableKinds = new Set<FileKind>([FileKind.UNSPECIFIED, FileKind.FILE, FileKind.DIRECTORY, FileKind.LINK]);
 
@@ -54,6 +57,10 @@ export async function* readFiles(
   async function* readChildren({ path: parent, depth }: Found): AsyncGenerator<ReadFilesResponse> {
     for await (const { name, ...info } of files.list(below(root, parent), signal)) {
       const found = { path: parent === "" ? name : `${parent}/${name}`, info, depth: depth + 1 };
+      if (info.isGarbled === true && !request.withoutContent) {
+        yield respond({ case: "failure", value: { path: found.path, message: NOT_UTF8 } });
+        continue;
+      }
       if (info.kind !== "directory" || found.depth === maximumDepth) {
         yield* readEntry(found);
         continue;
@@ -91,24 +98,35 @@ export async function writeFiles(
   guests: Guests,
   requests: AsyncIterable<WriteFilesRequest>,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<WriteFilesResponse> {
   const { start, rest } = await readStart(requests);
   const root = parseGuestPath(start.path, "path");
   const files = guests.files(start.vm, parseGuestUser(start.user, "user"));
+  const failures: { path: string; message: string }[] = [];
+  if (start.createParents) await files.makeDirectory(posix.dirname(root), 0o755, signal);
   for await (const { message } of rest) {
     if (message.case !== "entry") throw outOfOrder("a message is not the entry that is expected");
     const { kind, mode, target, modifyTime } = message.value;
     const path = parseGuestPath(below(root, parseEntry(message.value)), "entry.path");
-    if (kind === FileKind.DIRECTORY) await files.makeDirectory(path, mode ?? 0o755, signal);
-    else if (kind === FileKind.LINK) await files.makeLink(path, parseGuestPath(target, "entry.target"), signal);
-    else
-      await files.write(
-        path,
-        contentOf(rest),
-        { mode, modifiedTimeMs: modifyTime && limitTime(timestampMs(modifyTime)) },
-        signal,
-      );
+    let unread: AsyncIterable<Uint8Array> | undefined;
+    try {
+      if (kind === FileKind.DIRECTORY) await files.makeDirectory(path, mode ?? 0o755, signal);
+      else if (kind === FileKind.LINK) await files.makeLink(path, parseGuestPath(target, "entry.target"), signal);
+      else {
+        const modifiedTimeMs = modifyTime && limitTime(timestampMs(modifyTime));
+        const content = contentOf(rest);
+        // A write that fails must not close the content, because the next entry comes after its rest.
+        const lent = { [Symbol.asyncIterator]: () => ({ next: () => content.next() }) };
+        unread = content;
+        await files.write(path, lent, { mode, keepsMode: start.keepModes, modifiedTimeMs }, signal);
+      }
+    } catch (error) {
+      if (!start.keepGoing || path === root || !isAboutOneFile(error) || failures.length === MAXIMUM_FAILURES) throw error;
+      failures.push({ path: message.value.path, message: error.message });
+      for await (const _ of unread ?? []) signal.throwIfAborted();
+    }
   }
+  return create(WriteFilesResponseSchema, { failures });
 }
 
 /** A stream that just ends may come from a caller that has failed, and must not replace the file. */

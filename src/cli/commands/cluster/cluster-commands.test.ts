@@ -186,7 +186,7 @@ test("an interrupted snapshot leaves no file, and does not change an older one",
   assert.notEqual(await runCli(["cluster", "snapshot", file], io), 0);
   assert.equal(await readFile(file, "utf8"), "one two");
   assert.deepEqual(
-    (await readdir(node.directory)).filter((name) => name.startsWith("saved")),
+    (await readdir(node.directory)).filter((name) => /^(saved|\.blixard-)/.test(name)),
     ["saved"],
   );
 });
@@ -252,7 +252,7 @@ test("a snapshot can be piped to another program, which gets nothing else", asyn
   assert.deepEqual(JSON.parse(programs.output), { file, sizeBytes: "7" });
 });
 
-test("a snapshot replaces the file behind a link, but never a device or a pipe", async () => {
+test("a snapshot replaces the file behind a link, and writes into a pipe", async () => {
   await using node = await FakeNode.start({
     cluster: {
       async *saveSnapshot() {
@@ -267,7 +267,7 @@ test("a snapshot replaces the file behind a link, but never a device or a pipe",
   assert.equal(await runCli(["cluster", "snapshot", link], io), 0);
   assert.ok((await lstat(link)).isSymbolicLink());
   execFileSync("mkfifo", [pipe]);
-  assert.equal(await runCli(["cluster", "snapshot", pipe], io), 2);
+  assert.deepEqual(await Promise.all([runCli(["cluster", "snapshot", pipe], io), readFile(pipe, "utf8")]), [0, "all"]);
   assert.ok((await lstat(pipe)).isFIFO());
 });
 

@@ -1,16 +1,11 @@
 /** `blixard cluster recover` and `snapshot` */
-import { randomUUID } from "node:crypto";
-import { open, realpath, rename, rm, stat } from "node:fs/promises";
-import { dirname, resolve } from "node:path";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
-import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { isDiskFull } from "#base/system-error.ts";
 import { countText } from "#view/counts.ts";
 import { defineCommand, flag, textOption } from "../../command.ts";
 import { configOptions, loadNodeConfig } from "../../config-sources.ts";
-import type { CommandContext } from "../../context.ts";
 import { nodeOptions } from "../../node-options.ts";
+import { isStandardOutput, openOutputFile } from "../../output/output-file.ts";
 import { createProgress } from "../../output/progress.ts";
 import { printable } from "../../output/text.ts";
 import { usageError } from "../../usage-error.ts";
@@ -68,48 +63,21 @@ export const clusterSnapshot = defineCommand({
     "Encrypt a snapshot without storing it first":
       "blixard cluster snapshot - | gpg --encrypt --recipient ops >blixard.snapshot.gpg",
   },
-  run: async (context, { file }) => {
-    if (file === "-") return writeToStandardOutput(context);
-    const { node, io, printer } = context;
-    const target = await findTarget(file);
-    // Several nodes may save to the same shared folder at the same time.
-    const temporary = `${target}.${randomUUID()}.partial`;
+  run: async ({ node, io, printer }, { file }) => {
+    const path = file === "-" ? "/dev/stdout" : file;
     let bytes = 0;
-    try {
+    {
+      await using output = await openOutputFile(path, { stdout: io.stdout, mode: 0o600, isSecret: true });
       using progress = createProgress(io, file);
-      await using output = await open(temporary, "w", 0o600).catch((cause: unknown) => {
-        if (isDiskFull(cause)) throw cause;
-        const hint = `Check that ${dirname(resolve(target))} is a folder to which you may write.`;
-        throw new BlixardError("FILE_UNUSABLE", `${file} cannot be written`, { cause, hint });
-      });
       for await (const { data } of node.client(ClusterService).saveSnapshot({}, { timeoutMs: 0 })) {
-        // `write` could write less without an error when the disk is nearly full.
-        await output.appendFile(data);
+        await output.write(data);
         bytes += data.length;
-        if (io.stderr.isTerminal) progress.update("saving", approximateSize(bytes));
+        if (io.stderr.isTerminal && file !== "-") progress.update("saving", approximateSize(bytes));
       }
-      await output.sync();
-      await rename(temporary, target);
-    } catch (error) {
-      await rm(temporary, { force: true });
-      throw error;
+      await output.finish();
     }
+    if (await isStandardOutput(path)) return;
     if (printer.format === "table") await printer.lines([printable(`${file}: ${approximateSize(bytes)}`)]);
     else await printer.json({ file, sizeBytes: String(bytes) });
   },
 });
-
-async function writeToStandardOutput({ node, io }: CommandContext): Promise<void> {
-  if (io.stdout.isTerminal)
-    usageError("a snapshot contains private keys, so it is not shown on a terminal", "Write it to a file or a pipe.");
-  const cluster = node.client(ClusterService);
-  for await (const { data } of cluster.saveSnapshot({}, { timeoutMs: 0 })) await io.stdout.write(data);
-}
-
-/** Follows links, so that they stay. @throws BlixardError USAGE for a device or a pipe, which must never be replaced */
-async function findTarget(file: string): Promise<string> {
-  const target = await realpath(file).catch(() => file);
-  const existing = await stat(target).catch(() => undefined);
-  if (existing === undefined || existing.isFile()) return target;
-  return usageError(`${file} is not a regular file`, "Give the path of a new file, or of an older snapshot.");
-}

@@ -14,7 +14,7 @@ import { agentOrSshOptions, connectSshTo, type CopyPath, parseCopyPath } from ".
 export const vmCp = defineCommand({
   summary: "Copies files and folders into a VM, or out of it.",
   description:
-    "Paths in a VM are written as VM:PATH. Write ./ before a path of this machine that has a colon. A relative path in a VM starts where `blixard vm exec` does. Folders are copied with all they contain; links in them stay links. Links that lead out of a copy from a guest are left out. A file is replaced only when all its content has arrived, and keeps the modification time of its source. Without Blixard's guest agent, it uses SSH, and needs what `blixard vm ssh` needs.",
+    "Paths in a VM are written as VM:PATH. Write ./ before a path of this machine that has a colon. A relative path in a VM starts where `blixard vm exec` does. Folders are copied with all they contain; links in them stay links. Links that lead out of a copy from a guest are left out. As with cp, a target that is a link is followed, and a file that exists keeps its owner and mode. A file changes only when all its content has arrived, and gets the modification time of its source. Without Blixard's guest agent, it uses SSH, and needs what `blixard vm ssh` needs.",
   arguments: {
     paths: {
       description: "What to copy, and last where to. Several files or folders are copied into an existing folder.",

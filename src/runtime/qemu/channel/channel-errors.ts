@@ -42,6 +42,11 @@ export function refusal([number = "", step = ""]: readonly string[], subjects: S
       hint: `Use a number, or a name in the guest's ${step === "user" ? "/etc/passwd" : "/etc/group"}.`,
     });
   }
+  if (isMissing && step === "link") {
+    return new BlixardError("GUEST_REQUEST_FAILED", `${subjects["file"]}: it is a link to a file that does not exist`, {
+      hint: "Write to the link's target, or remove the link.",
+    });
+  }
   const reason = getSystemErrorMap().get(-errno)?.[1] ?? "unknown error";
   const what = subject ?? `the guest's agent failed at the step "${step.replace(/[^\w ]/g, "").slice(0, 32)}"`;
   const code = isMissing && subject !== undefined ? "GUEST_FILE_NOT_FOUND" : "GUEST_REQUEST_FAILED";

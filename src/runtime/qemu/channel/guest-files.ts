@@ -1,4 +1,5 @@
 /** Reads and writes files in a guest. images/agent/files.c is the other end. */
+import { isUtf8 } from "node:buffer";
 import { constants } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
 import type { GuestFileInfo, GuestFiles } from "../../guest-channel.ts";
@@ -34,10 +35,11 @@ export function createGuestFiles(open: OpenStream, user = ""): GuestFiles {
 
   return {
     read: (path, signal) => read("read", path, signal),
-    async write(path, content, { mode, modifiedTimeMs }, signal) {
-      const time = modifiedTimeMs === undefined ? [] : [String(Math.max(0, Math.floor(modifiedTimeMs)))];
+    async write(path, content, { mode, keepsMode, modifiedTimeMs }, signal) {
+      const time = modifiedTimeMs === undefined ? "" : String(Math.max(0, Math.floor(modifiedTimeMs)));
+      const rest = keepsMode === true ? [time, "keep-mode"] : time === "" ? [] : [time];
       const permissions = mode === undefined ? "" : String(mode & PERMISSIONS);
-      const stream = await begin("write", path, [permissions, ...time], signal);
+      const stream = await begin("write", path, [permissions, ...rest], signal);
       sendContent(stream, content).catch((error: unknown) => stream.close(error));
       await finish(stream);
     },
@@ -64,10 +66,9 @@ async function sendContent(stream: AgentStream, content: AsyncIterable<Uint8Arra
 }
 
 async function* parseEntries(output: AsyncIterable<Buffer>): AsyncGenerator<Entry> {
-  const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
   let rest = "";
   for await (const chunk of output) {
-    const words = (rest + decoder.decode(chunk, { stream: true })).split("\0");
+    const words = (rest + chunk.toString("latin1")).split("\0");
     let at = 0;
     for (; at + WORDS_OF_ENTRY < words.length; at += WORDS_OF_ENTRY) {
       yield parseEntry(words.slice(at, at + WORDS_OF_ENTRY));
@@ -84,18 +85,21 @@ const kinds: Readonly<Record<number, GuestFileInfo["kind"]>> = {
   [constants.S_IFLNK]: "link",
 };
 
+/** Each character of the words is one byte. */
 function parseEntry([name = "", mode = "", size = "", modified = "", target = ""]: readonly string[]): Entry {
   // A caller that copies a directory joins the name with a path of its own.
   if (/^\.{0,2}$|\//.test(name) || ![mode, size, modified].every((text) => /^\d{1,20}$/.test(text))) throw malformed();
   const kind = kinds[Number(mode) & constants.S_IFMT] ?? "other";
+  const [nameBytes, targetBytes] = [Buffer.from(name, "latin1"), Buffer.from(target, "latin1")];
   return {
-    name,
+    name: nameBytes.toString(),
     kind,
     mode: Number(mode) & PERMISSIONS,
     sizeBytes: Math.min(Number(size), Number.MAX_SAFE_INTEGER),
     // The end of the year 9999, where timestamps end.
     modifiedTimeMs: Math.min(Number(modified), Date.UTC(9999, 11, 31)),
-    target: kind === "link" ? target : undefined,
+    target: kind === "link" ? targetBytes.toString() : undefined,
+    ...(isUtf8(nameBytes) && isUtf8(targetBytes) ? {} : { isGarbled: true }),
   };
 }
 
