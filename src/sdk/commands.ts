@@ -30,10 +30,20 @@ export async function runCommand(target: VmConnection, command: Command, options
   const outputs = { stdout: new LimitedBuffer(maximumOutputBytes), stderr: new LimitedBuffer(maximumOutputBytes) };
   const { stdout, stderr } = outputs;
 
-  async function collect(): Promise<RunResult> {
-    for await (const { stream, data } of running.output) outputs[stream].add(data);
+  function outputSoFar() {
     const truncated = stdout.isTruncated || stderr.isTruncated;
-    return { ...(await running.wait()), stdout: stdout.bytes.toString(), stderr: stderr.bytes.toString(), truncated };
+    return { stdout: stdout.bytes.toString(), stderr: stderr.bytes.toString(), truncated };
+  }
+
+  async function collect(): Promise<RunResult> {
+    try {
+      for await (const { stream, data } of running.output) outputs[stream].add(data);
+      return { ...(await running.wait()), ...outputSoFar() };
+    } catch (error) {
+      if (!(error instanceof BlixardError) || error === options.signal?.reason) throw error;
+      // Several calls can end with the same error, so each gets a copy.
+      throw Object.assign(new BlixardError(error.code, error.message, error), outputSoFar());
+    }
   }
 
   const collected = collect();

@@ -63,7 +63,7 @@ export interface Sandbox extends Vm, AsyncDisposable {}
 export interface Vm {
   readonly id: string;
   readonly name: string;
-  /** Runs a command to its end. An exit code other than 0 is not an error. */
+  /** Runs a command to its end. An exit code other than 0 is not an error. The error of a timeout has the output. */
   run(command: Command, options?: RunOptions): Promise<RunResult>;
   /** Resolves when the command has started. For long or interactive commands. */
   start(command: Command, options?: StartOptions): Promise<RunningCommand>;
@@ -171,6 +171,10 @@ export interface BlixardError extends Error {
   readonly code: string;
   /** Suggests the next step. */
   readonly hint: string | undefined;
+  /** If `run` fails after its command has started, such as at its timeout, these three describe the output until then. */
+  readonly stdout?: string;
+  readonly stderr?: string;
+  readonly truncated?: boolean;
 }
 
 /** The module exports these values besides its types. */

@@ -49,19 +49,19 @@ async function createVm(
     throw new Error(`the guest did not boot:\n${stdout}`, { cause });
   });
   assert.equal(vm.status.readiness, "READINESS_SOURCE_SSH");
-  const run = (script: string): Promise<string> => runIn(node, "web", keyPath, script);
+  const run = (script: string): Promise<string> => runIn(node, "web", script);
   return { keyPath, run };
 }
 
-async function runIn(node: TestNode, vm: string, keyPath: string, script: string): Promise<string> {
-  const command = ["vm", "exec", vm, "-i", keyPath, "--", "sh", "-c", script];
+async function runIn(node: TestNode, vm: string, script: string): Promise<string> {
+  const command = ["vm", "exec", vm, "--", "sh", "-c", script];
   const { stdout, stderr, exitCode } = await node.cli(command, { timeoutMs: TIMEOUT_MS });
   assert.equal(exitCode, 0, stderr);
   return stdout;
 }
 
-async function copy(node: TestNode, { keyPath }: Guest, ...paths: readonly string[]): Promise<void> {
-  const { stderr, exitCode } = await node.cli(["vm", "cp", "-i", keyPath, ...paths], { timeoutMs: TIMEOUT_MS });
+async function copy(node: TestNode, ...paths: readonly string[]): Promise<void> {
+  const { stderr, exitCode } = await node.cli(["vm", "cp", ...paths], { timeoutMs: TIMEOUT_MS });
   assert.equal(exitCode, 0, stderr);
 }
 
@@ -73,7 +73,7 @@ interface System {
   readonly answers: string;
   /** What its administrator does after the first boot, because cloud-init does not. */
   readonly grow: string;
-  readonly restart: (node: TestNode, guest: Guest) => Promise<void>;
+  readonly restart: (node: TestNode) => Promise<void>;
 }
 
 const systems: readonly System[] = [
@@ -122,17 +122,17 @@ for (const { what, importInto, questions, answers, grow, restart } of systems) {
     assert.equal(ssh.stdout, "debian\n", ssh.stderr);
     await guest.run(`sudo sh -c '${grow}'`);
     assert.ok(Number(await guest.run("df --output=size / | tail -1")) > FILLED_KIB, "the file system fills the disk");
-    await copy(node, guest, userData, "web:kept");
+    await copy(node, userData, "web:kept");
     await guest.run(`echo kept | sudo dd of=${DATA_DEVICE} conv=fsync`);
     const identity = "cat /etc/machine-id /etc/ssh/ssh_host_ed25519_key.pub";
     const before = await guest.run(identity);
 
-    await restart(node, guest);
+    await restart(node);
     assert.equal(await guest.run(identity), before, "it is the same machine, whose first boot is not repeated");
     assert.equal(await guest.run(`sudo head --bytes 5 ${DATA_DEVICE}`), "kept\n");
     // Without systemd, Debian starts the network before cloud-init has configured it for the first time.
     assert.match(await guest.run("ip -4 -brief address"), /10\.0\.2\.15\/24/);
-    await copy(node, guest, "web:kept", join(node.directory, "returned"));
+    await copy(node, "web:kept", join(node.directory, "returned"));
     assert.equal(await readFile(join(node.directory, "returned"), "utf8"), await readFile(userData, "utf8"));
   });
 }
@@ -144,9 +144,9 @@ async function stopAndStart(node: TestNode): Promise<void> {
   await node.json(["vm", "start", "web", "--timeout", "20m", "--wait"]);
 }
 
-async function reboot(node: TestNode, { keyPath }: Guest): Promise<void> {
+async function reboot(node: TestNode): Promise<void> {
   // The connection ends with the guest.
-  await node.cli(["vm", "exec", "web", "-i", keyPath, "--", "sudo", "reboot"], { timeoutMs: TIMEOUT_MS });
+  await node.cli(["vm", "exec", "web", "--", "sudo", "reboot"], { timeoutMs: TIMEOUT_MS });
   const hasRebooted = async (): Promise<boolean> => {
     // Each command takes processor time from the guest.
     await delay(5_000);
@@ -179,14 +179,14 @@ test("VMs of a template of a running Debian have their own names and keys", asyn
   const identities = new Set<string>();
   for (const name of ["job-1", "job-2"]) {
     const questions = "cat /run/state; hostname; cat /etc/hostname; cat /etc/machine-id /etc/ssh/ssh_host_*_key.pub";
-    const [state, renewed, host, storedHost, ...identity] = (await runIn(node, name, key.path, questions))
+    const [state, renewed, host, storedHost, ...identity] = (await runIn(node, name, questions))
       .trim()
       .split("\n");
     assert.deepEqual([state, renewed, host, storedHost], ["prepared", name, name, name]);
     for (const line of identity) identities.add(line);
   }
   assert.equal(identities.size, 4, "two machine IDs and two host keys");
-  const variables = await runIn(node, "job-1", key.path, "sudo cat /run/boot-variables; systemctl show-environment");
+  const variables = await runIn(node, "job-1", "sudo cat /run/boot-variables; systemctl show-environment");
   assert.equal(variables.match(/^OTEL_EXPORTER_OTLP_ENDPOINT=http:\/\/127\.0\.0\.1:4318$/gm)?.length, 2, variables);
   assert.equal(variables.match(/^TRACEPARENT=00-/gm)?.length, 1, "services only have it while the guest boots");
   const trace = await node.cli(["vm", "trace", "job-1"]);

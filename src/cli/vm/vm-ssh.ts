@@ -31,6 +31,7 @@ export const sshOptions = {
 export const agentOrSshOptions = {
   ssh: flag("Use SSH even if the guest has Blixard's agent."),
   ...sshOptions,
+  identity: textOption("FILE", "Log in with this private key. Implies --ssh.", { short: "i", complete: "file" }),
   user: textOption(
     "NAME",
     "User in the guest (default: that of a container image, or else that of `blixard vm ssh`).",

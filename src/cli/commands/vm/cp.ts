@@ -48,7 +48,7 @@ export const vmCp = defineCommand({
       target: target.path,
       keepsAllLinks: options.allLinks,
     };
-    if (!options.ssh) {
+    if (!options.ssh && options.identity === undefined) {
       try {
         return await copyByAgent(context, copy);
       } catch (error) {

@@ -37,7 +37,7 @@ export const vmExec = defineCommand({
   },
   run: async (context, { vm, command }, { tty, env, workdir, timeout, ssh, ...options }) => {
     if (command.length === 0) usageError("there is no command to run", "Write it after `--`.");
-    if (!ssh) {
+    if (!ssh && options.identity === undefined) {
       const wanted = {
         arguments: [...command],
         environment: env,
