@@ -2,8 +2,8 @@
 #
 #   otelcol-blixard --config collector.yaml          (built with builder.yaml; otelcol-contrib works too)
 #
-# Works with Collectors from 0.100 to 0.159. It uses the exporters' old names, because the new ones (`otlp_grpc`,
-# `otlp_http`, `prometheus_remote_write`) do not load on older Collectors. Recent Collectors log a deprecation warning.
+# It uses the exporters' current names, which need a Collector of 0.154 or later. For those from 0.100 on, one command
+# brings back the old names: docs/how-to/integrations/collector.md.
 #
 # Metrics must ENTER the Collector by one path only, otherwise every value is stored twice:
 #   pushed   over OTLP: nodes with an `otlp_endpoint` do this by default                    → pipeline `metrics`
@@ -50,7 +50,8 @@ processors:
 
   # The next two processors give series the same labels as on a node's own metrics page. This one adds the identity to
   # target_info, where exporters omit it, and clears the scope's name and version. Recent exporters would otherwise add
-  # `otel_scope_name`, `otel_scope_version` and `otel_scope_schema_url` to every series.
+  # `otel_scope_name`, `otel_scope_version` and `otel_scope_schema_url` to every series. Programs in guests keep their
+  # scopes, because two of their libraries may have the same metric.
   transform/names:
     metric_statements:
       - context: resource
@@ -60,8 +61,8 @@ processors:
           - set(attributes["service_instance_id"], attributes["service.instance.id"]) where attributes["service.instance.id"] != nil
       - context: scope
         statements:
-          - set(name, "")
-          - set(version, "")
+          - set(name, "") where resource.attributes["blixard.vm.id"] == nil or name == "blixard"
+          - set(version, "") where name == ""
   # Regrouping removes the schema URL. The labels then exist with empty values, which Prometheus treats as absent.
   # (`without_scope_info` and `disable_scope_info` of the exporters are simpler, but older Collectors do not load them.)
   groupbyattrs: {}
@@ -87,7 +88,7 @@ processors:
 
 exporters:
   # The exporter `jaeger` (port 14250) was removed in 0.86. Jaeger accepts OTLP.
-  otlp/jaeger:
+  otlp_grpc/jaeger:
     endpoint: jaeger:4317
     tls:
       insecure: true
@@ -110,7 +111,7 @@ exporters:
       enabled: false
 
   # Start Prometheus with --web.enable-remote-write-receiver.
-  prometheusremotewrite:
+  prometheus_remote_write:
     endpoint: http://prometheus:9090/api/v1/write
     remote_write_queue: # this exporter does not use `sending_queue`
       queue_size: 100
@@ -122,7 +123,7 @@ exporters:
 
   # For Loki, use the exporter in tempo.yaml. If you do not store logs, delete this exporter and the pipeline `logs`;
   # nodes then stop sending logs.
-  otlphttp/victorialogs:
+  otlp_http/victorialogs:
     endpoint: http://victorialogs:9428/insert/opentelemetry
     sending_queue:
       queue_size: 100
@@ -135,16 +136,16 @@ service:
     traces:
       receivers: [otlp]
       processors: [memory_limiter]
-      exporters: [otlp/jaeger]
+      exporters: [otlp_grpc/jaeger]
     metrics:
       receivers: [otlp]
       processors: [memory_limiter, transform/names, groupbyattrs]
-      exporters: [prometheus, prometheusremotewrite]
+      exporters: [prometheus, prometheus_remote_write]
     metrics/scraped:
       receivers: [prometheus]
       processors: [memory_limiter, transform/scraped, transform/names, groupbyattrs]
-      exporters: [prometheus, prometheusremotewrite]
+      exporters: [prometheus, prometheus_remote_write]
     logs:
       receivers: [otlp]
       processors: [memory_limiter]
-      exporters: [otlphttp/victorialogs]
+      exporters: [otlp_http/victorialogs]

@@ -28,7 +28,7 @@ processors:
 exporters:
   # The gateway accepts only HTTP at /otlp, not gRPC. It sets job to <service.namespace>/<service.name> and instance to
   # <service.instance.id>, like all other paths.
-  otlphttp/grafana_cloud:
+  otlp_http/grafana_cloud:
     endpoint: ${env:GRAFANA_CLOUD_OTLP_ENDPOINT}
     headers:
       Authorization: Basic ${env:GRAFANA_CLOUD_BASIC_AUTH}
@@ -43,12 +43,12 @@ service:
     traces:
       receivers: [otlp]
       processors: [memory_limiter]
-      exporters: [otlphttp/grafana_cloud]
+      exporters: [otlp_http/grafana_cloud]
     metrics:
       receivers: [otlp]
       processors: [memory_limiter]
-      exporters: [otlphttp/grafana_cloud]
+      exporters: [otlp_http/grafana_cloud]
     logs:
       receivers: [otlp]
       processors: [memory_limiter]
-      exporters: [otlphttp/grafana_cloud]
+      exporters: [otlp_http/grafana_cloud]

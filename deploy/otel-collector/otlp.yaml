@@ -28,8 +28,8 @@ processors:
     spike_limit_mib: 128
 
 exporters:
-  # For HTTP, rename it to `otlphttp` here and in the pipelines. Its endpoint is a URL; the exporter appends /v1/traces etc.
-  otlp:
+  # For HTTP, rename it to `otlp_http` here and in the pipelines. Its endpoint is a URL; the exporter appends /v1/traces etc.
+  otlp_grpc:
     endpoint: ${env:OTLP_ENDPOINT}
     # Uses TLS with the system's certificates. For your own CA: `tls: { ca_file: /etc/otelcol/ca.pem }`.
     # For plain text on a trusted network: `tls: { insecure: true }`.
@@ -47,12 +47,12 @@ service:
     traces:
       receivers: [otlp]
       processors: [memory_limiter]
-      exporters: [otlp]
+      exporters: [otlp_grpc]
     metrics:
       receivers: [otlp]
       processors: [memory_limiter]
-      exporters: [otlp]
+      exporters: [otlp_grpc]
     logs:
       receivers: [otlp]
       processors: [memory_limiter]
-      exporters: [otlp]
+      exporters: [otlp_grpc]

@@ -32,13 +32,13 @@ processors:
           - set(attributes["service_instance_id"], attributes["service.instance.id"]) where attributes["service.instance.id"] != nil
       - context: scope
         statements:
-          - set(name, "")
-          - set(version, "")
+          - set(name, "") where resource.attributes["blixard.vm.id"] == nil or name == "blixard"
+          - set(version, "") where name == ""
   groupbyattrs: {}
 
 exporters:
   # Tempo may listen on localhost only. If so, set an address in `distributor.receivers.otlp.protocols.grpc`.
-  otlp/tempo:
+  otlp_grpc/tempo:
     endpoint: tempo:4317
     tls:
       insecure: true
@@ -47,12 +47,12 @@ exporters:
     retry_on_failure:
       max_elapsed_time: 0
   # Start Prometheus with --web.enable-remote-write-receiver. Do not let it scrape these nodes as well.
-  prometheusremotewrite:
+  prometheus_remote_write:
     endpoint: http://prometheus:9090/api/v1/write
     remote_write_queue:
       queue_size: 100
     timeout: 1m
-  otlphttp/loki:
+  otlp_http/loki:
     endpoint: http://loki:3100/otlp
     sending_queue:
       queue_size: 100
@@ -65,12 +65,12 @@ service:
     traces:
       receivers: [otlp]
       processors: [memory_limiter]
-      exporters: [otlp/tempo]
+      exporters: [otlp_grpc/tempo]
     metrics:
       receivers: [otlp]
       processors: [memory_limiter, transform/names, groupbyattrs]
-      exporters: [prometheusremotewrite]
+      exporters: [prometheus_remote_write]
     logs:
       receivers: [otlp]
       processors: [memory_limiter]
-      exporters: [otlphttp/loki]
+      exporters: [otlp_http/loki]

@@ -47,21 +47,24 @@ function readYaml(file: string): unknown {
   return document.toJS();
 }
 
-/** `otlp/jaeger` is the component `otlp`. */
+/** `otlp_grpc/jaeger` is the component `otlp_grpc`. */
 const typeOf = (id: string): string => id.replace(/\/.*$/, "");
 
-/** Section and type of each component the manifest has, as `exporters otlp`. */
+/** Section and type of each component the manifest has, as `receivers otlp`. */
 function readManifest(): Set<string> {
   const manifest = readYaml(join(folder, "builder.yaml")) as Record<string, { readonly gomod: string }[]>;
   const names: Record<string, string> = {
-    memorylimiter: "memory_limiter",
-    healthcheck: "health_check",
+    "processors memorylimiter": "memory_limiter",
+    "extensions healthcheck": "health_check",
+    "exporters otlp": "otlp_grpc",
+    "exporters otlphttp": "otlp_http",
+    "exporters prometheusremotewrite": "prometheus_remote_write",
   };
   return new Set(
     SECTIONS.flatMap((section) =>
       (manifest[section] ?? []).map(({ gomod }) => {
         const name = /\/([a-z]+)(?:receiver|processor|exporter|connector|extension) v/.exec(gomod)?.[1] ?? gomod;
-        return `${section} ${names[name] ?? name}`;
+        return `${section} ${names[`${section} ${name}`] ?? name}`;
       }),
     ),
   );

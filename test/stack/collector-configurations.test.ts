@@ -1,6 +1,6 @@
-/** The oldest and the newest supported Collector accept every shipped configuration. */
+/** The newest Collector accepts every shipped configuration, and older ones do after the command in the documents. */
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { globSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { describe, it } from "node:test";
@@ -30,17 +30,24 @@ const collectors: readonly { readonly name: BackendName; readonly hasDatadog: bo
   { name: "collector-datadog", hasDatadog: true },
 ];
 
+function configFor(collector: BackendName, file: string): string {
+  if (collector === "collector") return `yaml:${readFileSync(file, "utf8")}`;
+  const guide = readFileSync(join(folder, "../../docs/how-to/integrations/collector.md"), "utf8");
+  const script = /^sed '(.*)'/m.exec(guide)?.[1] ?? assert.fail("the guide has no command for older Collectors");
+  return `yaml:${execFileSync("sed", [script, file], { encoding: "utf8" })}`;
+}
+
 describe("the Collector's configurations", () => {
   for (const { name, hasDatadog } of collectors) {
     for (const file of files.filter((path) => hasDatadog || basename(path) !== "datadog.yaml")) {
       it(`${basename(file)} loads on ${name}`, async () => {
-        assert.equal(await validate(backendPath(name), file, environment), "");
+        assert.equal(await validate(backendPath(name), configFor(name, file), environment), "");
       });
     }
 
     it(`with a mistake does not load on ${name}`, async () => {
-      const mistaken = readFileSync(join(folder, "otlp.yaml"), "utf8").replace("limit_mib", "limit_gib");
-      assert.match(await validate(backendPath(name), `yaml:${mistaken}`, environment), /limit_gib/);
+      const mistaken = configFor(name, join(folder, "otlp.yaml")).replace("limit_mib", "limit_gib");
+      assert.match(await validate(backendPath(name), mistaken, environment), /invalid keys: limit_gib/);
     });
   }
 
