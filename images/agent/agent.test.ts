@@ -7,7 +7,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { buffer, text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
-import { succeeds } from "#base/system-error.ts";
+import { succeeds } from "#base/waiting.ts";
 import { helloLine, POWER_OFF_LINE } from "#runtime/qemu/channel/frames.ts";
 import type { AgentLink } from "#runtime/qemu/guest/agent-link.ts";
 import { freePort } from "#test/support/free-port.ts";

@@ -114,7 +114,7 @@ export const SUITES: readonly Suite[] = [
   stack(["alerts"], "collector"),
   stack(["outage"], "collector", "jaeger"),
   stack(["life"], "collector", "jaeger", "victorialogs"),
-  stack(["doctor-twice", "metric-routes"], "collector", "prometheus"),
+  stack(["doctor-twice", "guest-series", "metric-routes"], "collector", "prometheus"),
   stack(["doctor"], "collector", "jaeger", "prometheus"),
   stack(["rules"], "promtool"),
   stack(["collector-configurations"], "collector", "collector-oldest", "collector-datadog"),

@@ -3,6 +3,8 @@
  * second test uses the real Collector, Jaeger and Prometheus.
  */
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { backendPath } from "#test/stack/support/backends.ts";
 import { startCollector, startJaeger, startPrometheusServer } from "#test/stack/support/loopback-backends.ts";
@@ -105,4 +107,31 @@ test("Jaeger has one trace from each command into its program, and Prometheus ha
     "python 3",
   ]);
   await waitFor("the guest's memory", async () => (await prometheus.query("system_memory_limit_bytes")).length > 0);
+});
+
+test("with the handlers of the guide, the last spans arrive when the VM stops", async () => {
+  const guide = readFileSync(join(import.meta.dirname, "../../docs/how-to/application-telemetry.md"), "utf8");
+  const handlerOf = (sdk: string) => new RegExp(`^\\| ${sdk} \\|.*?\`([^\`]*SIGTERM[^\`]*)\``, "m").exec(guide)?.[1];
+  const python = `import shop, signal, sys, time; ${handlerOf("Python")}; print("waits", flush=True); time.sleep(3600)`;
+  const nodejs = [
+    'const sdk = new (require("@opentelemetry/sdk-node").NodeSDK)(); sdk.start()',
+    'require("@opentelemetry/api").trace.getTracer("shop").startSpan("alone").end()',
+    'const server = require("http").createServer().listen(80, () => console.log("waits"))',
+    handlerOf("Node.js, `NodeSDK`"),
+  ].join("; ");
+  await using receiver = await startOtlpReceiver();
+  await using node = await TestNode.start({ environment: { OTEL_EXPORTER_OTLP_ENDPOINT: receiver.grpcEndpoint } });
+  await node.json(["image", "import", "sdks", (await buildSdkImage()).source]);
+  for (const [vm, program] of Object.entries({ python: ["python3", "-c", python], nodejs: ["node", "-e", nodejs] })) {
+    const settings = ["--image", "sdks", "--memory", "512MiB", "--env", "OTEL_BSP_SCHEDULE_DELAY=3600000"];
+    const created = await node.cli(["vm", "create", vm, ...settings, "--wait", "--", ...program]);
+    assert.equal(created.exitCode, 0, created.stderr);
+    const log = async () => (await node.cli(["vm", "logs", vm])).stdout;
+    const hasSpan = () => receiver.spans.some(({ name, resource }) => name === "alone" && resource["host.name"] === vm);
+    await waitFor("the program", async () => /^waits/m.test(await log()));
+    assert.ok(!hasSpan());
+    await node.json(["vm", "stop", vm, "--wait"]);
+    assert.match(await log(), /the program ended with exit code 0/);
+    await receiver.waitFor(hasSpan);
+  }
 });

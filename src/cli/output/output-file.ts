@@ -8,7 +8,8 @@ import { access, type FileHandle, lstat, open, realpath, rename, rm, stat } from
 import { dirname, join, resolve } from "node:path";
 import { isatty } from "node:tty";
 import { BlixardError } from "#base/errors.ts";
-import { isDiskFull, succeeds, unlessMissing } from "#base/system-error.ts";
+import { isDiskFull, unlessMissing } from "#base/system-error.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { OutputStream } from "../io.ts";
 import { usageError } from "../usage-error.ts";
 

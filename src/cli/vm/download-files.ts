@@ -9,7 +9,7 @@ import { lstat, open, realpath, rename, rm, symlink } from "node:fs/promises";
 import { basename, dirname, join, posix } from "node:path";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { BlixardError, messageOf } from "#base/errors.ts";
-import { succeeds } from "#base/system-error.ts";
+import { succeeds } from "#base/waiting.ts";
 import { type FileEntry, FileKind, type ReadFilesResponse } from "#gen/api/blixard/v1/guest_pb.ts";
 import { isPathBelow } from "#model/vm/guest-command.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";

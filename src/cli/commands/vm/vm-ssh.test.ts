@@ -91,6 +91,15 @@ test("vm exec says how to write what `docker exec` takes", async () => {
   assert.match(io.errors, /unknown option '-la' .*\n.*come after `--`/);
 });
 
+test("with a key, vm exec and vm cp use SSH and do not ask the agent", async () => {
+  await using node = await startNode(greeting);
+  const key = join(node.directory, "key");
+  await writeFile(key, "");
+  for (const words of [["exec", "web", "id"], ["cp", key, "web:"]])
+    assert.ok((await runOn(node, ["vm", ...words, "-i", key])).io.successor?.args.includes("-i"));
+  assert.deepEqual(node.calls.filter(({ method }) => method.includes("GuestService")), []);
+});
+
 test("vm cp recognizes the path in the VM", async () => {
   await using node = await startNode(greeting);
   const copy = async (...paths: string[]) => {

@@ -1,0 +1,33 @@
+/** Series of a guest that differ are still apart behind the shipped Collector, in the real Prometheus. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { stampRequest } from "#telemetry/guest/stamp-request.ts";
+import { metricsRequest, runSteps } from "#test/support/guest-requests.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { Stack } from "./support/stack.ts";
+
+test("Prometheus has one series for each job, process, library and odd byte of a guest", async () => {
+  await using stack = await Stack.start({ services: ["prometheus"], prometheus: "prometheus3" });
+  const labelled = (attributes: Record<string, string>) => metricsRequest("sent", [{ attributes }]);
+  const changeLastShop = (request: Buffer, text: string): Buffer => {
+    request.write(text, request.lastIndexOf("shop"), "latin1");
+    return request;
+  };
+  const requests = ["à", "é"].flatMap((value, index) => [
+    ...["job", "exported_job", "instance", "__name__", "otel_scope_name", ""].map((key) => labelled({ [key]: value })),
+    labelled({ job: value, exported_job: "same" }),
+    metricsRequest("sent", [{}], { "process.pid": `${index}` }),
+    changeLastShop(labelled({}), `lib${index}`),
+    changeLastShop(labelled({ place: "shop" }), `caf${value}`),
+  ]);
+  const identity = { attributes: { "blixard.vm.id": "vm" }, instance: "vm/boot", serviceName: () => "shop" };
+  const stamp = { ...identity, nowMs: Date.now(), causes: [], admitSeries: () => true };
+  const body = runSteps(stampRequest("metrics", Buffer.concat(requests), stamp)).result.bytes;
+  const headers = { "content-type": "application/x-protobuf" };
+  assert.ok((await fetch("http://otel-collector:4318/v1/metrics", { method: "POST", headers, body })).ok);
+  const series = await waitFor("the series", async () => {
+    const found = await stack.prometheus.query('sent_total{job="shop"}');
+    return found.length > 0 && found;
+  });
+  assert.equal(series.length, requests.length, JSON.stringify(series));
+});
