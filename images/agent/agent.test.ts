@@ -197,7 +197,9 @@ describe("a file", () => {
       const [ours, theirs] = [`cp/ours-${index}`, `cp/theirs-${index}`];
       for (const folder of [ours, theirs])
         await outputOf(guest, `mkdir ${folder}; cd ${folder}; echo the old one >file; chmod 640 file; ${scene}`);
-      const written = guest.files().write(`${ours}/name`, piecesOf(Buffer.from("new\n")), { mode: 0o644, keepsMode: true }, never);
+      const written = guest
+        .files()
+        .write(`${ours}/name`, piecesOf(Buffer.from("new\n")), { mode: 0o644, keepsMode: true }, never);
       const code = (await succeeds(written)) ? 0 : 1;
       assert.equal(
         await outputOf(guest, `cd ${ours}; echo ${code}; ${state}`),

@@ -78,7 +78,8 @@ static long finish_file(int file, struct facts facts) {
   // Only the owner may set the time, although others may write.
   if (facts.modified_ms >= 0) sys(utimensat, file, NULL, times, 0);
   // Some file systems report a failed write only when a descriptor is closed.
-  return result < 0 ? result : sys(close, sys(dup, file));
+  if (result == 0) result = sys(dup, file);
+  return result < 0 ? result : sys(close, result);
 }
 
 static bool is_name_of(const char *path, const struct stat *file) {

@@ -123,7 +123,8 @@ test("vm cp copies a folder in and out", async () => {
 
 test("writeFile makes missing folders, and keeps mounts, pipes, files of the kernel and owners", async () => {
   await vm.writeFile("/tmp/new/folder/source", "the old one");
-  const inFolder = async (line: string) => (await vm.run(`exec 2>&1; ${line}`, { directory: "/tmp/new/folder" })).stdout;
+  const inFolder = async (line: string) =>
+    (await vm.run(`exec 2>&1; ${line}`, { directory: "/tmp/new/folder" })).stdout;
   await inFolder("touch mounted owned; mount --bind source mounted; mkfifo pipe; chown 7:8 owned; chmod 777 . owned");
   const piped = inFolder("cat pipe");
   for (const name of ["mounted", "pipe", "owned"]) await vm.writeFile(`/tmp/new/folder/${name}`, `${name} `);

@@ -179,9 +179,7 @@ test("VMs of a template of a running Debian have their own names and keys", asyn
   const identities = new Set<string>();
   for (const name of ["job-1", "job-2"]) {
     const questions = "cat /run/state; hostname; cat /etc/hostname; cat /etc/machine-id /etc/ssh/ssh_host_*_key.pub";
-    const [state, renewed, host, storedHost, ...identity] = (await runIn(node, name, questions))
-      .trim()
-      .split("\n");
+    const [state, renewed, host, storedHost, ...identity] = (await runIn(node, name, questions)).trim().split("\n");
     assert.deepEqual([state, renewed, host, storedHost], ["prepared", name, name, name]);
     for (const line of identity) identities.add(line);
   }

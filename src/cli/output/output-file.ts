@@ -76,7 +76,8 @@ async function openPath(path: string, options: OutputOptions): Promise<OutputFil
   if (!existing.isFile()) return openDirectly(path, options);
   const real = await realpath(path);
   await access(real, constants.W_OK);
-  if (options.isSecret === true && (isForeign || (existing.mode & OTHERS) !== 0)) return openBeside(real, undefined, options);
+  if (options.isSecret === true && (isForeign || (existing.mode & OTHERS) !== 0))
+    return openBeside(real, undefined, options);
   return openBeside(real, existing, options).catch((error: unknown) => {
     if (isDiskFull(error)) throw error;
     // The folder takes no new files, as in /proc.
@@ -117,7 +118,8 @@ async function openBeside(path: string, existing: Stats | undefined, options: Ou
       if (existing === undefined) return rename(temporary, path);
       if (existing.nlink === 1 && (await succeeds(replace(existing)))) return;
       await using target = await open(path, constants.O_WRONLY | constants.O_TRUNC | constants.O_NOFOLLOW);
-      for await (const piece of file.createReadStream({ start: 0, autoClose: false })) await target.writeFile(piece as Buffer);
+      for await (const piece of file.createReadStream({ start: 0, autoClose: false }))
+        await target.writeFile(piece as Buffer);
       await complete(target);
     },
     [Symbol.asyncDispose]: () => file.close().finally(() => rm(temporary, { force: true })),
@@ -125,5 +127,8 @@ async function openBeside(path: string, existing: Stats | undefined, options: Ou
 }
 
 function refuseTerminal(): never {
-  return usageError("the output contains private keys, so it is not shown on a terminal", "Write it to a file or a pipe.");
+  return usageError(
+    "the output contains private keys, so it is not shown on a terminal",
+    "Write it to a file or a pipe.",
+  );
 }

@@ -36,7 +36,13 @@ async function download(
   }
   const leftOut: string[] = [];
   const onFailure = async (path: string) => void leftOut.push(path);
-  await downloadFiles(responses(), { target, stdout: new FakeCliIo().stdout, name, onFailure, onOutsideLink: keepsAllLinks ? undefined : onFailure });
+  await downloadFiles(responses(), {
+    target,
+    stdout: new FakeCliIo().stdout,
+    name,
+    onFailure,
+    onOutsideLink: keepsAllLinks ? undefined : onFailure,
+  });
   return leftOut;
 }
 
@@ -113,6 +119,8 @@ test("a guest neither writes into a pipe or a hard link in the target folder, no
   await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-copy-"));
   const shell = (line: string) => execFileSync("sh", ["-ec", line], { cwd: directory.path, encoding: "utf8" });
   shell("mkdir copy; mkfifo copy/pipe; echo mine >kept; ln kept copy/hard");
-  assert.deepEqual(await download(join(directory.path, "copy"), [folder(""), ...file("pipe"), ...file("hard")]), ["pipe"]);
+  assert.deepEqual(await download(join(directory.path, "copy"), [folder(""), ...file("pipe"), ...file("hard")]), [
+    "pipe",
+  ]);
   assert.equal(shell("test -p copy/pipe; cat kept copy/hard"), "mine\nfrom the guest");
 });

@@ -2196,14 +2196,14 @@ export const vmTelemetryAccepted = {
   seriesLimit: 50000,
 } as const;
 
-/** Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name` or `invalid_id`. */
+/** Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name`, `invalid_id`, `malformed` or `too_large`. */
 export const vmTelemetryDropped = {
   name: "blixard.vm.telemetry.dropped",
   prometheusName: "blixard_vm_telemetry_dropped_total",
   instrument: "counter",
   unit: "{item}",
   valueType: "int",
-  brief: "Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name` or `invalid_id`.",
+  brief: "Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name`, `invalid_id`, `malformed` or `too_large`.",
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
@@ -2231,14 +2231,14 @@ export const vmTelemetryRefused = {
   seriesLimit: 50000,
 } as const;
 
-/** Attributes that were removed from the requests of a guest, because only the node may set them. */
+/** Attributes of resources, scopes and metrics that were removed from the requests of a guest, because they were malformed or too large. */
 export const vmTelemetryAttributesRemoved = {
   name: "blixard.vm.telemetry.attributes.removed",
   prometheusName: "blixard_vm_telemetry_attributes_removed_total",
   instrument: "counter",
   unit: "{attribute}",
   valueType: "int",
-  brief: "Attributes that were removed from the requests of a guest, because only the node may set them.",
+  brief: "Attributes of resources, scopes and metrics that were removed from the requests of a guest, because they were malformed or too large.",
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },

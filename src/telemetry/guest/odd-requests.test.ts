@@ -21,13 +21,21 @@ function stamp(signal: GuestSignal, request: Buffer) {
   return { ...result, dropped: Object.fromEntries(result.dropped), json: String(encodeJson(signal, result.bytes)) };
 }
 
-const convert = (signal: GuestSignal, json: string | Buffer) => runSteps(jsonToProtobuf(signal, Buffer.from(json))).result;
+const convert = (signal: GuestSignal, json: string | Buffer) =>
+  runSteps(jsonToProtobuf(signal, Buffer.from(json))).result;
 const pointsOf = (request: Buffer) => collectPoints(fromBinary(Metrics, stamp("metrics", request).bytes));
-const counter = (...series: Texts[]) => metricsRequest("jobs", series.map((attributes) => ({ attributes })));
+const counter = (...series: Texts[]) =>
+  metricsRequest(
+    "jobs",
+    series.map((attributes) => ({ attributes })),
+  );
 const labelsOf = (...series: Texts[]) => pointsOf(counter(...series)).map(({ attributes }) => attributes);
 const resourceOf = (resource: Texts) => pointsOf(metricsRequest("jobs", [{}], resource))[0]?.resource ?? {};
 const logs = (records: string, resource = "{}", scope = "{}") =>
-  convert("logs", `{"resourceLogs":[{"resource":${resource},"scopeLogs":[{"scope":${scope},"logRecords":[${records}]}]}]}`);
+  convert(
+    "logs",
+    `{"resourceLogs":[{"resource":${resource},"scopeLogs":[{"scope":${scope},"logRecords":[${records}]}]}]}`,
+  );
 const metrics = (...list: object[]) =>
   convert("metrics", JSON.stringify({ resourceMetrics: [{ scopeMetrics: [{ metrics: list }] }] }));
 const now = () => ({ timeUnixNano: `${Date.now()}000000` });
@@ -40,7 +48,10 @@ describe("series that differ stay apart", () => {
     const keys = ["job", "instance", "host.name", "blixard.vm.id", "__name__", "otel_scope_name", "", "_", "имя"];
     for (const key of [...keys, "job".repeat(400)]) {
       const renamed = `exported_${key}`;
-      assert.deepEqual(labelsOf({ [key]: "mail" }, { [key]: "invoice" }), [{ [renamed]: "mail" }, { [renamed]: "invoice" }]);
+      assert.deepEqual(labelsOf({ [key]: "mail" }, { [key]: "invoice" }), [
+        { [renamed]: "mail" },
+        { [renamed]: "invoice" },
+      ]);
     }
     assert.deepEqual(labelsOf({ job: "a", exported_job: "b" }, { "exported.job": "b", job: "a" }), [
       { exported_exported_job: "a", exported_job: "b" },
@@ -74,7 +85,10 @@ describe("series that differ stay apart", () => {
       assert.notDeepEqual(one, other, key);
     }
     assert.deepEqual(resourceOf({ a: "1", b: "2" }), resourceOf({ b: "2", a: "1", "host.name": "web" }));
-    assert.partialDeepStrictEqual(resourceOf({ "host.name": "db" }), { "host.name": "web", "exported_host.name": "db" });
+    assert.partialDeepStrictEqual(resourceOf({ "host.name": "db" }), {
+      "host.name": "web",
+      "exported_host.name": "db",
+    });
   });
 
   test("only in a byte that is not UTF-8", () => {

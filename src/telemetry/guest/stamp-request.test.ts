@@ -64,7 +64,9 @@ function nested(field: number, ...parts: readonly Uint8Array[]): Buffer {
 describe("the stamp", () => {
   test("says which VM sent a span, and leaves the span as it is", () => {
     const span = aGuestSpan({ attributes: { "server.address": "shop", hostname: "a", größe: "💥" } });
-    const [stamped] = spansOf(tracesRequest([span], { "service.name": "shop", "service.version": "2", "service.instance.id": "a" }));
+    const [stamped] = spansOf(
+      tracesRequest([span], { "service.name": "shop", "service.version": "2", "service.instance.id": "a" }),
+    );
     const service = { "service.name": "shop", "service.version": "2", "service.instance.id": "vm-1/boot/a" };
     assert.deepEqual(stamped?.resource, { ...service, ...IDENTITY });
     assert.deepEqual(toJson(SpanSchema, stamped.message), toJson(SpanSchema, span));
@@ -98,9 +100,15 @@ describe("the stamp", () => {
     const ofTraces = forgedKeys("traces", traces.bytes);
     const ofMetrics = forgedKeys("metrics", metrics.bytes);
     assert.deepEqual([ofTraces.length, ofMetrics.length], [32, 18]);
-    assert.deepEqual([...ofTraces, ...ofMetrics].filter((key) => !key.startsWith("exported_")), ["id"]);
+    assert.deepEqual(
+      [...ofTraces, ...ofMetrics].filter((key) => !key.startsWith("exported_")),
+      ["id"],
+    );
     const [stamped] = collectSpans(fromBinary(Traces, traces.bytes));
-    assert.deepEqual(stamped?.message.attributes.slice(-2).map(({ key }) => key), ["exported_host", "order"]);
+    assert.deepEqual(
+      stamped?.message.attributes.slice(-2).map(({ key }) => key),
+      ["exported_host", "order"],
+    );
   });
 
   test("is the only resource, also if the guest sends two, or one in a field that only some backends read", () => {

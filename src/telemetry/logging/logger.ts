@@ -177,5 +177,7 @@ function toLoggedError(error: unknown): LoggedError {
 }
 
 function cut(text: string, maximumLength: number): string {
-  return text.length <= maximumLength ? text : `${text.slice(0, maximumLength).toWellFormed()}… (${text.length} characters)`;
+  return text.length <= maximumLength
+    ? text
+    : `${text.slice(0, maximumLength).toWellFormed()}… (${text.length} characters)`;
 }

@@ -108,7 +108,9 @@ function describe(error: Error): LoggedError {
     type: errorTypeOf(error),
     message: errorMessageOf(error).slice(0, MAXIMUM_MESSAGE_LENGTH).toWellFormed(),
     ...(hint === undefined ? {} : { hint }),
-    ...(hasStack && error.stack !== undefined ? { stack: error.stack.slice(0, MAXIMUM_STACK_LENGTH).toWellFormed() } : {}),
+    ...(hasStack && error.stack !== undefined
+      ? { stack: error.stack.slice(0, MAXIMUM_STACK_LENGTH).toWellFormed() }
+      : {}),
   };
 }
 

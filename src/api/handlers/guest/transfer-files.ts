@@ -18,7 +18,13 @@ import {
   WriteFilesResponseSchema,
 } from "#gen/api/blixard/v1/guest_pb.ts";
 import { invalid } from "#model/names.ts";
-import { isPathBelow, MAXIMUM_GUEST_PATH_BYTES, NOT_UTF8, parseGuestPath, parseGuestUser } from "#model/vm/guest-command.ts";
+import {
+  isPathBelow,
+  MAXIMUM_GUEST_PATH_BYTES,
+  NOT_UTF8,
+  parseGuestPath,
+  parseGuestUser,
+} from "#model/vm/guest-command.ts";
 import type { GuestFileInfo, GuestFiles } from "#runtime/guest-channel.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import { limitData, outOfOrder, readStart } from "../streamed-requests.ts";
@@ -121,7 +127,8 @@ export async function writeFiles(
         await files.write(path, lent, { mode, keepsMode: start.keepModes, modifiedTimeMs }, signal);
       }
     } catch (error) {
-      if (!start.keepGoing || path === root || !isAboutOneFile(error) || failures.length === MAXIMUM_FAILURES) throw error;
+      if (!start.keepGoing || path === root || !isAboutOneFile(error) || failures.length === MAXIMUM_FAILURES)
+        throw error;
       failures.push({ path: message.value.path, message: error.message });
       for await (const _ of unread ?? []) signal.throwIfAborted();
     }

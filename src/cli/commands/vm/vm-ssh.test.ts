@@ -95,9 +95,15 @@ test("with a key, vm exec and vm cp use SSH and do not ask the agent", async () 
   await using node = await startNode(greeting);
   const key = join(node.directory, "key");
   await writeFile(key, "");
-  for (const words of [["exec", "web", "id"], ["cp", key, "web:"]])
+  for (const words of [
+    ["exec", "web", "id"],
+    ["cp", key, "web:"],
+  ])
     assert.ok((await runOn(node, ["vm", ...words, "-i", key])).io.successor?.args.includes("-i"));
-  assert.deepEqual(node.calls.filter(({ method }) => method.includes("GuestService")), []);
+  assert.deepEqual(
+    node.calls.filter(({ method }) => method.includes("GuestService")),
+    [],
+  );
 });
 
 test("vm cp recognizes the path in the VM", async () => {

@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/guest.proto.
  */
 export const file_blixard_v1_guest: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2d1ZXN0LnByb3RvEgpibGl4YXJkLnYxItgBCgdDb21tYW5kEhEKCWFyZ3VtZW50cxgBIAMoCRI5CgtlbnZpcm9ubWVudBgCIAMoCzIkLmJsaXhhcmQudjEuQ29tbWFuZC5FbnZpcm9ubWVudEVudHJ5EgwKBHVzZXIYAyABKAkSEQoJZGlyZWN0b3J5GAQgASgJEioKB3RpbWVvdXQYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24aMgoQRW52aXJvbm1lbnRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIi0KDFRlcm1pbmFsU2l6ZRIPCgdjb2x1bW5zGAEgASgNEgwKBHJvd3MYAiABKA0iKwoLQ29tbWFuZEV4aXQSDAoEY29kZRgBIAEoDRIOCgZzaWduYWwYAiABKAkitwEKC0V4ZWNSZXF1ZXN0EiYKBXN0YXJ0GAEgASgLMhUuYmxpeGFyZC52MS5FeGVjU3RhcnRIABIPCgVzdGRpbhgCIAEoDEgAEhUKC2Nsb3NlX3N0ZGluGAMgASgISAASEAoGc2lnbmFsGAQgASgJSAASKgoGcmVzaXplGAUgASgLMhguYmxpeGFyZC52MS5UZXJtaW5hbFNpemVIABIPCgdwcm9qZWN0GA8gASgJQgkKB21lc3NhZ2UiaQoJRXhlY1N0YXJ0EgoKAnZtGAEgASgJEiQKB2NvbW1hbmQYAiABKAsyEy5ibGl4YXJkLnYxLkNvbW1hbmQSKgoIdGVybWluYWwYAyABKAsyGC5ibGl4YXJkLnYxLlRlcm1pbmFsU2l6ZSKQAQoMRXhlY1Jlc3BvbnNlEioKB3N0YXJ0ZWQYASABKAsyFy5ibGl4YXJkLnYxLkV4ZWNTdGFydGVkSAASEAoGc3Rkb3V0GAIgASgMSAASEAoGc3RkZXJyGAMgASgMSAASJwoEZXhpdBgEIAEoCzIXLmJsaXhhcmQudjEuQ29tbWFuZEV4aXRIAEIHCgVldmVudCIhCgtFeGVjU3RhcnRlZBISCgpjb21tYW5kX2lkGAEgASgJIlcKFFNpZ25hbENvbW1hbmRSZXF1ZXN0EgoKAnZtGAEgASgJEhIKCmNvbW1hbmRfaWQYAiABKAkSDgoGc2lnbmFsGAMgASgJEg8KB3Byb2plY3QYDyABKAkiFwoVU2lnbmFsQ29tbWFuZFJlc3BvbnNlImUKEVJ1bkNvbW1hbmRSZXF1ZXN0EgoKAnZtGAEgASgJEiQKB2NvbW1hbmQYAiABKAsyEy5ibGl4YXJkLnYxLkNvbW1hbmQSDQoFc3RkaW4YAyABKAwSDwoHcHJvamVjdBgPIAEoCSJuChJSdW5Db21tYW5kUmVzcG9uc2USJQoEZXhpdBgBIAEoCzIXLmJsaXhhcmQudjEuQ29tbWFuZEV4aXQSDgoGc3Rkb3V0GAIgASgMEg4KBnN0ZGVychgDIAEoDBIRCgl0cnVuY2F0ZWQYBCABKAgirgEKCUZpbGVFbnRyeRIMCgRwYXRoGAEgASgJEiIKBGtpbmQYAiABKA4yFC5ibGl4YXJkLnYxLkZpbGVLaW5kEhEKBG1vZGUYAyABKA1IAIgBARIOCgZ0YXJnZXQYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIvCgttb2RpZnlfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBwoFX21vZGUiggEKEFJlYWRGaWxlc1JlcXVlc3QSCgoCdm0YASABKAkSDAoEcGF0aBgCIAEoCRIMCgR1c2VyGAMgASgJEhIKBWRlcHRoGAQgASgNSACIAQESFwoPd2l0aG91dF9jb250ZW50GAUgASgIEg8KB3Byb2plY3QYDyABKAlCCAoGX2RlcHRoIoABChFSZWFkRmlsZXNSZXNwb25zZRImCgVlbnRyeRgBIAEoCzIVLmJsaXhhcmQudjEuRmlsZUVudHJ5SAASDgoEZGF0YRgCIAEoDEgAEioKB2ZhaWx1cmUYAyABKAsyFy5ibGl4YXJkLnYxLkZpbGVGYWlsdXJlSABCBwoFZXZlbnQiLAoLRmlsZUZhaWx1cmUSDAoEcGF0aBgBIAEoCRIPCgdtZXNzYWdlGAIgASgJIqwBChFXcml0ZUZpbGVzUmVxdWVzdBIsCgVzdGFydBgBIAEoCzIbLmJsaXhhcmQudjEuV3JpdGVGaWxlc1N0YXJ0SAASJgoFZW50cnkYAiABKAsyFS5ibGl4YXJkLnYxLkZpbGVFbnRyeUgAEg4KBGRhdGEYAyABKAxIABIVCgtlbmRfb2ZfZmlsZRgEIAEoCEgAEg8KB3Byb2plY3QYDyABKAlCCQoHbWVzc2FnZSI5Cg9Xcml0ZUZpbGVzU3RhcnQSCgoCdm0YASABKAkSDAoEcGF0aBgCIAEoCRIMCgR1c2VyGAMgASgJIhQKEldyaXRlRmlsZXNSZXNwb25zZSp7CghGaWxlS2luZBIZChVGSUxFX0tJTkRfVU5TUEVDSUZJRUQQABISCg5GSUxFX0tJTkRfRklMRRABEhcKE0ZJTEVfS0lORF9ESVJFQ1RPUlkQAhISCg5GSUxFX0tJTkRfTElOSxADEhMKD0ZJTEVfS0lORF9PVEhFUhAEMskDCgxHdWVzdFNlcnZpY2USSQoERXhlYxIXLmJsaXhhcmQudjEuRXhlY1JlcXVlc3QaGC5ibGl4YXJkLnYxLkV4ZWNSZXNwb25zZSIK+soYBggDEAEgASgBMAESYAoNU2lnbmFsQ29tbWFuZBIgLmJsaXhhcmQudjEuU2lnbmFsQ29tbWFuZFJlcXVlc3QaIS5ibGl4YXJkLnYxLlNpZ25hbENvbW1hbmRSZXNwb25zZSIK+soYBggDEAEwARJZCgpSdW5Db21tYW5kEh0uYmxpeGFyZC52MS5SdW5Db21tYW5kUmVxdWVzdBoeLmJsaXhhcmQudjEuUnVuQ29tbWFuZFJlc3BvbnNlIgz6yhgICAMQASABMAESVgoJUmVhZEZpbGVzEhwuYmxpeGFyZC52MS5SZWFkRmlsZXNSZXF1ZXN0Gh0uYmxpeGFyZC52MS5SZWFkRmlsZXNSZXNwb25zZSIK+soYBggDEAEgATABElkKCldyaXRlRmlsZXMSHS5ibGl4YXJkLnYxLldyaXRlRmlsZXNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5Xcml0ZUZpbGVzUmVzcG9uc2UiCvrKGAYIAxABMAEoAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL2d1ZXN0LnByb3RvEgpibGl4YXJkLnYxItgBCgdDb21tYW5kEhEKCWFyZ3VtZW50cxgBIAMoCRI5CgtlbnZpcm9ubWVudBgCIAMoCzIkLmJsaXhhcmQudjEuQ29tbWFuZC5FbnZpcm9ubWVudEVudHJ5EgwKBHVzZXIYAyABKAkSEQoJZGlyZWN0b3J5GAQgASgJEioKB3RpbWVvdXQYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24aMgoQRW52aXJvbm1lbnRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIi0KDFRlcm1pbmFsU2l6ZRIPCgdjb2x1bW5zGAEgASgNEgwKBHJvd3MYAiABKA0iKwoLQ29tbWFuZEV4aXQSDAoEY29kZRgBIAEoDRIOCgZzaWduYWwYAiABKAkitwEKC0V4ZWNSZXF1ZXN0EiYKBXN0YXJ0GAEgASgLMhUuYmxpeGFyZC52MS5FeGVjU3RhcnRIABIPCgVzdGRpbhgCIAEoDEgAEhUKC2Nsb3NlX3N0ZGluGAMgASgISAASEAoGc2lnbmFsGAQgASgJSAASKgoGcmVzaXplGAUgASgLMhguYmxpeGFyZC52MS5UZXJtaW5hbFNpemVIABIPCgdwcm9qZWN0GA8gASgJQgkKB21lc3NhZ2UiaQoJRXhlY1N0YXJ0EgoKAnZtGAEgASgJEiQKB2NvbW1hbmQYAiABKAsyEy5ibGl4YXJkLnYxLkNvbW1hbmQSKgoIdGVybWluYWwYAyABKAsyGC5ibGl4YXJkLnYxLlRlcm1pbmFsU2l6ZSKQAQoMRXhlY1Jlc3BvbnNlEioKB3N0YXJ0ZWQYASABKAsyFy5ibGl4YXJkLnYxLkV4ZWNTdGFydGVkSAASEAoGc3Rkb3V0GAIgASgMSAASEAoGc3RkZXJyGAMgASgMSAASJwoEZXhpdBgEIAEoCzIXLmJsaXhhcmQudjEuQ29tbWFuZEV4aXRIAEIHCgVldmVudCIhCgtFeGVjU3RhcnRlZBISCgpjb21tYW5kX2lkGAEgASgJIlcKFFNpZ25hbENvbW1hbmRSZXF1ZXN0EgoKAnZtGAEgASgJEhIKCmNvbW1hbmRfaWQYAiABKAkSDgoGc2lnbmFsGAMgASgJEg8KB3Byb2plY3QYDyABKAkiFwoVU2lnbmFsQ29tbWFuZFJlc3BvbnNlImUKEVJ1bkNvbW1hbmRSZXF1ZXN0EgoKAnZtGAEgASgJEiQKB2NvbW1hbmQYAiABKAsyEy5ibGl4YXJkLnYxLkNvbW1hbmQSDQoFc3RkaW4YAyABKAwSDwoHcHJvamVjdBgPIAEoCSJuChJSdW5Db21tYW5kUmVzcG9uc2USJQoEZXhpdBgBIAEoCzIXLmJsaXhhcmQudjEuQ29tbWFuZEV4aXQSDgoGc3Rkb3V0GAIgASgMEg4KBnN0ZGVychgDIAEoDBIRCgl0cnVuY2F0ZWQYBCABKAgirgEKCUZpbGVFbnRyeRIMCgRwYXRoGAEgASgJEiIKBGtpbmQYAiABKA4yFC5ibGl4YXJkLnYxLkZpbGVLaW5kEhEKBG1vZGUYAyABKA1IAIgBARIOCgZ0YXJnZXQYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIvCgttb2RpZnlfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBwoFX21vZGUiggEKEFJlYWRGaWxlc1JlcXVlc3QSCgoCdm0YASABKAkSDAoEcGF0aBgCIAEoCRIMCgR1c2VyGAMgASgJEhIKBWRlcHRoGAQgASgNSACIAQESFwoPd2l0aG91dF9jb250ZW50GAUgASgIEg8KB3Byb2plY3QYDyABKAlCCAoGX2RlcHRoIoABChFSZWFkRmlsZXNSZXNwb25zZRImCgVlbnRyeRgBIAEoCzIVLmJsaXhhcmQudjEuRmlsZUVudHJ5SAASDgoEZGF0YRgCIAEoDEgAEioKB2ZhaWx1cmUYAyABKAsyFy5ibGl4YXJkLnYxLkZpbGVGYWlsdXJlSABCBwoFZXZlbnQiLAoLRmlsZUZhaWx1cmUSDAoEcGF0aBgBIAEoCRIPCgdtZXNzYWdlGAIgASgJIqwBChFXcml0ZUZpbGVzUmVxdWVzdBIsCgVzdGFydBgBIAEoCzIbLmJsaXhhcmQudjEuV3JpdGVGaWxlc1N0YXJ0SAASJgoFZW50cnkYAiABKAsyFS5ibGl4YXJkLnYxLkZpbGVFbnRyeUgAEg4KBGRhdGEYAyABKAxIABIVCgtlbmRfb2ZfZmlsZRgEIAEoCEgAEg8KB3Byb2plY3QYDyABKAlCCQoHbWVzc2FnZSJ5Cg9Xcml0ZUZpbGVzU3RhcnQSCgoCdm0YASABKAkSDAoEcGF0aBgCIAEoCRIMCgR1c2VyGAMgASgJEhYKDmNyZWF0ZV9wYXJlbnRzGAQgASgIEhIKCmtlZXBfbW9kZXMYBSABKAgSEgoKa2VlcF9nb2luZxgGIAEoCCI/ChJXcml0ZUZpbGVzUmVzcG9uc2USKQoIZmFpbHVyZXMYASADKAsyFy5ibGl4YXJkLnYxLkZpbGVGYWlsdXJlKnsKCEZpbGVLaW5kEhkKFUZJTEVfS0lORF9VTlNQRUNJRklFRBAAEhIKDkZJTEVfS0lORF9GSUxFEAESFwoTRklMRV9LSU5EX0RJUkVDVE9SWRACEhIKDkZJTEVfS0lORF9MSU5LEAMSEwoPRklMRV9LSU5EX09USEVSEAQyyQMKDEd1ZXN0U2VydmljZRJJCgRFeGVjEhcuYmxpeGFyZC52MS5FeGVjUmVxdWVzdBoYLmJsaXhhcmQudjEuRXhlY1Jlc3BvbnNlIgr6yhgGCAMQASABKAEwARJgCg1TaWduYWxDb21tYW5kEiAuYmxpeGFyZC52MS5TaWduYWxDb21tYW5kUmVxdWVzdBohLmJsaXhhcmQudjEuU2lnbmFsQ29tbWFuZFJlc3BvbnNlIgr6yhgGCAMQATABElkKClJ1bkNvbW1hbmQSHS5ibGl4YXJkLnYxLlJ1bkNvbW1hbmRSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SdW5Db21tYW5kUmVzcG9uc2UiDPrKGAgIAxABIAEwARJWCglSZWFkRmlsZXMSHC5ibGl4YXJkLnYxLlJlYWRGaWxlc1JlcXVlc3QaHS5ibGl4YXJkLnYxLlJlYWRGaWxlc1Jlc3BvbnNlIgr6yhgGCAMQASABMAESWQoKV3JpdGVGaWxlcxIdLmJsaXhhcmQudjEuV3JpdGVGaWxlc1JlcXVlc3QaHi5ibGl4YXJkLnYxLldyaXRlRmlsZXNSZXNwb25zZSIK+soYBggDEAEwASgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Command
@@ -399,7 +399,8 @@ export const RunCommandResponseSchema: GenMessage<RunCommandResponse> = /*@__PUR
  */
 export type FileEntry = Message<"blixard.v1.FileEntry"> & {
   /**
-   * Below the path of the call, with "/" between the names. Empty: that path itself.
+   * Below the path of the call, with "/" between the names. Empty: that path itself. A name that is not UTF-8 is listed
+   * with U+FFFD, and cannot be read.
    *
    * @generated from field: string path = 1;
    */
@@ -525,7 +526,7 @@ export type ReadFilesResponse = Message<"blixard.v1.ReadFilesResponse"> & {
     case: "data";
   } | {
     /**
-     * An entry below the path of the call is incomplete. The call goes on with the next one.
+     * An entry below the path of the call is incomplete or left out. The call goes on with the next one.
      *
      * @generated from field: blixard.v1.FileFailure failure = 3;
      */
@@ -638,11 +639,32 @@ export type WriteFilesStart = Message<"blixard.v1.WriteFilesStart"> & {
   path: string;
 
   /**
-   * The user is chosen as for a command. This user owns what is written.
+   * The user is chosen as for a command. This user owns what is created.
    *
    * @generated from field: string user = 3;
    */
   user: string;
+
+  /**
+   * Create the missing directories above the path, with the mode 0755.
+   *
+   * @generated from field: bool create_parents = 4;
+   */
+  createParents: boolean;
+
+  /**
+   * Files that exist keep their modes, as with cp.
+   *
+   * @generated from field: bool keep_modes = 5;
+   */
+  keepModes: boolean;
+
+  /**
+   * Go on if the guest refuses an entry below the path. The call still fails after 256 such entries.
+   *
+   * @generated from field: bool keep_going = 6;
+   */
+  keepGoing: boolean;
 };
 
 /**
@@ -656,6 +678,12 @@ export const WriteFilesStartSchema: GenMessage<WriteFilesStart> = /*@__PURE__*/
  * @generated from message blixard.v1.WriteFilesResponse
  */
 export type WriteFilesResponse = Message<"blixard.v1.WriteFilesResponse"> & {
+  /**
+   * These entries were left out, because of `keep_going`.
+   *
+   * @generated from field: repeated blixard.v1.FileFailure failures = 1;
+   */
+  failures: FileFailure[];
 };
 
 /**
@@ -764,8 +792,9 @@ export const GuestService: GenService<{
     output: typeof ReadFilesResponseSchema;
   },
   /**
-   * Creates or replaces files, directories and links, in order. The first message names the VM. A file changes only
-   * when all its content has arrived. The call ends at the first failure; what was written until then stays.
+   * Creates or replaces files, directories and links, in order. The first message names the VM. A file is written as by
+   * cp, also through a link. It changes only when all its content has arrived, unless it is a device or a pipe, or its
+   * directory takes no new files. By default, the call ends at the first failure; what was written until then stays.
    *
    * @generated from rpc blixard.v1.GuestService.WriteFiles
    */
