@@ -148,7 +148,7 @@ test("vm cp names each file that it cannot copy, and copies the others", async (
   assert.match(sent.stderr, /^.*caf\uFFFD was not copied: .*not UTF-8.*\n.*broken: it is a link to a file that .*\n$/);
   const fetched = await node.cli(["vm", "cp", "box:/tmp/odd", back]);
   assert.match(fetched.stderr, /^.*th\uFFFD was not copied: .*not UTF-8.*\n$/);
-  assert.deepEqual([sent.exitCode, fetched.exitCode, await readFile(join(back, "file"), "utf8")], [2, 2, "new"]);
+  assert.deepEqual([sent.exitCode, fetched.exitCode, await readFile(join(back, "file"), "utf8")], [1, 1, "new"]);
   assert.equal((await vm.listFiles("/tmp/odd")).map(({ name }) => name).join(), "broken,file,link,th\uFFFD");
   assert.equal((await node.cli(["vm", "cp", "box:/tmp/odd/link", "/dev/stdout"])).stdout, "new");
 });

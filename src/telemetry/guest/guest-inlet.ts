@@ -190,7 +190,7 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
     const spent = { cpuMs: 0 };
     try {
       const plain = compression === undefined ? body : await unpack(compression, body);
-      costBytes = plain.length;
+      costBytes = Math.max(plain.length, body.length);
       const bytes = encoding === "json" ? await inTurns(jsonToProtobuf(signal, plain), spent) : plain;
       const stamped = await inTurns(pass(signal, bytes), spent);
       const droppedItems = stamped.dropped.values().reduce((sum, count) => sum + count, 0);
