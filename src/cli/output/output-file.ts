@@ -122,7 +122,10 @@ async function openBeside(path: string, existing: Stats | undefined, options: Ou
         await target.writeFile(piece as Buffer);
       await complete(target);
     },
-    [Symbol.asyncDispose]: () => file.close().finally(() => rm(temporary, { force: true })),
+    async [Symbol.asyncDispose]() {
+      await using _closed = file;
+      await rm(temporary, { force: true });
+    },
   };
 }
 
