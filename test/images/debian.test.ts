@@ -213,10 +213,10 @@ test("Debian in a private network has its address, its own name and the MTU, and
   await node.json(["template", "create", "ready", "--vm", "web"]);
   await node.json(["vm", "create", "clone", "--template", "ready", "--hostname", "db", "--wait"]);
   await waitFor("the lease of the clone", async () => {
-    const [address, resolved] = (await runIn(node, "clone", guest.keyPath, ownName)).split(/\s+/);
+    const [address, resolved] = (await runIn(node, "clone", ownName)).split(/\s+/);
     return address === resolved;
   });
-  assert.match(await runIn(node, "clone", guest.keyPath, ownName), /^([\d.]+) \n\1\ndb\.shop\.internal\n$/);
+  assert.match(await runIn(node, "clone", ownName), /^([\d.]+) \n\1\ndb\.shop\.internal\n$/);
 
   await node.json(["volume", "create", "data", "--size", "64MiB"]);
   await node.json(["volume", "attach", "data", "web", "--wait"]);
