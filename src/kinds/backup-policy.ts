@@ -79,7 +79,7 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
     paused: flagField({ title: "Paused", summary: "Begin no backups and delete none", default: false }),
   },
   required: ["target", "schedule"],
-  changeable: ["select", "schedule", "timeZone", "verify", "paused", ...KEEP_FIELDS],
+  changeable: ["select", "target", "schedule", "timeZone", "verify", "paused", ...KEEP_FIELDS],
   normalize: (spec) => ({ ...spec, ...parseSchedule(spec) }),
   uses: ({ target }) => [{ kind: backupTargetKind.name, name: target, field: "spec.target" }],
   assign({ metadata, spec, assigned }, view) {
@@ -89,6 +89,7 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
   weakensBackups(before, after) {
     if (after.paused && !before.paused) return "paused";
     if (after.select.some((term) => !before.select.includes(term))) return "select";
+    if (after.target !== before.target) return "target";
     // A faster schedule pushes older backups out of `keepLast`, and another zone changes which ones are of the same day.
     const timing = (["schedule", "timeZone"] as const).find((name) => before[name] !== after[name]);
     if (timing !== undefined) return timing;

@@ -148,6 +148,8 @@ interface KindRules<T extends KindMessage> {
    */
   assign?(object: ObjectOf<T>, view: KindView): InitOf<T["assigned"]>;
   claims?(object: ObjectOf<T>): readonly Claim[];
+  /** Returns the spec without the unique values that users choose. An apply needs it to swap them between objects. */
+  withoutClaims?(spec: SpecOf<T>): SpecOf<T>;
   /** Returns the usage that the object counts towards the quotas of its project. */
   usage?(spec: SpecOf<T>): Usage;
   /**

@@ -16,7 +16,7 @@ import { objectNotFound } from "./object-errors.ts";
 const TUNNEL_SCOPE = "tunnel-id";
 const HIGHEST_TUNNEL_ID = 2 ** 24 - 1;
 /** Each rule and service adds to the work for every new connection. */
-const MAXIMUM_PER_NETWORK = 256;
+export const MAXIMUM_PER_NETWORK = 256;
 
 export const networkKind: Kind<Network> = defineKind({
   name: "network",
@@ -202,8 +202,11 @@ export function objectsIn<T extends KindMessage & { spec?: { network: string } |
 
 /** @throws BlixardError NETWORK_FULL */
 export function requireRoomFor(plural: string, count: number, networkName: string): void {
-  if (count < MAXIMUM_PER_NETWORK) return;
-  throw new BlixardError("NETWORK_FULL", `network ${networkName} already has ${count} ${plural}, its maximum`, {
+  if (count >= MAXIMUM_PER_NETWORK) throw noRoomFor(plural, networkName);
+}
+
+export function noRoomFor(plural: string, networkName: string): BlixardError {
+  return new BlixardError("NETWORK_FULL", `network ${networkName} already has ${MAXIMUM_PER_NETWORK} ${plural}, its maximum`, {
     hint: `Delete ${plural} that are not needed, or use a second network.`,
   });
 }
@@ -219,11 +222,16 @@ export function claimOfAddress(networkId: string, address: string): Claim {
 
 /** @param id of the VM or service @throws BlixardError NETWORK_FULL */
 export function planAddress(view: KindView, network: ObjectOf<Network>, id: string): string {
-  const { id: networkId, name, range } = networkOf(network);
+  const { id: networkId, range } = networkOf(network);
   const address = chooseAddress(range, view.claims(addressScope(networkId)), id);
   if (address !== undefined) return address;
+  throw noAddressLeft(network);
+}
+
+export function noAddressLeft(network: ObjectOf<Network>): BlixardError {
+  const { name, range } = networkOf(network);
   const message = `all ${addressCountOf(range)} addresses of network ${name} (${range}) are in use`;
-  throw new BlixardError("NETWORK_FULL", message, {
+  return new BlixardError("NETWORK_FULL", message, {
     field: "spec.network",
     hint: "A VM keeps its address until it is deleted. Delete VMs or services, or use a network with a larger range.",
   });

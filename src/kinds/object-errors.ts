@@ -21,6 +21,11 @@ function isPlain({ kind, project }: ObjectName): boolean {
   return kind === projectKind.name || project === DEFAULT_PROJECT;
 }
 
+/** `VM web` */
+export function titleOfObject({ kind, name }: ObjectName): string {
+  return `${titleOf(kind)} ${name}`;
+}
+
 function titleOf(kind: string): string {
   return kind === "vm" ? "VM" : nounOf(kind);
 }
@@ -47,7 +52,7 @@ export function objectChanged(object: ObjectName, generation: number, expected: 
 }
 
 export function objectInUse(object: ObjectName, users: readonly ObjectName[]): BlixardError {
-  const names = users.map(({ kind, name }) => `${titleOf(kind)} ${name}`);
+  const names = users.map(titleOfObject);
   const relation = object.kind === projectKind.name ? "still has" : "is used by";
   const message = `${describeObject(object)} ${relation} ${listFirst(names, MAXIMUM_USERS_NAMED)}`;
   return new BlixardError("OBJECT_IN_USE", message, {
@@ -60,6 +65,6 @@ export function objectInUse(object: ObjectName, users: readonly ObjectName[]): B
 
 /** @param project of the object that wants the value */
 export function valueTaken(claim: Pick<Claim, "description">, holder: ObjectName, project: string): BlixardError {
-  const by = holder.project === project ? ` by ${titleOf(holder.kind)} ${holder.name}` : "";
+  const by = holder.project === project ? ` by ${titleOfObject(holder)}` : "";
   return new BlixardError("VALUE_TAKEN", `${claim.description} is already used${by}`, { hint: "Choose another one." });
 }

@@ -1,6 +1,6 @@
 /** A rule allows connections in a private network. `model/network/plan-connection.ts` says what rules mean. */
 import { type Rule, RuleSchema, RuleService, type RuleSpec } from "#gen/api/blixard/v1/rule_pb.ts";
-import { invalid } from "#model/names.ts";
+import { describe, invalid } from "#model/names.ts";
 import type { NetworkRule } from "#model/network/network.ts";
 import { OUTSIDE, portRangeText, readPortRange, readSelector, readSource } from "#model/network/network-texts.ts";
 import { allowsSource, selects } from "#model/network/plan-connection.ts";
@@ -31,12 +31,13 @@ export const ruleKind: Kind<Rule> = defineKind({
       otherwise: "all",
       option: "port",
       placeholder: "PORT",
-      pattern: /^[0-9a-z/-]{1,15}$/,
+      // `normalize` checks them, and names the one that is wrong.
+      pattern: /^/,
       expectation: PORTS_HINT,
     }),
   },
   required: ["network"],
-  changeable: ["from", "to", "ports"],
+  changeable: ["network", "from", "to", "ports"],
   normalize(spec) {
     if (spec.from.includes(OUTSIDE) && spec.from.length > 1) {
       throw invalid("spec.from", `clients from ${OUTSIDE} have no labels`, "Use one rule for them, and one for VMs.");
@@ -51,14 +52,14 @@ export const ruleKind: Kind<Rule> = defineKind({
     const ports = spec.ports.map((text, index) => {
       const range = readPortRange(text);
       if (range !== undefined) return portRangeText(range);
-      throw invalid(`spec.ports[${index}]`, `"${text}" is not a port`, `Write ${PORTS_HINT}.`);
+      throw invalid(`spec.ports[${index}]`, `${describe(text)} is not a port`, `Write ${PORTS_HINT}.`);
     });
     return { ...spec, ports: [...new Set(ports)] };
   },
   uses: ({ network }) => [useOfNetwork(network)],
   assign({ metadata, spec, assigned }, view) {
-    if (assigned !== undefined) return assigned;
     const network = findNetwork(view, metadata.project, spec.network).metadata;
+    if (assigned?.networkId === network.id) return assigned;
     requireRoomFor("rules", objectsIn(view, ruleKind, network).length, network.name);
     return { networkId: network.id };
   },

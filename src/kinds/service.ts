@@ -64,7 +64,7 @@ export const serviceKind: Kind<Service> = defineKind({
     }),
   },
   required: ["network", "select", "port"],
-  changeable: ["select", "port", "targetPort", "protocol", "publish", "address", "check"],
+  changeable: ["network", "select", "port", "targetPort", "protocol", "publish", "address", "check"],
   normalize,
   uses: ({ network }) => [useOfNetwork(network)],
   powers,
@@ -74,7 +74,7 @@ export const serviceKind: Kind<Service> = defineKind({
     requireFreePort(service, view);
     requireFreeFloatingPort(service, view);
     requireFreeAddress(spec, networkOf(network).range);
-    if (assigned !== undefined) return assigned;
+    if (assigned?.networkId === network.metadata.id) return assigned;
     requireRoomFor("services", objectsIn(view, serviceKind, network.metadata).length, spec.network);
     return { networkId: network.metadata.id, address: planAddress(view, network, metadata.id) };
   },
@@ -83,6 +83,7 @@ export const serviceKind: Kind<Service> = defineKind({
     const floating = value === undefined ? [] : [{ scope: "lan-address", value, description: `the address ${value}` }];
     return [claimOfAddress(networkId, address), ...claimsOfPort(object), ...floating];
   },
+  withoutClaims: (spec) => ({ ...spec, publish: "", address: "" }),
   status(object, view) {
     const service = serviceOf(object);
     const members = vmsIn(view, findNetwork(view, object.metadata.project, object.spec.network))

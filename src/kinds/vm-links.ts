@@ -1,6 +1,6 @@
 /** Finds the links of a VM to objects: its project, its volumes, its network, and its address in it. Pure. */
 import type { VmIntent } from "#model/vm/vm.ts";
-import type { KindView } from "./kind.ts";
+import type { Claim, KindView } from "./kind.ts";
 import { type Links, noLinks, useOfProject } from "./links.ts";
 import { claimOfAddress, findNetwork, planAddress, useOfNetwork } from "./network.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
@@ -10,6 +10,10 @@ import { volumeKind } from "./volume.ts";
 interface LinkedVm
   extends Pick<VmIntent, "project" | "pending" | "networkAddress">, Partial<Pick<VmIntent, "desiredState">> {
   readonly spec: Pick<VmIntent["spec"], "network" | "volumes">;
+}
+
+export function claimOfVolume(project: string, name: string): Claim {
+  return { scope: `volume of ${project}`, value: name, description: `volume ${name}` };
 }
 
 /** The network of pending settings counts too, so that it still exists when the VM starts in it. */
@@ -29,7 +33,7 @@ export function linksOfVm(intent: LinkedVm | undefined): Links {
     ],
     claims: [
       ...(networkAddress === undefined ? [] : [claimOfAddress(networkAddress.networkId, networkAddress.address)]),
-      ...volumes.map((name) => ({ scope: `volume of ${project}`, value: name, description: `volume ${name}` })),
+      ...volumes.map((name) => claimOfVolume(project, name)),
     ],
   };
 }

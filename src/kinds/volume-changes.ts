@@ -44,12 +44,15 @@ import {
 
 const FIELD = "spec.volumes";
 
+export type GivesWay = (vm: VmIntent) => boolean;
+
 /**
  * Checks a user's request, and adds the IDs of the volumes that it names.
  * @param before is undefined for a new VM
+ * @param givesWay says whether a VM has given up its volume by the time of the write. Default: none has
  * @throws BlixardError OBJECT_NOT_FOUND, OBJECT_IN_USE, VM_STATE_CONFLICT
  */
-export function withVolumes(view: KindView, before: VmIntent | undefined, asked: VmIntent): VmIntent {
+export function withVolumes(view: KindView, before: VmIntent | undefined, asked: VmIntent, givesWay?: GivesWay): VmIntent {
   const vm = before && { ...(view.vm(before.id) ?? joinVm(before, undefined, undefined)), intent: before };
   const had = vm === undefined ? [] : volumesOf(vm);
   if (had.length === 0 && asked.spec.volumes.length === 0) return asked;
@@ -59,31 +62,32 @@ export function withVolumes(view: KindView, before: VmIntent | undefined, asked:
   }
   const volumes = asked.spec.volumes.map(splitVolume).map(({ name, path }) => {
     const known = before?.volumes?.find((volume) => volume.name === name);
-    return { ...(known ?? findWantedVolume(view, asked, name)), path };
+    return { ...(known ?? findWantedVolume(view, asked, name, givesWay)), path };
   });
   const next = { ...asked, volumes };
   if (vm !== undefined) checkChange(vm, next);
   return next;
 }
 
-function findWantedVolume(view: KindView, { id, project }: VmIntent, name: string): WantedVolume {
+/** @throws as `withVolumes` */
+export function findWantedVolume(view: KindView, { id, project }: Pick<VmIntent, "id" | "project">, name: string, givesWay: GivesWay | undefined): WantedVolume {
   const volume = view.object(volumeKind, project, name);
   if (volume === undefined) throw objectNotFound({ kind: volumeKind.name, project, name }, FIELD);
-  if (userOf(view, volume)?.vm.intent.id !== id) requireFreeVolume(view, volume);
+  if (userOf(view, volume)?.vm.intent.id !== id) requireFreeVolume(view, volume, givesWay);
   return { id: volume.metadata.id, name, sizeBytes: Number(volume.spec.sizeBytes), copies: volume.spec.copies };
 }
 
 /** @throws BlixardError OBJECT_IN_USE, VM_STATE_CONFLICT */
-export function requireFreeVolume(view: KindView, volume: VolumeObject): void {
+function requireFreeVolume(view: KindView, volume: VolumeObject, givesWay: GivesWay | undefined): void {
   const user = userOf(view, volume);
-  if (user !== undefined) throw volumeInUse(user, FIELD);
+  if (user !== undefined && givesWay?.(user.vm.intent) !== true) throw volumeInUse(user, FIELD);
   const { state, message } = statusOfVolume(view, volume);
   if (state !== "lost") return;
   throw new BlixardError("VM_STATE_CONFLICT", `volume ${volume.metadata.name} is lost: ${message}`, { field: FIELD });
 }
 
 /** Call this if the VM's volumes are about to change. @throws BlixardError VM_STATE_CONFLICT */
-export function refuseVolumesOfSuspended(vm: Vm): void {
+function refuseVolumesOfSuspended(vm: Vm): void {
   if (!isSuspended(vm) && !vm.status.hasSavedMemory) return;
   const { name } = vm.intent;
   const hint = `Its saved memory expects the disks that it has. Continue it first: \`blixard vm resume ${name} --wait\`.`;

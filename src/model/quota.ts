@@ -32,7 +32,7 @@ const resources = {
   memoryBytes: { noun: "memory", option: "--max-memory", format: approximateSize },
   diskBytes: { noun: "disk space", option: "--max-disk", format: approximateSize },
 } as const;
-const resourceNames = Object.keys(resources) as readonly Resource[];
+export const resourceNames = Object.keys(resources) as readonly Resource[];
 
 const holdings = {
   keptBytes: {

@@ -14,6 +14,7 @@ import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
 import { createApplier } from "#control/apply/applier.ts";
 import { exportProject } from "#control/apply/export-project.ts";
+import { findMissingCopies } from "#control/apply/missing-copies.ts";
 import { type ApplyInput, MAXIMUM_OBJECTS, type Plan } from "#control/apply/plan-apply.ts";
 import type { Kind, Verb } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/project.ts";
@@ -46,7 +47,8 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
   const writers = { vms: admission, objects, deleteImage: deleteUndeclared };
   const applier = createApplier({ writers, locks: applyLocks, cache, clock });
 
-  async function answer({ steps, problems, targets, unchanged, appliedFrom, prunedVmIds }: Plan, signal: AbortSignal) {
+  async function answer(plan: Plan, signal: AbortSignal) {
+    const { steps, problems, targets, unchanged, appliedFrom, prunedVmIds, waits, warnings, restartReason } = plan;
     const view = cache.snapshot();
     const vms = [
       ...targets.flatMap(({ kind, name, project }) => (kind === "vm" ? (view.findVm(name, project) ?? []) : [])),
@@ -54,7 +56,9 @@ export function createApplyHandler(ports: ServerPorts): ServiceImpl<typeof Apply
     ];
     const unsettledVms = await flatMapInTurns(vms.filter(isUnsettled), createTurns(clock, signal), listedVmToMessage);
     const changes = steps.map(({ change }) => change);
-    return { plan: { changes, unchanged, problems: [...problems], appliedFrom, unsettledVms } };
+    const notes = { problems: [...problems], waits: [...waits], warnings: [...warnings], restartReason };
+    const missingCopies = findMissingCopies(view, targets, vms);
+    return { plan: { ...notes, changes, unchanged, missingCopies, appliedFrom, unsettledVms } };
   }
 
   return {

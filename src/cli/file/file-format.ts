@@ -62,7 +62,7 @@ const portValue = keys.textValue(PORT, (port) => parsePublishedPorts(port) !== u
 const networkKeys = [
   fileKey(
     "network",
-    { ...anyText, schema: { type: "string", examples: ["none", "user", "bridge=br0"] } },
+    keys.textValue('one network such as "shop", because a VM cannot be in several', (value) => value !== "", { examples: ["none", "user", "bridge=br0"] }),
     "As `--network` of `vm create` (default: `none`, or `user` when ports are published or egress is allowed).",
   ),
   fileKey(
@@ -109,8 +109,8 @@ export function vmDraftOf(values: TableValues): VmDraft {
 
 function vmContentOf(values: TableValues) {
   const { network = {}, ...draft } = vmDraftOf(values);
-  const { template = "", stopped = false, count = 0 } = values as Partial<VmDeclaration>;
-  return { spec: vmSpecToMessage({ ...draft, network: mergeNetworks(network, {}) }), template, stopped, count };
+  const { template = "", stopped = false, count } = values as Partial<VmDeclaration>;
+  return { spec: vmSpecToMessage({ ...draft, network: mergeNetworks(network, {}) }), template, stopped, ...(count !== undefined && { count }) };
 }
 
 function vmValuesOf({ spec = vmSpecToMessage({}), template, stopped, count }: VmDeclaration): TableValues {
@@ -122,7 +122,7 @@ function vmValuesOf({ spec = vmSpecToMessage({}), template, stopped, count }: Vm
     ...(given.network && networkValuesOf(complete.network)),
     template: template || undefined,
     stopped: stopped || undefined,
-    count: count || undefined,
+    count,
   };
 }
 
@@ -153,8 +153,8 @@ const vmFormat: TableFormat = {
     ...commonKeys,
     fileKey(
       "count",
-      keys.integerValue({ minimum: 1, maximum: MAXIMUM_COUNT }),
-      "Number of equal VMs, named NAME-1 to NAME-N.",
+      keys.integerValue({ minimum: 0, maximum: MAXIMUM_COUNT }),
+      "Number of equal VMs, named NAME-1 to NAME-N. If only NAME exists, it stays as the first of them.",
     ),
     fileKey("template", anyText, "Template whose guest the VM continues, instead of an image."),
     ...keysOfFields.flatMap(({ own }) => own),

@@ -108,6 +108,7 @@ export function parseFile(file: string, text: string, environment: Environment):
       const declaration = create(DeclarationSchema, { name, project, content, file: basename(file) });
       if (declaration.content.case === "vm" || declaration.content.case === "template") {
         declaration.content.value.secretReferences = secretReferencesOf(node);
+        declaration.content.value.literalVariables = variablesOf(node).filter(({ value }) => !value.includes("${")).map((variable) => variable.name);
       }
       return [{ file, format, node, values, declaration }];
     } catch (error) {
@@ -152,13 +153,21 @@ function at(file: string, position: Position): Place {
 }
 
 /** Returns only values that are one whole reference, because text around a reference may be a secret too. */
-function secretReferencesOf({ entries }: TomlTable): Record<string, string> {
-  const written = (node: TomlNode | undefined): string => (node?.kind === "string" ? node.value : "");
-  const environment = entries.get("environment")?.node;
-  const variables = (environment?.kind === "array" ? environment.items : []).map((item) => {
-    const [, name = "", value = ""] = /^([^=$]+)=(.*)$/.exec(written(item)) ?? [];
-    return [`environment.${name}`, value] as const;
-  });
-  const all = [["userData", written(entries.get("user_data")?.node)] as const, ...variables];
+function secretReferencesOf(table: TomlTable): Record<string, string> {
+  const variables = variablesOf(table).map(({ name, value }) => [`environment.${name}`, value] as const);
+  const all = [["userData", written(table.entries.get("user_data")?.node)] as const, ...variables];
   return Object.fromEntries(all.filter(([, value]) => isSecretReference(value)));
+}
+
+/** Returns them as they are written, with their references. */
+function variablesOf({ entries }: TomlTable): readonly { readonly name: string; readonly value: string }[] {
+  const environment = entries.get("environment")?.node;
+  return (environment?.kind === "array" ? environment.items : []).flatMap((item) => {
+    const [, name, value = ""] = /^([^=$]+)=(.*)$/.exec(written(item)) ?? [];
+    return name === undefined ? [] : { name, value };
+  });
+}
+
+function written(node: TomlNode | undefined): string {
+  return node?.kind === "string" ? node.value : "";
 }

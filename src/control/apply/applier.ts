@@ -60,7 +60,7 @@ export function createApplier({ writers, locks, cache, clock }: ApplierOptions):
           signal.throwIfAborted();
           if (!(error instanceof BlixardError) || error.fault !== "user") throw error;
           // A VM is still being deleted, or has not restarted yet.
-          const waits = change.action === "delete" && (error.code === "IMAGE_IN_USE" || error.code === "OBJECT_IN_USE");
+          const waits = change.action === "delete" && change.reason === "" && (error.code === "IMAGE_IN_USE" || error.code === "OBJECT_IN_USE");
           if (!waits) problems.push(problemOf(error, change.declaration));
         }
       });
@@ -85,9 +85,9 @@ export function createApplier({ writers, locks, cache, clock }: ApplierOptions):
 }
 
 /** While the caller has to provide an image or a template, only what that needs is written. */
-function findDue(steps: readonly Step[], { onlyIfComplete, deferPruning }: ApplyHeader): readonly Step[] {
+function findDue(steps: readonly Step[], { onlyIfComplete }: ApplyHeader): readonly Step[] {
   const missing = steps.filter((step) => step.write === undefined);
-  if (missing.length === 0) return steps.filter(({ change }) => change.action !== "delete" || !deferPruning);
+  if (missing.length === 0) return steps.filter(({ change, isDeferred }) => change.waitsFor === "" && !isDeferred);
   if (onlyIfComplete) return [];
   const needed = new Set(missing.flatMap(({ needs = [] }) => needs.map(pathOf)));
   return steps.filter(
@@ -103,14 +103,14 @@ function lockedProjects({ declarations, project = "", principal }: ApplyInput): 
   return [...new Set(named)].filter((name) => isProjectName(name) && hasRole(principal, "operator", name));
 }
 
-/** VMs do not depend on each other, so those in a row are written together. */
+/** VMs in a row are written together, unless one needs what another frees. */
 function inGroups(steps: readonly Step[]): readonly (readonly Step[])[] {
   const groups: Step[][] = [];
   for (const step of steps) {
     const last = groups.at(-1);
     const { kind, action } = step.change;
     const first = last?.[0]?.change;
-    if (kind === "vm" && first?.kind === "vm" && (first.action === "delete") === (action === "delete"))
+    if (!step.isHandover && kind === "vm" && first?.kind === "vm" && (first.action === "delete") === (action === "delete"))
       last?.push(step);
     else groups.push([step]);
   }

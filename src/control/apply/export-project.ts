@@ -136,7 +136,7 @@ function exportVms({ name, count, first }: Series, image: ImageManifest | undefi
   const value = {
     spec: specWith({ kind: "vm", project, name }, spec, fields, own),
     template,
-    count,
+    ...(count > 0 && { count }),
     stopped: first.desiredState === "stopped",
   };
   return create(DeclarationSchema, { name, project, content: { case: "vm", value } });

@@ -2,6 +2,8 @@
  * Compares declarations with the cluster, and validates every change. Changes nothing. The steps come in this order:
  *
  *   objects of declared kinds, each after what it uses ─► images ─► templates ─► VMs ─► deletions, in reverse
+ *
+ * A step that needs what another one frees comes later (`plan-order.ts`).
  */
 import { create } from "@bufbuild/protobuf";
 import {
@@ -11,27 +13,32 @@ import {
   type Declaration,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { describe, invalid, InvalidFieldError, parseImageName, parseObjectName, parseVmName } from "#model/names.ts";
+import { describe, invalid, InvalidFieldError, listFirst, parseImageName, parseObjectName, parseVmName } from "#model/names.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
-import { pathOf } from "#kinds/kind.ts";
+import { type ObjectName, pathOf } from "#kinds/kind.ts";
 import { type UsedObject, useOfProject } from "#kinds/links.ts";
-import { describeObject, objectNotFound } from "#kinds/object-errors.ts";
+import { describeObject, objectNotFound, titleOfObject } from "#kinds/object-errors.ts";
 import { projectKind } from "#kinds/project.ts";
 import { requireRole } from "#model/access/principal.ts";
 import { parseOrigin } from "#model/applied.ts";
 import { parseProjectName } from "#model/project.ts";
 import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { planImage, planTemplate } from "./plan-images.ts";
-import { createObjectPlanner, inOrderOfUse } from "./plan-objects.ts";
-import { findPruned, planDeletion, recogniseSet } from "./plan-prune.ts";
+import { checkHolding } from "#store/cache/check-quota.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import { planImageOrTemplate } from "./plan-images.ts";
+import { inOrderOfUse, planObject } from "./plan-objects.ts";
+import { checkClaims, type Order, planOrder } from "./plan-order.ts";
+import { type ApplySet, findUndeclared, planDeletion, recogniseOtherSets, recogniseSet, type StoredObject, transitionOfDeletion } from "./plan-prune.ts";
 import { createVmPlanner } from "./plan-vms.ts";
-import type { Caller, Planning, Step, Target } from "./steps.ts";
-import { createQuotaCheck } from "./plan-quotas.ts";
+import { createPlannedView } from "./planned-view.ts";
+import { createPools } from "./pools.ts";
+import type { Attempt, Caller, Planning, Target, Transition } from "./steps.ts";
 
 export const MAXIMUM_OBJECTS = 10_000;
 const MAXIMUM_PROBLEMS = 100;
+const NAMED_OBJECTS = 10;
 
 export interface ApplyInput extends Caller {
   readonly header: ApplyHeader;
@@ -40,9 +47,10 @@ export interface ApplyInput extends Caller {
   readonly declarations: readonly Declaration[];
 }
 
-export interface Plan {
-  /** There are no steps if there are problems. */
-  readonly steps: readonly Step[];
+/** It has no steps if it has problems. */
+export interface Plan extends Order {
+  readonly warnings: readonly string[];
+  readonly restartReason: string;
   readonly problems: readonly ApplyProblem[];
   readonly targets: readonly Target[];
   readonly unchanged: number;
@@ -72,24 +80,43 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     }
   }
 
-  const targets = new Map<string, Target>();
-  await flatMapInTurns([...declarations.entries()], turns, ([index, declaration]) =>
-    attempt(index, () => targetsOf(input, declaration, index).flatMap((target) => addTarget(targets, target))),
+  const named = new Map<string, Target>();
+  /** Each has the name of its declaration, without a number. */
+  const declared = await flatMapInTurns([...declarations.entries()], turns, ([index, declaration]) =>
+    attempt(index, () => {
+      const target = targetOf(input, declaration, index);
+      for (const each of numbered(target)) addTarget(named, each);
+      return [target];
+    }),
   );
-  const all = [...targets.values()];
-  const set = recogniseSet(view, header, all);
+  const series = declared.filter((target) => countOf(target) !== undefined);
+  const set = recogniseSet(view, header, [...named.values(), ...series, ...series.map((each) => withNumber(each, 1))]);
+  const all = [...named.values()].map((target) => keepUnnumbered(view, set, named, target));
+  const targets = new Map(all.map((target) => [pathOf(target), target]));
+  const projects = new Set(declared.map(({ project }) => project));
+  const { undeclared, otherProjects } = findUndeclared({ ...input, view, targets }, set, projects);
+  const pruned = header.prune ? undeclared : [];
+  const deleting = findDeleting(view, projects.union(new Set(pruned.map(({ project }) => project))));
+  const leaving = new Map([...deleting, ...pruned].map((object) => [pathOf(object), object]));
+  const isInApply = (object: ObjectName): boolean => targets.has(pathOf(object)) || leaving.has(pathOf(object));
   const uses = new Map<string, { readonly target: Target; readonly used: UsedObject }>();
-  const objects = createObjectPlanner(view);
+  const { view: planned, add } = createPlannedView(view, isInApply);
+  let restartReason = "";
   const planning: Planning = {
     ...input,
     view,
     targets,
     timeMs,
-    planned: objects.view,
+    planned,
+    isInApply,
+    pools: createPools(view, planned),
     appliedFrom: set.own,
-    replaceRootDisk: header.replaceRootDisk,
-    swapVolumes: header.swapVolumes,
-    claim: objects.claim,
+    leavingVms: [...leaving.values()].flatMap(({ vm }) => vm ?? []),
+    isOfOtherSet: recogniseOtherSets(view, header, set, all),
+    requireRestart(reason) {
+      if (!header.restart) throw new BlixardError("VM_STATE_CONFLICT", reason, { hint: "To restart it, add --restart." });
+      restartReason ||= reason;
+    },
     use(target, used) {
       const path = pathOf(used);
       const kind = kindNamed(used.kind);
@@ -98,51 +125,102 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
       if (!exists) throw objectNotFound(used, used.field);
     },
   };
-  const plan = (some: readonly Target[], planOne: (target: Target) => Step | undefined) =>
+  const plan = (some: readonly Target[], planOne: (target: Target) => Transition | undefined) =>
     flatMapInTurns(some, turns, (target) =>
       attempt(target.index, () => {
         if (target.kind !== projectKind.name) planning.use(target, useOfProject(target.project));
-        const step = planOne(target);
-        return step === undefined ? [] : [step];
+        const transition = planOne(target);
+        return transition === undefined ? [] : [transition];
       }),
     );
   const ofCase = (name: Declaration["content"]["case"]) =>
     all.filter(({ declaration }) => declaration.content.case === name);
-  const requireQuota = createQuotaCheck(planning);
-  const writes = [
-    ...(await plan(inOrderOfUse(ofCase("object"), attempt), (target) => objects.plan(planning, target, requireQuota))),
-    ...(await plan(ofCase("image"), (target) => planImage(planning, target))),
-    ...(await plan(ofCase("template"), (target) => planTemplate(planning, target))),
-    ...(await plan(ofCase("vm"), createVmPlanner(planning, requireQuota))),
+  const staying = [
+    ...(await plan(inOrderOfUse(ofCase("object"), attempt), (target) => planObject(planning, target, add))),
+    ...(await plan([...ofCase("image"), ...ofCase("template")], (target) => planImageOrTemplate(planning, target))),
+    ...(await plan(ofCase("vm"), createVmPlanner(planning))),
   ];
-
-  // Prune nothing after a problem: the object of an invalid declaration would look as if it were no longer declared.
-  const pruned = header.prune && problems.size === 0 ? attempt(undefined, () => findPruned(planning, set)) : [];
-  const prunedPaths = new Set(pruned.map(pathOf));
-  const deletions = await flatMapInTurns(pruned, turns, (object) => {
+  checkClaims(planning, staying, attempt);
+  if (header.prune && declarations.length === 0) attempt(undefined, refuseEmptyFile);
+  // The object of an invalid declaration would look as if it were no longer declared.
+  const mayPrune = problems.size === 0;
+  const deletions = await flatMapInTurns([...leaving.values()], turns, (object) => {
     const { target, used } = uses.get(pathOf(object)) ?? {};
-    return attempt(target?.index, () => {
-      if (used === undefined) return planDeletion(planning, object, prunedPaths, header.deleteDisks);
+    const [step] = attempt(target?.index, () => {
+      if (!mayPrune) return [];
+      if (used === undefined) return planDeletion(planning, object);
       const message = `--prune would delete ${describeObject(used)}, which is no longer declared`;
       throw new BlixardError("OBJECT_IN_USE", message, { field: used.field, hint: "Declare it again." });
     });
+    return [transitionOfDeletion(planning, object, step)];
   });
+  const { steps, waits } = await planOrder(planning, [...staying, ...deletions], attempt, turns);
+  checkTrash(planning, staying, deletions, attempt);
+  const left = declared.length < declarations.length ? [] : undeclared.filter((object) => !leaving.has(pathOf(object)));
   return {
-    steps: problems.size === 0 ? [...writes, ...deletions] : [],
+    steps: problems.size === 0 ? steps : [],
+    waits: problems.size === 0 ? [...waits, ...findUnplaced(planning, steps)] : [],
+    warnings: describeLeft(left, header.prune ? otherProjects : []),
+    restartReason,
     problems: [...problems.values()].toSorted((a, b) => (a.declaration ?? Infinity) - (b.declaration ?? Infinity) || 0),
     targets: all,
-    unchanged: problems.size === 0 ? all.length - writes.length : 0,
+    unchanged: problems.size === 0 ? staying.filter(({ step }) => step === undefined).length : 0,
     appliedFrom: set.own,
     prunedVmIds: pruned.flatMap(({ vm }) => vm?.intent.id ?? []),
   };
 }
 
+function refuseEmptyFile(): never {
+  throw new BlixardError("INVALID_ARGUMENT", "nothing is declared, so --prune would delete everything that was applied", {
+    hint: "If you want that, delete the objects with their own commands.",
+  });
+}
+
+/** These VMs are about to free what they hold, whoever has deleted them. */
+function findDeleting(view: StoreView, projects: ReadonlySet<string>): readonly StoredObject[] {
+  return [...projects].flatMap((project) =>
+    view.vmsByName(project)
+      .filter(({ intent }) => isBeingDeleted(intent))
+      .map((vm) => ({ kind: "vm", project, name: vm.intent.name, appliedFrom: "", vm }))
+      .toArray(),
+  );
+}
+
+/** A VM without a node may need the place of one whose deletion is deferred, so the caller has to ask again. */
+function findUnplaced({ view, targets }: Planning, steps: Order["steps"]): readonly string[] {
+  if (!steps.some(({ change, isDeferred }) => isDeferred && change.kind === "vm")) return [];
+  return [...targets.values()].filter(({ kind }) => kind === "vm").flatMap(({ name, project }) => {
+    const vm = view.findVm(name, project);
+    const why = vm?.status.message ? ` (${vm.status.message})` : "";
+    return vm?.placement?.nodeId === undefined ? `a node for VM ${name}${why}` : [];
+  });
+}
+
+/** A project gets no more disk space while its trash is above the quota, and early deletions add to the trash. */
+function checkTrash({ view, planned }: Planning, staying: readonly Transition[], deletions: readonly Transition[], attempt: Attempt): void {
+  const bytesOf = ({ growth }: Transition): number => growth.entries().find(([pool]) => pool.resource === "diskBytes")?.[1] ?? 0;
+  const early = deletions.filter(({ step }) => step?.change.reason && step.change.lostDisks.length > 0);
+  for (const [project, growing] of new Map(staying.filter((each) => bytesOf(each) > 0).map((each) => [each.project, each]))) {
+    const more = early.reduce((sum, each) => sum - (each.project === project ? bytesOf(each) : 0), 0);
+    const request = { project, title: `with ${titleOfObject(growing)}, the apply` };
+    attempt(growing.index, () => {
+      checkHolding(view, request, "keptBytes", more, planned.object(projectKind, project, project)?.spec);
+      return [];
+    });
+  }
+}
+
+function describeLeft(left: readonly ObjectName[], otherProjects: readonly string[]): readonly string[] {
+  const names = listFirst(left.map(describeObject), NAMED_OBJECTS);
+  const fate = left.length === 1 ? "is no longer declared, but stays. --prune deletes it" : "are no longer declared, but stay. --prune deletes them";
+  return [
+    ...(left.length === 0 ? [] : [`${names} ${fate}.`]),
+    ...otherProjects.map((name) => `Project ${name} stays, because --prune deletes only in projects that the file names. To empty it, declare it without its objects.`),
+  ];
+}
+
 /** @throws BlixardError INVALID_ARGUMENT, PERMISSION_DENIED */
-function targetsOf(
-  { principal, project: given }: ApplyInput,
-  declaration: Declaration,
-  index: number,
-): readonly Target[] {
+function targetOf({ principal, project: given }: ApplyInput, declaration: Declaration, index: number): Target {
   const { content, name } = declaration;
   parseOrigin(declaration.file, "file");
   const kind = content.case === "object" ? kindNamed(content.value.kind)?.name : content.case;
@@ -153,12 +231,35 @@ function targetsOf(
   const project = kind === projectKind.name ? parseProjectName(name, "name") : projectOf(declaration, given);
   requireRole(principal, "operator", project);
   const target = { kind, project, index, declaration };
-  if (content.case === "object") return [{ ...target, name: parseObjectName(kind, name) }];
-  if (content.case !== "vm") return [{ ...target, name: parseImageName(name) }];
-  const { count } = content.value;
+  if (content.case === "object") return { ...target, name: parseObjectName(kind, name) };
+  return { ...target, name: content.case === "vm" ? parseVmName(name) : parseImageName(name) };
+}
+
+function countOf({ declaration: { content } }: Target): number | undefined {
+  return content.case === "vm" ? content.value.count : undefined;
+}
+
+function withNumber(target: Target, number: number): Target {
+  return { ...target, name: `${target.name}-${number}` };
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+function numbered(target: Target): readonly Target[] {
+  const count = countOf(target);
+  if (count === undefined) return [target];
   if (count > MAXIMUM_COUNT) throw invalid("count", `${count} VMs are too many`, `Use at most ${MAXIMUM_COUNT}.`);
-  const names = count === 0 ? [name] : Array.from({ length: count }, (_, number) => `${name}-${number + 1}`);
-  return names.map((each) => ({ ...target, name: parseVmName(each) }));
+  parseVmName(withNumber(target, count).name);
+  return Array.from({ length: count }, (_, index) => withNumber(target, index + 1));
+}
+
+/** A VM whose declaration gets a count stays as the first of them, with its name and its data. */
+function keepUnnumbered(view: StoreView, set: ApplySet, named: ReadonlyMap<string, Target>, target: Target): Target {
+  const { name } = target.declaration;
+  if (target.name !== `${name}-1` || view.findVm(target.name, target.project) !== undefined) return target;
+  const first = { ...target, name };
+  const intent = view.findVm(name, target.project)?.intent;
+  if (intent?.name !== name || isBeingDeleted(intent) || named.has(pathOf(first))) return target;
+  return !intent.appliedFrom || set.all.has(intent.appliedFrom) ? first : target;
 }
 
 function projectOf(declaration: Declaration, given: string | undefined): string {
@@ -172,7 +273,7 @@ function projectOf(declaration: Declaration, given: string | undefined): string 
 }
 
 /** Images and templates share their names. */
-function addTarget(targets: Map<string, Target>, target: Target): [] {
+function addTarget(targets: Map<string, Target>, target: Target): void {
   const twin = { image: "template", template: "image" }[target.kind] ?? target.kind;
   const first = targets.get(pathOf(target)) ?? targets.get(pathOf({ ...target, kind: twin }));
   if (first !== undefined) {
@@ -185,5 +286,4 @@ function addTarget(targets: Map<string, Target>, target: Target): [] {
     });
   }
   targets.set(pathOf(target), target);
-  return [];
 }

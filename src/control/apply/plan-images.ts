@@ -12,10 +12,20 @@ import { differingFields } from "#model/vm/vm-update.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
+import { projectKind } from "#kinds/project.ts";
+import { noUsage, usageOfVm } from "#model/quota.ts";
+import { checkQuota } from "#store/cache/check-quota.ts";
 import { checkUserData } from "../vm/user-data.ts";
-import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
+import { type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
 
-export function planImage({ view }: Planning, target: Target): Step | undefined {
+/** The size of a missing image is unknown, so only its import checks the quota for disk space. */
+export function planImageOrTemplate(planning: Planning, target: Target): Transition {
+  const step = target.kind === "image" ? planImage(planning, target) : planTemplate(planning, target);
+  const growth = new Map(step && planning.pools.ofRecord(target.project, noUsage));
+  return { ...target, step, held: [], wanted: [], growth, giveWay: () => undefined };
+}
+
+function planImage({ view }: Planning, target: Target): Step | undefined {
   const { content } = target.declaration;
   const wanted = parseImageSource(content.case === "image" ? content.value : undefined, "spec");
   const image = lookUpImage(view, target)?.value;
@@ -40,7 +50,7 @@ function findDifference(wanted: ImageSource, { source, digest }: ImageManifest):
   return field && [field, `it was imported with ${JSON.stringify(source[field])}`];
 }
 
-export function planTemplate(planning: Planning, target: Target): Step | undefined {
+function planTemplate(planning: Planning, target: Target): Step | undefined {
   const { content } = target.declaration;
   const spec = vmSpecInputFromMessage(content.case === "template" ? content.value.spec : undefined);
   const existing = lookUpImage(planning.view, target)?.value;
@@ -51,12 +61,15 @@ export function planTemplate(planning: Planning, target: Target): Step | undefin
   const values = parseNewVmSpec({ spec }, undefined);
   if (existing === undefined) {
     const image = findUsedImage(planning, target, values.image, "spec.image");
-    if (image !== undefined) fitToImage(values, image);
+    const usage = usageOfVm(fitToImage(values, image));
     checkUserData(values.userData);
     requireHostAccess(planning, values);
     // A VM with these settings boots for it.
     const { uses } = linksOfVm({ project: target.project, spec: values });
     for (const used of uses) planning.use(target, used);
+    const { project, name } = target;
+    const quotas = planning.planned.object(projectKind, project, project)?.spec;
+    if (quotas !== undefined) checkQuota(planning.view, { project, title: `the VM of template ${name}`, usage }, quotas);
     return { ...stepFor("create", target, undefined), needs: uses };
   }
   if (existing.guest?.fromImage !== true) {

@@ -17,7 +17,7 @@ function order(uses: Readonly<Record<string, readonly string[]>>) {
     declaration,
   }));
   const problems: string[] = [];
-  function attempt<T>(index: number, work: () => readonly T[]): readonly T[] {
+  function attempt<T>(index: number | undefined, work: () => readonly T[]): readonly T[] {
     try {
       return work();
     } catch (error) {

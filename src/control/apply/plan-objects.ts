@@ -1,27 +1,33 @@
 /** Plans an apply for the objects of every declared kind. Changes nothing. */
 import { create, fromJson, type JsonObject, type Message, toJson } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
-import { ChangeSchema, type ObjectReference, ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
 import {
   type Kind,
-  type KindMessage,
-  type KindView,
-  nameOf,
   type ObjectOf,
   pathOf,
   type SpecField,
 } from "#kinds/kind.ts";
-import { linksOf, usesOf } from "#kinds/links.ts";
-import { describeObject, valueTaken } from "#kinds/object-errors.ts";
+import { usesOf } from "#kinds/links.ts";
+import { describeObject, titleOfObject } from "#kinds/object-errors.ts";
 import { planCreate, planUpdate } from "#kinds/plan-object.ts";
 import { buildSpec, changedFields, type FieldValue, parseSpec, readField } from "#kinds/spec.ts";
 import { invalid } from "#model/names.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { checkPowers } from "../objects/object-admission.ts";
-import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
-import type { QuotaCheck } from "./plan-quotas.ts";
+import { networkKind, vmsIn } from "#kinds/network.ts";
+import { claimOfVolume } from "#kinds/vm-links.ts";
+import { userOf, volumeKind } from "#kinds/volume.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
+import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
+import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
+import { heldByObject, wantedByObject } from "./claims.ts";
+import { hasGuest } from "./give-way.ts";
+import { withoutVms } from "./planned-view.ts";
+import { growthBetween } from "./pools.ts";
+import { type Attempt, LEAVES_SET, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
 
 /** @throws BlixardError INVALID_ARGUMENT */
 function inputOf({ project, name, declaration: { content } }: Target) {
@@ -41,7 +47,7 @@ function inputOf({ project, name, declaration: { content } }: Target) {
 /** Each object comes after those that it uses. Otherwise, the order is that of the kinds, then that of the file. */
 export function inOrderOfUse(
   targets: readonly Target[],
-  attempt: <T>(index: number, work: () => readonly T[]) => readonly T[],
+  attempt: Attempt,
   usedBy: (target: Target) => readonly { readonly path: string; readonly field: string }[] = declaredUses,
 ): readonly Target[] {
   const byPath = new Map(targets.map((target) => [pathOf(target), target]));
@@ -73,46 +79,95 @@ function declaredUses(target: Target) {
   return uses.map((used) => ({ path: pathOf(used), field: used.field }));
 }
 
-/** Each object is planned in a view that has the earlier ones, so what they choose and claim is validated too. */
-export function createObjectPlanner(stored: KindView) {
-  const { view, add, claim } = createOverlay(stored);
-  const change = create(ChangeSchema);
+/**
+ * Returns undefined if the object uses one that is declared, and has a problem of its own.
+ * @param add puts the result into the view in which later objects are planned
+ */
+export function planObject(planning: Planning, target: Target, add: (kind: Kind, object: ObjectOf) => void): Transition | undefined {
+  const { view, planned, pools } = planning;
+  const { kind, input } = inputOf(target);
+  const uses = usesOf(kind, target.project, parseSpec(kind, input.spec));
+  for (const used of uses) planning.use(target, used);
+  if (uses.some((used) => !planned.object(kindNamed(used.kind) ?? kind, used.project, used.name))) return undefined;
+  const before = view.object(kind, target.project, target.name);
+  const { after, ...steps } = before === undefined ? planCreation(planning, target, kind, input) : planChange(planning, target, kind, input, before);
+  add(kind, after);
+  return {
+    ...target,
+    ...steps,
+    uses,
+    held: heldByObject(kind, before),
+    wanted: wantedByObject(kind, before, after),
+    growth: growthBetween(pools.ofObject(kind, before), pools.ofObject(kind, after)),
+  };
+}
 
-  function plan(planning: Planning, target: Target, requireQuota: QuotaCheck): Step | undefined {
-    const { kind, input } = inputOf(target);
-    const spec = parseSpec(kind, input.spec);
-    const uses = usesOf(kind, target.project, spec);
-    for (const used of uses) planning.use(target, used);
-    // It is declared, and has a problem of its own.
-    if (uses.some((used) => !view.object(kindNamed(used.kind) ?? kind, used.project, used.name))) return undefined;
-    const before = stored.object(kind, target.project, target.name);
-    if (kind.usage !== undefined) requireQuota(target, before && kind.usage(before.spec), kind.usage(spec));
-    if (before === undefined) {
-      planning.authorize(kind, "create", target.project);
-      const created = { ...input, appliedFrom: planning.appliedFrom };
-      // Any UUID will do, because the object gets another one when it is written.
-      add(
-        kind,
-        checkPowers(kind, planning, planCreate(view, kind, created, { id: vmIdOf(pathOf(target)), change })).after,
-      );
-      return stepFor("create", target, ({ objects }, request, signal) =>
-        objects.create(kind, { ...request, ...created }, signal),
-      );
-    }
-    const changes = { ...input, replace: true, generation: before.metadata.generation };
-    const { after = before } = checkPowers(kind, planning, planUpdate(view, kind, changes, change));
-    if (after === before) return undefined;
-    planning.authorize(kind, "update", target.project);
-    add(kind, after);
-    return stepFor(
-      "update",
-      target,
-      ({ objects }, request, signal) => objects.update(kind, { ...request, ...changes }, signal),
-      differenceOf(kind, before, after),
-    );
-  }
+type Input = ReturnType<typeof inputOf>["input"];
+type ObjectSteps = Pick<Transition, "step" | "borrowed" | "untilPruning" | "giveWay"> & { readonly after: ObjectOf };
 
-  return { view, plan, claim };
+function planCreation(planning: Planning, target: Target, kind: Kind, input: Input): ObjectSteps {
+  planning.authorize(kind, "create", target.project);
+  const created = { ...input, appliedFrom: planning.appliedFrom };
+  // Any UUID will do, because the object gets another one when it is written.
+  const identity = { id: vmIdOf(pathOf(target)), change: create(ChangeSchema) };
+  const after = checkPowers(kind, planning, planCreate(planning.planned, kind, created, identity)).after as ObjectOf;
+  const details = { warnings: [...(kind.warnings?.(after) ?? [])] };
+  const stepWith = (spec: Message): Step =>
+    stepFor("create", target, ({ objects }, request, signal) => objects.create(kind, { ...request, ...created, spec }, signal), details);
+  const untilPruning = kind.withoutClaims && { step: stepWith(kind.withoutClaims(after.spec)) };
+  return { after, step: stepWith(input.spec), untilPruning, giveWay: () => undefined };
+}
+
+function planChange(planning: Planning, target: Target, kind: Kind, input: Input, before: ObjectOf): ObjectSteps {
+  // Files often share their project, which is never pruned while it has objects.
+  const leavesSet = !kind.isProject && planning.isOfOtherSet(before.metadata.appliedFrom);
+  const changes = { ...input, replace: true, ...(leavesSet && { appliedFrom: "" }) };
+  const isDetached = kind.name === volumeKind.name && isGivenUp(planning, target);
+  const view = isDetached ? withoutVms(planning.planned) : planning.planned;
+  const { after = before } = checkPowers(kind, planning, planUpdate(view, kind, changes, create(ChangeSchema)));
+  if (after === before) return { after, step: undefined, giveWay: () => undefined };
+  planning.authorize(kind, "update", target.project);
+  const difference = differenceOf(kind, before, after);
+  const isChanged = (field: string): boolean => difference.fields.some(({ name }) => name === field);
+  if (isChanged("network")) requireMovingGuests(planning, target, kind, before);
+  let { generation } = before.metadata;
+  const writing = (spec: Message): Step["write"] => async ({ objects }, request, signal) => {
+    ({ generation } = (await objects.update(kind, { ...request, ...changes, spec, generation }, signal)).metadata);
+  };
+  const release = kind.withoutClaims && stepFor("release", target, writing(kind.withoutClaims(before.spec)));
+  return {
+    after,
+    step: stepFor("update", target, writing(input.spec), { ...difference, warnings: [...(kind.warnings?.(after) ?? [])] }),
+    borrowed: isDetached && isChanged("copies") ? [claimOfVolume(target.project, target.name)] : [],
+    untilPruning: release && { step: undefined },
+    giveWay: (need, isWritten) => (isWritten ? {} : "scope" in need ? { step: release } : undefined),
+  };
+}
+
+function declaredSpecOf({ targets }: Planning, { project, name }: VmIntent): VmSpec | undefined {
+  const content = targets.get(pathOf({ kind: "vm", project, name }))?.declaration.content;
+  return content?.case === "vm" && content.value.spec ? vmSpecFromMessage(content.value.spec) : undefined;
+}
+
+/** Returns whether the apply takes the volume from the VM that has it. */
+function isGivenUp(planning: Planning, { project, name }: Target): boolean {
+  const volume = planning.view.object(volumeKind, project, name);
+  const user = volume && userOf(planning.view, volume)?.vm.intent;
+  if (user === undefined || !planning.isInApply({ ...user, kind: "vm" })) return false;
+  return !declaredSpecOf(planning, user)?.volumes.some((text) => splitVolume(text).name === name);
+}
+
+/** A rule or a service moves at once. Guests that are meant to follow it would be without it until their restart. */
+function requireMovingGuests(planning: Planning, target: Target, kind: Kind, before: ObjectOf): void {
+  const { view } = planning;
+  const name = kind.uses?.(before.spec).find((used) => used.kind === networkKind.name)?.name ?? "";
+  const left = view.object(networkKind, target.project, name);
+  const follower = left && vmsIn(view, left).filter(hasGuest).find(({ intent }) => {
+    const network = declaredSpecOf(planning, intent)?.network;
+    return network?.kind === "private" && network.network !== name;
+  });
+  if (follower !== undefined)
+    planning.requireRestart(`${titleOfObject(target)} leaves network ${name}, in which VM ${follower.intent.name} stays while it runs`);
 }
 
 function differenceOf(kind: Kind, before: ObjectOf, after: ObjectOf) {
@@ -126,6 +181,7 @@ function differenceOf(kind: Kind, before: ObjectOf, after: ObjectOf) {
   const fields = [
     ...(labelsOf(before) === labelsOf(after) ? [] : [{ name: "labels", cost: "at-once" }]),
     ...changed.map(({ name, isSecret }) => ({ name, cost: "at-once", secret: isSecret })),
+    ...(before.metadata.appliedFrom === after.metadata.appliedFrom ? [] : [LEAVES_SET]),
   ];
   return { fields, before: shown(before), after: shown(after) };
 }
@@ -142,49 +198,4 @@ export function declareObject(
     project,
     content: { case: "object", value: { kind: kind.name, labels, spec } },
   });
-}
-
-function createOverlay(stored: KindView) {
-  const added = new Map<string, ObjectOf>();
-  const claims = new Map<string, Map<string, ObjectReference>>();
-  const claimsOf = (scope: string) => claims.getOrInsertComputed(scope, () => new Map(stored.claims(scope)));
-  const addedOf = <T extends KindMessage>({ name }: Kind<T>) =>
-    added.entries().flatMap(([path, object]) => (path.startsWith(`${name}/`) ? [object as ObjectOf<T>] : []));
-  const own: Pick<KindView, "object" | "objectById" | "objects" | "claims"> = {
-    object: <T extends KindMessage>(kind: Kind<T>, project: string, name: string) =>
-      (added.get(pathOf({ kind: kind.name, project, name })) as ObjectOf<T> | undefined) ??
-      stored.object(kind, project, name),
-    objectById: (kind, id) => addedOf(kind).find(({ metadata }) => metadata.id === id) ?? stored.objectById(kind, id),
-    objects(kind, range) {
-      const kept = stored.objects(kind, range).filter((object) => !added.has(pathOf(nameOf(kind, object))));
-      const more = addedOf(kind).filter(({ metadata }) => (range?.project ?? metadata.project) === metadata.project);
-      return [...kept, ...more].values();
-    },
-    claims: claimsOf,
-  };
-  // Everything else is read from the stored view, whose properties may be getters.
-  const view = Object.assign(Object.create(stored) as KindView, own);
-
-  /** @throws BlixardError VALUE_TAKEN */
-  const claim: Planning["claim"] = ({ kind, project, name, id }, before, after) => {
-    for (const { scope, value } of before.claims) claimsOf(scope).delete(value);
-    for (const wanted of after.claims) {
-      const other = claimsOf(wanted.scope).get(wanted.value);
-      if (other !== undefined) throw valueTaken(wanted, other, project);
-      claimsOf(wanted.scope).set(wanted.value, create(ObjectReferenceSchema, { kind, project, name, id }));
-    }
-  };
-
-  function add(kind: Kind, object: ObjectOf | undefined): void {
-    if (object === undefined) return;
-    const name = nameOf(kind, object);
-    claim(
-      { ...name, id: object.metadata.id },
-      linksOf(kind, view.object(kind, name.project, name.name)),
-      linksOf(kind, object),
-    );
-    added.set(pathOf(name), object);
-  }
-
-  return { view, add, claim };
 }

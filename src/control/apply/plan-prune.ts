@@ -7,14 +7,20 @@ import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
 import { nameOf, type ObjectName, pathOf } from "#kinds/kind.ts";
 import { describeObject, objectInUse } from "#kinds/object-errors.ts";
 import { projectKind } from "#kinds/project.ts";
-import { hasRole } from "#model/access/principal.ts";
+import { hasRole, type Principal } from "#model/access/principal.ts";
 import { parseOrigin } from "#model/applied.ts";
 import { invalid } from "#model/names.ts";
 import { type ProjectObject, qualifiedName } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { requireRightToWeaken } from "../objects/object-admission.ts";
-import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
+import { type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
+import { heldByObject, heldByVm } from "./claims.ts";
+import { withoutVms } from "./planned-view.ts";
+import { growthBetween } from "./pools.ts";
+import { claimOfVolume } from "#kinds/vm-links.ts";
+import { withVolumes } from "#kinds/volume-changes.ts";
+import { noUsage, usageOfImage } from "#model/quota.ts";
 import { dataOf, volumeKind } from "#kinds/volume.ts";
 import { isBeingDeleted, requireUnprotected } from "#model/vm/vm-intent.ts";
 
@@ -26,10 +32,10 @@ export interface ApplySet {
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */
-export function checkHeader({ name, set, location }: ApplyHeader): void {
+export function checkHeader({ name, set, location, folderLocation }: ApplyHeader): void {
   parseOrigin(name, "header.name", 256);
   parseOrigin(set, "header.set", 63);
-  if (!/^[0-9a-f]{0,16}$/.test(location))
+  if (![location, folderLocation].every((hash) => /^[0-9a-f]{0,16}$/.test(hash)))
     throw invalid("header.location", "it is not a hash", "Use up to 16 hexadecimal digits.");
 }
 
@@ -40,7 +46,7 @@ export function checkHeader({ name, set, location }: ApplyHeader): void {
 export function recogniseSet(
   view: StoreView,
   { name, set, location }: ApplyHeader,
-  targets: readonly Target[],
+  targets: readonly ObjectName[],
 ): ApplySet {
   const here = `${name}#${location}`;
   const places = location === "" ? [] : [...findOtherCheckouts(view, name, here, targets), here];
@@ -56,7 +62,7 @@ function findOtherCheckouts(
   view: StoreView,
   name: string,
   here: string,
-  targets: readonly Target[],
+  targets: readonly ObjectName[],
 ): readonly string[] {
   // VMs with a count are one declaration, whatever their number.
   const seriesOf = (vm: ProjectObject): string => qualifiedName(vm).replace(/-\d+$/, "");
@@ -75,6 +81,22 @@ function findOtherCheckouts(
   return [...created]
     .filter(([from, series]) => 2 * series.intersection(declared).size >= series.size && declaresOneOf(from))
     .map(([from]) => from);
+}
+
+/**
+ * A file must not prune what another one declares by now, so such an object leaves its set. Two kinds of files only
+ * repeat what others declare, and do not count: one file of an applied folder, and one with no object of its own, such
+ * as an export.
+ */
+export function recogniseOtherSets(view: StoreView, header: ApplyHeader, set: ApplySet, targets: readonly Target[]): Planning["isOfOtherSet"] {
+  const isOwn = ({ kind: kindName, project, name }: Target): boolean => {
+    const kind = kindNamed(kindName);
+    if (kind === undefined && kindName !== "vm") return false;
+    const found = kind ? view.object(kind, project, name)?.metadata : view.findVm(name, project)?.intent;
+    return found === undefined || set.all.has(found.appliedFrom ?? "");
+  };
+  const counts = set.own !== "" && (header.set !== "" || targets.some(isOwn));
+  return (from = "") => counts && from !== "" && !set.all.has(from) && !from.endsWith(`/#${header.folderLocation}`);
 }
 
 export interface StoredObject extends ObjectName {
@@ -106,39 +128,60 @@ function objectsIn(view: StoreView, project: string): readonly StoredObject[] {
 }
 
 /**
- * Searches only the projects of the declarations, and those that the set has created. The same file may be applied to a
- * project for tests and to one for production.
- * @throws BlixardError INVALID_ARGUMENT
+ * Searches only the projects that the declarations name. The same file, or a copy with the same set, may create a
+ * project for tests and one for production. So another project of the set is only found once the set has nothing in it.
  */
-export function findPruned({ view, targets, principal }: Planning, set: ApplySet): readonly StoredObject[] {
-  if (targets.size === 0) {
-    const message = "nothing is declared, so --prune would delete everything that was applied";
-    const hint = "If you want that, delete the objects with their own commands.";
-    throw new BlixardError("INVALID_ARGUMENT", message, { hint });
+export function findUndeclared(
+  { view, targets, principal }: { view: StoreView; targets: Planning["targets"]; principal: Principal },
+  set: ApplySet,
+  projects: ReadonlySet<string>,
+): { readonly undeclared: readonly StoredObject[]; readonly otherProjects: readonly string[] } {
+  // A restore has given these volumes another name, and needs them if it fails.
+  const replaced = [...view.backups.activeJobs.values()].flatMap(({ project, restore }) =>
+    (restore?.replaced ?? []).map(({ newName }) => pathOf({ kind: volumeKind.name, project, name: newName })),
+  );
+  const search = (project: string) =>
+    objectsIn(view, project).filter((object) => set.all.has(object.appliedFrom) && !targets.has(pathOf(object)) && !replaced.includes(pathOf(object)));
+  const created = [...view.objects(projectKind)]
+    .filter(({ metadata: { name, appliedFrom } }) => set.all.has(appliedFrom) && !projects.has(name) && hasRole(principal, "operator", name))
+    .map(({ metadata }) => metadata.name);
+  const { empty = [], used = [] } = Object.groupBy(created, (project) =>
+    search(project).every(({ kind, vm }) => kind === projectKind.name || (vm && isBeingDeleted(vm.intent))) ? "empty" : "used",
+  );
+  return { undeclared: [...projects, ...empty].flatMap(search), otherProjects: used };
+}
+
+/** @param step it is undefined if the deletion has begun, or has a problem */
+export function transitionOfDeletion({ view, pools, targets }: Planning, object: StoredObject, step: Step | undefined): Transition {
+  const { vm, project, name } = object;
+  const deleted = { ...object, step, isDeleted: true, wanted: [] };
+  if (vm !== undefined) {
+    const giveWay = () => ({ step, wait: `the deletion of VM ${name}` });
+    return { ...deleted, held: heldByVm(vm), growth: growthBetween(pools.ofVm(vm.intent), []), giveWay };
   }
-  const created = view.objects(projectKind).filter(({ metadata }) => set.all.has(metadata.appliedFrom));
-  const declared = [...targets.values()];
-  const projects = new Set([
-    ...declared.map((target) => target.project),
-    ...created.map(({ metadata }) => metadata.name),
-  ]);
-  return [...projects]
-    .filter((each) => hasRole(principal, "operator", each))
-    .flatMap((each) => objectsIn(view, each))
-    .filter((object) => set.all.has(object.appliedFrom) && !targets.has(pathOf(object)));
+  const kind = kindNamed(object.kind);
+  const found = kind && view.object(kind, project, name);
+  const image = view.images.get(qualifiedName(object))?.value;
+  const amounts = kind ? pools.ofObject(kind, found) : pools.ofRecord(project, image ? usageOfImage(image) : noUsage);
+  const isVolume = object.kind === volumeKind.name;
+  const displaced = isVolume ? [] : usersOf(view, object);
+  return {
+    ...deleted,
+    held: kind ? heldByObject(kind, found) : [],
+    borrowed: isVolume ? [claimOfVolume(project, name)] : [],
+    growth: growthBetween(amounts, []),
+    displaced,
+    // A user that stays needs the object until it has the successor.
+    giveWay: () => (displaced.some((user) => targets.has(pathOf(user))) ? undefined : { step }),
+  };
 }
 
 /** @throws BlixardError DELETION_PROTECTED, DISK_WOULD_BE_LOST, OBJECT_IN_USE, PERMISSION_DENIED */
-export function planDeletion(
-  planning: Planning,
-  object: StoredObject,
-  pruned: ReadonlySet<string>,
-  deleteDisks: boolean,
-): readonly Step[] {
-  if (object.vm !== undefined) return planVmDeletion(object, object.vm, deleteDisks);
-  const { view, targets } = planning;
+export function planDeletion(planning: Planning, object: StoredObject): readonly Step[] {
+  if (object.vm !== undefined) return planVmDeletion(planning, object, object.vm);
+  const { view, header } = planning;
   // Declared users are about to use something else, or the plan would have a problem already.
-  const staying = usersOf(view, object).filter((user) => !pruned.has(pathOf(user)) && !targets.has(pathOf(user)));
+  const staying = usersOf(view, object).filter((user) => !planning.isInApply(user));
   if (staying.length > 0) {
     const { code, message } = objectInUse(object, staying);
     throw new BlixardError(code, `--prune cannot delete it: ${message}`, {
@@ -150,26 +193,28 @@ export function planDeletion(
     return [stepFor("delete", object, (writers, _request, signal) => writers.deleteImage(object, signal))];
   planning.authorize(kind, "delete", object.project);
   const found = view.object(kind, object.project, object.name);
-  // Refuses what is protected.
-  if (found !== undefined) kind.remains?.(found, create(ChangeSchema), view);
+  // Refuses what is protected. A VM that has the volume now gives it up first.
+  if (found !== undefined) kind.remains?.(found, create(ChangeSchema), withoutVms(view));
   if (found !== undefined) requireRightToWeaken(kind, planning.principal, found, undefined);
   const volume = kind.name === volumeKind.name ? view.object(volumeKind, object.project, object.name) : undefined;
   const lostDisks = volume === undefined || !dataOf(volume).hasData ? [] : [object.name];
-  if (lostDisks.length > 0 && !deleteDisks) throw wouldLoseData(`${describeObject(object)} with its data`);
+  if (lostDisks.length > 0 && !header.deleteDisks) throw wouldLoseData(`${describeObject(object)} with its data`);
   const named = { name: object.name, generation: found?.metadata.generation };
   const write: Step["write"] = ({ objects }, request, signal) => objects.delete(kind, { ...request, ...named }, signal);
   return [stepFor("delete", object, write, { lostDisks })];
 }
 
-function planVmDeletion(object: ObjectName, { intent }: Vm, deleteDisks: boolean): readonly Step[] {
+function planVmDeletion({ view, header }: Planning, object: ObjectName, { intent }: Vm): readonly Step[] {
   const { id, spec, imageDiskBytes } = intent;
   if (isBeingDeleted(intent)) return [];
   requireUnprotected(intent);
+  // Refuses a VM that has the last data of a volume.
+  withVolumes(view, intent, { ...intent, desiredState: "deleted", force: false });
   const lostDisks = [
     ...(imageDiskBytes > 0 && spec.rootDisk === "persistent" ? ["root"] : []),
     ...spec.disks.filter(({ kind }) => kind === "persistent").map(({ name }) => name),
   ];
-  if (lostDisks.length > 0 && !deleteDisks) {
+  if (lostDisks.length > 0 && !header.deleteDisks) {
     throw wouldLoseData(`${describeObject(object)} with its persistent disks: ${lostDisks.join(", ")}`);
   }
   const write: Step["write"] = ({ vms }, request, signal) => vms.changeVm("delete", { ...request, vm: id }, signal);
@@ -182,14 +227,12 @@ function wouldLoseData(what: string): BlixardError {
   });
 }
 
-/** VMs that are being deleted do not count. */
 function usersOf(view: StoreView, object: ObjectName): readonly ObjectName[] {
   const { kind, project } = object;
-  const isLeaving = (vm: Vm | undefined): boolean => vm !== undefined && isBeingDeleted(vm.intent);
   if (kind === projectKind.name)
-    return objectsIn(view, project).filter((each) => each.kind !== kind && !isLeaving(each.vm));
+    return objectsIn(view, project).filter((each) => each.kind !== kind);
   if (kindNamed(kind) !== undefined)
-    return [...view.usersOf(object).values()].filter(({ id }) => !isLeaving(view.vm(id)));
+    return [...view.usersOf(object).values()];
   const vms = [...view.imageUsers(qualifiedName(object))].flatMap((id) => view.vm(id) ?? []);
-  return vms.filter((vm) => !isLeaving(vm)).map(({ intent }) => ({ kind: "vm", project, name: intent.name }));
+  return vms.map(({ intent }) => ({ kind: "vm", project, name: intent.name }));
 }

@@ -6,39 +6,38 @@ import {
   type VmDeclaration,
   VmDeclarationSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
+import { unlessThrown } from "#base/errors.ts";
 import { refuseBusyVolumes } from "#kinds/busy-volumes.ts";
-import { nameOf, pathOf } from "#kinds/kind.ts";
-import { noLinks } from "#kinds/links.ts";
-import { networkKind } from "#kinds/network.ts";
-import { serviceKind } from "#kinds/service.ts";
+import { type ObjectName, pathOf } from "#kinds/kind.ts";
+import { kindNamed } from "#kinds/all-kinds.ts";
 import { linksOfVm, withAddress } from "#kinds/vm-links.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { describePrincipal } from "#model/access/principal.ts";
 import { parseSecretReferences, type SecretReferences } from "#model/applied.ts";
-import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
+import { type ImageManifest, imageOfVm, isContainerImage, minimumMemoryBytesOf } from "#model/image/image.ts";
 import { checkFitsTemplate } from "#model/image/template.ts";
 import { fitToImage, imageNameOf, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import { invalid } from "#model/names.ts";
 import type { Vm, VmIntent, VmSettings, VmSpec } from "#model/vm/vm.ts";
 import { requestFieldName, type VmFieldName, type VmSpecValues } from "#model/vm/vm-fields.ts";
 import { isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
-import { fixedPortsOf } from "#model/vm/vm-network.ts";
-import { decideVmSpec, guestAgentOf, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
+import { activeNodesOf } from "#model/vm/vm-assignments.ts";
+import { completeVmSpec, decideVmSpec, guestAgentOf, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { costOf, differingFields, findRootChange, hasDataOnRoot } from "#model/vm/vm-update.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
-import { createPortClaims, publisherOfService } from "../scheduler/port-claims.ts";
 import { requireSamePolicies } from "../vm/keep-policies.ts";
-import { stateConflict } from "../vm/operation-legality.ts";
-import { planSettings, planVmUpdate, selectImmediate } from "../vm/plan-vm-update.ts";
+import { refuseWhileRestored, stateConflict } from "../vm/operation-legality.ts";
+import { checkVmUpdate, needsNodeCheck, requirePossibleOnNode, selectImmediate, whyNoRoom } from "../vm/plan-vm-update.ts";
 import { checkUserData } from "../vm/user-data.ts";
 import { findUsedImage } from "./plan-images.ts";
-import type { QuotaCheck } from "./plan-quotas.ts";
-import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
-import { volumeKind } from "#kinds/volume.ts";
-import { refuseVolumesOfSuspended, requireFreeVolume } from "#kinds/volume-changes.ts";
+import { heldByVm, wantedByVm } from "./claims.ts";
+import { waysOfVm } from "./give-way.ts";
+import { growthBetween } from "./pools.ts";
+import { describeVariables } from "./shown-variables.ts";
+import { LEAVES_SET, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
+import { findWantedVolume, type GivesWay, withVolumes } from "#kinds/volume-changes.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
-import { usageOfVm } from "#model/quota.ts";
 
 /** All VMs of one declaration share these values. */
 interface Wanted {
@@ -48,34 +47,21 @@ interface Wanted {
   /** It is undefined while it is missing. The next call validates what depends on it. */
   readonly image: ImageManifest | undefined;
   readonly settings: VmSettings;
+  readonly uses: readonly ObjectName[];
   /** The cache shares equal specs, so each is compared once. */
   readonly differences: Map<VmSpec, readonly VmFieldName[]>;
 }
 
 /** Call it when the objects of declared kinds are planned. */
-export function createVmPlanner(planning: Planning, requireQuota: QuotaCheck): (target: Target) => Step | undefined {
-  const { view } = planning;
+export function createVmPlanner(planning: Planning): (target: Target) => Transition | undefined {
+  const { view, planned } = planning;
   const parsed = new Map<string, Wanted>();
-  const ports = createPortClaims(
-    planning.planned
-      .objects(serviceKind)
-      .filter((service) => planning.targets.has(pathOf(nameOf(serviceKind, service))))
-      .map(publisherOfService)
-      .toArray(),
-  );
-
-  function requireOwnPorts(target: Target, { network }: VmSpecValues): void {
-    const publisher = {
-      vmId: pathOf(target),
-      vmName: target.name,
-      project: target.project,
-      ports: fixedPortsOf(network),
-    };
-    const taken = ports.findTaken(publisher);
-    if (taken !== undefined)
-      throw invalid("spec.network.user.ports", taken, "Leave out the host port: the node then chooses one.");
-    ports.add(publisher);
-  }
+  /** Equal VMs would all choose the same place, so each plan makes room for one of them. */
+  const searched = new Set<Wanted>();
+  const exists = ({ kind, project, name }: ObjectName): boolean => {
+    const found = kindNamed(kind);
+    return found !== undefined && planned.object(found, project, name) !== undefined;
+  };
 
   return (target) => {
     const found = view.findVm(target.name, target.project);
@@ -85,49 +71,59 @@ export function createVmPlanner(planning: Planning, requireQuota: QuotaCheck): (
     const wanted = parsed.getOrInsertComputed(`${target.index} ${own?.digest}`, () =>
       parseWanted(planning, target, own),
     );
-    requireOwnPorts(target, wanted.values);
-    return vm === undefined
-      ? planCreation(planning, requireQuota, target, wanted)
-      : planChange(planning, requireQuota, target, vm, wanted);
+    // What is missing here is declared, and has a problem of its own.
+    if (!wanted.uses.every(exists)) return undefined;
+    if (vm === undefined) return planCreation(planning, target, wanted);
+    const transition = planChange(planning, target, vm, wanted);
+    const needsNode = vm.placement?.nodeId === undefined && transition.step === undefined;
+    if (!needsNode || !planning.header.deferPruning || searched.has(wanted)) return transition;
+    searched.add(wanted);
+    return { ...transition, displaced: namesOf(findDisplaced(planning, vm, vm.intent)) };
   };
 }
 
-/** A network must have addresses for all its new VMs. */
-function claimAddress(planning: Planning, target: Target, before: VmIntent | undefined, { spec }: VmSettings): void {
-  const vm = { id: before?.id ?? vmIdOf(pathOf(target)), project: target.project, spec: { ...spec, volumes: [] } };
-  const { network } = spec;
-  // A network that is missing here is declared, and has a problem of its own.
-  if (network.kind !== "private" || !planning.planned.object(networkKind, vm.project, network.network)) return;
-  planning.claim({ ...target, id: vm.id }, noLinks, linksOfVm(withAddress(planning.planned, before, vm)));
-}
-
-/** One apply does not move a volume between VMs: the first one may still have it when the second is written. */
-function claimVolumes(planning: Planning, target: Target, before: VmIntent | undefined, { spec }: VmSettings): void {
-  const { view } = planning;
-  const { project } = target;
-  refuseBusyVolumes(view, before, { project, spec });
-  const { claims } = linksOfVm({ project, spec });
-  const held = new Set(linksOfVm(before).claims.map(({ description }) => description));
-  for (const { name } of spec.volumes.map(splitVolume)) {
-    const volume = view.object(volumeKind, project, name);
-    if (volume !== undefined && !held.has(`volume ${name}`)) requireFreeVolume(view, volume);
+/** Returns the leaving VMs without which the VM fits: on its own nodes, or else on the node where the fewest must go. */
+function findDisplaced({ planned, leavingVms }: Planning, vm: Vm, next: VmIntent): readonly Vm[] {
+  if (leavingVms.length === 0) return [];
+  const costOfDeleting = (...vms: readonly Vm[]): number => vms.filter(({ intent }) => !isBeingDeleted(intent)).length;
+  function on(nodeId: string): readonly Vm[] | undefined {
+    const fits = (gone: readonly Vm[]): boolean => whyNoRoom(planned, vm, next, nodeId, gone) === undefined;
+    if (fits([])) return [];
+    const all = leavingVms.filter(({ placement }) => activeNodesOf(placement).includes(nodeId));
+    if (!fits(all)) return undefined;
+    return all.toSorted((a, b) => costOfDeleting(b) - costOfDeleting(a)).reduce((gone, spared) => {
+      const fewer = gone.filter((each) => each !== spared);
+      return fits(fewer) ? fewer : gone;
+    }, all);
   }
-  const added = claims.filter(({ description }) => !held.has(description));
-  planning.claim({ ...target, id: before?.id ?? vmIdOf(pathOf(target)) }, noLinks, { uses: [], claims: added });
+  if (vm.placement?.nodeId !== undefined) return activeNodesOf(vm.placement).flatMap((nodeId) => on(nodeId) ?? []);
+  const choices = planned.nodes().map(({ id }) => on(id)).filter((gone) => gone !== undefined);
+  return choices.toSorted((a, b) => costOfDeleting(...a) - costOfDeleting(...b) || a.length - b.length)[0] ?? [];
 }
 
-function planCreation(
-  planning: Planning,
-  requireQuota: QuotaCheck,
-  target: Target,
-  { declared, input, values, image, settings }: Wanted,
-): Step {
+function namesOf(vms: readonly Vm[]): readonly ObjectName[] {
+  return vms.map(({ intent: { project, name } }) => ({ kind: "vm", project, name }));
+}
+
+/** If such a VM keeps its volume, `checkClaims` says so. */
+function givesWayIn({ isInApply }: Planning): GivesWay {
+  return ({ project, name }) => isInApply({ kind: "vm", project, name });
+}
+
+/** It leaves out an address that the server has only just chosen, because the write chooses again. */
+function claimsOf({ planned }: Planning, before: VmIntent | undefined, next: Pick<VmIntent, "id" | "project" | "spec" | "networkAddress">) {
+  const { networkAddress } = withAddress(planned, before, next);
+  const isCertain = networkAddress === before?.networkAddress;
+  return wantedByVm({ ...next, networkAddress: isCertain ? networkAddress : undefined });
+}
+
+function planCreation(planning: Planning, target: Target, { declared, input, values, image, settings, uses }: Wanted): Transition {
   if (image !== undefined) checkFitsTemplate(values, image);
   checkUserData(values.userData);
   requireHostAccess(planning, values);
-  requireQuota(target, undefined, usageOfVm(settings));
-  claimAddress(planning, target, undefined, settings);
-  claimVolumes(planning, target, undefined, settings);
+  const next = { ...settings, id: vmIdOf(pathOf(target)), project: target.project };
+  refuseBusyVolumes(planning.view, undefined, next);
+  const volumes = values.volumes.map((text) => findWantedVolume(planning.planned, next, splitVolume(text).name, givesWayIn(planning)));
   const { template, stopped } = declared;
   const vm = {
     name: target.name,
@@ -137,49 +133,76 @@ function planCreation(
     secretReferences: referencesOf(planning, declared),
     appliedFrom: planning.appliedFrom,
   };
-  return stepFor("create", target, ({ vms }, request, signal) => vms.createVm({ ...request, ...vm }, signal));
+  return {
+    ...target,
+    step: stepFor("create", target, ({ vms }, request, signal) => vms.createVm({ ...request, ...vm }, signal)),
+    uses,
+    held: [],
+    wanted: claimsOf(planning, undefined, next),
+    growth: growthBetween([], planning.pools.ofVm({ ...next, volumes })),
+    giveWay: () => undefined,
+  };
 }
 
-function planChange(
-  planning: Planning,
-  requireQuota: QuotaCheck,
-  target: Target,
-  vm: Vm,
-  wanted: Wanted,
-): Step | undefined {
+function planChange(planning: Planning, target: Target, vm: Vm, wanted: Wanted): Transition {
   const { intent } = vm;
   if (isBeingDeleted(intent)) throw stateConflict("update", vm);
-  const { declared, input, values, image, settings, differences } = wanted;
+  const { view, planned, pools, header, timeMs } = planning;
+  const { declared, values, settings, differences, uses } = wanted;
   const before = wantedSettings(intent);
   const changed = differences.getOrInsertComputed(before.spec, () => differingFields(before.spec, settings.spec));
-  const wasStopped = intent.desiredState === "stopped";
-  if (changed.length === 0 && wasStopped === declared.stopped) return undefined;
-  const { view, replaceRootDisk, timeMs } = planning;
+  const step = planStep(planning, target, vm, wanted, changed);
+  const givesWay = givesWayIn(planning);
+  const asked: VmIntent = { ...intent, ...settings, pending: undefined, desiredState: declared.stopped ? "stopped" : "running" };
+  if (step !== undefined) refuseWhileRestored("update", intent);
   if (changed.length > 0) {
     requireHostAccess(planning, values, before.spec);
-    requireSamePolicies(view, planning.principal, intent, values.labels);
-    if (!planning.swapVolumes) refuseSwap(intent, settings.spec);
-    // The plan of the update does not see volumes that this apply has yet to create.
-    if (changed.includes("volumes")) refuseVolumesOfSuspended(vm);
-    claimAddress(planning, target, intent, settings);
-    claimVolumes(planning, target, intent, settings);
-    if (image === undefined) planSettings(intent, settings, { replaceRootDisk, timeMs });
-    const next = image
-      ? planVmUpdate(view, vm, { values, image, replaceRootDisk, timeMs })
-      : { ...intent, pending: settings };
-    requireQuota(target, usageOfVm(intent), usageOfVm(next));
+    requireSamePolicies(planned, planning.principal, intent, values.labels);
+    if (!header.swapVolumes) refuseSwap(intent, settings.spec);
+    refuseBusyVolumes(view, intent, asked);
+    checkVmUpdate(vm, { ...wanted, replaceRootDisk: header.replaceRootDisk, timeMs }, () => settings);
   }
+  const next = step === undefined ? asked : withVolumes(planned, intent, asked, givesWay);
+  const isChecked = step !== undefined && vm.placement?.nodeId !== undefined && needsNodeCheck(vm, settings, true);
+  const gone = isChecked ? findDisplaced(planning, vm, next) : [];
+  if (isChecked) requirePossibleOnNode(planned, vm, settings, { givesWay, gone });
+  const isSettled = step === undefined && intent.pending === undefined;
+  let giveWay: Transition["giveWay"] | undefined;
+  return {
+    ...target,
+    step,
+    uses,
+    held: heldByVm(vm),
+    wanted: claimsOf(planning, intent, next),
+    growth: isSettled ? new Map() : growthBetween(pools.ofVm(intent), pools.ofVm(next)),
+    displaced: namesOf(gone),
+    giveWay: (need, isWritten) => (giveWay ??= waysOfVm(planning, target, vm, next))(need, isWritten),
+  };
+}
+
+function planStep(planning: Planning, target: Target, vm: Vm, { declared, input, values, settings }: Wanted, changed: readonly VmFieldName[]): Step | undefined {
+  const { intent } = vm;
+  const before = wantedSettings(intent);
+  const wasStopped = intent.desiredState === "stopped";
+  const leavesSet = planning.isOfOtherSet(intent.appliedFrom);
+  if (changed.length === 0 && wasStopped === declared.stopped && !leavesSet) return undefined;
+  const { replaceRootDisk } = planning.header;
+  const secretReferences = referencesOf(planning, declared);
   const write: Step["write"] = async ({ vms }, request, signal) => {
     const named = { ...request, vm: intent.id };
     const whole = { spec: { ...input, image: values.image }, removedLabels: [], isWhole: true, replaceRootDisk };
-    if (changed.length > 0)
-      await vms.updateVm({ ...named, ...whole, secretReferences: referencesOf(planning, declared) }, signal);
+    if (changed.length > 0 || leavesSet)
+      await vms.updateVm({ ...named, ...whole, secretReferences, ...(leavesSet && { appliedFrom: "" }) }, signal);
     if (wasStopped !== declared.stopped) await vms.changeVm(wasStopped ? "start" : "stop", named, signal);
   };
   const immediate = selectImmediate(changed, vm, settings);
   return stepFor("update", target, write, {
     fields: [
-      ...changed.map((name) => fieldChangeOf(name, vm, immediate.includes(name), settings)),
+      ...changed.map((name) => ({
+        ...fieldChangeOf(name, vm, immediate.includes(name), settings),
+        ...(name === "environment" && describeVariables(intent, settings.spec.environment, declared, secretReferences.author)),
+      })),
+      ...(leavesSet ? [LEAVES_SET] : []),
       ...(wasStopped === declared.stopped ? [] : [{ name: "stopped", cost: "at-once" }]),
     ],
     before: showFields(before.spec, changed, wasStopped),
@@ -211,7 +234,7 @@ function referencesOf({ principal }: Planning, { secretReferences }: Wanted["dec
 function parseWanted(planning: Planning, target: Target, own: ImageManifest | undefined): Wanted {
   const { content } = target.declaration;
   const declared = content.case === "vm" ? content.value : create(VmDeclarationSchema);
-  const { template, count } = declared;
+  const { template, count = 1 } = declared;
   parseSecretReferences(declared.secretReferences);
   const input = vmSpecInputFromMessage(declared.spec);
   const name = imageNameOf({ spec: input, template });
@@ -219,15 +242,16 @@ function parseWanted(planning: Planning, target: Target, own: ImageManifest | un
   const image = own?.name === name ? own : named;
   const values = parseNewVmSpec({ spec: input, template }, image);
   const { network } = values;
-  for (const used of linksOfVm({ project: target.project, spec: values }).uses) planning.use(target, used);
+  const { uses } = linksOfVm({ project: target.project, spec: values });
+  for (const used of uses) planning.use(target, used);
   if (count > 1 && network.kind === "bridge" && network.macAddress !== undefined) {
     throw invalid("spec.network.bridge.macAddress", "each VM needs its own MAC address", "Leave it out.");
   }
   const settings = image === undefined ? guessSettings(planning, target, values, own) : fitToImage(values, image);
-  return { declared, input, values, image, settings, differences: new Map() };
+  return { declared, input, values, image, settings, uses, differences: new Map() };
 }
 
-/** The source of a missing image says whether it has a disk. Without a source, it is like the VM's present image. */
+/** The source of a missing image says what kind it is. Without a source, it is like the VM's present image. */
 function guessSettings(
   { targets }: Planning,
   { project }: Target,
@@ -235,8 +259,20 @@ function guessSettings(
   own: ImageManifest | undefined,
 ): VmSettings {
   const content = targets.get(pathOf({ kind: "image", project, name: values.image }))?.declaration.content;
-  const { disk = "", kernel = "" } = content?.case === "image" ? content.value : {};
+  const { disk = "", kernel = "", commandLine = "" } = content?.case === "image" ? content.value : {};
   const imageHasDisk = disk !== "" || (kernel === "" && own?.files.some(({ role }) => role === "disk") === true);
+  const isContainer = disk.startsWith("docker://");
+  if (disk !== "" || kernel !== "") {
+    completeVmSpec(values, {
+      imageHasDisk,
+      imageHasKernel: isContainer || kernel !== "",
+      isContainerImage: isContainer || isContainerImage({ commandLine }),
+      minimumMemoryBytes: minimumMemoryBytesOf({ commandLine }),
+    });
+  } else if (content?.case === "image") {
+    // Only the caller knows this image, so the settings must be wrong with a disk and without one.
+    if (!unlessThrown(() => completeVmSpec(values, { imageHasDisk: true }))) completeVmSpec(values, { imageHasDisk: false });
+  }
   return {
     spec: decideVmSpec({ ...values, guestAgent: guestAgentOf(values) }, { imageHasDisk }),
     imageDigest: "",
@@ -256,19 +292,11 @@ function losesRootDisk(intent: VmIntent, next: VmSettings): boolean {
 
 function fieldChangeOf(name: VmFieldName, { intent }: Vm, isImmediate: boolean, after: VmSettings) {
   const before = wantedSettings(intent);
-  const variables = name === "environment" ? differingVariables(before.spec.environment, after.spec.environment) : [];
   // It can only change together with the image.
   const needsRoot = costOf(name === "rootDisk" ? "image" : name, before, after) === "new-root-disk";
   const soon = name === "volumes" && intent.desiredState === "paused" ? "resume" : "at-once";
   const cost = isImmediate ? soon : needsRoot ? "new-root-disk" : "next-start";
-  return { name: requestFieldName(name), cost, secret: secretFields.includes(name), variables };
-}
-
-function differingVariables(before: readonly string[], after: readonly string[]): string[] {
-  const byName = (variables: readonly string[]) => new Map(variables.map((text) => [text.split("=", 1).join(), text]));
-  const old = byName(before);
-  const next = byName(after);
-  return [...new Set([...old.keys(), ...next.keys()])].filter((name) => old.get(name) !== next.get(name));
+  return { name: requestFieldName(name), cost, secret: secretFields.includes(name) };
 }
 
 function showFields(spec: VmSpec, fields: readonly VmFieldName[], stopped: boolean): Declaration {

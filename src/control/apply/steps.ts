@@ -1,15 +1,17 @@
 /** Declares the types that the planners of an apply share. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import { type Declaration, type PlannedChange, PlannedChangeSchema } from "#gen/api/blixard/v1/apply_pb.ts";
-import type { Kind, KindView, ObjectName } from "#kinds/kind.ts";
-import type { Links, UsedObject } from "#kinds/links.ts";
+import { type ApplyHeader, type Declaration, type PlannedChange, PlannedChangeSchema } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { Kind, ObjectName } from "#kinds/kind.ts";
+import type { UsedObject } from "#kinds/links.ts";
 import type { Principal } from "#model/access/principal.ts";
 import type { ProjectObject } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { Holder } from "#store/writes/link-writes.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import type { ObjectAdmission } from "../objects/object-admission.ts";
 import type { Request } from "../request.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
+import type { PlannedClaim } from "./claims.ts";
+import type { Pool, Pools } from "./pools.ts";
 
 /** One declared object. A declaration with a count has several. */
 export interface Target extends ObjectName {
@@ -31,7 +33,52 @@ export interface Step {
   readonly write: ((writers: Writers, request: Request, signal: AbortSignal) => Promise<unknown>) | undefined;
   /** These objects must exist before the caller can provide this one. */
   readonly needs?: readonly ObjectName[];
+  /** It must not begin before all earlier steps are written. */
+  readonly isHandover?: boolean;
+  /** It is left to a call without `deferPruning`. */
+  readonly isDeferred?: boolean;
 }
+
+/** Says how one object gets from its present state to the declared one, and what that takes from others or frees. */
+export interface Transition extends ObjectName {
+  /** Position of the declaration in the request. */
+  readonly index?: number;
+  /** It is undefined if the change is already stored, or if there is none. */
+  readonly step: Step | undefined;
+  readonly isDeleted?: boolean;
+  readonly held: readonly PlannedClaim[];
+  readonly wanted: readonly PlannedClaim[];
+  /** Nobody may hold these during the step. */
+  readonly borrowed?: readonly PlannedClaim[];
+  /** An amount is negative if the object frees it. */
+  readonly growth: ReadonlyMap<Pool, number>;
+  readonly uses?: readonly ObjectName[];
+  /** These pruned objects must be gone before the step. */
+  readonly displaced?: readonly ObjectName[];
+  /** If present, the object can do without its new claims while pruning is deferred. This step then replaces its own. */
+  readonly untilPruning?: { readonly step: Step | undefined } | undefined;
+  /**
+   * Returns undefined if the object cannot free its part of a pool early.
+   * @param isWritten its own step comes before that of the taker
+   */
+  giveWay(need: Need, isWritten: boolean): Way | undefined;
+}
+
+export type Need = PlannedClaim | Pool | { readonly description: string };
+
+export interface Way {
+  /** Each call of `giveWay` returns the same object for the same step. */
+  readonly step?: Step | undefined;
+  /** After the step, a node still has to do this. */
+  readonly wait?: string;
+  /** The VM's own step waits, too. */
+  readonly stopsGuest?: boolean;
+  /** @param reason such as "VM b needs volume data" @throws BlixardError to refuse the apply */
+  check?(reason: string): void;
+}
+
+/** Turns a refusal into a problem of the declaration with this index, and then returns nothing. */
+export type Attempt = <T>(index: number | undefined, work: () => readonly T[]) => readonly T[];
 
 export interface Caller {
   readonly principal: Principal;
@@ -41,26 +88,35 @@ export interface Caller {
 
 export interface Planning extends Caller {
   readonly view: StoreView;
-  /** This view also has the objects that are planned so far. */
-  readonly planned: KindView;
+  /** See `planned-view.ts`. */
+  readonly planned: StoreView;
+  readonly header: ApplyHeader;
+  readonly pools: Pools;
   /** The keys are their paths. */
   readonly targets: ReadonlyMap<string, Target>;
   readonly appliedFrom: string;
-  readonly replaceRootDisk: boolean;
-  readonly swapVolumes: boolean;
+  /** The apply prunes these VMs, or they are being deleted already. */
+  readonly leavingVms: readonly Vm[];
   readonly timeMs: number;
   /** Records what a declared object needs, so that it is not pruned. */
   use(target: Target, used: UsedObject): void;
-  /** Changes what an object or a VM holds in `planned`. @throws BlixardError VALUE_TAKEN */
-  claim(holder: Holder, before: Links, after: Links): void;
+  /** Returns whether the object is declared or on its way out, so that it has a transition. */
+  readonly isInApply: (object: ObjectName) => boolean;
+  /** Returns whether another file could prune a declared object with this value of `appliedFrom`. */
+  isOfOtherSet(appliedFrom: string | undefined): boolean;
+  /** @throws BlixardError VM_STATE_CONFLICT unless the caller restarts VMs */
+  requireRestart(reason: string): void;
 }
 
 export function stepFor(
-  action: "create" | "update" | "delete",
+  action: "create" | "update" | "delete" | "stop" | "release",
   { kind, project, name, index }: ObjectName & { readonly index?: number },
   write: Step["write"],
-  details: Pick<MessageInitShape<typeof PlannedChangeSchema>, "fields" | "before" | "after" | "lostDisks"> = {},
+  details: Pick<MessageInitShape<typeof PlannedChangeSchema>, "fields" | "before" | "after" | "lostDisks" | "warnings"> = {},
 ): Step {
   const change = { action, kind, project, name, ...(index !== undefined && { declaration: index }), ...details };
   return { change: create(PlannedChangeSchema, change as MessageInitShape<typeof PlannedChangeSchema>), write };
 }
+
+/** The object leaves the set of the file that has created it. */
+export const LEAVES_SET = { name: "appliedFrom", cost: "at-once" } as const;

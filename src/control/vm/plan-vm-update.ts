@@ -45,9 +45,8 @@ import { checkUserData } from "./user-data.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import type { SchedulableNode } from "../scheduler/nodes-and-vms.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
-import { withVolumes } from "#kinds/volume-changes.ts";
+import { type GivesWay, withVolumes } from "#kinds/volume-changes.ts";
 import { completeFilesOf, dataOf, userOf, volumeKind } from "#kinds/volume.ts";
-import { splitVolume } from "#model/vm/vm-disk.ts";
 
 /** The whole spec after the changes. @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT */
 export function mergeVmChanges(intent: VmIntent, changes: VmChanges, image: ImageManifest): VmSpecValues {
@@ -65,33 +64,52 @@ export interface WantedSpec {
   /** The user accepts that the content of a persistent root disk is lost. */
   readonly replaceRootDisk: boolean;
   readonly timeMs: number;
+  /** The user has given all settings, so a stopped VM has nothing left that is pending. Default false. */
+  readonly isWhole?: boolean;
 }
 
 /** @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT, DISK_WOULD_BE_LOST */
 export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): UpdatedSettings {
   const { intent, placement } = vm;
-  if (isBeingDeleted(intent)) throw stateConflict("update", vm);
-  const { values, image } = wanted;
-  if (image.guest !== undefined && values.image !== intent.spec.image) {
-    const hint = "Use an image, or create another VM from the template.";
-    throw invalid("spec.image", `${image.name} is a template, whose guest only a new VM can continue`, hint);
-  }
-  refusePastLifetime(intent, values.lifetimeMs, wanted.timeMs);
-  const next = planSettings(intent, fitToImage(values, image), wanted);
+  const next = checkVmUpdate(vm, wanted, () => fitToImage(wanted.values, wanted.image));
   // A VM without a node does not run, and is placed with its new settings.
   if (placement?.nodeId === undefined) return { ...next, pending: undefined };
-  const changed = differingFields(wantedSettings(intent).spec, next.spec);
-  if (changed.some((name) => !["labels", "protect", "lifetimeMs"].includes(name)))
-    requirePossibleOnNode(view, vm, next);
+  if (needsNodeCheck(vm, next, wanted.isWhole)) requirePossibleOnNode(view, vm, next);
   const differing = differingFields(intent.spec, next.spec);
   const immediateFields = selectImmediate(differing, vm, next);
   if (immediateFields.length === differing.length) return { ...next, pending: undefined };
   // Pending settings stay pending, because the start checks them again.
-  if (isStopped(vm) && intent.pending === undefined) return { ...next, pending: undefined };
+  if (isStopped(vm) && (intent.pending === undefined || wanted.isWhole)) return { ...next, pending: undefined };
   const { spec, imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs } = intent;
   const immediate = Object.fromEntries(immediateFields.map((name) => [name, next.spec[name]]));
   const active = { imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs };
   return { ...active, spec: { ...spec, ...immediate }, pending: next };
+}
+
+/**
+ * The rules that do not depend on the VM's node. An apply also asks while the image is still missing.
+ * @throws as `planVmUpdate`
+ */
+export function checkVmUpdate(
+  vm: Vm,
+  wanted: Omit<WantedSpec, "image"> & { readonly image: ImageManifest | undefined },
+  settingsOf: () => VmSettings,
+): VmSettings {
+  const { intent } = vm;
+  if (isBeingDeleted(intent)) throw stateConflict("update", vm);
+  const { values, image } = wanted;
+  if (image?.guest !== undefined && values.image !== intent.spec.image) {
+    const hint = "Use an image, or create another VM from the template.";
+    throw invalid("spec.image", `${image.name} is a template, whose guest only a new VM can continue`, hint);
+  }
+  refusePastLifetime(intent, values.lifetimeMs, wanted.timeMs);
+  return planSettings(intent, settingsOf(), wanted);
+}
+
+/** Returns whether the update changes anything that the VM's node must be able to follow. */
+export function needsNodeCheck(vm: Vm, next: VmSettings, isWhole = false): boolean {
+  const { spec } = isWhole && isStopped(vm) ? vm.intent : wantedSettings(vm.intent);
+  return differingFields(spec, next.spec).some((name) => !["labels", "protect", "lifetimeMs"].includes(name));
 }
 
 /** Returns the fields that an update changes without a start. */
@@ -153,15 +171,24 @@ export function startsWithPendingSettings(view: StoreView, kind: ChangeKind, vm:
   return true;
 }
 
-function requirePossibleOnNode(view: StoreView, vm: Vm, next: VmSettings): void {
+/**
+ * @param others an apply says what other VMs will have given up, and which of them will be gone
+ * @throws BlixardError VM_STATE_CONFLICT; as `withVolumes`
+ */
+export function requirePossibleOnNode(view: StoreView, vm: Vm, next: VmSettings, others: { readonly givesWay?: GivesWay; readonly gone?: readonly Vm[] } = {}): void {
   const { intent, placement, status } = vm;
   // If only its volumes have kept it on its node, its own disks were never meant to last.
   const givesUpDisks = mayStartWithoutDisks(next.spec) && !mayStartWithoutDisks(intent.spec);
   if (status.snapshots.length > 0 && givesUpDisks) throw wouldLoseSnapshots(vm);
-  // An apply asks before it has created the volumes that it declares.
-  const volumes = next.spec.volumes.filter((text) => view.object(volumeKind, intent.project, splitVolume(text).name));
-  const wanted = withVolumes(view, intent, { ...intent, ...next, spec: { ...next.spec, volumes }, pending: undefined });
-  for (const nodeId of activeNodesOf(placement)) requireRoom(view, view.vm(intent.id) ?? vm, wanted, nodeId);
+  const wanted = withVolumes(view, intent, { ...intent, ...next, pending: undefined }, others.givesWay);
+  for (const nodeId of activeNodesOf(placement)) {
+    const reasons = whyNoRoom(view, view.vm(intent.id) ?? vm, wanted, nodeId, others.gone);
+    if (reasons === undefined) continue;
+    throw new BlixardError("VM_STATE_CONFLICT", `VM ${intent.name} cannot run with these settings: ${reasons}`, {
+      field: "spec",
+      hint: `It keeps its node, ${nodeId}. \`blixard node list\` shows what is free there.`,
+    });
+  }
 }
 
 /** The update would otherwise undo a change that its caller has not seen. */
@@ -185,28 +212,34 @@ function wouldLoseSnapshots({ intent: { name }, status: { snapshots } }: Vm): Bl
   });
 }
 
-/** A VM keeps its node, so it must fit there together with the other VMs. */
-function requireRoom(view: StoreView, vm: Vm, next: VmIntent, nodeId: string): void {
-  const snapshot = placementSnapshot(view, [vm.intent], Number.POSITIVE_INFINITY);
-  const nodes = snapshot.nodes.filter(({ id }) => id === nodeId).map((node) => withoutVm(node, vm));
+/**
+ * Returns undefined if the VM fits on the node together with the other VMs.
+ * @param gone these VMs count as deleted. Their disks still count, because they may go to the trash
+ */
+export function whyNoRoom(view: StoreView, vm: Vm, next: VmIntent, nodeId: string, gone: readonly Vm[] = []): string | undefined {
+  const snapshot = placementSnapshot(view, [vm, ...gone].map(({ intent }) => intent), Number.POSITIVE_INFINITY);
+  const freed = gone.filter(({ placement }) => activeNodesOf(placement).includes(nodeId)).map((each) => ({ ...resourcesOfVm(each), diskBytes: 0 }));
+  const nodes = snapshot.nodes
+    .filter(({ id }) => id === nodeId)
+    .map((node) => (vm.placement?.nodeId === undefined ? node : withoutVm(node, vm)))
+    .map((node) => ({ ...node, allocated: freed.reduce<NodeResources>(subtract, node.allocated) }));
   const pending = pendingOf(view, next);
-  const diskBytes = pending.diskBytes - detachedBytesOn(view, next, nodeId);
+  const diskBytes = pending.diskBytes - presentBytesOn(view, next, nodeId);
   const wanted = { ...pending, diskBytes, leavingNodeIds: [], reservedNodeId: undefined };
   const { refusals } = createPlacementPlanner({ ...snapshot, nodes }).place(wanted);
-  if (refusals.length === 0) return;
-  const reasons = summarizeRefusals(refusals).join("; ");
-  throw new BlixardError("VM_STATE_CONFLICT", `VM ${next.name} cannot run with these settings: ${reasons}`, {
-    field: "spec",
-    hint: `It keeps its node, ${nodeId}. \`blixard node list\` shows what is free there.`,
-  });
+  return refusals.length === 0 ? undefined : summarizeRefusals(refusals).join("; ");
 }
 
 /** The volumes that the VM is about to get, as far as the node has them already. */
-function detachedBytesOn(view: StoreView, { volumes = [] }: VmIntent, nodeId: string): number {
+function presentBytesOn(view: StoreView, { id: vmId, volumes = [] }: VmIntent, nodeId: string): number {
   return volumes.reduce((sum, { id, sizeBytes }) => {
     const volume = view.objectById(volumeKind, id);
-    const isDetached = volume !== undefined && userOf(view, volume) === undefined;
-    return isDetached && completeFilesOf(dataOf(volume)).some((file) => file.nodeId === nodeId) ? sum + sizeBytes : sum;
+    if (volume === undefined) return sum;
+    const user = userOf(view, volume)?.vm;
+    const isPresent = user === undefined
+      ? completeFilesOf(dataOf(volume)).some((file) => file.nodeId === nodeId)
+      : user.intent.id !== vmId && user.placement?.nodeId === nodeId;
+    return isPresent ? sum + sizeBytes : sum;
   }, 0);
 }
 

@@ -50,7 +50,7 @@ export interface ChangeVmInput extends Request {
   readonly onlyIf?: (current: VmIntent) => boolean;
 }
 
-export interface UpdateVmInput extends Request, VmChanges, Pick<VmIntent, "secretReferences"> {
+export interface UpdateVmInput extends Request, VmChanges, Pick<VmIntent, "appliedFrom" | "secretReferences"> {
   /** This is the VM's name or ID. */
   readonly vm: string;
   /** Accepts that the content of a persistent root disk is lost. Default false. */
@@ -175,9 +175,9 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
     const values = isWhole ? parseNewVmSpec({ spec }, image) : mergeVmChanges(current, input, image);
     requireHostAccess({ principal: input.principal, view: cache.snapshot() }, values, wantedSettings(current).spec);
     requireSamePolicies(cache.snapshot(), input.principal, current, values.labels);
-    const wanted = { values, image, replaceRootDisk, timeMs: clock.now() };
-    const { secretReferences = current.secretReferences } = input;
-    return { ...planVmUpdate(cache.snapshot(), viewOf(cache.snapshot(), current), wanted), secretReferences };
+    const wanted = { values, image, replaceRootDisk, isWhole, timeMs: clock.now() };
+    const { secretReferences = current.secretReferences, appliedFrom = current.appliedFrom } = input;
+    return { ...planVmUpdate(cache.snapshot(), viewOf(cache.snapshot(), current), wanted), secretReferences, appliedFrom };
   };
   const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);
   // The expected network is left out, because a repeated command reads the result of its first attempt.

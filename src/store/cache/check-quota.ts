@@ -109,7 +109,7 @@ function specOf(view: StoreView, project: string): ProjectSpec | undefined {
   return view.object(projectKind, project, project)?.spec;
 }
 
-function* holdersOf(view: StoreView, project: string): Generator<Holder> {
+export function* holdersOf(view: StoreView, project: string): Generator<Holder> {
   for (const { intent, placement } of view.vmsByName(project)) {
     const title = `VM ${intent.name}${intent.desiredState === "deleted" ? " until its deletion ends" : ""}`;
     yield { title, usage: usageOfVm(intent, placement) };

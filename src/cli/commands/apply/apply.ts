@@ -3,6 +3,7 @@
  *
  *   apply ─► check and import missing images and templates, apply again ─► restart, wait ─► apply again, to prune
  *
+ * If a change waits for a node, such as for the detach of a volume, the command waits too, and applies again.
  * Each call compares the files with the cluster again, so a repeated command continues where an earlier one ended.
  */
 import { create } from "@bufbuild/protobuf";
@@ -15,25 +16,31 @@ import {
   type PlannedChange,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { hasSameContent } from "#base/same-content.ts";
+import { kindNamed } from "#kinds/all-kinds.ts";
+import { callsOf } from "#kinds/object-calls.ts";
+import { someNames } from "#view/counts.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { defineCommand, flag } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
-import { VM_TIMEOUT_MS, waitForAnswer, waitOptions } from "../../wait.ts";
-import { changeLines, pendingLines, subjectOf, summaryLine } from "./plan-view.ts";
+import { startLimit, type TimeLimit, VM_TIMEOUT_MS, waitFor, waitForAnswer, waitOptions } from "../../wait.ts";
+import { changeLines, onePerObject, pendingLines, subjectOf, summaryLine, warningLines } from "./plan-view.ts";
 import { awaitDeletions, rollOut } from "./roll-out.ts";
 import { fileOptions, type FileRequest, messagesOf, readRequest, throwProblems } from "./send-files.ts";
 
 const AGAIN = "Run the same command again: it does only what is left.";
+const DIFF_INTERVAL_MS = 500;
+const NAMED_WAITS = 3;
 
 export const apply = defineCommand({
   summary: "Makes the cluster match a file.",
   description:
-    "Everything is validated before anything is written. Missing images are imported. Most changes of a running VM are pending until its next start. With --wait, the command waits until all VMs of the file are ready, and prunes only then. If the command ends early, run it again: it does only what is left.",
+    "Everything is validated before anything is written. Missing images are imported. Most changes of a running VM are pending until its next start. With --wait, the command waits until all VMs of the file are ready and all data has its copies, and prunes only then. An object is deleted earlier only if another one needs what it has. If the command ends early, run it again: it does only what is left.",
   options: {
     ...waitOptions,
     restart: flag(
-      "Restart running VMs with pending changes, one at a time. Stop at the first that does not become ready. --timeout applies to each of them.",
+      "Restart running VMs with pending changes, one at a time. Stop at the first that does not become ready. --timeout applies to each of them. A VM whose port, address or quota another object needs is stopped first.",
     ),
     replaceRootDisk: flag("Accept that the content of persistent root disks is lost, where VMs need new ones."),
     deleteDisks: flag(
@@ -50,15 +57,15 @@ export const apply = defineCommand({
   run: async (context, _arguments, options) => {
     const { wait, restart, timeout = VM_TIMEOUT_MS, replaceRootDisk, deleteDisks, swapVolumes } = options;
     const request = await readRequest(context, options);
-    const header = { ...request.header, replaceRootDisk, deleteDisks, swapVolumes, deferPruning: wait || restart };
+    const header = { ...request.header, replaceRootDisk, deleteDisks, swapVolumes, restart, deferPruning: wait || restart };
     await context.node.open();
-    const run = createRun(context, request);
+    const run = createRun(context, request, timeout);
     let plan = await run.apply({ ...header, onlyIfComplete: true });
     const { unchanged } = plan;
     const missing = plan.changes.filter(isMissingImage);
     if (missing.length > 0) {
-      const { checkSource, provide } = await import("./provide-images.ts");
-      for (const change of missing) await checkSource(context, request, change);
+      const { provide } = await import("./provide-images.ts");
+      await checkSources(context, request, plan);
       // This writes what they need, such as their project.
       await run.apply(header);
       for (const change of missing) {
@@ -70,10 +77,13 @@ export const apply = defineCommand({
         throw new BlixardError("IMAGE_NOT_FOUND", "an image was deleted during the apply", { hint: AGAIN });
       }
     }
-    if ((wait || restart) && plan.unsettledVms.length > 0) {
+    const wasUnsettled = plan.unsettledVms.length > 0;
+    if ((wait || restart) && wasUnsettled) {
       const steps = { wait, restart, timeoutMs: timeout, file: header.name };
       plan = { ...plan, unsettledVms: await rollOut(context, plan.unsettledVms, steps) };
     }
+    // A VM gets its second copy only when it runs.
+    if (wait && (wasUnsettled || plan.missingCopies.length > 0)) await run.awaitCopies(header);
     const pruning = { ...header, deferPruning: false };
     if (header.deferPruning && isUnfinished(plan)) plan = await run.apply(pruning);
     if (header.prune && (wait || isUnfinished(plan))) {
@@ -90,8 +100,31 @@ export const apply = defineCommand({
         printable(`${subjectOf(change)} is still in use. The next apply with --prune deletes it.`),
       ),
     ]);
+    await context.printer.warn(...(await readWarnings(context, run.done)), ...plan.warnings.map(printable));
   },
 });
+
+async function checkSources(context: CommandContext, request: FileRequest, { changes }: ApplyPlan): Promise<void> {
+  for (const change of changes.filter(isMissingImage)) {
+    const { checkSource } = await import("./provide-images.ts");
+    await checkSource(context, request, change);
+  }
+}
+
+/** They are read at the end, because a service, for example, has no VMs yet when it is written. */
+async function readWarnings({ node, signal }: CommandContext, changes: readonly PlannedChange[]): Promise<string[]> {
+  const lines: string[] = [];
+  for (const change of onePerObject(changes)) {
+    const { action, name, project } = change;
+    const kind = kindNamed(change.kind);
+    if (action === "delete" || kind?.warnings === undefined) continue;
+    // The apply has succeeded. Without an answer, the warnings of the plan have to do.
+    const object = await callsOf(kind, node.client(kind.service)).get({ name, project }).catch(() => undefined);
+    signal.throwIfAborted();
+    lines.push(...warningLines(change, object && kind.warnings(object)));
+  }
+  return lines;
+}
 
 function isMissingImage({ action, kind }: PlannedChange): boolean {
   return action === "create" && (kind === "image" || kind === "template");
@@ -102,7 +135,7 @@ function isUnfinished({ changes }: ApplyPlan): boolean {
 }
 
 /** Prints each change when it is made, so that the user knows what was done before a failure. */
-function createRun(context: CommandContext, request: FileRequest) {
+function createRun(context: CommandContext, request: FileRequest, timeoutMs: number) {
   const { node, printer } = context;
   const done: PlannedChange[] = [];
 
@@ -112,10 +145,7 @@ function createRun(context: CommandContext, request: FileRequest) {
       await printer.lines(changes.flatMap((change) => changeLines(change, printer.style)));
   }
 
-  return {
-    done,
-    report,
-    async apply(header: ApplyHeader): Promise<ApplyPlan> {
+  async function applyOnce(header: ApplyHeader): Promise<ApplyPlan> {
       const client = node.client(ApplyService);
       const { plan } = await waitForAnswer(context, header.name, (call) =>
         client.apply(messagesOf(request, header), call),
@@ -125,6 +155,38 @@ function createRun(context: CommandContext, request: FileRequest) {
       const isCertain = done.length === 0 && plan.changes.length === 0;
       throwProblems(request, plan, `Fix the problems above. ${isCertain ? "Nothing was changed." : AGAIN}`);
       return plan;
+  }
+
+  /** Repeats the diff, which takes no lock, until it leaves nothing to wait for. */
+  async function awaitDiff(header: ApplyHeader, limit: TimeLimit, waitsOf: (plan: ApplyPlan) => readonly string[]) {
+    await waitFor(context, limit, {
+      name: header.name,
+      goal: "applied",
+      hint: AGAIN,
+      intervalMs: DIFF_INTERVAL_MS,
+      async *read(call) {
+        yield await node.client(ApplyService).diff(messagesOf(request, header), call);
+      },
+      judge({ plan }) {
+        const waits = plan === undefined ? [] : waitsOf(plan);
+        const reason = `it waits for ${someNames(waits, NAMED_WAITS)}`;
+        return waits.length === 0 ? undefined : { state: "waiting", detail: reason, reason, hint: AGAIN };
+      },
+    });
+  }
+
+  return {
+    done,
+    report,
+    awaitCopies: (header: ApplyHeader) => awaitDiff(header, startLimit(timeoutMs), (plan) => plan.missingCopies),
+    /** Applies until no change waits for a node, or until an image is missing. */
+    async apply(header: ApplyHeader): Promise<ApplyPlan> {
+      const limit = startLimit(timeoutMs);
+      for (;;) {
+        const plan = await applyOnce(header);
+        if (plan.waits.length === 0 || plan.changes.some(isMissingImage)) return plan;
+        await awaitDiff(header, limit, ({ waits }) => (hasSameContent(waits, plan.waits) ? waits : []));
+      }
     },
   };
 }
@@ -141,7 +203,7 @@ const DIFFERENT = 1;
 export const diff = defineCommand({
   summary: "Shows what an apply would change.",
   description:
-    "The node compares the objects after their defaults. Each changed field says when it has an effect. Secrets are never shown. The exit code is 0 without a difference, 1 with one, and 2 or more after an error.",
+    "The node compares the objects after their defaults. Each changed field says when it has an effect. It refuses what an apply would refuse, and never shows secrets. The exit code is 0 without a difference, 1 with one, and 2 or more after an error.",
   options: fileOptions,
   examples: {
     "Show what `blixard apply` would change": "blixard diff -f shop.toml",
@@ -153,16 +215,19 @@ export const diff = defineCommand({
     const { node, printer } = context;
     const request = await readRequest(context, options);
     // A diff loses no data. It shows what an apply would lose.
-    const header = { ...request.header, replaceRootDisk: true, deleteDisks: true, swapVolumes: true };
+    const header = { ...request.header, replaceRootDisk: true, deleteDisks: true, swapVolumes: true, restart: true };
     const response = await node.client(ApplyService).diff(messagesOf(request, header));
     const { plan } = response;
     if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");
     throwProblems(request, plan, "Fix the problems above.");
+    await checkSources(context, request, plan);
     await printer.message(DiffResponseSchema, response, () => [
       ...plan.changes.flatMap((change) => changeLines(change, printer.style)),
       summaryLine(plan.changes, plan.unchanged, "planned"),
       ...pendingLines(plan),
+      ...(plan.restartReason === "" ? [] : [printable(`The apply needs --restart: ${plan.restartReason}.`)]),
     ]);
+    await printer.warn(...plan.changes.flatMap((change) => warningLines(change)), ...plan.warnings.map(printable));
     return plan.changes.length === 0 ? undefined : DIFFERENT;
   },
 });

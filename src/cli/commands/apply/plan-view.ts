@@ -10,6 +10,11 @@ const marks: Readonly<Record<string, readonly [string, "green" | "yellow" | "red
   create: ["+", "green"],
   delete: ["-", "red"],
 };
+const earlyTexts: Readonly<Record<string, string>> = {
+  delete: "goes first",
+  stop: "is stopped first",
+  release: "first gives up what changes",
+};
 const costTexts: Readonly<Record<string, string>> = {
   "at-once": "at once",
   resume: "when the VM is resumed",
@@ -24,8 +29,9 @@ export function subjectOf({ kind, project, name }: Pick<PlannedChange, "kind" | 
 export function changeLines(change: PlannedChange, style: Style): readonly string[] {
   const [mark, colour] = marks[change.action] ?? ["~", "yellow"];
   const lost = change.lostDisks.length === 0 ? "" : ` (loses the data on: ${change.lostDisks.join(", ")})`;
+  const early = change.reason === "" ? "" : ` ${earlyTexts[change.action] ?? change.action}, because ${change.reason}`;
   return [
-    style(colour, printable(`${mark} ${subjectOf(change)}${lost}`)),
+    style(colour, printable(`${mark} ${subjectOf(change)}${lost}${early}`)),
     ...change.fields.flatMap((field) =>
       fieldTexts(change, field).map(
         (text) => `    ${printable(text)} ${style("dim", `(${costTexts[field.cost] ?? field.cost})`)}`,
@@ -35,11 +41,13 @@ export function changeLines(change: PlannedChange, style: Style): readonly strin
 }
 
 /** A field of the request may have several keys in the file. */
-function fieldTexts(change: PlannedChange, { name, secret, variables }: FieldChange): readonly string[] {
+function fieldTexts(change: PlannedChange, fieldChange: FieldChange): readonly string[] {
+  const { name, secret } = fieldChange;
+  if (name === "appliedFrom") return ["another file has created it, and its --prune no longer deletes it"];
   const before = writeValues(change.before);
   const after = writeValues(change.after);
   const keys = after?.format.keys.filter(({ field }) => field === name).map((key) => key.name) ?? [];
-  if (secret) return [`${keys[0] ?? name}: ${[...variables, "changed"].join(" ")}, not shown`];
+  if (secret) return secretTexts(fieldChange).map((text) => `${keys[0] ?? name}: ${text}`);
   const texts = keys.flatMap((key) => {
     const old = before?.texts.get(key) ?? "not set";
     const next = after?.texts.get(key) ?? "not set";
@@ -48,10 +56,29 @@ function fieldTexts(change: PlannedChange, { name, secret, variables }: FieldCha
   return texts.length === 0 ? [`${name}: changed`] : texts;
 }
 
+function secretTexts({ variables, shownVariables }: FieldChange): readonly string[] {
+  const shown = shownVariables.map(({ name, before, after, isNew }) => {
+    const old = before === undefined ? (isNew ? "not set" : "not shown") : JSON.stringify(before);
+    return `${name}: ${old} → ${JSON.stringify(after)}`;
+  });
+  const hidden = variables.filter((variable) => !shownVariables.some(({ name }) => name === variable));
+  return hidden.length === 0 && shown.length > 0 ? shown : [...shown, `${[...hidden, "changed"].join(" ")}, not shown`];
+}
+
+/** An object may take several changes to get its declared state. Returns the first that is not only a preparation. */
+export function onePerObject(changes: readonly PlannedChange[]): readonly PlannedChange[] {
+  const own = changes.filter(({ action }) => action !== "stop" && action !== "release");
+  return [...Map.groupBy(own, subjectOf).values()].flatMap((all) => all.slice(0, 1));
+}
+
+export function warningLines(change: PlannedChange, warnings: readonly string[] = change.warnings): readonly string[] {
+  return warnings.map((warning) => printable(`${subjectOf(change)}: ${warning}`));
+}
+
 /** `2 to create, 1 to update, 0 to delete, 7 unchanged` */
 export function summaryLine(changes: readonly PlannedChange[], unchanged: number, tense: "planned" | "done"): string {
   const counts = ["create", "update", "delete"].map((action) => {
-    const { length } = changes.filter((change) => change.action === action);
+    const { length } = onePerObject(changes).filter((change) => change.action === action);
     return tense === "done" ? `${length} ${action}d` : `${length} to ${action}`;
   });
   return [...counts, `${unchanged} unchanged`].join(", ");

@@ -1,7 +1,7 @@
 /** `diff` and `apply` share this code: their options, the request, and its problems as places in the files. */
 import { hash } from "node:crypto";
 import { hostname } from "node:os";
-import { basename, resolve } from "node:path";
+import { basename, dirname, resolve } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
 import {
   type ApplyHeader,
@@ -73,8 +73,10 @@ export async function readRequest(
     usageError("--prune cannot know what the standard input has created before", 'Begin it with `set = "NAME"`.');
   }
   const name = isInput ? path : `${basename(resolve(path))}${isFolder ? "/" : ""}`;
-  const location = isInput ? "" : hash("sha256", `${hostname()}:${resolve(path)}`).slice(0, 12);
-  return { ...loaded, header: create(ApplyHeaderSchema, { name, set, location, prune }) };
+  const locate = (place: string): string => (isInput ? "" : hash("sha256", `${hostname()}:${place}`).slice(0, 12));
+  const location = locate(resolve(path));
+  const folderLocation = isFolder ? "" : locate(dirname(resolve(path)));
+  return { ...loaded, header: create(ApplyHeaderSchema, { name, set, location, folderLocation, prune }) };
 }
 
 /** The messages of a request. */
@@ -97,14 +99,14 @@ export async function* messagesOf({ tables }: LoadedFiles, header: ApplyHeader) 
 }
 
 /** @throws BlixardError with the code of the first problem */
-export function throwProblems(files: LoadedFiles, { problems }: ApplyPlan, hint: string): void {
+export function throwProblems(files: LoadedFiles, { problems, warnings }: ApplyPlan, hint: string): void {
   const [first] = problems;
   if (first === undefined) return;
   const count = countText(problems.length, "problem");
   const lines = problems.slice(0, MAXIMUM_SHOWN_PROBLEMS).map((problem) => `  ${problemText(files, problem)}`);
   const more = problems.length > lines.length ? ["  … and more"] : [];
   const code = Object.hasOwn(errorCodes, first.code) ? (first.code as ErrorCode) : "INVALID_ARGUMENT";
-  throw new BlixardError(code, [`${files.path} has ${count}:`, ...lines, ...more].join("\n"), { hint });
+  throw new BlixardError(code, [`${files.path} has ${count}:`, ...lines, ...more].join("\n"), { hint: [hint, ...warnings].join(" ") });
 }
 
 /** `shop.toml:12:1: vm web: memory: …` */

@@ -76,7 +76,8 @@ export const vmCreate = defineCommand({
     const draft = vmDraftFromOptions({ ...options, command }, io.environment);
     const templateOfFile = file?.template || undefined;
     const template = options.template ?? (draft.image === undefined ? templateOfFile : undefined);
-    const count = options.count ?? file?.count ?? 0;
+    const count = options.count ?? file?.count;
+    if (count === 0) usageError("the file has count = 0, so there is no VM to create", "Raise it, or give --count.");
     const request = create(CreateVmRequestSchema, {
       name: chosenName,
       operationId,
@@ -88,7 +89,7 @@ export const vmCreate = defineCommand({
       const vms = context.node.client(VmService);
       return withKnownImage(context, numbered.spec?.image ?? "", () => vms.createVm(numbered));
     };
-    if (count > 0) return createMany(context, { count, request, options, createVm });
+    if (count !== undefined) return createMany(context, { count, request, options, createVm });
     const operation = { goal: stopped ? "stopped" : "running", verb: "created", options } as const;
     await finishVmOperation(context, operation, CreateVmResponseSchema, await createVm(request));
   },

@@ -1,0 +1,94 @@
+/** Decides how a VM that stays gives up what another object of the apply needs. Changes nothing. */
+import { BlixardError } from "#base/errors.ts";
+import { claimOfVolume } from "#kinds/vm-links.ts";
+import { statusOfVolume, volumeKind } from "#kinds/volume.ts";
+import type { Vm, VmIntent, VmSpec } from "#model/vm/vm.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
+import { isStopped, isSuspended, wantedSettings } from "#model/vm/vm-intent.ts";
+import { differingFields } from "#model/vm/vm-update.ts";
+import { planSettings } from "../vm/plan-vm-update.ts";
+import { type Planning, stepFor, type Target, type Transition, type Way } from "./steps.ts";
+
+/** A guest may have the VM's present settings. */
+export function hasGuest(vm: Vm): boolean {
+  return vm.placement?.nodeId !== undefined && !isStopped(vm);
+}
+
+/** @param next the VM as the file declares it */
+export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmIntent): Transition["giveWay"] {
+  const { intent, status } = vm;
+  const { id, name, project } = intent;
+  const { header, timeMs, view } = planning;
+  const { spec: before, isNodeLossDefault } = wantedSettings(intent);
+  const kept = keptSpec(before, next.spec);
+  const removedVolumes = before.volumes.filter((text) => !kept.volumes.includes(text)).map((text) => splitVolume(text).name);
+  const stop = stepFor("stop", target, ({ vms }, request, signal) => vms.changeVm("stop", { ...request, vm: id }, signal));
+  const changes = hasGuest(vm)
+    ? { spec: {}, removedVolumes }
+    : { spec: { ...kept, onNodeLoss: isNodeLossDefault ? undefined : kept.onNodeLoss }, isWhole: true };
+  const release = stepFor("release", target, ({ vms }, request, signal) =>
+    vms.updateVm({ ...request, ...changes, vm: id, removedLabels: [] }, signal),
+  );
+  /** Without its volumes, the root disk counts as the VM's data. The next plan must not be the first to say so. */
+  function checkRelease(): void {
+    planSettings({ ...intent, spec: { ...intent.spec, volumes: kept.volumes } }, next, { ...header, timeMs });
+  }
+  const refusal = (state: string): Way => ({
+    step: stop,
+    stopsGuest: true,
+    check(reason) {
+      throw new BlixardError("VM_STATE_CONFLICT", `${reason}, which VM ${name} keeps while it is ${state}`, {
+        hint: `Continue it first: \`blixard vm resume ${name} --wait\`.`,
+      });
+    },
+  });
+
+  function byStopping(): Way {
+    const way = { wait: `the stop of VM ${name}`, stopsGuest: true };
+    if (intent.desiredState === "stopped") return way;
+    const check = (reason: string): void => {
+      checkRelease();
+      if (next.desiredState !== "stopped") planning.requireRestart(`${reason}, which VM ${name} has while it runs`);
+    };
+    return { ...way, step: stop, check };
+  }
+
+  function byDetaching(volumeName: string, isWritten: boolean): Way {
+    const volume = view.object(volumeKind, project, volumeName);
+    const { message = "" } = volume === undefined ? {} : statusOfVolume(view, volume);
+    const wait = `the detach of volume ${volumeName} from VM ${name}${message && ` (${message})`}`;
+    if (isWritten || !removedVolumes.includes(volumeName)) return { wait };
+    return { wait, step: release, check: checkRelease };
+  }
+
+  return (need, isWritten) => {
+    if ("resource" in need && need.resource === "diskBytes") return undefined;
+    if (isSuspended(vm) || status.hasSavedMemory) return refusal("suspended");
+    if (intent.desiredState === "paused") return refusal("paused");
+    if ("scope" in need && need.scope === claimOfVolume(project, need.value).scope) {
+      // A running guest that is left with one copy could not get a volume with two again.
+      const copied = (next.volumes ?? []).filter(({ copies }) => copies > intent.spec.diskCopies);
+      const losesCopy = copied.length > 0 && !copied.some((each) => intent.volumes?.some((had) => had.id === each.id));
+      return losesCopy && !isWritten && hasGuest(vm) ? byStopping() : byDetaching(need.value, isWritten);
+    }
+    if (hasGuest(vm)) return byStopping();
+    return isWritten ? {} : { step: release, check: checkRelease };
+  };
+}
+
+/** Returns the settings without all that the next ones lack. They need no claim, no quota and no right of their own. */
+function keptSpec(before: VmSpec, next: VmSpec): VmSpec {
+  const spec = {
+    ...before,
+    vcpus: Math.min(before.vcpus, next.vcpus),
+    memoryBytes: Math.min(before.memoryBytes, next.memoryBytes),
+    volumes: before.volumes.filter((text) => next.volumes.includes(text)),
+  };
+  if (!differingFields(before, next).includes("network")) return spec;
+  if (before.network.kind !== "user") return { ...spec, readyPort: 0, network: { kind: "none" } };
+  const wanted = next.network.kind === "user" ? next.network.ports : [];
+  const ports = before.network.ports.filter(({ hostAddress, hostPort, protocol }) =>
+    wanted.some((port) => port.hostAddress === hostAddress && port.hostPort === hostPort && port.protocol === protocol),
+  );
+  return { ...spec, readyPort: 0, network: { ...before.network, ports } };
+}

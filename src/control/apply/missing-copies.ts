@@ -1,0 +1,28 @@
+/** Finds the declared disks and volumes that lack their second copy. Pure. */
+import type { KindView } from "#kinds/kind.ts";
+import { titleOfObject } from "#kinds/object-errors.ts";
+import { isInVm, statusOfVolume, userOf, volumeKind } from "#kinds/volume.ts";
+import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
+import type { Target } from "./steps.ts";
+
+/** See `ApplyPlan.missing_copies`. A VM that does not run gets no copy, and neither does anything on a single node. */
+export function findMissingCopies(view: KindView, targets: readonly Target[], vms: readonly Vm[]): string[] {
+  if (view.nodes().filter(({ removed }) => !removed).length < 2) return [];
+  const ofVms = vms
+    .filter(({ intent, status }) => intent.desiredState === "running" && status.state === "running")
+    .filter((vm) => effectiveSpecOf(vm).diskCopies > 1 && completeDiskCopy(vm.placement) === undefined)
+    .map(({ intent, placement }) => describe(`the disks of VM ${intent.name}`, placement?.diskCopy?.reason));
+  const ofVolumes = targets.flatMap((target) => {
+    const volume = target.kind === volumeKind.name ? view.object(volumeKind, target.project, target.name) : undefined;
+    if (volume === undefined || volume.spec.copies === 1 || isInVm(userOf(view, volume))) return [];
+    const { hasAllCopies, message } = statusOfVolume(view, volume);
+    return hasAllCopies ? [] : describe(titleOfObject(target), message);
+  });
+  return [...ofVms, ...ofVolumes];
+}
+
+function describe(subject: string, reason = ""): string {
+  return `the second copy of ${subject}${reason && ` (${reason})`}`;
+}

@@ -1,0 +1,198 @@
+/**
+ * Checks that the objects of an apply fit together in the end, and finds an order that leads there. Pure.
+ *
+ *   steps that need nothing from others ─► for each other step: its holders give way, then the step ─► other deletions
+ *
+ * A holder gives way by its deletion, by its own change, or by a release of what it does not keep. A release takes
+ * nothing, so it never waits, and a swap needs no special case. If a node has to act first, the step is marked as
+ * waiting, and a later plan finds it free.
+ */
+import { BlixardError } from "#base/errors.ts";
+import { flatMapInTurns, type Turns } from "#base/turns.ts";
+import { type ObjectName, pathOf } from "#kinds/kind.ts";
+import { titleOfObject, valueTaken } from "#kinds/object-errors.ts";
+import { collide, createClaimIndex, indexStoredClaims, type PlannedClaim } from "./claims.ts";
+import type { Pool } from "./pools.ts";
+import type { Attempt, Need, Planning, Step, Transition } from "./steps.ts";
+
+export interface Order {
+  readonly steps: readonly Step[];
+  /** See `ApplyPlan.waits`. */
+  readonly waits: readonly string[];
+}
+
+/** Reports each claim that two objects would have in the end. */
+export function checkClaims(
+  { view, isInApply }: Planning,
+  transitions: readonly Transition[],
+  attempt: Attempt,
+): void {
+  const findStored = indexStoredClaims(view);
+  const final = createClaimIndex<Transition>();
+  const has = ({ held }: Transition, claim: PlannedClaim): boolean => held.some((each) => collide(each, claim));
+  const claims = transitions.flatMap((one) => one.wanted.map((claim) => ({ one, claim, isKept: has(one, claim) })));
+  // The newcomer gets the problem.
+  for (const { one, claim } of claims.toSorted((a, b) => Number(b.isKept) - Number(a.isKept))) {
+    const outsiders = one.step === undefined ? [] : findStored(claim).filter((holder) => !isInApply(holder));
+    const holder = final.find(claim).find((other) => other !== one) ?? outsiders[0];
+    final.add(one, [claim]);
+    if (holder === undefined) continue;
+    attempt(one.index, () => {
+      const { code, message, hint } = valueTaken(claim, holder, one.project);
+      throw new BlixardError(code, message, { field: claim.field, hint });
+    });
+  }
+}
+
+/** @param transitions each comes after what it uses, and each deletion before what it uses */
+export async function planOrder(
+  planning: Planning,
+  transitions: readonly Transition[],
+  attempt: Attempt,
+  turns: Turns,
+): Promise<Order> {
+  const byPath = new Map(transitions.map((each) => [pathOf(each), each]));
+  const among = (objects: readonly ObjectName[] = []) => objects.flatMap((each) => byPath.get(pathOf(each)) ?? []);
+  const holders = createClaimIndex<Transition>();
+  for (const each of transitions) holders.add(each, each.held);
+  const conflictsOf = (one: Transition) =>
+    [...one.wanted, ...(one.borrowed ?? [])].flatMap((claim) =>
+      holders
+        .find(claim)
+        // A holder that keeps it is a problem already.
+        .filter((holder) => holder !== one && !holder.wanted.some((kept) => collide(kept, claim)))
+        .map((holder) => ({ holder, claim })),
+    );
+  const steps = new Set<Step>();
+  const waits = new Set<string>();
+  /** These transitions have their place in the order. The value says what they wait for. */
+  const ordered = new Map<Transition, string>();
+  const yielded = new Set<Transition>();
+  const accounts = new Map<Pool, Account>();
+  const accountOf = (pool: Pool) => accounts.getOrInsertComputed(pool, () => ({ free: pool.free, late: 0, wait: "" }));
+  const demandsOf = ({ growth }: Transition) => [...growth].filter(([, amount]) => amount > 0);
+  const isWritten = (one: Transition): boolean => one.step !== undefined && ordered.get(one) === "";
+
+  function append(step: Step | undefined, wait: string): void {
+    if (wait !== "") waits.add(wait);
+    if (step === undefined) return;
+    step.change.waitsFor ||= wait;
+    steps.add(step);
+  }
+
+  /** Returns what the taker has to wait for, or an empty text. */
+  function makeWay(holder: Transition, need: Need, reason: string): string {
+    const way = holder.giveWay(need, isWritten(holder));
+    way?.check?.(reason);
+    const earlier = holder.isDeleted ? makeWayFor(holder, reason) : "";
+    if (way?.step !== undefined) way.step.change.reason ||= reason;
+    append(way?.step, earlier);
+    const wait = way?.wait ?? earlier;
+    if (wait !== "") waits.add(wait);
+    if (way?.stopsGuest && holder.step !== undefined) holder.step.change.waitsFor = wait;
+    yielded.add(holder);
+    return wait;
+  }
+
+  function makeWayFor(one: Transition, reason?: string): string {
+    const free = (holder: Transition, need: Need): string =>
+      makeWay(holder, need, reason ?? `${titleOfObject(one)} needs ${need.description}`);
+    return firstOf([
+      ...conflictsOf(one).map(({ holder, claim }) => free(holder, claim)),
+      ...among(one.displaced).map((holder) => free(holder, { description: "its place on a node" })),
+    ]);
+  }
+
+  /** The last one is taken first. What gives way in any case costs nothing, and a guest that stays costs most. */
+  function findGivers(pool: Pool): Transition[] {
+    const contested = new Set(transitions.flatMap((each) => (each.isDeleted ? [] : conflictsOf(each))).map(({ holder }) => holder));
+    const givers = transitions.flatMap((giver) => {
+      const way = (giver.growth.get(pool) ?? 0) < 0 ? giver.giveWay(pool, isWritten(giver)) : undefined;
+      if (way === undefined) return [];
+      if (way.step === undefined) return [{ giver, cost: 0 }];
+      if (way.stopsGuest) return [{ giver, cost: 4 }];
+      const isFree = !giver.isDeleted || yielded.has(giver) || contested.has(giver);
+      return [{ giver, cost: isFree ? 1 : 2 + Math.sign(way.step.change.lostDisks.length) }];
+    });
+    const amountOf = (giver: Transition): number => -(giver.growth.get(pool) ?? 0);
+    const sorted = givers.toSorted((a, b) => a.cost - b.cost || amountOf(b.giver) - amountOf(a.giver));
+    return sorted.map(({ giver }) => giver).toReversed();
+  }
+
+  function take(one: Transition, pool: Pool, amount: number): string {
+    const account = accountOf(pool);
+    while (account.free < amount) {
+      // Nothing is removed before an import, which may fail.
+      const giver = isImport(one) ? undefined : (account.givers ??= findGivers(pool)).pop();
+      if (giver === undefined) throw pool.refuse(one, pool.free - account.free + amount);
+      const freed = -(giver.growth.get(pool) ?? 0);
+      const wait = makeWay(giver, pool, `${titleOfObject(one)} needs ${pool.description}`);
+      account.free += freed;
+      if (wait !== "") Object.assign(account, { late: account.late + freed, wait });
+    }
+    account.free -= amount;
+    return account.free < account.late ? account.wait : "";
+  }
+
+  function order(one: Transition): string {
+    const known = ordered.get(one);
+    if (known !== undefined) return known;
+    const conflicts = conflictsOf(one);
+    // An old service goes on serving until the VMs of its successor are ready.
+    const isDeferred =
+      planning.header.deferPruning && one.untilPruning !== undefined && conflicts.length > 0 && conflicts.every(({ holder }) => holder.isDeleted && holder.step !== undefined);
+    const wait = firstOf(
+      attempt(one.index, () => [
+        ...among(one.uses).filter(({ isDeleted }) => !isDeleted).map(order),
+        isDeferred ? "" : makeWayFor(one),
+        ...demandsOf(one).map(([pool, amount]) => take(one, pool, amount)),
+      ]),
+    );
+    // A deferred change has not given up what the object holds.
+    if (!isDeferred) ordered.set(one, wait);
+    append(isDeferred ? one.untilPruning?.step : one.step, wait);
+    return wait;
+  }
+
+  const isFree = (one: Transition): boolean =>
+    conflictsOf(one).length + among(one.displaced).length === 0 &&
+    among(one.uses).every((used) => ordered.has(used)) &&
+    demandsOf(one).every(([pool, amount]) => accountOf(pool).free >= amount);
+
+  const staying = transitions.filter(({ isDeleted }) => !isDeleted);
+  const blocked = await flatMapInTurns(staying, turns, (one) => {
+    if (!isFree(one)) return [one];
+    order(one);
+    return [];
+  });
+  const freeCount = steps.size;
+  await flatMapInTurns(blocked, turns, (one) => [order(one)]);
+  const handover = firstOf([...waits]);
+  const sorted = [...steps].map((step, index) => ({ ...step, isHandover: index >= freeCount })).toSorted((a, b) => Number(a.change.waitsFor !== "") - Number(b.change.waitsFor !== ""));
+  const last = transitions.flatMap((one) => {
+    if (!one.isDeleted || one.step === undefined || steps.has(one.step)) return [];
+    if (planning.header.deferPruning) return [{ ...one.step, isDeferred: true }];
+    // A volume can only be deleted when it has left its VM.
+    const detaches = conflictsOf(one).map(({ holder, claim }) => holder.giveWay(claim, true)?.wait ?? "");
+    append(one.step, firstOf([handover, ...detaches]));
+    return [one.step];
+  });
+  return { steps: [...sorted, ...last], waits: [...waits] };
+}
+
+interface Account {
+  /** This much of the pool is free after the steps so far. */
+  free: number;
+  /** This part of all that was freed is only there after the wait. */
+  late: number;
+  wait: string;
+  givers?: Transition[];
+}
+
+function isImport({ step }: Transition): boolean {
+  return step !== undefined && step.write === undefined;
+}
+
+function firstOf(waits: readonly string[]): string {
+  return waits.find((wait) => wait !== "") ?? "";
+}
