@@ -42,6 +42,25 @@ test("a new image is rolled out one VM at a time, and the old one is pruned last
   }
 });
 
+test("one command renames a VM with a volume and swaps ports, and waits for the node in between", async () => {
+  await using node = await TestNode.start({ toml: SIMULATED_NODE });
+  const { apply, list } = applyAt(node);
+  await writeFile(join(node.directory, "kernel"), aKernel(5000));
+  const file = (db: string, ...ports: readonly number[]) =>
+    [
+      '[[image]]\nname = "app"\nkernel = "kernel"\n[[volume]]\nname = "data"\nsize = "64MiB"\n',
+      vmTable(db, 'volumes = ["data"]'),
+      ...ports.map((port, index) => vmTable(`web${index}`, `publish = ["${port}:80"]`)),
+    ].join("");
+  assert.equal((await apply(file("db", 8080, 8081), "--wait")).exitCode, 0);
+  const renamed = await apply(file("pg", 8080, 8081), "--prune");
+  assert.match(renamed.stdout, /^- vm db goes first, because VM pg needs volume data\n\+ vm pg\n/, renamed.stderr);
+  assert.match((await apply(file("pg", 8081, 8080))).stderr, /add --restart.*Nothing was changed/s);
+  const swapped = await apply(file("pg", 8081, 8080), "--restart", "--wait");
+  assert.match(swapped.stdout, /is stopped first.*0 created, 2 updated, 0 deleted, 3 unchanged\n$/s, swapped.stderr);
+  assert.ok((await list()).every(({ status, pending }) => status.state === "VM_STATE_RUNNING" && !pending));
+});
+
 test("with real guests, restarts stop at the first VM that does not become ready, also in a second run", async () => {
   await using node = await TestNode.start();
   const { apply, list } = applyAt(node);

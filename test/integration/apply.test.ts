@@ -274,7 +274,7 @@ describe("bad input", () => {
       /:9:1: vm web-2: name: VM web-2 is declared twice/,
       /:13:1: vm lost: image: there is no image named nowhere/,
       /:16:1: vm foreign: image: "other\/app" is not/,
-      /:21:1: vm ports: publish: port 8080\/tcp is published by VM ports-1/,
+      /:21:1: vm ports: publish: the port 8080\/tcp is already used by VM ports-1/,
       /:25:1: vm away: project: there is no project missing/,
       /Nothing was changed/,
     ]) {
