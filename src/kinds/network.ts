@@ -206,9 +206,13 @@ export function requireRoomFor(plural: string, count: number, networkName: strin
 }
 
 export function noRoomFor(plural: string, networkName: string): BlixardError {
-  return new BlixardError("NETWORK_FULL", `network ${networkName} already has ${MAXIMUM_PER_NETWORK} ${plural}, its maximum`, {
-    hint: `Delete ${plural} that are not needed, or use a second network.`,
-  });
+  return new BlixardError(
+    "NETWORK_FULL",
+    `network ${networkName} already has ${MAXIMUM_PER_NETWORK} ${plural}, its maximum`,
+    {
+      hint: `Delete ${plural} that are not needed, or use a second network.`,
+    },
+  );
 }
 
 /** VMs and services have their addresses from the same range. */

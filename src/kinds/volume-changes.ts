@@ -52,7 +52,12 @@ export type GivesWay = (vm: VmIntent) => boolean;
  * @param givesWay says whether a VM has given up its volume by the time of the write. Default: none has
  * @throws BlixardError OBJECT_NOT_FOUND, OBJECT_IN_USE, VM_STATE_CONFLICT
  */
-export function withVolumes(view: KindView, before: VmIntent | undefined, asked: VmIntent, givesWay?: GivesWay): VmIntent {
+export function withVolumes(
+  view: KindView,
+  before: VmIntent | undefined,
+  asked: VmIntent,
+  givesWay?: GivesWay,
+): VmIntent {
   const vm = before && { ...(view.vm(before.id) ?? joinVm(before, undefined, undefined)), intent: before };
   const had = vm === undefined ? [] : volumesOf(vm);
   if (had.length === 0 && asked.spec.volumes.length === 0) return asked;
@@ -70,7 +75,12 @@ export function withVolumes(view: KindView, before: VmIntent | undefined, asked:
 }
 
 /** @throws as `withVolumes` */
-export function findWantedVolume(view: KindView, { id, project }: Pick<VmIntent, "id" | "project">, name: string, givesWay: GivesWay | undefined): WantedVolume {
+export function findWantedVolume(
+  view: KindView,
+  { id, project }: Pick<VmIntent, "id" | "project">,
+  name: string,
+  givesWay: GivesWay | undefined,
+): WantedVolume {
   const volume = view.object(volumeKind, project, name);
   if (volume === undefined) throw objectNotFound({ kind: volumeKind.name, project, name }, FIELD);
   if (userOf(view, volume)?.vm.intent.id !== id) requireFreeVolume(view, volume, givesWay);

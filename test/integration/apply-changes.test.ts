@@ -7,16 +7,21 @@ import { type ApplyScene, createApplyScene, vmTable } from "#test/support/apply-
 import { aKernel } from "#test/support/image-files.ts";
 
 const NETWORK = '[[network]]\nname = "shop"\nencryption = "off"\n';
-const service = (name: string, line = "") => `[[service]]\nname = "${name}"\nnetwork = "shop"\nselect = "app=${name}"\nport = 80\n${line}\n`;
+const service = (name: string, line = "") =>
+  `[[service]]\nname = "${name}"\nnetwork = "shop"\nselect = "app=${name}"\nport = 80\n${line}\n`;
 const volume = (name: string) => `[[volume]]\nname = "${name}"\nsize = "1GiB"\n`;
-const prune = async (scene: ApplyScene, text: string, name = "shop.toml") => scene.succeed("apply", "-f", await scene.write(name, text), "--prune");
+const prune = async (scene: ApplyScene, text: string, name = "shop.toml") =>
+  scene.succeed("apply", "-f", await scene.write(name, text), "--prune");
 
 test("a published service can be renamed, and two can swap their addresses", async (t) => {
   const scene = await createApplyScene(t);
   const [port, floating] = ['publish = "8080"', 'address = "192.168.7.1"'];
   await prune(scene, NETWORK + service("web", port) + service("api", floating));
   const renamed = NETWORK + service("front", port) + service("api", floating);
-  assert.match((await scene.apply(renamed)).errors, /already used by service web.*service web is no longer declared.*--prune/s);
+  assert.match(
+    (await scene.apply(renamed)).errors,
+    /already used by service web.*service web is no longer declared.*--prune/s,
+  );
   const changes = /^- service web goes first, because service front needs the port 8080\/tcp\n\+ service front\n/;
   assert.match((await scene.diff(renamed, "--prune")).output, changes);
   assert.match(await prune(scene, renamed), changes);
@@ -47,7 +52,10 @@ test("diff and apply refuse the same, before a project or an image is created", 
     [`max_objects = 1\n${volume("data")}`, /quota of project new for objects/],
     ['max_vms = 0\n[[template]]\nname = "warm"\nimage = "tiny"', /the VM of template warm exceeds/],
     [vm("a", 'publish = ["8080:80"]'), /the port 8080\/tcp is already used\./],
-    [volume("data") + vm("a", 'volumes = ["data"]') + vm("b", 'volumes = ["data"]'), /volume data is already used by VM a/],
+    [
+      volume("data") + vm("a", 'volumes = ["data"]') + vm("b", 'volumes = ["data"]'),
+      /volume data is already used by VM a/,
+    ],
     [vm("a", "ready_port = 80"), /port 80 of the guest is not published/],
     [vm("a", 'environment = ["A=1"]'), /container image/],
     ['[[image]]\nname = "two"\nkernel = "lost"', /lost cannot be read/],
@@ -61,7 +69,8 @@ test("diff and apply refuse the same, before a project or an image is created", 
 
 test("an apply gives the warnings of the objects that it has changed, as they are at its end", async (t) => {
   const scene = await createApplyScene(t);
-  const text = NETWORK + service("web") + service("typo") + vmTable("web", 'network = "shop"', 'labels = { app = "web" }');
+  const text =
+    NETWORK + service("web") + service("typo") + vmTable("web", 'network = "shop"', 'labels = { app = "web" }');
   assert.match((await scene.diff(text)).errors, /^warning: network shop: Traffic between nodes is not encrypted/);
   const { errors } = await scene.apply(text);
   assert.match(errors, /network shop: Traffic between nodes is not encrypted.*service typo: No VM/s);
@@ -72,12 +81,18 @@ test("an apply gives the warnings of the objects that it has changed, as they ar
 test("a count keeps the VM that had none, names those that stay without --prune, and may be 0", async (t) => {
   const scene = await createApplyScene(t);
   await prune(scene, vmTable("web"));
-  assert.match(await prune(scene, vmTable("web", "count = 3")), /^\+ vm web-2\n\+ vm web-3\n2 created, 0 updated, 0 deleted/);
+  assert.match(
+    await prune(scene, vmTable("web", "count = 3")),
+    /^\+ vm web-2\n\+ vm web-3\n2 created, 0 updated, 0 deleted/,
+  );
   for (const run of [scene.diff, scene.apply])
     assert.match((await run(vmTable("web", "count = 2"))).errors, /VM web-3 is no longer declared, but stays. --prune/);
   await prune(scene, vmTable("web", "count = 0"));
   assert.deepEqual(scene.vmNames(), []);
-  assert.match((await scene.run("vm", "create", "-f", await scene.write("none.toml", vmTable("job", "count = 0")))).errors, /no VM to create/);
+  assert.match(
+    (await scene.run("vm", "create", "-f", await scene.write("none.toml", vmTable("job", "count = 0")))).errors,
+    /no VM to create/,
+  );
 });
 
 test("diff shows plain values of variables, but nothing that may be a secret", async (t) => {
@@ -85,9 +100,24 @@ test("diff shows plain values of variables, but nothing that may be a secret", a
   const file = (...variables: string[]) => vmTable("web", `environment = ${JSON.stringify(variables)}`);
   Object.assign(scene.environment, { X: "hidden" });
   await prune(scene, file("VERSION=1.2", "DB_PASSWORD=hidden", "WAS=${env:X}"));
-  const text = file("VERSION=1.3.0-rc1", "DB_PASSWORD=hiddentoo", "WAS=plain", "LOG=debug", "REF=a${env:X}", "URL=pg://a:hidden@db");
+  const text = file(
+    "VERSION=1.3.0-rc1",
+    "DB_PASSWORD=hiddentoo",
+    "WAS=plain",
+    "LOG=debug",
+    "REF=a${env:X}",
+    "URL=pg://a:hidden@db",
+  );
   const lines = (await scene.diff(text)).output.matchAll(/environment: (.*) \(/g).map(([, line]) => line);
-  assert.deepEqual([...lines], ['VERSION: "1.2" → "1.3.0-rc1"', 'WAS: not shown → "plain"', 'LOG: not set → "debug"', "DB_PASSWORD REF URL changed, not shown"]);
+  assert.deepEqual(
+    [...lines],
+    [
+      'VERSION: "1.2" → "1.3.0-rc1"',
+      'WAS: not shown → "plain"',
+      'LOG: not set → "debug"',
+      "DB_PASSWORD REF URL changed, not shown",
+    ],
+  );
   assert.doesNotMatch((await scene.diff(text, "-o", "json")).output, /hidden/);
 });
 

@@ -62,7 +62,9 @@ const portValue = keys.textValue(PORT, (port) => parsePublishedPorts(port) !== u
 const networkKeys = [
   fileKey(
     "network",
-    keys.textValue('one network such as "shop", because a VM cannot be in several', (value) => value !== "", { examples: ["none", "user", "bridge=br0"] }),
+    keys.textValue('one network such as "shop", because a VM cannot be in several', (value) => value !== "", {
+      examples: ["none", "user", "bridge=br0"],
+    }),
     "As `--network` of `vm create` (default: `none`, or `user` when ports are published or egress is allowed).",
   ),
   fileKey(
@@ -110,7 +112,12 @@ export function vmDraftOf(values: TableValues): VmDraft {
 function vmContentOf(values: TableValues) {
   const { network = {}, ...draft } = vmDraftOf(values);
   const { template = "", stopped = false, count } = values as Partial<VmDeclaration>;
-  return { spec: vmSpecToMessage({ ...draft, network: mergeNetworks(network, {}) }), template, stopped, ...(count !== undefined && { count }) };
+  return {
+    spec: vmSpecToMessage({ ...draft, network: mergeNetworks(network, {}) }),
+    template,
+    stopped,
+    ...(count !== undefined && { count }),
+  };
 }
 
 function vmValuesOf({ spec = vmSpecToMessage({}), template, stopped, count }: VmDeclaration): TableValues {

@@ -108,7 +108,9 @@ export function parseFile(file: string, text: string, environment: Environment):
       const declaration = create(DeclarationSchema, { name, project, content, file: basename(file) });
       if (declaration.content.case === "vm" || declaration.content.case === "template") {
         declaration.content.value.secretReferences = secretReferencesOf(node);
-        declaration.content.value.literalVariables = variablesOf(node).filter(({ value }) => !value.includes("${")).map((variable) => variable.name);
+        declaration.content.value.literalVariables = variablesOf(node)
+          .filter(({ value }) => !value.includes("${"))
+          .map((variable) => variable.name);
       }
       return [{ file, format, node, values, declaration }];
     } catch (error) {

@@ -60,7 +60,10 @@ export function createApplier({ writers, locks, cache, clock }: ApplierOptions):
           signal.throwIfAborted();
           if (!(error instanceof BlixardError) || error.fault !== "user") throw error;
           // A VM is still being deleted, or has not restarted yet.
-          const waits = change.action === "delete" && change.reason === "" && (error.code === "IMAGE_IN_USE" || error.code === "OBJECT_IN_USE");
+          const waits =
+            change.action === "delete" &&
+            change.reason === "" &&
+            (error.code === "IMAGE_IN_USE" || error.code === "OBJECT_IN_USE");
           if (!waits) problems.push(problemOf(error, change.declaration));
         }
       });
@@ -110,7 +113,12 @@ function inGroups(steps: readonly Step[]): readonly (readonly Step[])[] {
     const last = groups.at(-1);
     const { kind, action } = step.change;
     const first = last?.[0]?.change;
-    if (!step.isHandover && kind === "vm" && first?.kind === "vm" && (first.action === "delete") === (action === "delete"))
+    if (
+      !step.isHandover &&
+      kind === "vm" &&
+      first?.kind === "vm" &&
+      (first.action === "delete") === (action === "delete")
+    )
       last?.push(step);
     else groups.push([step]);
   }

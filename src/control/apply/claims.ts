@@ -40,7 +40,9 @@ function portsOfService(service: ObjectOf<Service>): readonly PlannedClaim[] {
   const hostAddress = published?.hostAddress === ANY_ADDRESS ? ANY_ADDRESS : floatingAddress;
   return [
     ...(published === undefined ? [] : [claimOfPort("host-port", "spec.publish", { ...published, protocol })]),
-    ...(hostAddress === undefined ? [] : [claimOfPort("floating-port", "spec.address", { hostAddress, hostPort, protocol })]),
+    ...(hostAddress === undefined
+      ? []
+      : [claimOfPort("floating-port", "spec.address", { hostAddress, hostPort, protocol })]),
   ];
 }
 

@@ -21,8 +21,12 @@ export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmInt
   const { header, timeMs, view } = planning;
   const { spec: before, isNodeLossDefault } = wantedSettings(intent);
   const kept = keptSpec(before, next.spec);
-  const removedVolumes = before.volumes.filter((text) => !kept.volumes.includes(text)).map((text) => splitVolume(text).name);
-  const stop = stepFor("stop", target, ({ vms }, request, signal) => vms.changeVm("stop", { ...request, vm: id }, signal));
+  const removedVolumes = before.volumes
+    .filter((text) => !kept.volumes.includes(text))
+    .map((text) => splitVolume(text).name);
+  const stop = stepFor("stop", target, ({ vms }, request, signal) =>
+    vms.changeVm("stop", { ...request, vm: id }, signal),
+  );
   const changes = hasGuest(vm)
     ? { spec: {}, removedVolumes }
     : { spec: { ...kept, onNodeLoss: isNodeLossDefault ? undefined : kept.onNodeLoss }, isWhole: true };

@@ -13,7 +13,15 @@ import {
   type Declaration,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { describe, invalid, InvalidFieldError, listFirst, parseImageName, parseObjectName, parseVmName } from "#model/names.ts";
+import {
+  describe,
+  invalid,
+  InvalidFieldError,
+  listFirst,
+  parseImageName,
+  parseObjectName,
+  parseVmName,
+} from "#model/names.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
 import { type ObjectName, pathOf } from "#kinds/kind.ts";
@@ -30,7 +38,15 @@ import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { planImageOrTemplate } from "./plan-images.ts";
 import { inOrderOfUse, planObject } from "./plan-objects.ts";
 import { checkClaims, type Order, planOrder } from "./plan-order.ts";
-import { type ApplySet, findUndeclared, planDeletion, recogniseOtherSets, recogniseSet, type StoredObject, transitionOfDeletion } from "./plan-prune.ts";
+import {
+  type ApplySet,
+  findUndeclared,
+  planDeletion,
+  recogniseOtherSets,
+  recogniseSet,
+  type StoredObject,
+  transitionOfDeletion,
+} from "./plan-prune.ts";
 import { createVmPlanner } from "./plan-vms.ts";
 import { createPlannedView } from "./planned-view.ts";
 import { createPools } from "./pools.ts";
@@ -114,7 +130,8 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     leavingVms: [...leaving.values()].flatMap(({ vm }) => vm ?? []),
     isOfOtherSet: recogniseOtherSets(view, header, set, all),
     requireRestart(reason) {
-      if (!header.restart) throw new BlixardError("VM_STATE_CONFLICT", reason, { hint: "To restart it, add --restart." });
+      if (!header.restart)
+        throw new BlixardError("VM_STATE_CONFLICT", reason, { hint: "To restart it, add --restart." });
       restartReason ||= reason;
     },
     use(target, used) {
@@ -171,15 +188,20 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
 }
 
 function refuseEmptyFile(): never {
-  throw new BlixardError("INVALID_ARGUMENT", "nothing is declared, so --prune would delete everything that was applied", {
-    hint: "If you want that, delete the objects with their own commands.",
-  });
+  throw new BlixardError(
+    "INVALID_ARGUMENT",
+    "nothing is declared, so --prune would delete everything that was applied",
+    {
+      hint: "If you want that, delete the objects with their own commands.",
+    },
+  );
 }
 
 /** These VMs are about to free what they hold, whoever has deleted them. */
 function findDeleting(view: StoreView, projects: ReadonlySet<string>): readonly StoredObject[] {
   return [...projects].flatMap((project) =>
-    view.vmsByName(project)
+    view
+      .vmsByName(project)
       .filter(({ intent }) => isBeingDeleted(intent))
       .map((vm) => ({ kind: "vm", project, name: vm.intent.name, appliedFrom: "", vm }))
       .toArray(),
@@ -189,18 +211,28 @@ function findDeleting(view: StoreView, projects: ReadonlySet<string>): readonly 
 /** A VM without a node may need the place of one whose deletion is deferred, so the caller has to ask again. */
 function findUnplaced({ view, targets }: Planning, steps: Order["steps"]): readonly string[] {
   if (!steps.some(({ change, isDeferred }) => isDeferred && change.kind === "vm")) return [];
-  return [...targets.values()].filter(({ kind }) => kind === "vm").flatMap(({ name, project }) => {
-    const vm = view.findVm(name, project);
-    const why = vm?.status.message ? ` (${vm.status.message})` : "";
-    return vm?.placement?.nodeId === undefined ? `a node for VM ${name}${why}` : [];
-  });
+  return [...targets.values()]
+    .filter(({ kind }) => kind === "vm")
+    .flatMap(({ name, project }) => {
+      const vm = view.findVm(name, project);
+      const why = vm?.status.message ? ` (${vm.status.message})` : "";
+      return vm?.placement?.nodeId === undefined ? `a node for VM ${name}${why}` : [];
+    });
 }
 
 /** A project gets no more disk space while its trash is above the quota, and early deletions add to the trash. */
-function checkTrash({ view, planned }: Planning, staying: readonly Transition[], deletions: readonly Transition[], attempt: Attempt): void {
-  const bytesOf = ({ growth }: Transition): number => growth.entries().find(([pool]) => pool.resource === "diskBytes")?.[1] ?? 0;
+function checkTrash(
+  { view, planned }: Planning,
+  staying: readonly Transition[],
+  deletions: readonly Transition[],
+  attempt: Attempt,
+): void {
+  const bytesOf = ({ growth }: Transition): number =>
+    growth.entries().find(([pool]) => pool.resource === "diskBytes")?.[1] ?? 0;
   const early = deletions.filter(({ step }) => step?.change.reason && step.change.lostDisks.length > 0);
-  for (const [project, growing] of new Map(staying.filter((each) => bytesOf(each) > 0).map((each) => [each.project, each]))) {
+  for (const [project, growing] of new Map(
+    staying.filter((each) => bytesOf(each) > 0).map((each) => [each.project, each]),
+  )) {
     const more = early.reduce((sum, each) => sum - (each.project === project ? bytesOf(each) : 0), 0);
     const request = { project, title: `with ${titleOfObject(growing)}, the apply` };
     attempt(growing.index, () => {
@@ -212,10 +244,16 @@ function checkTrash({ view, planned }: Planning, staying: readonly Transition[],
 
 function describeLeft(left: readonly ObjectName[], otherProjects: readonly string[]): readonly string[] {
   const names = listFirst(left.map(describeObject), NAMED_OBJECTS);
-  const fate = left.length === 1 ? "is no longer declared, but stays. --prune deletes it" : "are no longer declared, but stay. --prune deletes them";
+  const fate =
+    left.length === 1
+      ? "is no longer declared, but stays. --prune deletes it"
+      : "are no longer declared, but stay. --prune deletes them";
   return [
     ...(left.length === 0 ? [] : [`${names} ${fate}.`]),
-    ...otherProjects.map((name) => `Project ${name} stays, because --prune deletes only in projects that the file names. To empty it, declare it without its objects.`),
+    ...otherProjects.map(
+      (name) =>
+        `Project ${name} stays, because --prune deletes only in projects that the file names. To empty it, declare it without its objects.`,
+    ),
   ];
 }
 

@@ -69,7 +69,8 @@ function planTemplate(planning: Planning, target: Target): Step | undefined {
     for (const used of uses) planning.use(target, used);
     const { project, name } = target;
     const quotas = planning.planned.object(projectKind, project, project)?.spec;
-    if (quotas !== undefined) checkQuota(planning.view, { project, title: `the VM of template ${name}`, usage }, quotas);
+    if (quotas !== undefined)
+      checkQuota(planning.view, { project, title: `the VM of template ${name}`, usage }, quotas);
     return { ...stepFor("create", target, undefined), needs: uses };
   }
   if (existing.guest?.fromImage !== true) {

@@ -4,12 +4,7 @@ import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_p
 import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
-import {
-  type Kind,
-  type ObjectOf,
-  pathOf,
-  type SpecField,
-} from "#kinds/kind.ts";
+import { type Kind, type ObjectOf, pathOf, type SpecField } from "#kinds/kind.ts";
 import { usesOf } from "#kinds/links.ts";
 import { describeObject, titleOfObject } from "#kinds/object-errors.ts";
 import { planCreate, planUpdate } from "#kinds/plan-object.ts";
@@ -83,14 +78,21 @@ function declaredUses(target: Target) {
  * Returns undefined if the object uses one that is declared, and has a problem of its own.
  * @param add puts the result into the view in which later objects are planned
  */
-export function planObject(planning: Planning, target: Target, add: (kind: Kind, object: ObjectOf) => void): Transition | undefined {
+export function planObject(
+  planning: Planning,
+  target: Target,
+  add: (kind: Kind, object: ObjectOf) => void,
+): Transition | undefined {
   const { view, planned, pools } = planning;
   const { kind, input } = inputOf(target);
   const uses = usesOf(kind, target.project, parseSpec(kind, input.spec));
   for (const used of uses) planning.use(target, used);
   if (uses.some((used) => !planned.object(kindNamed(used.kind) ?? kind, used.project, used.name))) return undefined;
   const before = view.object(kind, target.project, target.name);
-  const { after, ...steps } = before === undefined ? planCreation(planning, target, kind, input) : planChange(planning, target, kind, input, before);
+  const { after, ...steps } =
+    before === undefined
+      ? planCreation(planning, target, kind, input)
+      : planChange(planning, target, kind, input, before);
   add(kind, after);
   return {
     ...target,
@@ -113,7 +115,12 @@ function planCreation(planning: Planning, target: Target, kind: Kind, input: Inp
   const after = checkPowers(kind, planning, planCreate(planning.planned, kind, created, identity)).after as ObjectOf;
   const details = { warnings: [...(kind.warnings?.(after) ?? [])] };
   const stepWith = (spec: Message): Step =>
-    stepFor("create", target, ({ objects }, request, signal) => objects.create(kind, { ...request, ...created, spec }, signal), details);
+    stepFor(
+      "create",
+      target,
+      ({ objects }, request, signal) => objects.create(kind, { ...request, ...created, spec }, signal),
+      details,
+    );
   const untilPruning = kind.withoutClaims && { step: stepWith(kind.withoutClaims(after.spec)) };
   return { after, step: stepWith(input.spec), untilPruning, giveWay: () => undefined };
 }
@@ -131,13 +138,18 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
   const isChanged = (field: string): boolean => difference.fields.some(({ name }) => name === field);
   if (isChanged("network")) requireMovingGuests(planning, target, kind, before);
   let { generation } = before.metadata;
-  const writing = (spec: Message): Step["write"] => async ({ objects }, request, signal) => {
-    ({ generation } = (await objects.update(kind, { ...request, ...changes, spec, generation }, signal)).metadata);
-  };
+  const writing =
+    (spec: Message): Step["write"] =>
+    async ({ objects }, request, signal) => {
+      ({ generation } = (await objects.update(kind, { ...request, ...changes, spec, generation }, signal)).metadata);
+    };
   const release = kind.withoutClaims && stepFor("release", target, writing(kind.withoutClaims(before.spec)));
   return {
     after,
-    step: stepFor("update", target, writing(input.spec), { ...difference, warnings: [...(kind.warnings?.(after) ?? [])] }),
+    step: stepFor("update", target, writing(input.spec), {
+      ...difference,
+      warnings: [...(kind.warnings?.(after) ?? [])],
+    }),
     borrowed: isDetached && isChanged("copies") ? [claimOfVolume(target.project, target.name)] : [],
     untilPruning: release && { step: undefined },
     giveWay: (need, isWritten) => (isWritten ? {} : "scope" in need ? { step: release } : undefined),
@@ -162,12 +174,18 @@ function requireMovingGuests(planning: Planning, target: Target, kind: Kind, bef
   const { view } = planning;
   const name = kind.uses?.(before.spec).find((used) => used.kind === networkKind.name)?.name ?? "";
   const left = view.object(networkKind, target.project, name);
-  const follower = left && vmsIn(view, left).filter(hasGuest).find(({ intent }) => {
-    const network = declaredSpecOf(planning, intent)?.network;
-    return network?.kind === "private" && network.network !== name;
-  });
+  const follower =
+    left &&
+    vmsIn(view, left)
+      .filter(hasGuest)
+      .find(({ intent }) => {
+        const network = declaredSpecOf(planning, intent)?.network;
+        return network?.kind === "private" && network.network !== name;
+      });
   if (follower !== undefined)
-    planning.requireRestart(`${titleOfObject(target)} leaves network ${name}, in which VM ${follower.intent.name} stays while it runs`);
+    planning.requireRestart(
+      `${titleOfObject(target)} leaves network ${name}, in which VM ${follower.intent.name} stays while it runs`,
+    );
 }
 
 function differenceOf(kind: Kind, before: ObjectOf, after: ObjectOf) {

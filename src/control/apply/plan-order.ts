@@ -22,11 +22,7 @@ export interface Order {
 }
 
 /** Reports each claim that two objects would have in the end. */
-export function checkClaims(
-  { view, isInApply }: Planning,
-  transitions: readonly Transition[],
-  attempt: Attempt,
-): void {
+export function checkClaims({ view, isInApply }: Planning, transitions: readonly Transition[], attempt: Attempt): void {
   const findStored = indexStoredClaims(view);
   const final = createClaimIndex<Transition>();
   const has = ({ held }: Transition, claim: PlannedClaim): boolean => held.some((each) => collide(each, claim));
@@ -105,7 +101,9 @@ export async function planOrder(
 
   /** The last one is taken first. What gives way in any case costs nothing, and a guest that stays costs most. */
   function findGivers(pool: Pool): Transition[] {
-    const contested = new Set(transitions.flatMap((each) => (each.isDeleted ? [] : conflictsOf(each))).map(({ holder }) => holder));
+    const contested = new Set(
+      transitions.flatMap((each) => (each.isDeleted ? [] : conflictsOf(each))).map(({ holder }) => holder),
+    );
     const givers = transitions.flatMap((giver) => {
       const way = (giver.growth.get(pool) ?? 0) < 0 ? giver.giveWay(pool, isWritten(giver)) : undefined;
       if (way === undefined) return [];
@@ -124,7 +122,7 @@ export async function planOrder(
     while (account.free < amount) {
       // Nothing is removed before an import, which may fail.
       const giver = isImport(one) ? undefined : (account.givers ??= findGivers(pool)).pop();
-      if (giver === undefined) throw pool.refuse(one, pool.free - account.free + amount);
+      if (giver === undefined) throw pool.refuse(one, amount + Math.max(0, pool.free - account.free));
       const freed = -(giver.growth.get(pool) ?? 0);
       const wait = makeWay(giver, pool, `${titleOfObject(one)} needs ${pool.description}`);
       account.free += freed;
@@ -140,10 +138,15 @@ export async function planOrder(
     const conflicts = conflictsOf(one);
     // An old service goes on serving until the VMs of its successor are ready.
     const isDeferred =
-      planning.header.deferPruning && one.untilPruning !== undefined && conflicts.length > 0 && conflicts.every(({ holder }) => holder.isDeleted && holder.step !== undefined);
+      planning.header.deferPruning &&
+      one.untilPruning !== undefined &&
+      conflicts.length > 0 &&
+      conflicts.every(({ holder }) => holder.isDeleted && holder.step !== undefined);
     const wait = firstOf(
       attempt(one.index, () => [
-        ...among(one.uses).filter(({ isDeleted }) => !isDeleted).map(order),
+        ...among(one.uses)
+          .filter(({ isDeleted }) => !isDeleted)
+          .map(order),
         isDeferred ? "" : makeWayFor(one),
         ...demandsOf(one).map(([pool, amount]) => take(one, pool, amount)),
       ]),
@@ -152,6 +155,20 @@ export async function planOrder(
     if (!isDeferred) ordered.set(one, wait);
     append(isDeferred ? one.untilPruning?.step : one.step, wait);
     return wait;
+  }
+
+  /** A volume must have left its VM, and a stopped VM must have left its old network and image. */
+  function deleteLast(one: Transition, step: Step, handover: string): void {
+    if (planning.header.deferPruning) return append(step, "");
+    const detaches = conflictsOf(one).map(({ holder, claim }) => holder.giveWay(claim, true)?.wait ?? "");
+    const need = { description: titleOfObject(one) };
+    const stops = among(one.displaced).filter(({ endsStopped }) => endsStopped).map((vm) => {
+      const way = vm.giveWay(need, true);
+      // Its own step stops it, or else ends what is pending.
+      if (way?.stopsGuest || vm.step !== undefined) return way?.wait ?? "";
+      return firstOf(attempt(vm.index, () => [makeWay(vm, need, `${need.description} is deleted`)]));
+    });
+    append(step, firstOf([handover, ...detaches, ...stops]));
   }
 
   const isFree = (one: Transition): boolean =>
@@ -168,15 +185,11 @@ export async function planOrder(
   const freeCount = steps.size;
   await flatMapInTurns(blocked, turns, (one) => [order(one)]);
   const handover = firstOf([...waits]);
-  const sorted = [...steps].map((step, index) => ({ ...step, isHandover: index >= freeCount })).toSorted((a, b) => Number(a.change.waitsFor !== "") - Number(b.change.waitsFor !== ""));
-  const last = transitions.flatMap((one) => {
-    if (!one.isDeleted || one.step === undefined || steps.has(one.step)) return [];
-    if (planning.header.deferPruning) return [{ ...one.step, isDeferred: true }];
-    // A volume can only be deleted when it has left its VM.
-    const detaches = conflictsOf(one).map(({ holder, claim }) => holder.giveWay(claim, true)?.wait ?? "");
-    append(one.step, firstOf([handover, ...detaches]));
-    return [one.step];
-  });
+  const sorted = [...steps]
+    .map((step, index) => ({ ...step, isHandover: index >= freeCount }))
+    .toSorted((a, b) => Number(a.change.waitsFor !== "") - Number(b.change.waitsFor !== ""));
+  for (const one of transitions) if (one.isDeleted && one.step !== undefined && !steps.has(one.step)) deleteLast(one, one.step, handover);
+  const last = [...steps].slice(sorted.length).map((step) => ({ ...step, isDeferred: planning.header.deferPruning }));
   return { steps: [...sorted, ...last], waits: [...waits] };
 }
 

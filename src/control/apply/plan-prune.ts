@@ -88,7 +88,12 @@ function findOtherCheckouts(
  * repeat what others declare, and do not count: one file of an applied folder, and one with no object of its own, such
  * as an export.
  */
-export function recogniseOtherSets(view: StoreView, header: ApplyHeader, set: ApplySet, targets: readonly Target[]): Planning["isOfOtherSet"] {
+export function recogniseOtherSets(
+  view: StoreView,
+  header: ApplyHeader,
+  set: ApplySet,
+  targets: readonly Target[],
+): Planning["isOfOtherSet"] {
   const isOwn = ({ kind: kindName, project, name }: Target): boolean => {
     const kind = kindNamed(kindName);
     if (kind === undefined && kindName !== "vm") return false;
@@ -141,18 +146,29 @@ export function findUndeclared(
     (restore?.replaced ?? []).map(({ newName }) => pathOf({ kind: volumeKind.name, project, name: newName })),
   );
   const search = (project: string) =>
-    objectsIn(view, project).filter((object) => set.all.has(object.appliedFrom) && !targets.has(pathOf(object)) && !replaced.includes(pathOf(object)));
+    objectsIn(view, project).filter(
+      (object) => set.all.has(object.appliedFrom) && !targets.has(pathOf(object)) && !replaced.includes(pathOf(object)),
+    );
   const created = [...view.objects(projectKind)]
-    .filter(({ metadata: { name, appliedFrom } }) => set.all.has(appliedFrom) && !projects.has(name) && hasRole(principal, "operator", name))
+    .filter(
+      ({ metadata: { name, appliedFrom } }) =>
+        set.all.has(appliedFrom) && !projects.has(name) && hasRole(principal, "operator", name),
+    )
     .map(({ metadata }) => metadata.name);
   const { empty = [], used = [] } = Object.groupBy(created, (project) =>
-    search(project).every(({ kind, vm }) => kind === projectKind.name || (vm && isBeingDeleted(vm.intent))) ? "empty" : "used",
+    search(project).every(({ kind, vm }) => kind === projectKind.name || (vm && isBeingDeleted(vm.intent)))
+      ? "empty"
+      : "used",
   );
   return { undeclared: [...projects, ...empty].flatMap(search), otherProjects: used };
 }
 
 /** @param step it is undefined if the deletion has begun, or has a problem */
-export function transitionOfDeletion({ view, pools, targets }: Planning, object: StoredObject, step: Step | undefined): Transition {
+export function transitionOfDeletion(
+  { view, pools, targets }: Planning,
+  object: StoredObject,
+  step: Step | undefined,
+): Transition {
   const { vm, project, name } = object;
   const deleted = { ...object, step, isDeleted: true, wanted: [] };
   if (vm !== undefined) {
@@ -229,10 +245,8 @@ function wouldLoseData(what: string): BlixardError {
 
 function usersOf(view: StoreView, object: ObjectName): readonly ObjectName[] {
   const { kind, project } = object;
-  if (kind === projectKind.name)
-    return objectsIn(view, project).filter((each) => each.kind !== kind);
-  if (kindNamed(kind) !== undefined)
-    return [...view.usersOf(object).values()];
+  if (kind === projectKind.name) return objectsIn(view, project).filter((each) => each.kind !== kind);
+  if (kindNamed(kind) !== undefined) return [...view.usersOf(object).values()];
   const vms = [...view.imageUsers(qualifiedName(object))].flatMap((id) => view.vm(id) ?? []);
   return vms.map(({ intent }) => ({ kind: "vm", project, name: intent.name }));
 }

@@ -28,7 +28,13 @@ import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { requireSamePolicies } from "../vm/keep-policies.ts";
 import { refuseWhileRestored, stateConflict } from "../vm/operation-legality.ts";
-import { checkVmUpdate, needsNodeCheck, requirePossibleOnNode, selectImmediate, whyNoRoom } from "../vm/plan-vm-update.ts";
+import {
+  checkVmUpdate,
+  needsNodeCheck,
+  requirePossibleOnNode,
+  selectImmediate,
+  whyNoRoom,
+} from "../vm/plan-vm-update.ts";
 import { checkUserData } from "../vm/user-data.ts";
 import { findUsedImage } from "./plan-images.ts";
 import { heldByVm, wantedByVm } from "./claims.ts";
@@ -91,13 +97,18 @@ function findDisplaced({ planned, leavingVms }: Planning, vm: Vm, next: VmIntent
     if (fits([])) return [];
     const all = leavingVms.filter(({ placement }) => activeNodesOf(placement).includes(nodeId));
     if (!fits(all)) return undefined;
-    return all.toSorted((a, b) => costOfDeleting(b) - costOfDeleting(a)).reduce((gone, spared) => {
-      const fewer = gone.filter((each) => each !== spared);
-      return fits(fewer) ? fewer : gone;
-    }, all);
+    return all
+      .toSorted((a, b) => costOfDeleting(b) - costOfDeleting(a))
+      .reduce((gone, spared) => {
+        const fewer = gone.filter((each) => each !== spared);
+        return fits(fewer) ? fewer : gone;
+      }, all);
   }
   if (vm.placement?.nodeId !== undefined) return activeNodesOf(vm.placement).flatMap((nodeId) => on(nodeId) ?? []);
-  const choices = planned.nodes().map(({ id }) => on(id)).filter((gone) => gone !== undefined);
+  const choices = planned
+    .nodes()
+    .map(({ id }) => on(id))
+    .filter((gone) => gone !== undefined);
   return choices.toSorted((a, b) => costOfDeleting(...a) - costOfDeleting(...b) || a.length - b.length)[0] ?? [];
 }
 
@@ -111,19 +122,29 @@ function givesWayIn({ isInApply }: Planning): GivesWay {
 }
 
 /** It leaves out an address that the server has only just chosen, because the write chooses again. */
-function claimsOf({ planned }: Planning, before: VmIntent | undefined, next: Pick<VmIntent, "id" | "project" | "spec" | "networkAddress">) {
+function claimsOf(
+  { planned }: Planning,
+  before: VmIntent | undefined,
+  next: Pick<VmIntent, "id" | "project" | "spec" | "networkAddress">,
+) {
   const { networkAddress } = withAddress(planned, before, next);
   const isCertain = networkAddress === before?.networkAddress;
   return wantedByVm({ ...next, networkAddress: isCertain ? networkAddress : undefined });
 }
 
-function planCreation(planning: Planning, target: Target, { declared, input, values, image, settings, uses }: Wanted): Transition {
+function planCreation(
+  planning: Planning,
+  target: Target,
+  { declared, input, values, image, settings, uses }: Wanted,
+): Transition {
   if (image !== undefined) checkFitsTemplate(values, image);
   checkUserData(values.userData);
   requireHostAccess(planning, values);
   const next = { ...settings, id: vmIdOf(pathOf(target)), project: target.project };
   refuseBusyVolumes(planning.view, undefined, next);
-  const volumes = values.volumes.map((text) => findWantedVolume(planning.planned, next, splitVolume(text).name, givesWayIn(planning)));
+  const volumes = values.volumes.map((text) =>
+    findWantedVolume(planning.planned, next, splitVolume(text).name, givesWayIn(planning)),
+  );
   const { template, stopped } = declared;
   const vm = {
     name: target.name,
@@ -153,7 +174,12 @@ function planChange(planning: Planning, target: Target, vm: Vm, wanted: Wanted):
   const changed = differences.getOrInsertComputed(before.spec, () => differingFields(before.spec, settings.spec));
   const step = planStep(planning, target, vm, wanted, changed);
   const givesWay = givesWayIn(planning);
-  const asked: VmIntent = { ...intent, ...settings, pending: undefined, desiredState: declared.stopped ? "stopped" : "running" };
+  const asked: VmIntent = {
+    ...intent,
+    ...settings,
+    pending: undefined,
+    desiredState: declared.stopped ? "stopped" : "running",
+  };
   if (step !== undefined) refuseWhileRestored("update", intent);
   if (changed.length > 0) {
     requireHostAccess(planning, values, before.spec);
@@ -172,6 +198,7 @@ function planChange(planning: Planning, target: Target, vm: Vm, wanted: Wanted):
     ...target,
     step,
     uses,
+    endsStopped: declared.stopped,
     held: heldByVm(vm),
     wanted: claimsOf(planning, intent, next),
     growth: isSettled ? new Map() : growthBetween(pools.ofVm(intent), pools.ofVm(next)),
@@ -180,7 +207,13 @@ function planChange(planning: Planning, target: Target, vm: Vm, wanted: Wanted):
   };
 }
 
-function planStep(planning: Planning, target: Target, vm: Vm, { declared, input, values, settings }: Wanted, changed: readonly VmFieldName[]): Step | undefined {
+function planStep(
+  planning: Planning,
+  target: Target,
+  vm: Vm,
+  { declared, input, values, settings }: Wanted,
+  changed: readonly VmFieldName[],
+): Step | undefined {
   const { intent } = vm;
   const before = wantedSettings(intent);
   const wasStopped = intent.desiredState === "stopped";
@@ -200,7 +233,8 @@ function planStep(planning: Planning, target: Target, vm: Vm, { declared, input,
     fields: [
       ...changed.map((name) => ({
         ...fieldChangeOf(name, vm, immediate.includes(name), settings),
-        ...(name === "environment" && describeVariables(intent, settings.spec.environment, declared, secretReferences.author)),
+        ...(name === "environment" &&
+          describeVariables(intent, settings.spec.environment, declared, secretReferences.author)),
       })),
       ...(leavesSet ? [LEAVES_SET] : []),
       ...(wasStopped === declared.stopped ? [] : [{ name: "stopped", cost: "at-once" }]),
@@ -261,17 +295,17 @@ function guessSettings(
   const content = targets.get(pathOf({ kind: "image", project, name: values.image }))?.declaration.content;
   const { disk = "", kernel = "", commandLine = "" } = content?.case === "image" ? content.value : {};
   const imageHasDisk = disk !== "" || (kernel === "" && own?.files.some(({ role }) => role === "disk") === true);
-  const isContainer = disk.startsWith("docker://");
   if (disk !== "" || kernel !== "") {
     completeVmSpec(values, {
       imageHasDisk,
-      imageHasKernel: isContainer || kernel !== "",
-      isContainerImage: isContainer || isContainerImage({ commandLine }),
+      // Without a kernel, only the content tells a container image from a disk.
+      isContainerImage: kernel === "" || isContainerImage({ commandLine }),
       minimumMemoryBytes: minimumMemoryBytesOf({ commandLine }),
     });
   } else if (content?.case === "image") {
     // Only the caller knows this image, so the settings must be wrong with a disk and without one.
-    if (!unlessThrown(() => completeVmSpec(values, { imageHasDisk: true }))) completeVmSpec(values, { imageHasDisk: false });
+    if (!unlessThrown(() => completeVmSpec(values, { imageHasDisk: true })))
+      completeVmSpec(values, { imageHasDisk: false });
   }
   return {
     spec: decideVmSpec({ ...values, guestAgent: guestAgentOf(values) }, { imageHasDisk }),

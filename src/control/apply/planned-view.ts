@@ -15,20 +15,39 @@ export function createPlannedView(stored: StoreView, isInApply: (object: ObjectN
   const view = overriding(stored, {
     object: (kind, project, name) =>
       addedOf(kind).get(pathOf({ kind: kind.name, project, name })) ?? stored.object(kind, project, name),
-    objectById: (kind, id) => addedOf(kind).values().find(({ metadata }) => metadata.id === id) ?? stored.objectById(kind, id),
+    objectById: (kind, id) =>
+      addedOf(kind)
+        .values()
+        .find(({ metadata }) => metadata.id === id) ?? stored.objectById(kind, id),
     objects(kind, range) {
       // Only objects that use others compete with their own kind. A pruned network still has its range.
       const isHidden = (object: ObjectName): boolean =>
         addedOf(kind).has(pathOf(object)) || (kind.uses !== undefined && isInApply(object));
       const kept = stored.objects(kind, range).filter((object) => !isHidden(nameOf(kind, object)));
-      const more = addedOf(kind).values().filter(({ metadata }) => (range?.project ?? metadata.project) === metadata.project);
+      const more = addedOf(kind)
+        .values()
+        .filter(({ metadata }) => (range?.project ?? metadata.project) === metadata.project);
       return [...kept, ...more].values();
     },
     claims: (scope) =>
-      claims.getOrInsertComputed(scope, () => new Map(stored.claims(scope).entries().filter(([, holder]) => !isInApply(holder)))),
-    publishingVmIds: new Set(publishers.filter(({ project, name }) => !isInApply({ kind: "vm", project, name })).map(({ id }) => id)),
+      claims.getOrInsertComputed(
+        scope,
+        () =>
+          new Map(
+            stored
+              .claims(scope)
+              .entries()
+              .filter(([, holder]) => !isInApply(holder)),
+          ),
+      ),
+    publishingVmIds: new Set(
+      publishers.filter(({ project, name }) => !isInApply({ kind: "vm", project, name })).map(({ id }) => id),
+    ),
   });
-  return { view, add: (kind: Kind, object: ObjectOf): void => void addedOf(kind).set(pathOf(nameOf(kind, object)), object) };
+  return {
+    view,
+    add: (kind: Kind, object: ObjectOf): void => void addedOf(kind).set(pathOf(nameOf(kind, object)), object),
+  };
 }
 
 /** In this view, no volume is attached. */

@@ -6,7 +6,15 @@ import { titleOfObject } from "#kinds/object-errors.ts";
 import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/project.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { addressCountOf } from "#model/network/plan-address.ts";
-import { holdingExceeded, noUsage, quotaExceeded, type Resource, resourceNames, type Usage, usageOfVm } from "#model/quota.ts";
+import {
+  holdingExceeded,
+  noUsage,
+  quotaExceeded,
+  type Resource,
+  resourceNames,
+  type Usage,
+  usageOfVm,
+} from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { holdersOf } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -35,7 +43,10 @@ export function growthBetween(before: Amounts, after: Amounts): ReadonlyMap<Pool
 export function createPools(view: StoreView, planned: KindView) {
   const pools = new Map<string, Pool | undefined>();
   const specOf = (project: string) => planned.object(projectKind, project, project)?.spec;
-  const requestOf = (object: ObjectName) => ({ project: object.project, title: `with ${titleOfObject(object)}, the apply` });
+  const requestOf = (object: ObjectName) => ({
+    project: object.project,
+    title: `with ${titleOfObject(object)}, the apply`,
+  });
 
   function take(key: string, amount: number, createPool: () => Pool | undefined): Amounts {
     const pool = pools.getOrInsertComputed(key, createPool);
@@ -62,7 +73,8 @@ export function createPools(view: StoreView, planned: KindView) {
       const spec = specOf(project);
       const limit = (spec && holdingQuotasOf(spec).objectCount) ?? Infinity;
       const held = view.holdingOf(project, "objectCount");
-      const refuse: Pool["refuse"] = (object, more) => holdingExceeded(requestOf(object), "objectCount", { held, more, limit });
+      const refuse: Pool["refuse"] = (object, more) =>
+        holdingExceeded(requestOf(object), "objectCount", { held, more, limit });
       return { resource: "objects", description: "room in the quota", free: limit - held, refuse };
     });
     return [...count, ...ofUsage(project, usage)];
@@ -74,7 +86,12 @@ export function createPools(view: StoreView, planned: KindView) {
       if (network === undefined) return undefined;
       const { id, range } = networkOf(network);
       const free = addressCountOf(range) - view.claims(addressScope(id)).size;
-      return { resource: "addresses", description: `an address in network ${name}`, free, refuse: () => noAddressLeft(network) };
+      return {
+        resource: "addresses",
+        description: `an address in network ${name}`,
+        free,
+        refuse: () => noAddressLeft(network),
+      };
     });
   }
 
@@ -82,7 +99,12 @@ export function createPools(view: StoreView, planned: KindView) {
     const place = take(`${plural} ${project} ${name}`, 1, () => {
       const users = [...view.usersOf({ kind: networkKind.name, project, name }).values()];
       const free = MAXIMUM_PER_NETWORK - users.filter((user) => user.kind === kind).length;
-      return { resource: "objects", description: `room in network ${name}`, free, refuse: () => noRoomFor(plural, name) };
+      return {
+        resource: "objects",
+        description: `room in network ${name}`,
+        free,
+        refuse: () => noRoomFor(plural, name),
+      };
     });
     return kind === serviceKind.name ? [...place, ...ofAddress(project, name)] : place;
   }
@@ -100,7 +122,10 @@ export function createPools(view: StoreView, planned: KindView) {
     },
     ofVm(vm: Pick<VmIntent, "project" | "spec" | "imageDiskBytes" | "pending" | "volumes">): Amounts {
       const { network } = vm.spec;
-      return [...ofUsage(vm.project, usageOfVm(vm)), ...(network.kind === "private" ? ofAddress(vm.project, network.network) : [])];
+      return [
+        ...ofUsage(vm.project, usageOfVm(vm)),
+        ...(network.kind === "private" ? ofAddress(vm.project, network.network) : []),
+      ];
     },
   };
 }

@@ -3,7 +3,8 @@ import type { VmDeclaration } from "#gen/api/blixard/v1/apply_pb.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { wantedSettings } from "#model/vm/vm-intent.ts";
 
-const SECRET_NAME = /pass|pw|secret|token|key|cred|auth|salt|seed|pin|otp|code|priv|sign|hash|cookie|session|licen[sc]e/i;
+const SECRET_NAME =
+  /pass|pw|secret|token|key|cred|auth|salt|seed|pin|otp|code|priv|sign|hash|cookie|session|licen[sc]e/i;
 /** A version, a small number with an optional unit, or a short word. */
 const PLAIN_VALUE = /^(?:v?\d{1,5}(?:\.\d{1,5}){0,3}(?:-?[A-Za-z]{1,8}\.?\d{0,3})?|[A-Za-z][a-z]{0,11}|[A-Z]{1,8}|)$/;
 

@@ -1,6 +1,11 @@
 /** Declares the types that the planners of an apply share. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import { type ApplyHeader, type Declaration, type PlannedChange, PlannedChangeSchema } from "#gen/api/blixard/v1/apply_pb.ts";
+import {
+  type ApplyHeader,
+  type Declaration,
+  type PlannedChange,
+  PlannedChangeSchema,
+} from "#gen/api/blixard/v1/apply_pb.ts";
 import type { Kind, ObjectName } from "#kinds/kind.ts";
 import type { UsedObject } from "#kinds/links.ts";
 import type { Principal } from "#model/access/principal.ts";
@@ -46,6 +51,8 @@ export interface Transition extends ObjectName {
   /** It is undefined if the change is already stored, or if there is none. */
   readonly step: Step | undefined;
   readonly isDeleted?: boolean;
+  /** It is a VM that no restart will give its pending settings. */
+  readonly endsStopped?: boolean;
   readonly held: readonly PlannedClaim[];
   readonly wanted: readonly PlannedClaim[];
   /** Nobody may hold these during the step. */
@@ -53,7 +60,7 @@ export interface Transition extends ObjectName {
   /** An amount is negative if the object frees it. */
   readonly growth: ReadonlyMap<Pool, number>;
   readonly uses?: readonly ObjectName[];
-  /** These pruned objects must be gone before the step. */
+  /** These objects must be gone before the step, or must no longer use this one. */
   readonly displaced?: readonly ObjectName[];
   /** If present, the object can do without its new claims while pruning is deferred. This step then replaces its own. */
   readonly untilPruning?: { readonly step: Step | undefined } | undefined;
@@ -112,7 +119,10 @@ export function stepFor(
   action: "create" | "update" | "delete" | "stop" | "release",
   { kind, project, name, index }: ObjectName & { readonly index?: number },
   write: Step["write"],
-  details: Pick<MessageInitShape<typeof PlannedChangeSchema>, "fields" | "before" | "after" | "lostDisks" | "warnings"> = {},
+  details: Pick<
+    MessageInitShape<typeof PlannedChangeSchema>,
+    "fields" | "before" | "after" | "lostDisks" | "warnings"
+  > = {},
 ): Step {
   const change = { action, kind, project, name, ...(index !== undefined && { declaration: index }), ...details };
   return { change: create(PlannedChangeSchema, change as MessageInitShape<typeof PlannedChangeSchema>), write };

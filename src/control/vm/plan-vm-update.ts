@@ -175,7 +175,12 @@ export function startsWithPendingSettings(view: StoreView, kind: ChangeKind, vm:
  * @param others an apply says what other VMs will have given up, and which of them will be gone
  * @throws BlixardError VM_STATE_CONFLICT; as `withVolumes`
  */
-export function requirePossibleOnNode(view: StoreView, vm: Vm, next: VmSettings, others: { readonly givesWay?: GivesWay; readonly gone?: readonly Vm[] } = {}): void {
+export function requirePossibleOnNode(
+  view: StoreView,
+  vm: Vm,
+  next: VmSettings,
+  others: { readonly givesWay?: GivesWay; readonly gone?: readonly Vm[] } = {},
+): void {
   const { intent, placement, status } = vm;
   // If only its volumes have kept it on its node, its own disks were never meant to last.
   const givesUpDisks = mayStartWithoutDisks(next.spec) && !mayStartWithoutDisks(intent.spec);
@@ -216,9 +221,21 @@ function wouldLoseSnapshots({ intent: { name }, status: { snapshots } }: Vm): Bl
  * Returns undefined if the VM fits on the node together with the other VMs.
  * @param gone these VMs count as deleted. Their disks still count, because they may go to the trash
  */
-export function whyNoRoom(view: StoreView, vm: Vm, next: VmIntent, nodeId: string, gone: readonly Vm[] = []): string | undefined {
-  const snapshot = placementSnapshot(view, [vm, ...gone].map(({ intent }) => intent), Number.POSITIVE_INFINITY);
-  const freed = gone.filter(({ placement }) => activeNodesOf(placement).includes(nodeId)).map((each) => ({ ...resourcesOfVm(each), diskBytes: 0 }));
+export function whyNoRoom(
+  view: StoreView,
+  vm: Vm,
+  next: VmIntent,
+  nodeId: string,
+  gone: readonly Vm[] = [],
+): string | undefined {
+  const snapshot = placementSnapshot(
+    view,
+    [vm, ...gone].map(({ intent }) => intent),
+    Number.POSITIVE_INFINITY,
+  );
+  const freed = gone
+    .filter(({ placement }) => activeNodesOf(placement).includes(nodeId))
+    .map((each) => ({ ...resourcesOfVm(each), diskBytes: 0 }));
   const nodes = snapshot.nodes
     .filter(({ id }) => id === nodeId)
     .map((node) => (vm.placement?.nodeId === undefined ? node : withoutVm(node, vm)))
@@ -236,9 +253,10 @@ function presentBytesOn(view: StoreView, { id: vmId, volumes = [] }: VmIntent, n
     const volume = view.objectById(volumeKind, id);
     if (volume === undefined) return sum;
     const user = userOf(view, volume)?.vm;
-    const isPresent = user === undefined
-      ? completeFilesOf(dataOf(volume)).some((file) => file.nodeId === nodeId)
-      : user.intent.id !== vmId && user.placement?.nodeId === nodeId;
+    const isPresent =
+      user === undefined
+        ? completeFilesOf(dataOf(volume)).some((file) => file.nodeId === nodeId)
+        : user.intent.id !== vmId && user.placement?.nodeId === nodeId;
     return isPresent ? sum + sizeBytes : sum;
   }, 0);
 }

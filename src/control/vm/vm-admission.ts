@@ -177,7 +177,11 @@ async function updateVm(options: VmAdmissionOptions, input: UpdateVmInput, signa
     requireSamePolicies(cache.snapshot(), input.principal, current, values.labels);
     const wanted = { values, image, replaceRootDisk, isWhole, timeMs: clock.now() };
     const { secretReferences = current.secretReferences, appliedFrom = current.appliedFrom } = input;
-    return { ...planVmUpdate(cache.snapshot(), viewOf(cache.snapshot(), current), wanted), secretReferences, appliedFrom };
+    return {
+      ...planVmUpdate(cache.snapshot(), viewOf(cache.snapshot(), current), wanted),
+      secretReferences,
+      appliedFrom,
+    };
   };
   const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);
   // The expected network is left out, because a repeated command reads the result of its first attempt.

@@ -16,12 +16,28 @@ export function subjectsOf(changes: ApplyPlan["changes"]): string[] {
 }
 
 export function filesIn(scene: Scene) {
-  async function call(method: "diff" | "apply", text: string, flags: Flags = {}, signal?: AbortSignal): Promise<ApplyPlan> {
+  async function call(
+    method: "diff" | "apply",
+    text: string,
+    flags: Flags = {},
+    signal?: AbortSignal,
+  ): Promise<ApplyPlan> {
     const { tables, problems } = parseFile("shop.toml", text, {});
     assert.deepEqual(problems, []);
-    const header = { name: "shop.toml", set: "shop", prune: true, restart: true, deleteDisks: true, swapVolumes: true, ...flags };
+    const header = {
+      name: "shop.toml",
+      set: "shop",
+      prune: true,
+      restart: true,
+      deleteDisks: true,
+      swapVolumes: true,
+      ...flags,
+    };
     const items = tables.map(({ declaration }) => declaration);
-    const messages = [{ message: { case: "header", value: header } }, { message: { case: "declarations", value: { items } } }] as const;
+    const messages = [
+      { message: { case: "header", value: header } },
+      { message: { case: "declarations", value: { items } } },
+    ] as const;
     const { plan } = await scene.client(ApplyService)[method](ReadableStream.from(messages), signal && { signal });
     return plan ?? assert.fail("there is a plan");
   }
@@ -32,7 +48,10 @@ export function filesIn(scene: Scene) {
     async function repeat(flags: Flags): Promise<ApplyPlan> {
       for (let round = 0; ; round++) {
         const plan = await call("apply", text, flags);
-        assert.deepEqual(plan.problems.map(({ message }) => message), []);
+        assert.deepEqual(
+          plan.problems.map(({ message }) => message),
+          [],
+        );
         done.push(...subjectsOf(plan.changes.filter((change) => change.done)));
         if (plan.waits.length === 0) return plan;
         assert.ok(round < 200, `it still waits for ${plan.waits.join()}`);

@@ -7,14 +7,21 @@ import { filesIn, subjectsOf, table } from "./apply-steps.ts";
 import { play, scenario } from "./scene.ts";
 
 const NETWORK = table("network", "shop");
-const service = (name: string, values: object) => table("service", name, { network: "shop", select: "app=web", port: 80, ...values });
+const service = (name: string, values: object) =>
+  table("service", name, { network: "shop", select: "app=web", port: 80, ...values });
 const volume = (name: string, copies = 1) => table("volume", name, { size: "1MiB", copies });
 const quota = (values: Record<string, unknown>) => table("project", "default", values);
 
 /** Each of the values goes to one of the first objects, or to none. */
 const dealt = <T>(values: readonly T[], places: number) =>
-  fc.shuffledSubarray([...values, ...Array.from({ length: places - values.length }, () => undefined)], { minLength: places });
-const anyVm = fc.record({ vcpus: fc.constantFrom(1, 2), mebibytes: fc.constantFrom(64, 128), stopped: fc.constantFrom(false, false, false, true) });
+  fc.shuffledSubarray([...values, ...Array.from({ length: places - values.length }, () => undefined)], {
+    minLength: places,
+  });
+const anyVm = fc.record({
+  vcpus: fc.constantFrom(1, 2),
+  mebibytes: fc.constantFrom(64, 128),
+  stopped: fc.constantFrom(false, false, false, true),
+});
 
 /** The files draw on few names and values, and their quotas may leave nothing free. So most pairs compete for something. */
 const anyFile = fc
@@ -30,7 +37,8 @@ const anyFile = fc
     isTight: fc.boolean(),
   })
   .map(({ vms, services, settings, network, ports, floating, volumes, extra, isTight }) => {
-    const sum = (key: "vcpus" | "mebibytes") => settings.slice(0, vms.length).reduce((total, each) => total + each[key], 0);
+    const sum = (key: "vcpus" | "mebibytes") =>
+      settings.slice(0, vms.length).reduce((total, each) => total + each[key], 0);
     return [
       quota(isTight ? { max_vms: vms.length, max_vcpus: sum("vcpus"), max_memory: `${sum("mebibytes")}MiB` } : {}),
       table("network", network, { range: "10.9.0.0/29" }),
@@ -49,11 +57,16 @@ const anyFile = fc
   });
 
 test("any valid file can follow any other, as its diff says, also after an interruption", async () => {
-  const anyApply = fc.record({ text: anyFile, deferPruning: fc.boolean(), interruptionMs: fc.option(fc.nat(150), { freq: 2 }) });
+  const anyApply = fc.record({
+    text: anyFile,
+    deferPruning: fc.boolean(),
+    interruptionMs: fc.option(fc.nat(150), { freq: 2 }),
+  });
   const property = fc.asyncProperty(fc.array(anyApply, { minLength: 4, maxLength: 4 }), (applies) =>
     play({ nodes: 2 }, async (scene) => {
       const { call, apply } = filesIn(scene);
-      const lasting = (subjects: readonly string[]) => subjects.filter((text) => /^(create|delete) /.test(text)).toSorted();
+      const lasting = (subjects: readonly string[]) =>
+        subjects.filter((text) => /^(create|delete) /.test(text)).toSorted();
       for (const { text, deferPruning, interruptionMs } of applies) {
         if (interruptionMs !== null) {
           const user = new AbortController();
@@ -81,20 +94,24 @@ scenario("a renamed VM gets the volume with its data, and other VMs are pruned l
   assert.ok((scene.foundOn("data") ?? 0) > 0);
 });
 
-scenario("a renamed service keeps its port until the pruning, and its successor has its name at once", async (scene) => {
-  const { apply, call } = filesIn(scene);
-  await apply(NETWORK + service("old", { publish: "8080" }));
-  const text = NETWORK + service("new", { publish: "8080" });
-  const { changes } = await call("apply", text, { deferPruning: true });
-  assert.deepEqual(subjectsOf(changes.filter(({ done }) => done)), ["create service new"]);
-  assert.deepEqual(await apply(text), ["delete service old", "update service new"]);
-});
+scenario(
+  "a renamed service keeps its port until the pruning, and its successor has its name at once",
+  async (scene) => {
+    const { apply, call } = filesIn(scene);
+    await apply(NETWORK + service("old", { publish: "8080" }));
+    const text = NETWORK + service("new", { publish: "8080" });
+    const { changes } = await call("apply", text, { deferPruning: true });
+    assert.deepEqual(subjectsOf(changes.filter(({ done }) => done)), ["create service new"]);
+    assert.deepEqual(await apply(text), ["delete service old", "update service new"]);
+  },
+);
 
 for (const copies of [1, 2]) {
   scenario(`running VMs swap volumes with ${copies} copies`, async (scene) => {
     const { apply } = filesIn(scene);
     const vm = (name: string, attached: string) => table("vm", name, { volumes: [attached], on_node_loss: "hold" });
-    const file = (one: string, other: string) => volume("x", copies) + volume("y", copies) + vm("a", one) + vm("b", other);
+    const file = (one: string, other: string) =>
+      volume("x", copies) + volume("y", copies) + vm("a", one) + vm("b", other);
     await scene.settle(apply(file("x", "y")));
     await apply(file("y", "x"));
     await scene.expectVm("a", { state: "running", volumesSettled: true, spec: { volumes: ["y"] } });
@@ -114,14 +131,19 @@ scenario("a VM gets the place of a pruned one on a full node", { nodes: 1 }, asy
   const { apply } = filesIn(scene);
   const memory = `${((scene.cluster.view().nodes()[0]?.capacity.memoryBytes ?? 0) / 2 ** 20) * 0.75}MiB`;
   await apply(table("vm", "old", { memory }) + table("vm", "small"));
-  assert.deepEqual(await apply(table("vm", "new", { memory }) + table("vm", "small")), ["create vm new", "delete vm old"]);
+  assert.deepEqual(await apply(table("vm", "new", { memory }) + table("vm", "small")), [
+    "create vm new",
+    "delete vm old",
+  ]);
   assert.deepEqual(await apply(table("vm", "small", { memory })), ["delete vm new", "update vm small"]);
 });
 
 scenario("no guest is stopped or cut off without --restart, and a suspended one keeps what it has", async (scene) => {
   const { apply, call } = filesIn(scene);
   const file = (network: string, publisher: string) =>
-    table("network", network) + service("web", { network }) + table("vm", "web", { network }) +
+    table("network", network) +
+    service("web", { network }) +
+    table("vm", "web", { network }) +
     ["a", "b"].map((name) => table("vm", name, { publish: name === publisher ? ["8080:80"] : undefined })).join("");
   await apply(file("shop", "a"));
   async function refusal(text: string, restart: boolean): Promise<string> {
@@ -135,18 +157,30 @@ scenario("no guest is stopped or cut off without --restart, and a suspended one 
   assert.match(await refusal(file("shop", "b"), true), /VM a keeps while it is suspended/);
 });
 
+scenario("a VM that is stopped by the same file leaves its renamed network", async (scene) => {
+  const { apply } = filesIn(scene);
+  await apply(NETWORK + table("vm", "web", { network: "shop" }));
+  const done = await apply(table("network", "store") + table("vm", "web", { network: "store", stopped: true }));
+  assert.equal(done.at(-1), "delete network shop");
+});
+
 scenario("a renamed backup target keeps its backups and its policy", async (scene) => {
   const { apply } = filesIn(scene);
   const backups = scene.client(BackupService);
   const place = { url: "s3://backups/all", no_encryption: true, access_key_id: "id", secret_access_key: "secret" };
   const file = (target: string) =>
-    table("backup-target", target, place) + table("backup-policy", "nightly", { target, schedule: "@yearly" }) +
-    volume("data") + table("vm", "db", { volumes: ["data"] });
+    table("backup-target", target, place) +
+    table("backup-policy", "nightly", { target, schedule: "@yearly" }) +
+    volume("data") +
+    table("vm", "db", { volumes: ["data"] });
   await apply(file("nas"));
   const { backupId } = await scene.settle(backups.createBackup({ vm: "db" }));
   const done = await scene.settle(apply(file("vault")));
   assert.deepEqual(done, ["create backup-target vault", "update backup-policy nightly", "delete backup-target nas"]);
-  assert.deepEqual((await backups.listBackups({})).backups.map(({ id, target }) => [id, target]), [[backupId, "vault"]]);
+  assert.deepEqual(
+    (await backups.listBackups({})).backups.map(({ id, target }) => [id, target]),
+    [[backupId, "vault"]],
+  );
 });
 
 scenario("a plan names the second copy of a volume until it is complete", async (scene) => {

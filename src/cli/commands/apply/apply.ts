@@ -57,7 +57,14 @@ export const apply = defineCommand({
   run: async (context, _arguments, options) => {
     const { wait, restart, timeout = VM_TIMEOUT_MS, replaceRootDisk, deleteDisks, swapVolumes } = options;
     const request = await readRequest(context, options);
-    const header = { ...request.header, replaceRootDisk, deleteDisks, swapVolumes, restart, deferPruning: wait || restart };
+    const header = {
+      ...request.header,
+      replaceRootDisk,
+      deleteDisks,
+      swapVolumes,
+      restart,
+      deferPruning: wait || restart,
+    };
     await context.node.open();
     const run = createRun(context, request, timeout);
     let plan = await run.apply({ ...header, onlyIfComplete: true });
@@ -119,7 +126,9 @@ async function readWarnings({ node, signal }: CommandContext, changes: readonly 
     const kind = kindNamed(change.kind);
     if (action === "delete" || kind?.warnings === undefined) continue;
     // The apply has succeeded. Without an answer, the warnings of the plan have to do.
-    const object = await callsOf(kind, node.client(kind.service)).get({ name, project }).catch(() => undefined);
+    const object = await callsOf(kind, node.client(kind.service))
+      .get({ name, project }, undefined)
+      .catch(() => undefined);
     signal.throwIfAborted();
     lines.push(...warningLines(change, object && kind.warnings(object)));
   }
@@ -146,15 +155,15 @@ function createRun(context: CommandContext, request: FileRequest, timeoutMs: num
   }
 
   async function applyOnce(header: ApplyHeader): Promise<ApplyPlan> {
-      const client = node.client(ApplyService);
-      const { plan } = await waitForAnswer(context, header.name, (call) =>
-        client.apply(messagesOf(request, header), call),
-      ).catch(explainLoss);
-      if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");
-      await report(plan.changes.filter((change) => change.done));
-      const isCertain = done.length === 0 && plan.changes.length === 0;
-      throwProblems(request, plan, `Fix the problems above. ${isCertain ? "Nothing was changed." : AGAIN}`);
-      return plan;
+    const client = node.client(ApplyService);
+    const { plan } = await waitForAnswer(context, header.name, (call) =>
+      client.apply(messagesOf(request, header), call),
+    ).catch(explainLoss);
+    if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");
+    await report(plan.changes.filter((change) => change.done));
+    const isCertain = done.length === 0 && plan.changes.length === 0;
+    throwProblems(request, plan, `Fix the problems above. ${isCertain ? "Nothing was changed." : AGAIN}`);
+    return plan;
   }
 
   /** Repeats the diff, which takes no lock, until it leaves nothing to wait for. */

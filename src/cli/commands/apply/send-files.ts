@@ -106,7 +106,9 @@ export function throwProblems(files: LoadedFiles, { problems, warnings }: ApplyP
   const lines = problems.slice(0, MAXIMUM_SHOWN_PROBLEMS).map((problem) => `  ${problemText(files, problem)}`);
   const more = problems.length > lines.length ? ["  … and more"] : [];
   const code = Object.hasOwn(errorCodes, first.code) ? (first.code as ErrorCode) : "INVALID_ARGUMENT";
-  throw new BlixardError(code, [`${files.path} has ${count}:`, ...lines, ...more].join("\n"), { hint: [hint, ...warnings].join(" ") });
+  throw new BlixardError(code, [`${files.path} has ${count}:`, ...lines, ...more].join("\n"), {
+    hint: [hint, ...warnings].join(" "),
+  });
 }
 
 /** `shop.toml:12:1: vm web: memory: …` */

@@ -16,7 +16,7 @@ import type { JsonObject, Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/apply.proto.
  */
 export const file_blixard_v1_apply: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2FwcGx5LnByb3RvEgpibGl4YXJkLnYxIoYBCgtEaWZmUmVxdWVzdBIpCgZoZWFkZXIYASABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVySAASMAoMZGVjbGFyYXRpb25zGAIgASgLMhguYmxpeGFyZC52MS5EZWNsYXJhdGlvbnNIABIPCgdwcm9qZWN0GAMgASgJQgkKB21lc3NhZ2UiMwoMRGlmZlJlc3BvbnNlEiMKBHBsYW4YASABKAsyFS5ibGl4YXJkLnYxLkFwcGx5UGxhbiKHAQoMQXBwbHlSZXF1ZXN0EikKBmhlYWRlchgBIAEoCzIXLmJsaXhhcmQudjEuQXBwbHlIZWFkZXJIABIwCgxkZWNsYXJhdGlvbnMYAiABKAsyGC5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uc0gAEg8KB3Byb2plY3QYAyABKAlCCQoHbWVzc2FnZSI0Cg1BcHBseVJlc3BvbnNlEiMKBHBsYW4YASABKAsyFS5ibGl4YXJkLnYxLkFwcGx5UGxhbiLBAQoLQXBwbHlIZWFkZXISDAoEbmFtZRgBIAEoCRILCgNzZXQYAiABKAkSEAoIbG9jYXRpb24YAyABKAkSDQoFcHJ1bmUYBCABKAgSFQoNZGVmZXJfcHJ1bmluZxgFIAEoCBIZChFyZXBsYWNlX3Jvb3RfZGlzaxgGIAEoCBIUCgxkZWxldGVfZGlza3MYByABKAgSGAoQb25seV9pZl9jb21wbGV0ZRgIIAEoCBIUCgxzd2FwX3ZvbHVtZXMYCSABKAgiNgoMRGVjbGFyYXRpb25zEiYKBWl0ZW1zGAEgAygLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbiL4AQoLRGVjbGFyYXRpb24SDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEicKAnZtGAMgASgLMhkuYmxpeGFyZC52MS5WbURlY2xhcmF0aW9uSAASKAoFaW1hZ2UYBCABKAsyFy5ibGl4YXJkLnYxLkltYWdlU291cmNlSAASLQoIdGVtcGxhdGUYBSABKAsyGS5ibGl4YXJkLnYxLlZtRGVjbGFyYXRpb25IABIvCgZvYmplY3QYBiABKAsyHS5ibGl4YXJkLnYxLk9iamVjdERlY2xhcmF0aW9uSAASDAoEZmlsZRgHIAEoCUIJCgdjb250ZW50IugBCg1WbURlY2xhcmF0aW9uEiAKBHNwZWMYASABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIQCgh0ZW1wbGF0ZRgCIAEoCRIPCgdzdG9wcGVkGAMgASgIEg0KBWNvdW50GAQgASgNEkoKEXNlY3JldF9yZWZlcmVuY2VzGAUgAygLMi8uYmxpeGFyZC52MS5WbURlY2xhcmF0aW9uLlNlY3JldFJlZmVyZW5jZXNFbnRyeRo3ChVTZWNyZXRSZWZlcmVuY2VzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKyAQoRT2JqZWN0RGVjbGFyYXRpb24SDAoEa2luZBgBIAEoCRI5CgZsYWJlbHMYAiADKAsyKS5ibGl4YXJkLnYxLk9iamVjdERlY2xhcmF0aW9uLkxhYmVsc0VudHJ5EiUKBHNwZWMYAyABKAsyFy5nb29nbGUucHJvdG9idWYuU3RydWN0Gi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiswEKCUFwcGx5UGxhbhIqCgdjaGFuZ2VzGAEgAygLMhkuYmxpeGFyZC52MS5QbGFubmVkQ2hhbmdlEhEKCXVuY2hhbmdlZBgCIAEoDRIqCghwcm9ibGVtcxgDIAMoCzIYLmJsaXhhcmQudjEuQXBwbHlQcm9ibGVtEiUKDXVuc2V0dGxlZF92bXMYBCADKAsyDi5ibGl4YXJkLnYxLlZtEhQKDGFwcGxpZWRfZnJvbRgFIAEoCSKSAgoNUGxhbm5lZENoYW5nZRIOCgZhY3Rpb24YASABKAkSDAoEa2luZBgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEgwKBG5hbWUYBCABKAkSGAoLZGVjbGFyYXRpb24YBSABKA1IAIgBARInCgZmaWVsZHMYBiADKAsyFy5ibGl4YXJkLnYxLkZpZWxkQ2hhbmdlEicKBmJlZm9yZRgHIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24SJgoFYWZ0ZXIYCCABKAsyFy5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uEhIKCmxvc3RfZGlza3MYCSADKAkSDAoEZG9uZRgKIAEoCEIOCgxfZGVjbGFyYXRpb24iTAoLRmllbGRDaGFuZ2USDAoEbmFtZRgBIAEoCRIMCgRjb3N0GAIgASgJEg4KBnNlY3JldBgDIAEoCBIRCgl2YXJpYWJsZXMYBCADKAkidAoMQXBwbHlQcm9ibGVtEhgKC2RlY2xhcmF0aW9uGAEgASgNSACIAQESDQoFZmllbGQYAiABKAkSDAoEY29kZRgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEgwKBGhpbnQYBSABKAlCDgoMX2RlY2xhcmF0aW9uIjYKDUV4cG9ydFJlcXVlc3QSDwoHcHJvamVjdBgBIAEoCRIUCgxhbGxfcHJvamVjdHMYAiABKAgiPwoORXhwb3J0UmVzcG9uc2USLQoMZGVjbGFyYXRpb25zGAEgAygLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbjLuAQoMQXBwbHlTZXJ2aWNlEkUKBERpZmYSFy5ibGl4YXJkLnYxLkRpZmZSZXF1ZXN0GhguYmxpeGFyZC52MS5EaWZmUmVzcG9uc2UiCPrKGAQIAygCKAESTAoFQXBwbHkSGC5ibGl4YXJkLnYxLkFwcGx5UmVxdWVzdBoZLmJsaXhhcmQudjEuQXBwbHlSZXNwb25zZSIM+soYCAgDEAEgASgCKAESSQoGRXhwb3J0EhkuYmxpeGFyZC52MS5FeHBvcnRSZXF1ZXN0GhouYmxpeGFyZC52MS5FeHBvcnRSZXNwb25zZSIG+soYAggDMAFiBnByb3RvMw", [file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_struct]);
+  fileDesc("ChZibGl4YXJkL3YxL2FwcGx5LnByb3RvEgpibGl4YXJkLnYxIoYBCgtEaWZmUmVxdWVzdBIpCgZoZWFkZXIYASABKAsyFy5ibGl4YXJkLnYxLkFwcGx5SGVhZGVySAASMAoMZGVjbGFyYXRpb25zGAIgASgLMhguYmxpeGFyZC52MS5EZWNsYXJhdGlvbnNIABIPCgdwcm9qZWN0GAMgASgJQgkKB21lc3NhZ2UiMwoMRGlmZlJlc3BvbnNlEiMKBHBsYW4YASABKAsyFS5ibGl4YXJkLnYxLkFwcGx5UGxhbiKHAQoMQXBwbHlSZXF1ZXN0EikKBmhlYWRlchgBIAEoCzIXLmJsaXhhcmQudjEuQXBwbHlIZWFkZXJIABIwCgxkZWNsYXJhdGlvbnMYAiABKAsyGC5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uc0gAEg8KB3Byb2plY3QYAyABKAlCCQoHbWVzc2FnZSI0Cg1BcHBseVJlc3BvbnNlEiMKBHBsYW4YASABKAsyFS5ibGl4YXJkLnYxLkFwcGx5UGxhbiLrAQoLQXBwbHlIZWFkZXISDAoEbmFtZRgBIAEoCRILCgNzZXQYAiABKAkSEAoIbG9jYXRpb24YAyABKAkSDQoFcHJ1bmUYBCABKAgSFQoNZGVmZXJfcHJ1bmluZxgFIAEoCBIZChFyZXBsYWNlX3Jvb3RfZGlzaxgGIAEoCBIUCgxkZWxldGVfZGlza3MYByABKAgSGAoQb25seV9pZl9jb21wbGV0ZRgIIAEoCBIUCgxzd2FwX3ZvbHVtZXMYCSABKAgSDwoHcmVzdGFydBgKIAEoCBIXCg9mb2xkZXJfbG9jYXRpb24YCyABKAkiNgoMRGVjbGFyYXRpb25zEiYKBWl0ZW1zGAEgAygLMhcuYmxpeGFyZC52MS5EZWNsYXJhdGlvbiL4AQoLRGVjbGFyYXRpb24SDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEicKAnZtGAMgASgLMhkuYmxpeGFyZC52MS5WbURlY2xhcmF0aW9uSAASKAoFaW1hZ2UYBCABKAsyFy5ibGl4YXJkLnYxLkltYWdlU291cmNlSAASLQoIdGVtcGxhdGUYBSABKAsyGS5ibGl4YXJkLnYxLlZtRGVjbGFyYXRpb25IABIvCgZvYmplY3QYBiABKAsyHS5ibGl4YXJkLnYxLk9iamVjdERlY2xhcmF0aW9uSAASDAoEZmlsZRgHIAEoCUIJCgdjb250ZW50IpICCg1WbURlY2xhcmF0aW9uEiAKBHNwZWMYASABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIQCgh0ZW1wbGF0ZRgCIAEoCRIPCgdzdG9wcGVkGAMgASgIEhIKBWNvdW50GAQgASgNSACIAQESSgoRc2VjcmV0X3JlZmVyZW5jZXMYBSADKAsyLy5ibGl4YXJkLnYxLlZtRGVjbGFyYXRpb24uU2VjcmV0UmVmZXJlbmNlc0VudHJ5EhkKEWxpdGVyYWxfdmFyaWFibGVzGAYgAygJGjcKFVNlY3JldFJlZmVyZW5jZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQggKBl9jb3VudCKyAQoRT2JqZWN0RGVjbGFyYXRpb24SDAoEa2luZBgBIAEoCRI5CgZsYWJlbHMYAiADKAsyKS5ibGl4YXJkLnYxLk9iamVjdERlY2xhcmF0aW9uLkxhYmVsc0VudHJ5EiUKBHNwZWMYAyABKAsyFy5nb29nbGUucHJvdG9idWYuU3RydWN0Gi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEihAIKCUFwcGx5UGxhbhIqCgdjaGFuZ2VzGAEgAygLMhkuYmxpeGFyZC52MS5QbGFubmVkQ2hhbmdlEhEKCXVuY2hhbmdlZBgCIAEoDRIqCghwcm9ibGVtcxgDIAMoCzIYLmJsaXhhcmQudjEuQXBwbHlQcm9ibGVtEiUKDXVuc2V0dGxlZF92bXMYBCADKAsyDi5ibGl4YXJkLnYxLlZtEhQKDGFwcGxpZWRfZnJvbRgFIAEoCRINCgV3YWl0cxgGIAMoCRIWCg5taXNzaW5nX2NvcGllcxgHIAMoCRIQCgh3YXJuaW5ncxgIIAMoCRIWCg5yZXN0YXJ0X3JlYXNvbhgJIAEoCSLHAgoNUGxhbm5lZENoYW5nZRIOCgZhY3Rpb24YASABKAkSDAoEa2luZBgCIAEoCRIPCgdwcm9qZWN0GAMgASgJEgwKBG5hbWUYBCABKAkSGAoLZGVjbGFyYXRpb24YBSABKA1IAIgBARInCgZmaWVsZHMYBiADKAsyFy5ibGl4YXJkLnYxLkZpZWxkQ2hhbmdlEicKBmJlZm9yZRgHIAEoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24SJgoFYWZ0ZXIYCCABKAsyFy5ibGl4YXJkLnYxLkRlY2xhcmF0aW9uEhIKCmxvc3RfZGlza3MYCSADKAkSDAoEZG9uZRgKIAEoCBIOCgZyZWFzb24YCyABKAkSEQoJd2FpdHNfZm9yGAwgASgJEhAKCHdhcm5pbmdzGA0gAygJQg4KDF9kZWNsYXJhdGlvbiKBAQoLRmllbGRDaGFuZ2USDAoEbmFtZRgBIAEoCRIMCgRjb3N0GAIgASgJEg4KBnNlY3JldBgDIAEoCBIRCgl2YXJpYWJsZXMYBCADKAkSMwoPc2hvd25fdmFyaWFibGVzGAUgAygLMhouYmxpeGFyZC52MS5WYXJpYWJsZUNoYW5nZSJdCg5WYXJpYWJsZUNoYW5nZRIMCgRuYW1lGAEgASgJEhMKBmJlZm9yZRgCIAEoCUgAiAEBEg0KBWFmdGVyGAMgASgJEg4KBmlzX25ldxgEIAEoCEIJCgdfYmVmb3JlInQKDEFwcGx5UHJvYmxlbRIYCgtkZWNsYXJhdGlvbhgBIAEoDUgAiAEBEg0KBWZpZWxkGAIgASgJEgwKBGNvZGUYAyABKAkSDwoHbWVzc2FnZRgEIAEoCRIMCgRoaW50GAUgASgJQg4KDF9kZWNsYXJhdGlvbiI2Cg1FeHBvcnRSZXF1ZXN0Eg8KB3Byb2plY3QYASABKAkSFAoMYWxsX3Byb2plY3RzGAIgASgIIj8KDkV4cG9ydFJlc3BvbnNlEi0KDGRlY2xhcmF0aW9ucxgBIAMoCzIXLmJsaXhhcmQudjEuRGVjbGFyYXRpb24y7gEKDEFwcGx5U2VydmljZRJFCgREaWZmEhcuYmxpeGFyZC52MS5EaWZmUmVxdWVzdBoYLmJsaXhhcmQudjEuRGlmZlJlc3BvbnNlIgj6yhgECAMoAigBEkwKBUFwcGx5EhguYmxpeGFyZC52MS5BcHBseVJlcXVlc3QaGS5ibGl4YXJkLnYxLkFwcGx5UmVzcG9uc2UiDPrKGAgIAxABIAEoAigBEkkKBkV4cG9ydBIZLmJsaXhhcmQudjEuRXhwb3J0UmVxdWVzdBoaLmJsaXhhcmQudjEuRXhwb3J0UmVzcG9uc2UiBvrKGAIIAzABYgZwcm90bzM", [file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_struct]);
 
 /**
  * @generated from message blixard.v1.DiffRequest
@@ -159,7 +159,7 @@ export type ApplyHeader = Message<"blixard.v1.ApplyHeader"> & {
   prune: boolean;
 
   /**
-   * Validate these deletions, but leave them to a later call.
+   * Validate these deletions, but leave them to a later call, unless a VM needs what they free.
    *
    * @generated from field: bool defer_pruning = 5;
    */
@@ -193,6 +193,21 @@ export type ApplyHeader = Message<"blixard.v1.ApplyHeader"> & {
    * @generated from field: bool swap_volumes = 9;
    */
   swapVolumes: boolean;
+
+  /**
+   * The caller restarts VMs with pending settings. So the apply may stop a VM whose port, address or quota another
+   * object needs. A later call starts it again.
+   *
+   * @generated from field: bool restart = 10;
+   */
+  restart: boolean;
+
+  /**
+   * For a file, this is the `location` that its folder would have.
+   *
+   * @generated from field: string folder_location = 11;
+   */
+  folderLocation: string;
 };
 
 /**
@@ -307,11 +322,11 @@ export type VmDeclaration = Message<"blixard.v1.VmDeclaration"> & {
   stopped: boolean;
 
   /**
-   * 1 to 1,000: the VMs are NAME-1 to NAME-N. 0: one VM, NAME.
+   * 0 to 1,000: the VMs are NAME-1 to NAME-N. If only NAME exists, it takes the place of NAME-1. Absent: one VM, NAME.
    *
-   * @generated from field: uint32 count = 4;
+   * @generated from field: optional uint32 count = 4;
    */
-  count: number;
+  count?: number | undefined;
 
   /**
    * The file takes its secrets from these references, for example "${env:PASSWORD}". Only this caller's exports repeat
@@ -320,6 +335,13 @@ export type VmDeclaration = Message<"blixard.v1.VmDeclaration"> & {
    * @generated from field: map<string, string> secret_references = 5;
    */
   secretReferences: { [key: string]: string };
+
+  /**
+   * The file has the values of these variables without any reference. The plan shows no values of others.
+   *
+   * @generated from field: repeated string literal_variables = 6;
+   */
+  literalVariables: string[];
 };
 
 /**
@@ -396,6 +418,34 @@ export type ApplyPlan = Message<"blixard.v1.ApplyPlan"> & {
    * @generated from field: string applied_from = 5;
    */
   appliedFrom: string;
+
+  /**
+   * The apply goes on after these events, for example "the deletion of VM db".
+   *
+   * @generated from field: repeated string waits = 6;
+   */
+  waits: string[];
+
+  /**
+   * Declared VMs and volumes still lack these copies, for example "the second copy of volume data".
+   *
+   * @generated from field: repeated string missing_copies = 7;
+   */
+  missingCopies: string[];
+
+  /**
+   * These sentences name what is no longer declared, but stays.
+   *
+   * @generated from field: repeated string warnings = 8;
+   */
+  warnings: string[];
+
+  /**
+   * If it is not empty, the apply is refused without `ApplyHeader.restart`, for this reason.
+   *
+   * @generated from field: string restart_reason = 9;
+   */
+  restartReason: string;
 };
 
 /**
@@ -410,7 +460,8 @@ export const ApplyPlanSchema: GenMessage<ApplyPlan> = /*@__PURE__*/
  */
 export type PlannedChange = Message<"blixard.v1.PlannedChange"> & {
   /**
-   * "create", "update" or "delete".
+   * "create", "update" or "delete". An object that stays may first make way for another: by the "stop" of its guest, or
+   * by the "release" of what it no longer declares.
    *
    * @generated from field: string action = 1;
    */
@@ -473,6 +524,27 @@ export type PlannedChange = Message<"blixard.v1.PlannedChange"> & {
    * @generated from field: bool done = 10;
    */
   done: boolean;
+
+  /**
+   * The change comes early for this reason, for example "service shop needs the port 8080/tcp".
+   *
+   * @generated from field: string reason = 11;
+   */
+  reason: string;
+
+  /**
+   * If it is not empty, this is one of `ApplyPlan.waits`, and a later call makes the change.
+   *
+   * @generated from field: string waits_for = 12;
+   */
+  waitsFor: string;
+
+  /**
+   * The object will have these warnings, whatever its status is.
+   *
+   * @generated from field: repeated string warnings = 13;
+   */
+  warnings: string[];
 };
 
 /**
@@ -512,6 +584,13 @@ export type FieldChange = Message<"blixard.v1.FieldChange"> & {
    * @generated from field: repeated string variables = 4;
    */
   variables: string[];
+
+  /**
+   * These are among them, and neither their names nor their values look like secrets.
+   *
+   * @generated from field: repeated blixard.v1.VariableChange shown_variables = 5;
+   */
+  shownVariables: VariableChange[];
 };
 
 /**
@@ -520,6 +599,40 @@ export type FieldChange = Message<"blixard.v1.FieldChange"> & {
  */
 export const FieldChangeSchema: GenMessage<FieldChange> = /*@__PURE__*/
   messageDesc(file_blixard_v1_apply, 11);
+
+/**
+ * @generated from message blixard.v1.VariableChange
+ */
+export type VariableChange = Message<"blixard.v1.VariableChange"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * It is absent if the variable is new, or if its value may have been a secret.
+   *
+   * @generated from field: optional string before = 2;
+   */
+  before?: string | undefined;
+
+  /**
+   * @generated from field: string after = 3;
+   */
+  after: string;
+
+  /**
+   * @generated from field: bool is_new = 4;
+   */
+  isNew: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.VariableChange.
+ * Use `create(VariableChangeSchema)` to create a new message.
+ */
+export const VariableChangeSchema: GenMessage<VariableChange> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_apply, 12);
 
 /**
  * @generated from message blixard.v1.ApplyProblem
@@ -562,7 +675,7 @@ export type ApplyProblem = Message<"blixard.v1.ApplyProblem"> & {
  * Use `create(ApplyProblemSchema)` to create a new message.
  */
 export const ApplyProblemSchema: GenMessage<ApplyProblem> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 12);
+  messageDesc(file_blixard_v1_apply, 13);
 
 /**
  * @generated from message blixard.v1.ExportRequest
@@ -588,7 +701,7 @@ export type ExportRequest = Message<"blixard.v1.ExportRequest"> & {
  * Use `create(ExportRequestSchema)` to create a new message.
  */
 export const ExportRequestSchema: GenMessage<ExportRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 13);
+  messageDesc(file_blixard_v1_apply, 14);
 
 /**
  * @generated from message blixard.v1.ExportResponse
@@ -605,7 +718,7 @@ export type ExportResponse = Message<"blixard.v1.ExportResponse"> & {
  * Use `create(ExportResponseSchema)` to create a new message.
  */
 export const ExportResponseSchema: GenMessage<ExportResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_apply, 14);
+  messageDesc(file_blixard_v1_apply, 15);
 
 /**
  * Makes the cluster match a list of declarations. The CLI reads them from files.
@@ -631,6 +744,7 @@ export const ApplyService: GenService<{
    * the call finishes what an earlier one has left, and changes nothing else.
    *
    * Only the caller can provide images and templates. While one is missing, the call writes only what they need.
+   * A change may also wait for a node. Call again when a diff no longer has the same `ApplyPlan.waits`.
    *
    * @generated from rpc blixard.v1.ApplyService.Apply
    */
