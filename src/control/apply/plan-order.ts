@@ -162,12 +162,14 @@ export async function planOrder(
     if (planning.header.deferPruning) return append(step, "");
     const detaches = conflictsOf(one).map(({ holder, claim }) => holder.giveWay(claim, true)?.wait ?? "");
     const need = { description: titleOfObject(one) };
-    const stops = among(one.displaced).filter(({ endsStopped }) => endsStopped).map((vm) => {
-      const way = vm.giveWay(need, true);
-      // Its own step stops it, or else ends what is pending.
-      if (way?.stopsGuest || vm.step !== undefined) return way?.wait ?? "";
-      return firstOf(attempt(vm.index, () => [makeWay(vm, need, `${need.description} is deleted`)]));
-    });
+    const stops = among(one.displaced)
+      .filter(({ endsStopped }) => endsStopped)
+      .map((vm) => {
+        const way = vm.giveWay(need, true);
+        // Its own step stops it, or else ends what is pending.
+        if (way?.stopsGuest || vm.step !== undefined) return way?.wait ?? "";
+        return firstOf(attempt(vm.index, () => [makeWay(vm, need, `${need.description} is deleted`)]));
+      });
     append(step, firstOf([handover, ...detaches, ...stops]));
   }
 
@@ -188,7 +190,8 @@ export async function planOrder(
   const sorted = [...steps]
     .map((step, index) => ({ ...step, isHandover: index >= freeCount }))
     .toSorted((a, b) => Number(a.change.waitsFor !== "") - Number(b.change.waitsFor !== ""));
-  for (const one of transitions) if (one.isDeleted && one.step !== undefined && !steps.has(one.step)) deleteLast(one, one.step, handover);
+  for (const one of transitions)
+    if (one.isDeleted && one.step !== undefined && !steps.has(one.step)) deleteLast(one, one.step, handover);
   const last = [...steps].slice(sorted.length).map((step) => ({ ...step, isDeferred: planning.header.deferPruning }));
   return { steps: [...sorted, ...last], waits: [...waits] };
 }

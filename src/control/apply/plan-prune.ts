@@ -173,7 +173,7 @@ export function transitionOfDeletion(
   const deleted = { ...object, step, isDeleted: true, wanted: [] };
   if (vm !== undefined) {
     const giveWay = () => ({ step, wait: `the deletion of VM ${name}` });
-    return { ...deleted, held: heldByVm(vm), growth: growthBetween(pools.ofVm(vm.intent), []), giveWay };
+    return { ...deleted, held: heldByVm(vm), growth: growthBetween(pools.ofStoredVm(vm.intent), []), giveWay };
   }
   const kind = kindNamed(object.kind);
   const found = kind && view.object(kind, project, name);

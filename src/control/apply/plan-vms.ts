@@ -127,9 +127,9 @@ function claimsOf(
   before: VmIntent | undefined,
   next: Pick<VmIntent, "id" | "project" | "spec" | "networkAddress">,
 ) {
-  const { networkAddress } = withAddress(planned, before, next);
-  const isCertain = networkAddress === before?.networkAddress;
-  return wantedByVm({ ...next, networkAddress: isCertain ? networkAddress : undefined });
+  const vm = withAddress(planned, before, next);
+  const isCertain = vm.networkAddress === before?.networkAddress || "address" in next.spec.network;
+  return wantedByVm(isCertain ? vm : { ...vm, networkAddress: undefined });
 }
 
 function planCreation(
@@ -201,7 +201,7 @@ function planChange(planning: Planning, target: Target, vm: Vm, wanted: Wanted):
     endsStopped: declared.stopped,
     held: heldByVm(vm),
     wanted: claimsOf(planning, intent, next),
-    growth: isSettled ? new Map() : growthBetween(pools.ofVm(intent), pools.ofVm(next)),
+    growth: isSettled ? new Map() : growthBetween(pools.ofStoredVm(intent), pools.ofVm(next)),
     displaced: namesOf(gone),
     giveWay: (need, isWritten) => (giveWay ??= waysOfVm(planning, target, vm, next))(need, isWritten),
   };

@@ -5,6 +5,7 @@ import { addressScope, MAXIMUM_PER_NETWORK, networkKind, networkOf, noAddressLef
 import { titleOfObject } from "#kinds/object-errors.ts";
 import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/project.ts";
 import { serviceKind } from "#kinds/service.ts";
+import { linksOfVm } from "#kinds/vm-links.ts";
 import { addressCountOf } from "#model/network/plan-address.ts";
 import {
   holdingExceeded,
@@ -119,6 +120,17 @@ export function createPools(view: StoreView, planned: KindView) {
         ...ofRecord(metadata.project, kind.usage?.(spec) ?? noUsage),
         ...networks.flatMap(({ name }) => ofMember(kind, metadata.project, name)),
       ];
+    },
+    /** It counts the addresses that the VM has claimed, in the network of its present or its pending settings. */
+    ofStoredVm(vm: VmIntent): Amounts {
+      const { uses, claims } = linksOfVm(vm);
+      const names = new Set(uses.filter(({ kind }) => kind === networkKind.name).map(({ name }) => name));
+      const addresses = [...names].flatMap((name) => {
+        const scope = addressScope(view.object(networkKind, vm.project, name)?.metadata.id ?? "");
+        const held = new Set(claims.filter((claim) => claim.scope === scope).map(({ value }) => value));
+        return [...held].flatMap(() => ofAddress(vm.project, name));
+      });
+      return [...ofUsage(vm.project, usageOfVm(vm)), ...addresses];
     },
     ofVm(vm: Pick<VmIntent, "project" | "spec" | "imageDiskBytes" | "pending" | "volumes">): Amounts {
       const { network } = vm.spec;

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { type ApplyHeader, type ApplyPlan, ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { parseFile } from "#cli/file/read-file.ts";
+import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
 import type { Scene } from "./scene.ts";
 
 type Flags = Partial<Pick<ApplyHeader, "restart" | "deferPruning">>;
@@ -59,7 +60,15 @@ export function filesIn(scene: Scene) {
       }
     }
     const { unsettledVms } = await repeat({ deferPruning });
-    const isSettled = async () => (await call("diff", text)).unsettledVms.every(({ pending }) => pending !== undefined);
+    const isSettled = () =>
+      scene.cluster
+        .view()
+        .vms()
+        .every((vm) => {
+          const { state, observedGeneration } = vm.status;
+          const isReached = state === vm.intent.desiredState && observedGeneration >= vm.intent.generation;
+          return isReached && (state !== "running" || areVolumesSettled(vm));
+        });
     for (const { id, pending } of unsettledVms) {
       const isWanted = scene.cluster.view().vm(id)?.intent.desiredState === "running";
       if (pending === undefined || !isWanted) continue;

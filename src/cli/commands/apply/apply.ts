@@ -127,7 +127,7 @@ async function readWarnings({ node, signal }: CommandContext, changes: readonly 
     if (action === "delete" || kind?.warnings === undefined) continue;
     // The apply has succeeded. Without an answer, the warnings of the plan have to do.
     const object = await callsOf(kind, node.client(kind.service))
-      .get({ name, project }, undefined)
+      .get({ name, project }, {})
       .catch(() => undefined);
     signal.throwIfAborted();
     lines.push(...warningLines(change, object && kind.warnings(object)));
