@@ -53,8 +53,9 @@ test("one command renames a VM with a volume and swaps ports, and waits for the 
       ...ports.map((port, index) => vmTable(`web${index}`, `publish = ["${port}:80"]`)),
     ].join("");
   assert.equal((await apply(file("db", 8080, 8081), "--wait")).exitCode, 0);
-  const renamed = await apply(file("pg", 8080, 8081), "--prune");
-  assert.match(renamed.stdout, /^- vm db goes first, because VM pg needs volume data\n\+ vm pg\n/, renamed.stderr);
+  const renamed = await apply(file("pg", 8080, 8081) + vmTable("new"), "--prune");
+  assert.match(renamed.stdout, /2 created, 0 updated, 1 deleted, 4 unchanged/, renamed.stderr);
+  assert.match(renamed.stdout, /^- vm db goes first, because VM pg needs volume data\n\+ vm pg\n/m);
   assert.match((await apply(file("pg", 8081, 8080))).stderr, /add --restart.*Nothing was changed/s);
   const swapped = await apply(file("pg", 8081, 8080), "--restart", "--wait");
   assert.match(swapped.stdout, /is stopped first.*0 created, 2 updated, 0 deleted, 3 unchanged\n$/s, swapped.stderr);

@@ -68,7 +68,7 @@ export const apply = defineCommand({
     await context.node.open();
     const run = createRun(context, request, timeout);
     let plan = await run.apply({ ...header, onlyIfComplete: true });
-    const { unchanged } = plan;
+    const unchanged = run.countUnchanged();
     const missing = plan.changes.filter(isMissingImage);
     if (missing.length > 0) {
       const { provide } = await import("./provide-images.ts");
@@ -147,6 +147,8 @@ function isUnfinished({ changes }: ApplyPlan): boolean {
 function createRun(context: CommandContext, request: FileRequest, timeoutMs: number) {
   const { node, printer } = context;
   const done: PlannedChange[] = [];
+  /** Later calls also count what the earlier ones have changed. */
+  let unchanged: number | undefined;
 
   async function report(changes: readonly PlannedChange[]): Promise<void> {
     done.push(...changes);
@@ -160,6 +162,7 @@ function createRun(context: CommandContext, request: FileRequest, timeoutMs: num
       client.apply(messagesOf(request, header), call),
     ).catch(explainLoss);
     if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");
+    unchanged ??= plan.unchanged;
     await report(plan.changes.filter((change) => change.done));
     const isCertain = done.length === 0 && plan.changes.length === 0;
     throwProblems(request, plan, `Fix the problems above. ${isCertain ? "Nothing was changed." : AGAIN}`);
@@ -187,6 +190,7 @@ function createRun(context: CommandContext, request: FileRequest, timeoutMs: num
   return {
     done,
     report,
+    countUnchanged: () => unchanged ?? 0,
     awaitCopies: (header: ApplyHeader) => awaitDiff(header, startLimit(timeoutMs), (plan) => plan.missingCopies),
     /** Applies until no change waits for a node, or until an image is missing. */
     async apply(header: ApplyHeader): Promise<ApplyPlan> {
