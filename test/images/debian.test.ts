@@ -6,6 +6,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
+import { gzipSync } from "node:zlib";
 import { createNetworkLab } from "#test/support/network-lab.ts";
 import { makeSshKey } from "#test/support/ssh-guest.ts";
 import { TestNode } from "#test/support/test-node.ts";
@@ -48,20 +49,20 @@ async function createVm(
     const { stdout } = await node.cli(["vm", "logs", "web", "--tail", "50"]);
     throw new Error(`the guest did not boot:\n${stdout}`, { cause });
   });
-  assert.equal(vm.status.readiness, "READINESS_SOURCE_SSH");
-  const run = (script: string): Promise<string> => runIn(node, "web", keyPath, script);
+  assert.equal(vm.status.readiness, `READINESS_SOURCE_${options.includes("--guest-agent") ? "GUEST" : "SSH"}`);
+  const run = (script: string): Promise<string> => runIn(node, "web", script);
   return { keyPath, run };
 }
 
-async function runIn(node: TestNode, vm: string, keyPath: string, script: string): Promise<string> {
-  const command = ["vm", "exec", vm, "-i", keyPath, "--", "sh", "-c", script];
+async function runIn(node: TestNode, vm: string, script: string): Promise<string> {
+  const command = ["vm", "exec", vm, "--", "sh", "-c", script];
   const { stdout, stderr, exitCode } = await node.cli(command, { timeoutMs: TIMEOUT_MS });
   assert.equal(exitCode, 0, stderr);
   return stdout;
 }
 
-async function copy(node: TestNode, { keyPath }: Guest, ...paths: readonly string[]): Promise<void> {
-  const { stderr, exitCode } = await node.cli(["vm", "cp", "-i", keyPath, ...paths], { timeoutMs: TIMEOUT_MS });
+async function copy(node: TestNode, ...paths: readonly string[]): Promise<void> {
+  const { stderr, exitCode } = await node.cli(["vm", "cp", ...paths], { timeoutMs: TIMEOUT_MS });
   assert.equal(exitCode, 0, stderr);
 }
 
@@ -73,7 +74,7 @@ interface System {
   readonly answers: string;
   /** What its administrator does after the first boot, because cloud-init does not. */
   readonly grow: string;
-  readonly restart: (node: TestNode, guest: Guest) => Promise<void>;
+  readonly restart: (node: TestNode) => Promise<void>;
 }
 
 const systems: readonly System[] = [
@@ -122,17 +123,17 @@ for (const { what, importInto, questions, answers, grow, restart } of systems) {
     assert.equal(ssh.stdout, "debian\n", ssh.stderr);
     await guest.run(`sudo sh -c '${grow}'`);
     assert.ok(Number(await guest.run("df --output=size / | tail -1")) > FILLED_KIB, "the file system fills the disk");
-    await copy(node, guest, userData, "web:kept");
+    await copy(node, userData, "web:kept");
     await guest.run(`echo kept | sudo dd of=${DATA_DEVICE} conv=fsync`);
     const identity = "cat /etc/machine-id /etc/ssh/ssh_host_ed25519_key.pub";
     const before = await guest.run(identity);
 
-    await restart(node, guest);
+    await restart(node);
     assert.equal(await guest.run(identity), before, "it is the same machine, whose first boot is not repeated");
     assert.equal(await guest.run(`sudo head --bytes 5 ${DATA_DEVICE}`), "kept\n");
     // Without systemd, Debian starts the network before cloud-init has configured it for the first time.
     assert.match(await guest.run("ip -4 -brief address"), /10\.0\.2\.15\/24/);
-    await copy(node, guest, "web:kept", join(node.directory, "returned"));
+    await copy(node, "web:kept", join(node.directory, "returned"));
     assert.equal(await readFile(join(node.directory, "returned"), "utf8"), await readFile(userData, "utf8"));
   });
 }
@@ -144,9 +145,9 @@ async function stopAndStart(node: TestNode): Promise<void> {
   await node.json(["vm", "start", "web", "--timeout", "20m", "--wait"]);
 }
 
-async function reboot(node: TestNode, { keyPath }: Guest): Promise<void> {
+async function reboot(node: TestNode): Promise<void> {
   // The connection ends with the guest.
-  await node.cli(["vm", "exec", "web", "-i", keyPath, "--", "sudo", "reboot"], { timeoutMs: TIMEOUT_MS });
+  await node.cli(["vm", "exec", "web", "--", "sudo", "reboot"], { timeoutMs: TIMEOUT_MS });
   const hasRebooted = async (): Promise<boolean> => {
     // Each command takes processor time from the guest.
     await delay(5_000);
@@ -179,28 +180,48 @@ test("VMs of a template of a running Debian have their own names and keys", asyn
   const identities = new Set<string>();
   for (const name of ["job-1", "job-2"]) {
     const questions = "cat /run/state; hostname; cat /etc/hostname; cat /etc/machine-id /etc/ssh/ssh_host_*_key.pub";
-    const [state, renewed, host, storedHost, ...identity] = (await runIn(node, name, key.path, questions))
-      .trim()
-      .split("\n");
+    const [state, renewed, host, storedHost, ...identity] = (await runIn(node, name, questions)).trim().split("\n");
     assert.deepEqual([state, renewed, host, storedHost], ["prepared", name, name, name]);
     for (const line of identity) identities.add(line);
   }
   assert.equal(identities.size, 4, "two machine IDs and two host keys");
-  const variables = await runIn(node, "job-1", key.path, "sudo cat /run/boot-variables; systemctl show-environment");
+  const variables = await runIn(node, "job-1", "sudo cat /run/boot-variables; systemctl show-environment");
   assert.equal(variables.match(/^OTEL_EXPORTER_OTLP_ENDPOINT=http:\/\/127\.0\.0\.1:4318$/gm)?.length, 2, variables);
   assert.equal(variables.match(/^TRACEPARENT=00-/gm)?.length, 1, "services only have it while the guest boots");
   const trace = await node.cli(["vm", "trace", "job-1"]);
   assert.match(trace.stdout, /continues from a saved state, instead of a boot of/);
 });
 
-test("Debian in a private network has its address and the MTU, and finds VMs by their short names", async () => {
+test("Debian in a private network has its address, its own name and the MTU, and finds VMs by their short names", async () => {
   await using lab = await createNetworkLab();
   await using node = await TestNode.start({ prefix: ["nsenter", `--net=${(await lab.addMachine(1)).path}`] });
   await importSystem(node, await buildDebianImage("bookworm"));
   await node.json(["network", "create", "shop"]);
-  const guest = await createVm(node, "debian", [], "shop");
+  // Debian's cloud images have this setting.
+  const userData = join(node.directory, "user-data.gz");
+  await writeFile(userData, gzipSync("#cloud-config\nmanage_etc_hosts: true\n"));
+  const options = ["--hostname", "mx.example.com", "--user-data", userData, "--guest-agent", "yes"];
+  const guest = await createVm(node, "debian", options, "shop");
+  await guest.run("grep manage_etc_hosts /etc/hosts");
+  const ownName = "hostname -I; hostname -i; hostname -f";
+  assert.match(await guest.run(ownName), /^([\d.]+) \n\1\nmx\.example\.com\n$/);
   // Its own name is also in /etc/hosts, so it asks for a service.
   await node.json(["service", "create", "db", "--network", "shop", "--select", "app=db", "--port", "5432"]);
   const questions = "cat /sys/class/net/e*/mtu; for name in db db.shop.internal; do getent hosts $name; done";
   assert.match(await guest.run(questions), /^1390\n([\d.]+) +db\.shop\.internal\n\1 +db\.shop\.internal\n$/);
+
+  await node.json(["template", "create", "ready", "--vm", "web"]);
+  await node.json(["vm", "create", "clone", "--template", "ready", "--hostname", "db", "--wait"]);
+  await waitFor("the lease of the clone", async () => {
+    const [address, resolved] = (await runIn(node, "clone", guest.keyPath, ownName)).split(/\s+/);
+    return address === resolved;
+  });
+  assert.match(await runIn(node, "clone", guest.keyPath, ownName), /^([\d.]+) \n\1\ndb\.shop\.internal\n$/);
+
+  await node.json(["volume", "create", "data", "--size", "64MiB"]);
+  await node.json(["volume", "attach", "data", "web", "--wait"]);
+  await guest.run(`sudo sh -ec 'udevadm wait ${DATA_DEVICE}; mkfs.ext4 ${DATA_DEVICE}; mount ${DATA_DEVICE} /mnt'`);
+  assert.match((await node.cli(["volume", "detach", "data", "--wait"])).stderr, /the guest has mounted it/);
+  await guest.run("sudo umount /mnt");
+  await waitFor("the detach", async () => (await node.cli(["volume", "detach", "data", "--wait"])).exitCode === 0);
 });

@@ -43,7 +43,7 @@ import { growthBetween } from "./pools.ts";
 import { describeVariables } from "./shown-variables.ts";
 import { LEAVES_SET, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
 import { findWantedVolume, type GivesWay, withVolumes } from "#kinds/volume-changes.ts";
-import { splitVolume } from "#model/vm/vm-disk.ts";
+import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
 
 /** All VMs of one declaration share these values. */
 interface Wanted {
@@ -142,9 +142,10 @@ function planCreation(
   requireHostAccess(planning, values);
   const next = { ...settings, id: vmIdOf(pathOf(target)), project: target.project };
   refuseBusyVolumes(planning.view, undefined, next);
-  const volumes = values.volumes.map((text) =>
-    findWantedVolume(planning.planned, next, splitVolume(text).name, givesWayIn(planning)),
-  );
+  const volumes = values.volumes
+    .map(splitVolume)
+    .map(({ name, path }) => ({ ...findWantedVolume(planning.planned, next, name, givesWayIn(planning)), path }));
+  for (const volume of volumes) requireMountableSize("volume", volume);
   const { template, stopped } = declared;
   const vm = {
     name: target.name,

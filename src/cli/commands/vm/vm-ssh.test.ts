@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { gzipSync } from "node:zlib";
 import { toConnectError } from "#api/call/errors.ts";
 import { BlixardError } from "#base/errors.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
@@ -91,6 +92,21 @@ test("vm exec says how to write what `docker exec` takes", async () => {
   assert.match(io.errors, /unknown option '-la' .*\n.*come after `--`/);
 });
 
+test("with a key, vm exec and vm cp use SSH and do not ask the agent", async () => {
+  await using node = await startNode(greeting);
+  const key = join(node.directory, "key");
+  await writeFile(key, "");
+  for (const words of [
+    ["exec", "web", "id"],
+    ["cp", key, "web:"],
+  ])
+    assert.ok((await runOn(node, ["vm", ...words, "-i", key])).io.successor?.args.includes("-i"));
+  assert.deepEqual(
+    node.calls.filter(({ method }) => method.includes("GuestService")),
+    [],
+  );
+});
+
 test("vm cp recognizes the path in the VM", async () => {
   await using node = await startNode(greeting);
   const copy = async (...paths: string[]) => {
@@ -159,9 +175,15 @@ test("vm create reads keys and user data from files", async () => {
     await runOn(node, ["vm", "create", "web", "--image", "debian", ...options]);
     await runOn(node, ["vm", "create", "web", "-f", file("vm.toml")]);
     const userData = "#cloud-config\npackages: [nginx]";
+    const compressed = gzipSync(userData);
+    await writeFile(file("cloud.yaml"), compressed);
+    await runOn(node, ["vm", "create", "web", "--image", "debian", "--user-data", file("cloud.yaml")]);
+    await runOn(node, ["vm", "create", "web", "-f", file("vm.toml")]);
     assert.deepEqual(specs, [
       [[`${key} ada@laptop`, key], userData],
       [[key], userData],
+      [[], compressed.toString("base64")],
+      [[key], compressed.toString("base64")],
     ]);
     const { io } = await runOn(node, ["vm", "create", "web", "--image", "debian", "--ssh-key", file("id")]);
     assert.match(io.errors, /no public keys.*\n?.*\.pub/);
