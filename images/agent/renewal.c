@@ -26,7 +26,7 @@ enum { MAXIMUM_GROUPS = 64, MAXIMUM_SEED = 128, FREEZE_ATTEMPTS = 2000 };
 
 // The words of `renew`. Those from the MAC address on may be empty.
 struct identity {
-  char *unix_ms, *seed, *boot_id, *hostname, *machine_id, *mac_address, *address, *netmask, *gateway, *domain;
+  char *unix_ms, *seed, *boot_id, *hostname, *machine_id, *mac_address, *address, *netmask, *gateway, *domain, *resolver;
 };
 
 static bool is_frozen;
@@ -118,7 +118,7 @@ static void open_files(void) {
   files.machine_id = open_file(MACHINE_ID, O_WRONLY);
   files.image_machine_id = has_image ? open_file(JOIN(path, settings.root, MACHINE_ID), O_WRONLY) : -1;
   files.image_hosts = has_image ? open_file(JOIN(path, settings.root, "/etc/hosts"), O_RDWR) : -1;
-  files.resolver = equal(settings.renewal, "dhcp") ? open_file("/etc/resolv.conf", O_WRONLY) : -1;
+  files.resolver = equal(settings.renewal, "hold") ? -1 : open_file("/etc/resolv.conf", O_WRONLY);
   find_interface();
   dhcp_client = 0;
   parse_number(read_line(JOIN(path, settings.state, "/dhcp.pid"), number, sizeof number), INT_MAX, &dhcp_client);
@@ -241,8 +241,7 @@ static bool set_lease(const struct identity *lease) {
       sys(ioctl, files.socket, SIOCSIFNETMASK, &interface) != 0)
     return false;
   long result = sys(ioctl, files.socket, SIOCADDRT, &route);
-  return (result == 0 || result == -EEXIST) &&
-         replace_from(files.resolver, 0, WORDS("nameserver ", lease->gateway, "\nsearch ", lease->domain, "\n"));
+  return (result == 0 || result == -EEXIST) && files.resolver >= 0;
 }
 
 // Returns the step that has failed, or NULL.
@@ -252,6 +251,7 @@ static const char *take_identity(const struct identity *identity) {
   if (!parse_number(identity->unix_ms, LONG_MAX, &time_ms) || set_clock(time_ms) != 0) return "clock";
   if (!set_names(identity)) return "names";
   if (*identity->mac_address != 0 && !set_mac_address(identity->mac_address)) return "MAC address";
+  if (files.resolver >= 0 && *identity->resolver != 0) replace_from(files.resolver, 0, WORDS(identity->resolver));
   if (equal(settings.renewal, "go")) return NULL;
   // It has the lease of the template.
   if (dhcp_client > 1) sys(kill, dhcp_client, SIGKILL);

@@ -82,7 +82,7 @@ static const struct {
     {"freeze-file-systems", 1, freeze_file_systems},
     {"freeze", 0, freeze_programs},
     {"thaw", 0, thaw_programs},
-    {"renew", 10, renew_identity},
+    {"renew", 11, renew_identity},
 };
 
 bool handle_request(uint32_t stream, char *payload, size_t length) {

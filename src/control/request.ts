@@ -17,6 +17,8 @@ export interface Request {
   readonly project?: string | undefined;
   /** The request runs with the rights of this principal. Default: the owner of the node. */
   readonly principal?: Principal | undefined;
+  /** Other steps of the same apply need these addresses: see `withReservedAddresses`. */
+  readonly reservedAddresses?: ReadonlySet<string> | undefined;
 }
 
 export type RequestOptions = CallOptions & Pick<Request, "operationId" | "project">;

@@ -94,6 +94,8 @@ export interface KindView {
   usersOf(used: ObjectName): ReadonlyMap<string, ObjectReference>;
   /** Returns the holder of each value in the scope. */
   claims(scope: string): ReadonlyMap<string, ObjectReference>;
+  /** The cluster does not choose these addresses, because the same apply fixes them: see `withReservedAddresses`. */
+  readonly reservedAddresses?: ReadonlySet<string>;
   vm(vmId: string): Vm | undefined;
   /** Returns the usage that counts towards the quotas of the project. */
   usageOf(project: string): Usage;

@@ -12,7 +12,7 @@ import { healthOf } from "#model/network/service-members.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import { addressToNumber } from "#model/address-range.ts";
-import { type ClusterAddresses, floatingPortOf } from "#model/network/egress.ts";
+import { type ClusterAddresses, floatingPortOf, hostAddressesOf } from "#model/network/egress.ts";
 import type { DerivedKind, KindView, ObjectOf } from "./kind.ts";
 import { serviceKind, serviceOf } from "./service.ts";
 
@@ -43,7 +43,7 @@ export const memberKind: DerivedKind<NetworkMember> = {
 export const peerKind: DerivedKind<NetworkPeer> = {
   name: "network-peer",
   schema: NetworkPeerSchema,
-  deriveFromNode({ id: nodeId, tunnel, alive, draining, removed }) {
+  deriveFromNode({ id: nodeId, addresses, tunnel, alive, draining, removed }) {
     if (tunnel === undefined || removed) return undefined;
     const { address, port, wireGuard } = tunnel;
     return create(NetworkPeerSchema, {
@@ -53,6 +53,7 @@ export const peerKind: DerivedKind<NetworkPeer> = {
       wireGuardPublicKey: wireGuard?.publicKey ?? "",
       wireGuardPort: wireGuard?.port ?? 0,
       isHealthy: alive && !draining,
+      hostAddresses: hostAddressesOf(addresses),
     });
   },
 };

@@ -217,10 +217,26 @@ export function claimOfAddress(networkId: string, address: string): Claim {
   return { scope: addressScope(networkId), value: address, description: `the address ${address}` };
 }
 
+export function reservationOf(project: string, networkName: string, address: string): string {
+  return `${project}/${networkName}/${address}`;
+}
+
+/** @param reservedAddresses results of `reservationOf` */
+export function withReservedAddresses<View extends KindView>(
+  view: View,
+  reservedAddresses: ReadonlySet<string> | undefined,
+): View {
+  // The properties of a view may be getters, so it is not copied.
+  return reservedAddresses === undefined ? view : Object.assign(Object.create(view) as View, { reservedAddresses });
+}
+
 /** @param id of the VM or service @throws BlixardError NETWORK_FULL */
 export function planAddress(view: KindView, network: ObjectOf<Network>, id: string): string {
-  const { id: networkId, name, range } = networkOf(network);
-  const address = chooseAddress(range, view.claims(addressScope(networkId)), id);
+  const { id: networkId, project, name, range } = networkOf(network);
+  const claims = view.claims(addressScope(networkId));
+  const has = (text: string): boolean =>
+    claims.has(text) || view.reservedAddresses?.has(reservationOf(project, name, text)) === true;
+  const address = chooseAddress(range, { has }, id);
   if (address !== undefined) return address;
   const message = `all ${addressCountOf(range)} addresses of network ${name} (${range}) are in use`;
   throw new BlixardError("NETWORK_FULL", message, {

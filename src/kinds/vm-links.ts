@@ -1,21 +1,31 @@
 /** Finds the links of a VM to objects: its project, its volumes, its network, and its address in it. Pure. */
+import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
+import type { BlixardError } from "#base/errors.ts";
+import { invalid } from "#model/names.ts";
+import { whyNotUsable } from "#model/network/plan-address.ts";
+import { fixedAddressOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
-import type { KindView } from "./kind.ts";
+import type { KindView, ObjectOf } from "./kind.ts";
 import { type Links, noLinks, useOfProject } from "./links.ts";
-import { claimOfAddress, findNetwork, planAddress, useOfNetwork } from "./network.ts";
+import { claimOfAddress, findNetwork, networkOf, planAddress, useOfNetwork } from "./network.ts";
+import { valueTaken } from "./object-errors.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { volumeKind } from "./volume.ts";
 
+type Address = VmIntent["networkAddress"];
+
 /** The links of a VM follow from these fields. An apply has them before the VM exists. */
 interface LinkedVm
-  extends Pick<VmIntent, "project" | "pending" | "networkAddress">, Partial<Pick<VmIntent, "desiredState">> {
+  extends
+    Pick<VmIntent, "project" | "pending" | "networkAddress" | "pendingAddress">,
+    Partial<Pick<VmIntent, "desiredState">> {
   readonly spec: Pick<VmIntent["spec"], "network" | "volumes">;
 }
 
 /** The network of pending settings counts too, so that it still exists when the VM starts in it. */
 export function linksOfVm(intent: LinkedVm | undefined): Links {
   if (intent === undefined) return noLinks;
-  const { project, spec, pending, networkAddress } = intent;
+  const { project, spec, pending, networkAddress, pendingAddress } = intent;
   const networks = [spec.network, pending?.spec.network].flatMap((network) =>
     network?.kind === "private" ? [{ ...useOfNetwork(network.network), project }] : [],
   );
@@ -28,25 +38,54 @@ export function linksOfVm(intent: LinkedVm | undefined): Links {
       ...volumes.map((name) => ({ kind: volumeKind.name, project, name, field: "spec.volumes" })),
     ],
     claims: [
-      ...(networkAddress === undefined ? [] : [claimOfAddress(networkAddress.networkId, networkAddress.address)]),
+      ...[networkAddress, pendingAddress].flatMap((held) =>
+        held ? [claimOfAddress(held.networkId, held.address)] : [],
+      ),
       ...volumes.map((name) => ({ scope: `volume of ${project}`, value: name, description: `volume ${name}` })),
     ],
   };
 }
 
 /**
- * The VM with an address in its network. It keeps the one that it has for as long as it stays in that network.
- * @throws BlixardError OBJECT_NOT_FOUND, NETWORK_FULL
+ * The VM with an address in its network. It keeps the one that it has until it leaves that network, or names another
+ * address. Its claims decide whether a fixed address is free.
+ * @throws BlixardError OBJECT_NOT_FOUND, NETWORK_FULL, INVALID_ARGUMENT
  */
 export function withAddress<T extends LinkedVm & { readonly id: string }>(
   view: KindView,
   before: LinkedVm | undefined,
   intent: T,
 ): T {
-  const { network } = intent.spec;
-  if (network.kind !== "private") return intent.networkAddress ? { ...intent, networkAddress: undefined } : intent;
-  const earlier = before?.spec.network;
-  if (earlier?.kind === "private" && earlier.network === network.network) return intent;
-  const found = findNetwork(view, intent.project, network.network);
-  return { ...intent, networkAddress: { networkId: found.metadata.id, address: planAddress(view, found, intent.id) } };
+  function plan(network: VmNetwork, earlier: VmNetwork | undefined, held: Address): Address {
+    if (network.kind !== "private") return undefined;
+    const stays = earlier?.kind === "private" && earlier.network === network.network;
+    if (stays && (network.address === undefined || network.address === held?.address)) return held;
+    const found = findNetwork(view, intent.project, network.network);
+    const refusal = network.address === undefined ? undefined : refusalOfRange(found, network.address);
+    if (refusal !== undefined) throw refusal;
+    return { networkId: found.metadata.id, address: network.address ?? planAddress(view, found, intent.id) };
+  }
+
+  const next = intent.pending?.spec.network;
+  const networkAddress = plan(intent.spec.network, before?.spec.network, before?.networkAddress);
+  const isFixed = next !== undefined && fixedAddressOf(next) !== undefined;
+  const pendingAddress = isFixed ? plan(next, before?.pending?.spec.network, before?.pendingAddress) : undefined;
+  const isSame = networkAddress === intent.networkAddress && pendingAddress === intent.pendingAddress;
+  return isSame ? intent : { ...intent, networkAddress, pendingAddress };
+}
+
+/** Returns why a new VM cannot have its fixed address, or undefined. @throws BlixardError OBJECT_NOT_FOUND */
+export function refusalOfAddress(view: KindView, project: string, network: VmNetwork): BlixardError | undefined {
+  if (network.kind !== "private" || network.address === undefined) return undefined;
+  const found = findNetwork(view, project, network.network);
+  const claim = claimOfAddress(found.metadata.id, network.address);
+  const holder = view.claims(claim.scope).get(claim.value);
+  return holder === undefined ? refusalOfRange(found, network.address) : valueTaken(claim, holder, project);
+}
+
+function refusalOfRange(network: ObjectOf<Network>, address: string): BlixardError | undefined {
+  const { name, range } = networkOf(network);
+  const problem = whyNotUsable(range, address);
+  const hint = `Choose another address of network ${name}, or leave it out.`;
+  return problem === undefined ? undefined : invalid("spec.network.private.address", problem, hint);
 }

@@ -7,6 +7,7 @@ import { domainOf, type NetworkMember } from "#model/network/network.ts";
 import { type GuestInterfaces, tapNameOf } from "./guest-interface.ts";
 import type { KeptNetwork } from "./keep-network.ts";
 import type { Edge } from "./edge/edge.ts";
+import { readHostResolver } from "./names/host-resolver.ts";
 import { parseHandOver } from "./plan/plan-connections.ts";
 import { changeConnections } from "./router/move-connections.ts";
 import { connectTap, prepareTap, removeTap, saveConnections } from "./router/router.ts";
@@ -70,9 +71,16 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
         // The update that has brought the member may have failed since.
         if (networkOf(vmId)?.problem !== undefined) throw unavailable(vmId);
         await prepareTap(router, vmId);
-        const { name, range } = router.view().network;
+        const { name, range, egress } = router.view().network;
         const { address } = require(vmId).member;
-        const lease = { address, netmask: netmaskOf(range), gateway: gatewayOf(range), domain: domainOf(name) };
+        const searchDomains = [domainOf(name), ...(egress ? readHostResolver().searchDomains : [])];
+        const lease = {
+          address,
+          netmask: netmaskOf(range),
+          gateway: gatewayOf(range),
+          domain: domainOf(name),
+          searchDomains,
+        };
         return { namespacePath: router.namespace.path, lease };
       });
     },
@@ -91,6 +99,9 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
       const { network, member } = require(vmId);
       await network.inTurn(({ namespace }) => changeConnections(namespace, [`-D -s ${member.address}`]));
     },
+    // The responder, which connects, may not run yet.
+    isListening: async (vmId, port, signal) =>
+      (await edge?.probePort(vmId, port, signal).catch(() => "silent")) === "listening",
     remove,
   };
 }

@@ -25,6 +25,8 @@ export interface GuestInterfaces {
    * days.
    */
   forgetConnections(vmId: string): Promise<void>;
+  /** Returns whether the guest accepts a connection at this TCP port. Rules do not apply. */
+  isListening(vmId: string, port: number, signal: AbortSignal): Promise<boolean>;
   /** The guest has ended. Idempotent. */
   remove(vmId: string): Promise<void>;
 }
@@ -41,6 +43,8 @@ export interface GuestLease {
   readonly netmask: string;
   readonly gateway: string;
   readonly domain: string;
+  /** The network's own domain comes first. */
+  readonly searchDomains: readonly string[];
 }
 
 /**

@@ -18,6 +18,7 @@ export function createSimulatedPlane(nodeId: string, endpoint: TunnelEndpoint): 
       connect: refuse,
       saveConnections: refuse,
       forgetConnections: refuse,
+      isListening: refuse,
       remove: () => Promise.resolve(),
     },
     onChecks: () => undefined,

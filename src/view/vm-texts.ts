@@ -286,7 +286,7 @@ function networkText(network: VmNetwork): string {
     case "bridge":
       return joined(`bridge ${network.bridge}`, network.macAddress ?? "");
     case "private":
-      return network.network;
+      return network.address === undefined ? network.network : `${network.network}, fixed at ${network.address}`;
   }
 }
 

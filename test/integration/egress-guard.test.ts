@@ -34,12 +34,11 @@ const RESOLVER = "127.0.0.53";
 async function findOut(): Promise<Findings> {
   await using network = await createPrivateHost();
   const directory = await mkdtemp(join(tmpdir(), "blixard-egress-"));
-  const resolverPath = join(directory, "resolv.conf");
-  await writeFile(resolverPath, `search example.org\nnameserver ${RESOLVER}\n`);
+  await writeFile(join(directory, "resolv.conf"), `search example.org\nnameserver ${RESOLVER}\n`);
   await network.listen(53, RESOLVER);
-  const { logger, tasks } = createMemoryTelemetry();
-  const host = { tools: testTools, isRoot, runDir: directory, resolverPath };
-  const options = { ...host, clock: createSystemClock(), logger, tasks, intervalMs: 50 };
+  const { logger, metrics, tasks } = createMemoryTelemetry();
+  const host = { tools: testTools, isRoot, runDir: directory, etcDir: directory };
+  const options = { ...host, clock: createSystemClock(), logger, metrics, tasks, intervalMs: 50 };
   const users = openUserIds("guests", join(directory, "users"));
   const programOf = (owner: string, ranges: readonly string[]) =>
     ({ owner, groupId: egressGroupOf(users.userOf(owner)), ranges, networkNamespace: readNetworkNamespace() }) as const;
@@ -91,7 +90,7 @@ async function findOut(): Promise<Findings> {
   await runNft("flush", "table", "inet", "blixard_egress");
   await waitFor("the rules are in force again", areInForce);
   found["afterFlush"] = [await reachedBy(plain.groupId), await reachedBy(trusted.groupId)];
-  guard.stop();
+  await guard.stop();
 
   // The next daemon has no server, and nftables only works after some time.
   await runNft("flush", "ruleset");
@@ -111,7 +110,8 @@ async function findOut(): Promise<Findings> {
   await later.close(trusted);
   later.release(trusted.owner);
   await until("the group of a guest that has ended loses its ranges", trusted, "lan", false);
-  later.stop();
+  await later.follow(cluster);
+  await later.stop();
   await rm(directory, { recursive: true });
   return found;
 }

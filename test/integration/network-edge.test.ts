@@ -1,6 +1,6 @@
 /** Names, addresses, health checks and egress of private networks, with real programs. Namespaces stand in for guests. */
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { isAlive } from "#process/identity.ts";
@@ -96,6 +96,18 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
     await node.reconnect();
   });
 
+  test("does not take the programs from before a restart of the host for failed", async () => {
+    const node = scene.node(1);
+    const [old = assert.fail()] = programsOf(node, "responder");
+    await node.restart(async () => {
+      signalProcess(old, "SIGKILL");
+      for (const path of globSync(join(node.runDir, "edge/*/*/record")))
+        writeFileSync(path, readFileSync(path, "utf8").replace(old.bootId, "earlier"));
+    });
+    await resolves("db", db.address);
+    assert.equal(await scene.count(node, "networkProgramRestarts", "responder"), 0);
+  });
+
   test("tells whether a port listens, whatever the rules say", async () => {
     const closed = {
       id: "closed",
@@ -172,11 +184,8 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
     for (const answer of await Promise.all(closed)) assert.doesNotMatch(answer, /sees/);
     assert.equal(await ipIn(node.machine.path, "route show", "link show"), routes);
 
-    // The host's name server is now the machine outside.
-    const resolver = /^nameserver ([\d.]+)/m.exec(readFileSync("/etc/resolv.conf", "utf8"))?.[1] ?? "127.0.0.1";
-    const owner = resolver.startsWith("127.") ? node.machine : outside;
-    await ipIn(owner.path, `address replace ${resolver}/32 dev lo`);
-    await owner.call("serveDns", { address: resolver, answer: "198.51.100.7" });
+    // A host without a resolv.conf asks this server.
+    await node.machine.call("serveDns", { address: "127.0.0.1", names: { "example.org": ["198.51.100.7"] } });
     await resolves("example.org", "198.51.100.7");
     assert.equal(await web.call("lookUpOverTcp", { name: "example.org", server: GATEWAY }), "198.51.100.7");
 

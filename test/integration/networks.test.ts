@@ -105,6 +105,50 @@ describe("addresses", () => {
     assert.equal(view.findVm("more", "default"), undefined);
   });
 
+  test("only one of the VMs that ask two servers for a fixed address gets it", async (context) => {
+    const { api, succeed, fail } = await prepare(context);
+    const other = commandsAt(await startApi(context, { store: api.store }));
+    await succeed("network create shop --range 10.9.0.0/24");
+    const create = (name: string, address: string) =>
+      `vm create ${name} --image demo --network shop --address ${address}`;
+    await Promise.allSettled(
+      [succeed, other.succeed, succeed, other.succeed].map((run, index) => run(create(`db-${index}`, "10.9.0.5"))),
+    );
+    assert.deepEqual(
+      [...api.cache.snapshot().vms()].map(({ intent }) => intent.networkAddress?.address),
+      ["10.9.0.5"],
+    );
+    for (const [address, reason] of [
+      ["10.9.0.5", /10.9.0.5 is already used by VM db-/],
+      ["10.9.0.05", /is not an IPv4 address/],
+      ["10.9.1.5", /is not in the range 10.9.0.0\/24/],
+      ["10.9.0.1", /is the gateway/],
+      ["10.9.0.255", /is reserved/],
+      ["10.9.0.6 --count 2", /each needs its own address/],
+    ] as const)
+      assert.match(await fail(create("more", address)), reason);
+    assert.match(await fail("vm create more --image demo --address 10.9.0.6"), /needs a private network/);
+  });
+
+  test("a running VM holds its next fixed address until its restart, and gives up the old one then", async (context) => {
+    const { succeed, fail, run, addressOf } = await prepare(context);
+    await succeed("network create shop");
+    await succeed("vm create db --image demo --network shop --address 10.150.0.4");
+    await run("db", "node-1");
+    const create = "vm create other --image demo --network shop --address";
+    await succeed("vm update db --address 10.150.0.5");
+    assert.equal(addressOf("db"), "10.150.0.4");
+    for (const address of ["10.150.0.4", "10.150.0.5"])
+      assert.match(await fail(`${create} ${address}`), /used by VM db/);
+    await succeed("vm restart db");
+    assert.equal(addressOf("db"), "10.150.0.5");
+    await succeed(`${create} 10.150.0.4`);
+    assert.match(await fail("vm update db --address 10.150.0.4"), /used by VM other/);
+    await succeed("vm update other --address auto");
+    assert.equal(addressOf("other"), "10.150.0.4");
+    assert.doesNotMatch(await succeed("vm get other"), /fixed at/);
+  });
+
   test("a VM keeps its address through changes, and gives it up only with its network", async (context) => {
     const { api, succeed, fail, addressOf } = await prepare(context);
     await succeed("network create shop");
@@ -257,7 +301,7 @@ describe("explain connection", () => {
     await run("alone", "node-1");
     await succeed("service create web --network shop --select app=web --port 80 --address 10.0.0.50");
     for (const vm of ["web-1", "alone"]) {
-      for (const open of ["203.0.113.9:443", "10.0.0.9:22", "10.0.0.50:80", "example.org:443"])
+      for (const open of ["203.0.113.9:443", "10.0.0.9:22", "wiki:80", "example.org:443"])
         assert.match(await succeed(`explain connection ${vm} ${open}`), /may reach/);
       for (const [closed, reason] of [
         ["10.0.0.1:8080", /never reach a node/],
@@ -268,6 +312,20 @@ describe("explain connection", () => {
       ] as const)
         assert.match(await fail(`explain connection ${vm} ${closed}`), reason);
     }
+    assert.match(await succeed("explain connection alone 10.0.0.50:80"), /may reach/);
+  });
+
+  test("follows a guest to the published addresses of its own network, where it is a client outside", async (context) => {
+    const { succeed, fail } = await prepareShop(context);
+    await succeed(
+      "service create web --network shop --select app=web --port 80 --publish 0.0.0.0:88 --address 10.0.0.50",
+    );
+    const lines = ["10.0.0.50:88", "10.0.0.1:88"].map((target) => `explain connection web-1 ${target}`);
+    for (const line of lines) assert.match(await fail(line), /has no egress[^]*Connect to web:80/);
+    await succeed("network update shop --egress");
+    for (const line of lines) assert.match(await succeed(line), /^web-1 can reach/);
+    await succeed("network allow shop --from app=web --to app=web");
+    for (const line of lines) assert.match(await fail(line), /no rule allows a client outside to reach web-1/);
   });
 
   test("follows the whole way, and names the rule that allows it and who changed that", async (context) => {

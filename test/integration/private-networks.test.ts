@@ -109,7 +109,7 @@ function testBorders(): void {
     assert.equal(await web.call("tcp", at(db)), "db sees 10.9.0.11");
     assert.doesNotMatch(await first.call("tcp", { ...at(web), ...SILENCE }), /sees/);
     await one.machine.call("serve", { name: "host", port: 80 });
-    assert.equal(await web.call("tcp", { address: one.machine.address, port: 80 }), "ENETUNREACH");
+    assert.equal(await web.call("tcp", { address: one.machine.address, port: 80 }), "ECONNREFUSED");
     assert.equal(await one.machine.call("tcp", at(web)), "ENETUNREACH");
     await scene.change({ networks: { twin: undefined }, members: { first: undefined, second: undefined } });
     await waitFor("its interface is gone", async () => !(await ipIn(first.path, "link show")).includes("eth0"));

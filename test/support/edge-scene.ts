@@ -1,4 +1,4 @@
-/** A network scene whose nodes also run the programs of their networks. */
+/** A network scene whose nodes also run the programs of their networks. A node's run directory is also its /etc. */
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -22,7 +22,7 @@ export async function createEdgeScene(nodeCount: number): Promise<EdgeScene> {
   const checks: EdgeScene["checks"][number][] = [];
   const own = { codeVersion: "1", checks };
   const scene = await createNetworkScene(nodeCount, {}, (machinePath, { nodeId, runDir }) => {
-    const edge = startLabEdge(machinePath, { nodeId, runDir, codeVersion: own.codeVersion });
+    const edge = startLabEdge(machinePath, { nodeId, runDir, etcDir: runDir, codeVersion: own.codeVersion });
     edge.onChecks((vmId, results) => checks.push({ vmId, results }));
     edges.set(nodeId, edge);
     return edge;

@@ -3,6 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import * as metrics from "#gen/telemetry/metrics.ts";
 import { createEdge, type Edge, type EdgeOptions } from "#network/edge/edge.ts";
+import { floatingPortOf } from "#model/network/egress.ts";
 import type { NetworkPeer } from "#model/network/network.ts";
 import { createEgressGuard } from "#network/egress/egress-guard.ts";
 import type { NetworkChange } from "#network/network-plane.ts";
@@ -16,7 +17,7 @@ export interface LabEdge extends Edge {
 
 export const STORE_PORTS = { protocol: "tcp", first: 7002, last: 7002, purpose: "the store" } as const;
 
-type Settings = Pick<EdgeOptions, "runDir" | "nodeId" | "codeVersion">;
+type Settings = Pick<EdgeOptions, "runDir" | "etcDir" | "nodeId" | "codeVersion">;
 type Listener = Parameters<Edge["onChecks"]>[0];
 type Reply = { id: number; result?: unknown; error?: unknown } | { checks: Parameters<Listener> };
 
@@ -69,19 +70,24 @@ if (import.meta.main) {
   const egressGuard = createEgressGuard({ ...settings, ...telemetry, tools: labTools, isRoot: true, clock });
   const edge = createEdge({ ...settings, egressGuard, ownPorts: [STORE_PORTS], tools: labTools, clock, telemetry });
   const peers = new Map<string, NetworkPeer | undefined>();
+  const floating = new Map<string, ReturnType<typeof floatingPortOf>>();
   let followed = Promise.resolve();
   edge.onChecks((...checks) => process.send?.({ checks }));
   const methods = {
     ...edge,
     async update(change: NetworkChange) {
       edge.update(change);
-      if (change.peers.size === 0) return;
+      if (change.peers.size + change.services.size === 0) return;
+      for (const [id, service] of change.services) floating.set(id, service ? floatingPortOf(service) : []);
       for (const [id, peer] of change.peers) peers.set(id, peer);
       const nodes = [...peers.values()].filter((peer) => peer !== undefined);
       const [nodeAddresses, tunnelPorts] = [nodes.map(({ address }) => address), nodes.map(({ port }) => port)];
-      followed = followed.then(() => egressGuard.follow({ nodeAddresses, tunnelPorts, floatingPorts: [] }));
+      followed = followed.then(() =>
+        egressGuard.follow({ nodeAddresses, tunnelPorts, floatingPorts: [...floating.values()].flat() }),
+      );
       await followed;
     },
+    stop: () => edge.stop().then(egressGuard.stop),
     probePort: (vmId: string, port: number) => edge.probePort(vmId, port, new AbortController().signal),
     async series(metric: keyof typeof metrics) {
       await telemetry.collect();

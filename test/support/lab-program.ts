@@ -52,6 +52,34 @@ async function nextOf(socket: NodeJS.EventEmitter, event: string, timeoutMs = DE
 
 let httpStatus: number | undefined;
 
+interface DnsBehavior {
+  /** The addresses of each name. */
+  readonly names?: Readonly<Record<string, readonly string[]>>;
+  /** The response code for other names. Default: 3, which says that they do not exist. */
+  readonly otherwise?: number | "silent";
+}
+
+const dnsBehaviors = new Map<string, DnsBehavior>();
+
+function answerDns(query: Buffer, server: string, maximumBytes: number): Buffer | undefined {
+  const { names = {}, otherwise = 3 } = dnsBehaviors.get(server) ?? {};
+  const end = query.indexOf(0, 12);
+  const found =
+    names[
+      query
+        .toString("latin1", 13, end)
+        .toLowerCase()
+        .replaceAll(/[^\w-]/g, ".")
+    ];
+  const code = found === undefined ? otherwise : 0;
+  if (code === "silent") return undefined;
+  const all = query[end + 2] === 1 ? (found ?? []) : [];
+  const shown = end + 5 + 16 * all.length > maximumBytes ? [] : all;
+  const header = [...query.subarray(0, 2), shown === all ? 0x85 : 0x87, 0x80 + code, 0, 1, 0, shown.length, 0, 0, 0, 0];
+  const records = shown.flatMap((text) => [0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, ...text.split(".").map(Number)]);
+  return Buffer.from([...header, ...query.subarray(12, end + 5), ...records]);
+}
+
 const actions = {
   /** An address for a name, or a name for an address. Otherwise, the code of the error. */
   async lookUp({ name, server }: { readonly name: string; readonly server: string }): Answer {
@@ -71,20 +99,21 @@ const actions = {
       .join(".");
   },
 
-  /** A name server with one answer for all names, over UDP and TCP. */
-  async serveDns({ address, answer }: { readonly address: string; readonly answer: string }): Promise<void> {
-    const reply = (query: Buffer): number[] => [
-      ...[...query.subarray(0, 2), 0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0, ...query.subarray(12, query.indexOf(0, 12) + 5)],
-      ...[0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, ...answer.split(".").map(Number)],
-    ];
-    const udp = createSocket("udp4", (query, from) => udp.send(Buffer.from(reply(query)), from.port, from.address));
+  /** A name server over UDP and TCP. A second call changes what it does. */
+  async serveDns({ address, ...behavior }: DnsBehavior & { readonly address: string }): Promise<void> {
+    const isFirst = !dnsBehaviors.has(address);
+    dnsBehaviors.set(address, behavior);
+    if (!isFirst) return;
+    const udp = createSocket(isIPv4(address) ? "udp4" : "udp6", (query, from) => {
+      const reply = answerDns(query, address, 512);
+      if (reply !== undefined) udp.send(reply, from.port, from.address);
+    });
     const tcp = createServer((socket) => {
-      socket
-        .on("error", () => {})
-        .on("data", (data: Buffer) => {
-          const bytes = reply(data.subarray(2));
-          socket.write(Buffer.from([0, bytes.length, ...bytes]));
-        });
+      socket.on("error", () => {});
+      socket.on("data", (data: Buffer) => {
+        const reply = answerDns(data.subarray(2), address, 65_535);
+        if (reply !== undefined) socket.write(Buffer.from([reply.length >> 8, reply.length & 255, ...reply]));
+      });
     });
     await Promise.all([once(udp.bind(53, address), "listening"), once(tcp.listen(53, address), "listening")]);
   },

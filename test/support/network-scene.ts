@@ -146,7 +146,7 @@ export async function createNetworkScene(
       });
       const support = await plane.start();
       assert.ok(support.kind === "supported", JSON.stringify(support));
-      state.peers.set(id, { ...support.endpoint, id, isHealthy: true });
+      state.peers.set(id, { ...support.endpoint, id, isHealthy: true, hostAddresses: [machine.address] });
       return plane;
     }
     const node: SceneNode = {

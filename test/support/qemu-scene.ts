@@ -87,7 +87,7 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
     guardianState,
     async end() {
       for (const runtime of runtimes) await runtime.stop();
-      for (const guard of guards) guard.stop();
+      for (const guard of guards) await guard.stop();
       const state = await guardianState();
       if (state !== undefined) await endProcess(state.identity, { graceMs: 10_000 });
       await rm(root, { recursive: true, force: true });

@@ -142,8 +142,15 @@ function toMember(message: MemberMessage, services: readonly NetworkService[] = 
 }
 
 function toPeer(message: PeerMessage): NetworkPeer {
-  const { nodeId: id, address, port, isHealthy, wireGuardPublicKey: publicKey, wireGuardPort } = message;
-  return { id, address, port, isHealthy, wireGuard: publicKey === "" ? undefined : { publicKey, port: wireGuardPort } };
+  const { nodeId: id, address, port, isHealthy, hostAddresses, wireGuardPublicKey: publicKey, wireGuardPort } = message;
+  return {
+    id,
+    address,
+    port,
+    isHealthy,
+    hostAddresses,
+    wireGuard: publicKey === "" ? undefined : { publicKey, port: wireGuardPort },
+  };
 }
 
 export function deliveredAddresses(objects: Pick<NodeObjects, "list">): ClusterAddresses {

@@ -155,6 +155,8 @@ function restoredSentences(item: TrashItem): readonly string[] {
     (volume) =>
       `It lacks volume ${splitVolume(volume).name}, which is deleted, lost or in use. To attach it later: blixard volume attach ${volume} ${name}`,
   );
+  if (item.droppedAddress !== "")
+    warnings.push(`It has another address in place of ${item.droppedAddress}, which is no longer free`);
   if (item.droppedPendingSettings)
     warnings.push("It lacks its pending settings, which needed another image or a new root disk");
   return [`${ownerText(item)} is restored${start}`, ...warnings];

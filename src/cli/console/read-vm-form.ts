@@ -43,6 +43,7 @@ const titles: Readonly<Record<string, string>> = {
   publish: "Published ports",
   egress: "Egress",
   egressRange: "Egress ranges",
+  address: "Fixed address",
   macAddress: "MAC address",
 };
 

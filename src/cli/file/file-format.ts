@@ -78,6 +78,7 @@ const networkKeys = [
     'Allow egress, also to these private ranges, for example `["192.168.1.0/24"]`. They need the right private-ranges.',
     "network",
   ),
+  fileKey("address", anyText, "Fixed address in the private network (default: the cluster chooses one).", "network"),
   fileKey("mac_address", anyText, "MAC address on the bridge (default: derived from the VM's ID).", "network"),
 ];
 
@@ -94,17 +95,18 @@ interface NetworkValues {
   readonly publish?: readonly string[];
   readonly egress?: boolean;
   readonly egress_ranges?: readonly string[];
+  readonly address?: string;
   readonly mac_address?: string;
 }
 
 /** The values are those that the keys of a VM have read. @throws BlixardError USAGE */
 export function vmDraftOf(values: TableValues): VmDraft {
   const given: NetworkValues = values;
-  const { network, publish, egress, egress_ranges: egressRanges, mac_address: macAddress } = given;
+  const { network, publish, egress, egress_ranges: egressRanges, address, mac_address: macAddress } = given;
   const ports = publish?.flatMap((port) => parsePublishedPorts(port) ?? []);
   const plain = keysOfFields.map(({ name, own: [key] }) => [name, values[key?.name ?? ""]] as const);
   const named = network === undefined ? {} : networkOf(network);
-  return { ...Object.fromEntries(plain), network: { ...named, ports, egress, egressRanges, macAddress } };
+  return { ...Object.fromEntries(plain), network: { ...named, ports, egress, egressRanges, address, macAddress } };
 }
 
 function vmContentOf(values: TableValues) {
@@ -142,7 +144,7 @@ function networkValuesOf(network: VmNetwork): TableValues {
     case "bridge":
       return { network: `bridge=${network.bridge}`, mac_address: network.macAddress };
     case "private":
-      return { network: network.network };
+      return { network: network.network, address: network.address };
   }
 }
 
@@ -172,7 +174,7 @@ const templateFormat: TableFormat = {
     ...commonKeys,
     ...keysOfFields
       .flatMap(({ name, own }) => (templateFields.includes(name) ? own : []))
-      .filter(({ name }) => name !== "publish" && name !== "mac_address"),
+      .filter(({ name }) => !["publish", "address", "mac_address"].includes(name)),
   ],
   toContent: (values) => ({ case: "template", value: vmContentOf(values) }),
   fromContent: (content) => (content.case === "template" ? vmValuesOf(content.value) : undefined),

@@ -138,7 +138,8 @@ export function withHint(message: string, hint: string | undefined): string {
 export function keyOf({ format, node }: Pick<Table, "format" | "node">, field: string): FileKey | undefined {
   const [name] = field.replace(/^spec\./, "").split(/[.[]/, 1);
   const given = format.keys.filter((key) => key.field === name && node.entries.has(key.name));
-  return given.find((key) => key.name === "publish" && field.includes(".ports")) ?? given[0];
+  const part = field.includes(".ports") ? "publish" : field.split(".").at(-1);
+  return given.find((key) => key.name === part) ?? given[0];
 }
 
 /** Returns the place of the field's key, or else that of the table. */

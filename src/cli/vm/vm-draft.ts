@@ -14,6 +14,8 @@ export interface NetworkDraft {
   readonly macAddress?: string | undefined;
   /** Name of a private network. */
   readonly network?: string | undefined;
+  /** An address in that network, or "auto". */
+  readonly address?: string | undefined;
 }
 
 /** Undefined: not given. */
@@ -42,23 +44,25 @@ export function mergeVmDrafts(options: VmDraft, file: VmDraft, template?: string
 }
 
 /**
- * Another kind of network replaces everything.
+ * Another kind of network, or another private network, replaces everything.
  * @throws BlixardError USAGE if settings contradict each other
  */
 export function mergeNetworks(options: NetworkDraft, before: NetworkDraft): VmNetwork | undefined {
-  const isOther = options.kind !== undefined && options.kind !== kindOf(before);
+  const isOther = options.kind !== undefined && (options.kind !== kindOf(before) || options.network !== before.network);
   const merged = { ...(isOther || before.kind === "none" ? {} : before), ...withoutAbsent(options) };
-  const { ports = [], egressRanges = [], bridge, macAddress, network = "" } = merged;
+  const { ports = [], egressRanges = [], bridge, macAddress, network = "", address = "auto" } = merged;
   const egress = merged.egress === true || egressRanges.length > 0;
   const kind = kindOf({ ...merged, egress }) ?? before.kind;
   if (macAddress !== undefined && kind !== "bridge")
     usageError("a MAC address needs the network bridge", "Write --network bridge=br0.");
+  if (address !== "auto" && kind !== "private")
+    usageError("a fixed address needs a private network", "Name the network, too: --network NAME.");
   if (kind === undefined) return undefined;
   if (kind === "private" && ports.length > 0)
     usageError("a VM in a private network has no published ports", "Use `blixard service create --publish`.");
   if (kind === "private" && egress)
     usageError("egress is a setting of the private network", `Run \`blixard network update ${network} --egress\`.`);
-  if (kind === "private") return { kind, network };
+  if (kind === "private") return { kind, network, ...(address !== "auto" && { address }) };
   if (kind !== "user" && (ports.length > 0 || egress))
     usageError(`published ports and egress need the network user, not ${kind}`);
   if (kind === "bridge") {

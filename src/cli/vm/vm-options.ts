@@ -54,15 +54,26 @@ function networkOptions(describe: Describe) {
       "Allow egress, also to this private range, or with none to no private range. A range needs the right private-ranges.",
       (text) => (text === "none" ? [] : parseEgressRanges([text], "egressRange")),
     ),
+    address: textOption(
+      "ADDRESS",
+      describe({ summary: "Fixed address in the private network, or auto", otherwise: "auto" }),
+    ),
     macAddress: textOption("MAC", macAddress),
   };
 }
 
 function networkDraftOf(values: Partial<OptionValues<ReturnType<typeof networkOptions>>>): NetworkDraft {
-  const { network, publish = [], egress, egressRange = [], macAddress } = values;
+  const { network, publish = [], egress, egressRange = [], address, macAddress } = values;
   // "none" gives an empty list, which replaces the earlier one.
   const egressRanges = nonEmpty(egressRange)?.flat();
-  return { ...network, ports: nonEmpty(publish.flat()), egress: egress || undefined, egressRanges, macAddress };
+  return {
+    ...network,
+    ports: nonEmpty(publish.flat()),
+    egress: egress || undefined,
+    egressRanges,
+    address,
+    macAddress,
+  };
 }
 
 /** Argument for the field `command`. */

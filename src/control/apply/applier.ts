@@ -7,6 +7,7 @@ import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createTurns } from "#base/turns.ts";
 import { pathOf } from "#kinds/kind.ts";
+import { withReservedAddresses } from "#kinds/network.ts";
 import { projectKind } from "#kinds/project.ts";
 import { describePrincipal, hasRole } from "#model/access/principal.ts";
 import { callerWithFile } from "#model/applied.ts";
@@ -16,6 +17,7 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
 import { type ApplyInput, type Plan, planApply, problemOf } from "./plan-apply.ts";
 import { checkHeader } from "./plan-prune.ts";
+import { reserveAddresses } from "./reserve-addresses.ts";
 import type { Step, Writers } from "./steps.ts";
 
 export interface Applier {
@@ -37,7 +39,12 @@ const CONCURRENT_VMS = 16;
 export function createApplier({ writers, locks, cache, clock }: ApplierOptions): Applier {
   async function diff(input: ApplyInput, signal: AbortSignal): Promise<Plan> {
     checkHeader(input.header);
-    return planApply(cache.snapshot(), input, clock.now(), createTurns(clock, signal));
+    return planApply(
+      withReservedAddresses(cache.snapshot(), reserveAddresses(input)),
+      input,
+      clock.now(),
+      createTurns(clock, signal),
+    );
   }
 
   /** The cluster may have changed since the plan. The first refusal ends the apply. */
@@ -48,13 +55,14 @@ export function createApplier({ writers, locks, cache, clock }: ApplierOptions):
   ): Promise<readonly ApplyProblem[]> {
     const { principal, header, declarations } = input;
     const problems: ApplyProblem[] = [];
+    const reservedAddresses = reserveAddresses(input);
     for (const group of inGroups(steps)) {
       await forEachConcurrently(group, CONCURRENT_VMS, async ({ change, write: run }) => {
         if (problems.length > 0) return;
         const file = declarations[change.declaration ?? -1]?.file || header.name;
         const caller = callerWithFile(describePrincipal(principal), file);
         try {
-          await run?.(writers, { principal, caller, project: change.project }, signal);
+          await run?.(writers, { principal, caller, project: change.project, reservedAddresses }, signal);
           change.done = true;
         } catch (error) {
           signal.throwIfAborted();

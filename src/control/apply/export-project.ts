@@ -13,6 +13,7 @@ import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import type { VmFieldName } from "#model/vm/vm-fields.ts";
 import { isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
 import { decideVmSpec, MAXIMUM_COUNT, parseVmSpecValues } from "#model/vm/vm-spec.ts";
+import { fixedAddressOf } from "#model/vm/vm-network.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
@@ -108,8 +109,8 @@ function inSeries(vms: readonly VmIntent[]): readonly Series[] {
     if (taken.has(first)) return [];
     const name = first.name.slice(0, -2);
     const { network } = wantedSettings(first).spec;
-    // A file cannot give one MAC address to several VMs at once.
-    const mayRepeat = network.kind !== "bridge" || network.macAddress === undefined;
+    // A file cannot give one address to several VMs at once.
+    const mayRepeat = (network.kind === "bridge" ? network.macAddress : fixedAddressOf(network)) === undefined;
     // With the name of another VM, the series would get that VM's secrets.
     let count = first.name.endsWith("-1") && mayRepeat && !byName.has(name) ? 1 : 0;
     for (; count > 0 && count < MAXIMUM_COUNT; count++) {

@@ -98,7 +98,9 @@ function claimAddress(planning: Planning, target: Target, before: VmIntent | und
   const { network } = spec;
   // A network that is missing here is declared, and has a problem of its own.
   if (network.kind !== "private" || !planning.planned.object(networkKind, vm.project, network.network)) return;
-  planning.claim({ ...target, id: vm.id }, noLinks, linksOfVm(withAddress(planning.planned, before, vm)));
+  const { claims } = linksOfVm(withAddress(planning.planned, before, vm));
+  const added = claims.filter(({ scope, value }) => planning.planned.claims(scope).get(value)?.id !== vm.id);
+  planning.claim({ ...target, id: vm.id }, noLinks, { uses: [], claims: added });
 }
 
 /** One apply does not move a volume between VMs: the first one may still have it when the second is written. */
@@ -222,6 +224,9 @@ function parseWanted(planning: Planning, target: Target, own: ImageManifest | un
   for (const used of linksOfVm({ project: target.project, spec: values }).uses) planning.use(target, used);
   if (count > 1 && network.kind === "bridge" && network.macAddress !== undefined) {
     throw invalid("spec.network.bridge.macAddress", "each VM needs its own MAC address", "Leave it out.");
+  }
+  if (count > 1 && network.kind === "private" && network.address !== undefined) {
+    throw invalid("spec.network.private.address", "each VM needs its own address", "Leave it out.");
   }
   const settings = image === undefined ? guessSettings(planning, target, values, own) : fitToImage(values, image);
   return { declared, input, values, image, settings, differences: new Map() };

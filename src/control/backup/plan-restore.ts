@@ -9,6 +9,7 @@ import type { StoredBackup } from "#backup/archive.ts";
 import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { networkKind, objectsIn } from "#kinds/network.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { refusalOfAddress } from "#kinds/vm-links.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { allRights, type Principal } from "#model/access/principal.ts";
 import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
@@ -110,13 +111,14 @@ function adapt(spec: VmSpecValues, restore: BackupRestore): VmSpecInput {
   return {
     ...(restore.anywhere && anywhere),
     network: chosen ?? (restore.besideOriginal ? withoutAddresses(spec) : spec.network),
-    ...(chosen !== undefined && { readyPort: 0 }),
+    ...(chosen !== undefined && chosen.kind !== "private" && { readyPort: 0 }),
   };
 }
 
-/** The node chooses other ports, and the VM's ID gives it another MAC address. */
+/** The node chooses other ports, and the VM's ID gives it other addresses. */
 function withoutAddresses({ network }: VmSpecValues): VmNetworkInput {
   if (network.kind === "bridge") return { ...network, macAddress: undefined };
+  if (network.kind === "private") return { ...network, address: undefined };
   if (network.kind !== "user") return network;
   return { ...network, ports: network.ports.map((port) => ({ ...port, hostPort: 0 })) };
 }
@@ -151,7 +153,7 @@ export function principalOf({ kind, created, restore }: RestoreJob): Principal |
 
 /**
  * Refuses a restore that cannot succeed, before any data is read.
- * @throws BlixardError VM_NAME_TAKEN, OBJECT_NOT_FOUND, PERMISSION_DENIED, QUOTA_EXCEEDED, INVALID_ARGUMENT
+ * @throws BlixardError VM_NAME_TAKEN, OBJECT_NOT_FOUND, PERMISSION_DENIED, QUOTA_EXCEEDED, VALUE_TAKEN, INVALID_ARGUMENT
  */
 export function checkRestore(view: StoreView, job: RestoreJob, settings: Settings): void {
   const { project, restore } = job;
@@ -167,6 +169,7 @@ export function checkRestore(view: StoreView, job: RestoreJob, settings: Setting
   const spec = planSpec(job, settings, planImage(view, job, settings).name);
   requireHostAccess({ principal: principalOf(job), view }, spec);
   if (spec.network.kind === "private") checkNetwork(view, job, spec.network.network, spec.labels);
+  checkAddress(view, project, spec);
   const imageDiskBytes = Math.max(Number(settings.image.diskBytes), spec.diskSizeBytes);
   const usage = usageOfVm({ spec: decideVmSpec(spec, { imageHasDisk: imageDiskBytes > 0 }), imageDiskBytes });
   const diskBytes = settings.volumes.reduce(
@@ -174,6 +177,13 @@ export function checkRestore(view: StoreView, job: RestoreJob, settings: Setting
     usage.diskBytes,
   );
   checkQuota(view, { project, title: `VM ${restore.name}`, usage: { ...usage, diskBytes } });
+}
+
+function checkAddress(view: StoreView, project: string, { network }: VmSpecValues): void {
+  const refusal = refusalOfAddress(view, project, network);
+  if (refusal === undefined || network.kind !== "private") return;
+  const hint = `The VM had this fixed address. To restore it with another one, add --network ${network.network}.`;
+  throw new BlixardError(refusal.code, refusal.message, { field: "network", hint });
 }
 
 function checkNetwork(view: StoreView, job: RestoreJob, name: string, labels: VmSpecValues["labels"]): void {

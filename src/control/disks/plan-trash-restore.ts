@@ -1,6 +1,7 @@
 /** Decides how an item of the trash comes back. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { objectNameTaken } from "#kinds/object-errors.ts";
+import { refusalOfAddress } from "#kinds/vm-links.ts";
 import { checkVolumeRestore, continueVolumeFrom } from "#kinds/volume-changes.ts";
 import { dataOf, statusOfVolume, userOf, volumeKind, withData } from "#kinds/volume.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
@@ -14,6 +15,7 @@ import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { moveVm, newPlacement } from "#model/vm/move-vm.ts";
 import { followDiskReports } from "#model/vm/vm-disk-sets.ts";
 import { parseDiskName } from "#model/vm/vm-disk.ts";
+import { fixedAddressOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import { nextEpoch } from "#model/vm/vm-placement.ts";
 import type { VmDescription, VmIntent, VmSettings } from "#model/vm/vm.ts";
 import { findVm, lookUpImage } from "#store/cache/find.ts";
@@ -87,7 +89,7 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
   const { free, missing } = findOwnVolumes(view, deleted, restore.project);
   const spec = { ...deleted.spec, volumes: free };
   const fresh = intentFrom(view, deleted.id, { ...deleted, vmName: deleted.name, spec }, restore);
-  const pending = pendingSettingsOf(deleted, fresh);
+  const pending = pendingSettingsOf(view, deleted, fresh);
   if (pending !== undefined) requireHostAccess({ principal: restore.principal, view }, pending.spec);
   const intent = {
     ...fresh,
@@ -110,16 +112,38 @@ function restoreVm(view: StoreView, entry: VmEntry, set: DiskSet, restore: Trash
     undefined,
   );
   const droppedPendingSettings = deleted.pending !== undefined && pending === undefined;
-  const answer = { ...item, name: intent.name, missingVolumes: missing, droppedPendingSettings };
+  const answer = {
+    ...item,
+    name: intent.name,
+    missingVolumes: missing,
+    droppedPendingSettings,
+    ...findDroppedAddress(deleted, intent),
+  };
   return { kind: "vm", answer, intent, write: { records: recordsOf(view, intent.id), placement, timeMs } };
 }
 
 /** Another image may be gone by now, and a new root disk would erase the one that the user wants back. */
-function pendingSettingsOf({ pending, ...deleted }: VmIntent, restored: VmIntent): VmSettings | undefined {
+function pendingSettingsOf(
+  view: StoreView,
+  { pending, ...deleted }: VmIntent,
+  restored: VmIntent,
+): VmSettings | undefined {
   if (pending?.imageDigest !== deleted.imageDigest || pending.rootResetTimeMs !== deleted.rootResetTimeMs)
     return undefined;
   const { image, volumes } = restored.spec;
-  return { ...pending, isImageShared: restored.isImageShared, spec: { ...pending.spec, image, volumes } };
+  const network = withPossibleAddress(view, restored.project, pending.spec.network);
+  return { ...pending, isImageShared: restored.isImageShared, spec: { ...pending.spec, image, volumes, network } };
+}
+
+/** The VM's successor may have its fixed address by now. That must not keep a user from the old data. */
+function withPossibleAddress(view: StoreView, project: string, network: VmNetwork): VmNetwork {
+  if (network.kind !== "private" || refusalOfAddress(view, project, network) === undefined) return network;
+  return { kind: "private", network: network.network };
+}
+
+function findDroppedAddress(before: Pick<VmIntent, "spec">, after: VmIntent): { readonly droppedAddress?: string } {
+  const address = fixedAddressOf(before.spec.network);
+  return address === undefined || address === fixedAddressOf(after.spec.network) ? {} : { droppedAddress: address };
 }
 
 /** A file owns only what keeps its name. It does not declare another one, so `apply --prune` would delete that. */
@@ -163,7 +187,12 @@ function adoptOrphan(view: StoreView, { item, orphan }: OrphanEntry, restore: Tr
   const disks = found.diskSets.find(({ id }) => id === active?.id);
   const placement = moveVm({ ...found, recoveryTimeMs: timeMs }, { nodeId, disks, timeMs, move: undefined }, undefined);
   const write = { records: newRecords(intent), placement, timeMs };
-  return { kind: "vm", answer: { ...item, name: intent.name }, intent, write };
+  return {
+    kind: "vm",
+    answer: { ...item, name: intent.name, ...findDroppedAddress(description, intent) },
+    intent,
+    write,
+  };
 }
 
 /** The VM is like a new one, but has its old ID, by which its node finds the disks. */
@@ -178,7 +207,8 @@ function intentFrom(view: StoreView, vmId: string, description: VmDescription, r
   }
   requireHostAccess({ principal, view }, description.spec);
   const image = findImage(view, { ...description, project });
-  const spec = { ...description.spec, image: image.name };
+  const network = withPossibleAddress(view, project, description.spec.network);
+  const spec = { ...description.spec, image: image.name, network };
   // Its user has not chosen to wait for the node: that follows from the copies.
   const values = spec.diskCopies > 1 || spec.volumes.length > 0 ? { ...spec, onNodeLoss: undefined } : spec;
   // A template decides only the first settings of a VM, which may have changed since.

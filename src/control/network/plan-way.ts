@@ -8,10 +8,12 @@ import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { addressScope, networkKind, networkOf, objectsIn, vmsIn } from "#kinds/network.ts";
+import { peerKind } from "#kinds/network-members.ts";
 import { ruleKind, ruleOf, ruleText } from "#kinds/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
 import { addressToNumber } from "#model/address-range.ts";
 import { listFirst } from "#model/names.ts";
+import { entrancesOf } from "#model/network/egress.ts";
 import { domainOf, type PortRange } from "#model/network/network.ts";
 import { OUTSIDE, portRangeText } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
@@ -76,7 +78,7 @@ export function planWay(view: View, wanted: WantedConnection): Way {
   const network = view.objectById(networkKind, networkAddress?.networkId ?? "");
   if (network === undefined) {
     const own = source.intent.spec.network;
-    if (own.kind === "user" && own.egress && !isInternal(host)) {
+    if (own.kind === "user" && own.egress && !namesObject(view, wanted)) {
       if (!isUp(source)) return end(notUp("source", source));
       const commandWith = (option: string): string => command(project, `vm update ${name} ${option}`);
       const way = { nodeId: source.placement?.nodeId, ranges: egressRangesOf(own), commandWith };
@@ -91,7 +93,10 @@ export function planWay(view: View, wanted: WantedConnection): Way {
     `${name} has the address ${networkAddress?.address} in network ${network.metadata.name}`,
   );
   const named = resolve(view, network, host);
-  if (named === undefined) return end(first, wayToUnknown(view, network, wanted, source));
+  if (named === undefined) {
+    const way = wayToEntrance(view, network, wanted) ?? end(wayToUnknown(view, network, wanted, source));
+    return { ...way, steps: [first, ...way.steps] };
+  }
   const rest =
     "vm" in named ? wayToVm(view, network, wanted, named.vm) : wayToService(view, network, wanted, named.service);
   return { ...rest, steps: [first, ...rest.steps] };
@@ -114,18 +119,36 @@ function resolve(view: View, network: ObjectOf<Network>, host: string): Named | 
   return vm?.intent.name === short && vm.intent.networkAddress?.networkId === id ? { vm } : undefined;
 }
 
+/** Returns undefined unless a service of the network is published at the address and the port. */
+function wayToEntrance(view: View, network: ObjectOf<Network>, wanted: WantedConnection): Way | undefined {
+  const { host, project } = wanted;
+  const { name, egress } = networkOf(network);
+  const isNode = view.nodes().some((node) => peerKind.deriveFromNode?.(node)?.hostAddresses.includes(host));
+  const found = objectsIn(view, serviceKind, network.metadata).find((object) => {
+    const service = serviceOf(object);
+    const { port, floatingAddress, isOnNodes } = entrancesOf(service);
+    const hasAddress = host === floatingAddress || (isNode && isOnNodes);
+    return hasAddress && port === wanted.port && service.protocol === wanted.protocol;
+  });
+  if (found === undefined) return undefined;
+  if (egress) return wayToService(view, network, { ...wanted, source: OUTSIDE }, found);
+  const hint = `Connect to ${found.metadata.name}:${found.spec.port}, or allow it with ${command(project, `network update ${name} --egress`)}.`;
+  return end(blocked("name", `${host} is outside of network ${name}, which has no egress`, hint));
+}
+
 function wayToUnknown(view: View, network: ObjectOf<Network>, wanted: WantedConnection, source: Vm): Step {
   const { host, project } = wanted;
   const { name, range, egress, egressRanges: ranges } = networkOf(network);
   const listing = `${command(project, "vm list")} and ${command(project, "service list")} show names and addresses.`;
   if (isInRange(range, host)) return blocked("name", `nothing has the address ${host} in network ${name}`, listing);
-  const [short = ""] = host.split(".");
-  if (isInternal(host)) {
-    const isElsewhere =
-      view.findVm(short, project) !== undefined || view.object(serviceKind, project, short) !== undefined;
-    if (!isElsewhere) return blocked("name", `network ${name} has no VM or service named ${host}`, listing);
+  if (namesObject(view, wanted)) {
     const hint = "Networks are sealed from each other. Put both in one network.";
     return blocked("name", `${host} is not in network ${name}`, hint);
+  }
+  if (isInternal(host)) {
+    const missing = `network ${name} has no VM or service named ${host}`;
+    if (!egress || host.replace(/\.$/, "").endsWith(`.${domainOf(name)}`)) return blocked("name", missing, listing);
+    return { stage: "name", result: "unknown", message: `${missing}, but the node's resolver may know the name` };
   }
   if (!egress) {
     const hint = `Allow it with ${command(project, `network update ${name} --egress`)}.`;
@@ -133,6 +156,12 @@ function wayToUnknown(view: View, network: ObjectOf<Network>, wanted: WantedConn
   }
   const commandWith = (option: string): string => command(project, `network update ${name} ${option}`);
   return { stage: "name", ...planWayOut(view, { nodeId: source.placement?.nodeId, ranges, commandWith }, wanted) };
+}
+
+/** Returns whether the host means a VM or a service of the project, in any network. */
+function namesObject(view: View, { host, project }: WantedConnection): boolean {
+  const [short = ""] = host.split(".");
+  return isInternal(host) && (view.findVm(short, project) ?? view.object(serviceKind, project, short)) !== undefined;
 }
 
 function isInternal(host: string): boolean {

@@ -7,6 +7,7 @@ import { type Requester, requirePowers } from "#model/access/host-access.ts";
 import { type Principal, requireRight } from "#model/access/principal.ts";
 import { isObjectId, parseObjectName } from "#model/names.ts";
 import { type Kind, type KindMessage, nounOf, type ObjectOf } from "#kinds/kind.ts";
+import { withReservedAddresses } from "#kinds/network.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import {
   findObject,
@@ -116,7 +117,9 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
   return {
     create(kind, input, signal) {
       const id = options.newObjectId();
-      return accept("create", kind, input, signal, (view, change) => planCreate(view, kind, input, { id, change }));
+      return accept("create", kind, input, signal, (view, change) =>
+        planCreate(withReservedAddresses(view, input.reservedAddresses), kind, input, { id, change }),
+      );
     },
     update: (kind, input, signal) =>
       accept("update", kind, input, signal, (view, change) => planUpdate(view, kind, input, change)),

@@ -96,7 +96,7 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
   checkUserData(spec.userData);
   requireHostAccess({ principal: input.principal, view: cache.snapshot() }, spec);
   const desiredState = input.stopped === true ? "stopped" : "running";
-  const { appliedFrom, secretReferences, restoreJobId } = input;
+  const { appliedFrom, secretReferences, restoreJobId, reservedAddresses } = input;
   return admit(options, input, signal, {
     action: "create VM",
     content: contentOfCreate(input),
@@ -113,7 +113,7 @@ async function createVm(options: VmAdmissionOptions, input: CreateVmInput, signa
       const vm = { ...operation, name, spec, desiredState, appliedFrom, secretReferences, restoreJobId } as const;
       const check = (): void => refuseIdWithBackups(cache.snapshot(), operation);
       try {
-        return describe(span, await vms.create(vm, { signal, knownImage: image, admit: check }));
+        return describe(span, await vms.create(vm, { signal, knownImage: image, admit: check, reservedAddresses }));
       } catch (error) {
         const isMissing = error instanceof BlixardError && error.code === "IMAGE_NOT_FOUND";
         throw isMissing && spec.image === input.template ? templateNotFound(spec.image, "template") : error;
@@ -212,7 +212,13 @@ async function operate<Kind extends VmOperationKind>(
     span: vmAdmit,
     attributes: () => ({ "blixard.vm.id": knownId() ?? "", "blixard.vm.operation": kind }),
     async write({ requestDigest, operationId, trace, timeMs, caller }, span) {
-      const found = { signal, project, knownId, view: (intent: VmIntent) => viewOf(cache.snapshot(), intent) };
+      const found = {
+        signal,
+        project,
+        knownId,
+        reservedAddresses: input.reservedAddresses,
+        view: (intent: VmIntent) => viewOf(cache.snapshot(), intent),
+      };
       return describe(span, await write(reference, { operationId, kind, trace, timeMs, caller }, found, requestDigest));
     },
   });

@@ -2,6 +2,7 @@
 import type { Config } from "#config/config.ts";
 import { copyPortsOf, tunnelPortsOf } from "#config/schema.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
+import { FORWARDER_PORT } from "#network/egress/plan-egress-rules.ts";
 import { peerBindOf } from "./peer-listener.ts";
 
 /** Leaves out the ports that the kernel chooses at each start. The node has them open, so nobody else can take them. */
@@ -16,6 +17,8 @@ export function planOwnPorts(config: Config): readonly OwnPorts[] {
     one(enabled && metrics.httpServer.enabled ? metrics.httpServer.bind.port : 0, "the metrics page"),
     { protocol: "tcp", first: copies.first, last: copies.first + copies.count - 1, purpose: "copies of disks" },
     { protocol: "udp", first: tunnels.vxlan, last: tunnels.wireGuard, purpose: "the tunnels of private networks" },
+    one(FORWARDER_PORT, "the DNS forwarder"),
+    { ...one(FORWARDER_PORT, "the DNS forwarder"), protocol: "udp" },
   ];
   return all.filter(({ first }) => first !== 0);
 }

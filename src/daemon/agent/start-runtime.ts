@@ -31,7 +31,9 @@ const STOP_TIMEOUT_MS = 5_000;
 export async function startRuntime(environment: StartEnvironment, lifecycle: Lifecycle): Promise<NodeRuntime> {
   const { config, runDirectory } = environment;
   const runDir = resolve(runDirectory);
-  const egressGuard = config.runtime.unguardedEgress ? undefined : createEgressGuard({ ...environment, runDir });
+  const egressGuard = config.runtime.unguardedEgress
+    ? undefined
+    : createEgressGuard({ ...environment, metrics: environment.telemetry.metrics, runDir });
   lifecycle.started("egress guard", () => egressGuard?.stop(), STOP_TIMEOUT_MS);
   keepResolverCopy(environment, lifecycle);
   const networks = await createNetworks(environment, egressGuard);

@@ -31,7 +31,7 @@ export const attributes = {
   "blixard.network.path.state": { type: "string", brief: "What passes through the tunnel to another node and back.", values: ["good","small_mtu","blocked"] },
   "blixard.network.name": { type: "string", brief: "Name of the private network." },
   "blixard.service.name": { type: "string", brief: "Name of the service." },
-  "blixard.network.program": { type: "string", brief: "What the program does.", values: ["responder","egress","proxy","floating"] },
+  "blixard.network.program": { type: "string", brief: "What the program does.", values: ["responder","egress","forwarder","proxy","floating"] },
   "blixard.network.dns.result": { type: "string", brief: "What became of a DNS query.", values: ["answered","unknown","forwarded","failed","limited","malformed"] },
   "blixard.network.dhcp.result": { type: "string", brief: "What became of a DHCP request.", values: ["answered","refused","ignored","unknown","malformed"] },
   "blixard.network.check.result": { type: "string", brief: "Result of one run of a health check.", values: ["passed","failed"] },

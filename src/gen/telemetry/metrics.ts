@@ -385,6 +385,17 @@ export const networkProgramRestarts = {
   },
 } as const;
 
+/** Queries that the node's DNS forwarder has dropped, because they were malformed, or their VM or network had too many open. */
+export const networkForwarderDrops = {
+  name: "blixard.network.forwarder.drops",
+  prometheusName: "blixard_network_forwarder_drops_total",
+  instrument: "counter",
+  unit: "{query}",
+  valueType: "int",
+  brief: "Queries that the node's DNS forwarder has dropped, because they were malformed, or their VM or network had too many open.",
+  attributes: {},
+} as const;
+
 /** DNS queries of guests. */
 export const networkDnsQueries = {
   name: "blixard.network.dns.queries",

@@ -39,8 +39,9 @@ export function fillFromTemplate(input: VmSpecInput, { spec }: SavedGuest): VmSp
 function withoutPorts(network: VmNetwork): VmNetworkInput {
   switch (network.kind) {
     case "none":
-    case "private":
       return network;
+    case "private":
+      return { kind: "private", network: network.network };
     case "user":
       return { ...network, ports: [] };
     case "bridge":

@@ -2,7 +2,9 @@
  * Defines where guests with egress may connect. Pure. The egress guard gives these rules to the kernel, and `explain
  * connection` applies them to one address. Guests have only IPv4.
  */
+import { addressToNumber } from "../address-range.ts";
 import { isWithin, PRIVATE_RANGES } from "../vm/egress-ranges.ts";
+import { ANY_ADDRESS } from "../vm/vm-network.ts";
 import type { NetworkService } from "./network.ts";
 
 /**
@@ -38,6 +40,20 @@ export function floatingPortOf({
   return floatingAddress === undefined
     ? []
     : [{ address: floatingAddress, protocol, port: published?.hostPort ?? port }];
+}
+
+/** Returns the addresses of a node that guests may call. They become part of firewall rules, whatever it has registered. */
+export function hostAddressesOf(addresses: readonly string[]): string[] {
+  const isClosed = (address: string): boolean => CLOSED_RANGES.some((range) => isWithin(`${address}/32`, range));
+  return addresses.filter((address) => addressToNumber(address) !== undefined && !isClosed(address));
+}
+
+/**
+ * Returns where clients outside reach a service. With egress, the guests of its own network reach it there too, as such
+ * clients. Their packets stay in the network, so they need no private range, and reach no program of a node.
+ */
+export function entrancesOf({ published, floatingAddress, port }: NetworkService) {
+  return { port: published?.hostPort ?? port, floatingAddress, isOnNodes: published?.hostAddress === ANY_ADDRESS };
 }
 
 /** Returns why the kernel refuses a connection, if it does. The host's resolvers answer at port 53 in any case. */

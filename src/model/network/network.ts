@@ -103,6 +103,8 @@ export interface NetworkPeer extends TunnelEndpoint {
   readonly id: string;
   /** It is alive, and is not being drained. */
   readonly isHealthy: boolean;
+  /** It publishes services at these addresses. Absent: they are not known. */
+  readonly hostAddresses?: readonly string[];
 }
 
 /** All guests have this MTU. It leaves room for VXLAN inside WireGuard on a path of 1500 bytes. */

@@ -1,6 +1,13 @@
 /** Chooses ranges for networks, and addresses in them. Pure. */
 import { invalid } from "../names.ts";
-import { addressFromNumber, type AddressRange, rangeContains, rangeText, readRange } from "../address-range.ts";
+import {
+  addressFromNumber,
+  addressToNumber,
+  type AddressRange,
+  rangeContains,
+  rangeText,
+  readRange,
+} from "../address-range.ts";
 import { NETWORK_RANGES } from "../vm/egress-ranges.ts";
 
 const LONGEST_PREFIX = 29;
@@ -53,6 +60,17 @@ export function chooseAddress(range: string, taken: { has(address: string): bool
     if (isUsable(offset, size) && !taken.has(address)) return address;
   }
   return undefined;
+}
+
+/** Returns why no VM can have the address, or undefined. */
+export function whyNotUsable(range: string, address: string): string | undefined {
+  if (!isInRange(range, address)) return `${address} is not in the range ${range}`;
+  const { base, size } = readRange(range) ?? { base: 0, size: 0 };
+  const offset = (addressToNumber(address) ?? 0) - base;
+  if (offset === 1) return `${address} is the gateway of the range ${range}`;
+  return isUsable(offset, size)
+    ? undefined
+    : `${address} is reserved, because programs take it for a broadcast address`;
 }
 
 function wordOf(hex: string): number {

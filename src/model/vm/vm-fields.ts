@@ -322,7 +322,8 @@ export const vmFields = {
   readyPort: integerField({
     title: "Ready port",
     change: "next-start",
-    summary: "TCP port of the guest that must accept connections before the VM is running. Publish it, too",
+    summary:
+      "TCP port of the guest that must accept connections before the VM is running. Outside a private network, publish it, too",
     otherwise: "the guest reports that it is ready",
     placeholder: "PORT",
     minimum: 1,

@@ -12,8 +12,8 @@ export type VmNetwork =
       readonly egressRanges?: readonly string[];
     }
   | { readonly kind: "bridge"; readonly bridge: string; readonly macAddress: string | undefined }
-  /** @param network a name in the VM's project */
-  | { readonly kind: "private"; readonly network: string };
+  /** @param network a name in the VM's project. @param address absent: the cluster chooses one */
+  | { readonly kind: "private"; readonly network: string; readonly address?: string };
 
 export interface PublishedPort {
   readonly hostAddress: string;
@@ -36,7 +36,7 @@ export type VmNetworkInput =
       readonly bridge?: string | undefined;
       readonly macAddress?: string | undefined;
     }
-  | { readonly kind: "private"; readonly network?: string | undefined };
+  | { readonly kind: "private"; readonly network?: string | undefined; readonly address?: string | undefined };
 
 export interface PublishedPortInput {
   /** Default 127.0.0.1. */
@@ -81,7 +81,11 @@ export function parseVmNetwork(value: unknown, field: string): VmNetwork {
         macAddress: parseMacAddress(network["macAddress"], `${field}.bridge.macAddress`),
       };
     case "private":
-      return { kind: "private", network: parseNetworkName(network["network"], `${field}.private.network`) };
+      return {
+        kind: "private",
+        network: parseNetworkName(network["network"], `${field}.private.network`),
+        ...parseAddress(network["address"], `${field}.private.address`),
+      };
     default:
       throw invalid(field, `${describe(network["kind"])} is not a kind of network`, KINDS_HINT);
   }
@@ -115,6 +119,11 @@ export function publishedPortOf(network: VmNetwork, guestPort: number): Publishe
 /** Ports whose number the user chose. */
 export function fixedPortsOf(network: VmNetwork): readonly PublishedPort[] {
   return network.kind === "user" ? network.ports.filter(({ hostPort }) => hostPort !== 0) : [];
+}
+
+/** Returns the address in a private network that the user chose. */
+export function fixedAddressOf(network: VmNetwork): string | undefined {
+  return network.kind === "private" ? network.address : undefined;
 }
 
 /** The private ranges that a VM reaches with its own egress. */
@@ -177,6 +186,13 @@ function parseEgress({ egress = false, egressRanges }: Readonly<Record<string, u
   if (ranges.length === 0) return { egress };
   if (egress) return { egress, egressRanges: ranges };
   throw invalid(`${field}.egressRanges`, "the VM has no egress", "Allow egress, or leave the ranges out.");
+}
+
+function parseAddress(value: unknown, field: string): { readonly address?: string } {
+  if (value === undefined || value === "") return {};
+  // With leading zeros, one address would have several texts, and two VMs could hold it.
+  if (typeof value === "string" && IPV4_ADDRESS.test(value) && !/\b0\d/.test(value)) return { address: value };
+  throw invalid(field, `${describe(value)} is not an IPv4 address`, "Write it like 10.9.0.5, or leave it out.");
 }
 
 function parseBridge(value: unknown, field: string): string {

@@ -88,6 +88,7 @@ describe("a VM's spec", () => {
     assert.equal(refusedField({ readyPort: 80, network: publish(80, "udp") }), "spec.readyPort");
     assert.equal(refusedField({ readyPort: 80, network: publish(81) }), "spec.readyPort");
     assert.equal(refusedField({ readyPort: 80, network: publish(80) }), undefined);
+    assert.equal(refusedField({ readyPort: 80, network: { kind: "private", network: "shop" } }), undefined);
   });
 
   it("keeps a VM with a persistent disk on its node, unless the user accepts the loss", () => {

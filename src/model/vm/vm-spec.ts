@@ -208,13 +208,13 @@ function refuseContainerSettings(values: VmSpecValues, field: string): void {
   );
 }
 
-/** The node connects to the ready port as others do, because a guest can have any address in its network. */
+/** The node knows a guest's address only in a private network. Elsewhere, it connects to the ready port as others do. */
 function requireReachablePort({ readyPort, network }: VmSpecValues, field: string): void {
-  if (readyPort === 0 || publishedPortOf(network, readyPort) !== undefined) return;
+  if (readyPort === 0 || network.kind === "private" || publishedPortOf(network, readyPort) !== undefined) return;
   throw invalid(
     `${field}.readyPort`,
     `port ${readyPort} of the guest is not published, so the node cannot see whether it accepts connections`,
-    `Publish it with \`--publish ${readyPort}\`, or with the host port of your choice.`,
+    `Publish it with \`--publish ${readyPort}\`, or put the VM in a private network.`,
   );
 }
 

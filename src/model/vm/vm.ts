@@ -96,6 +96,8 @@ export interface VmIntent extends VmSettings {
   readonly createOperationId: string;
   /** The VM has this address in the private network of `spec`. */
   readonly networkAddress?: { readonly networkId: string; readonly address: string } | undefined;
+  /** `pending` names this fixed address. The VM holds it already, so that its restart cannot fail. */
+  readonly pendingAddress?: VmIntent["networkAddress"];
   /** The guest has started with the other settings. These replace them when a user starts or restarts the VM. */
   readonly pending?: VmSettings | undefined;
   /**

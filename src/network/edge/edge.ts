@@ -12,10 +12,11 @@ import { openUserIds } from "#process/jail/user-ids.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { NetworkChange, NetworkPlane, NetworkReport } from "../network-plane.ts";
 import { applyChanges, createNetworkTable } from "../plan/network-state.ts";
+import { readCodeVersion } from "../programs/start-role.ts";
 import { type EdgeNamespace, type AttachedNetworks, createAttachedNetworks } from "./attached-networks.ts";
 import { observeEdge, readPrograms } from "./edge-metrics.ts";
 import { type NetworkEdge, type NetworkState, openNetworkEdge } from "./network-edge.ts";
-import { readCodeVersion, type ProgramHost } from "./network-programs.ts";
+import type { ProgramHost } from "./network-programs.ts";
 
 export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "probePort" | "stop"> {
   /** The network's namespace is ready. Takes over the programs of an earlier daemon. Idempotent. */
@@ -27,7 +28,10 @@ export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "probeP
   report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingServiceIds">>;
 }
 
-export interface EdgeOptions extends Pick<ProgramHost, "runDir" | "tools" | "egressGuard" | "ownPorts" | "clock"> {
+export interface EdgeOptions extends Pick<
+  ProgramHost,
+  "runDir" | "etcDir" | "tools" | "egressGuard" | "ownPorts" | "clock"
+> {
   readonly nodeId: string;
   /** Default "qemu-system-x86_64". */
   readonly qemuBinary?: string;
@@ -134,9 +138,9 @@ function programHostOf(options: EdgeOptions, onRestart: ProgramHost["onRestart"]
 }
 
 async function reportOf(edge: NetworkEdge | undefined): ReturnType<Edge["report"]> {
-  const statuses = await readPrograms(edge?.list() ?? []);
+  const [statuses, problems = []] = await Promise.all([readPrograms(edge?.list() ?? []), edge?.findProblems()]);
   return {
-    problems: [...(edge?.problems() ?? []), ...statuses.flatMap(({ status }) => status?.problems ?? [])],
+    problems: [...problems, ...statuses.flatMap(({ status }) => status?.problems ?? [])],
     floatingServiceIds: statuses.flatMap(({ spec, status }) =>
       spec.role === "floating" && status?.counts["held"] === 1 ? [spec.serviceId] : [],
     ),

@@ -14,6 +14,7 @@ import {
 import { portStates } from "../checks/probes.ts";
 import { egressAddresses } from "../egress/egress-link.ts";
 import { guestMacAddress } from "../guest-interface.ts";
+import { readHostResolver } from "../names/host-resolver.ts";
 import { askProgram } from "../programs/control-socket.ts";
 import { planListeners } from "../publish/host-listener.ts";
 import { createMemberChecks } from "./member-checks.ts";
@@ -33,7 +34,8 @@ export interface NetworkEdge extends Pick<NetworkPrograms, "list"> {
   applyMember(state: NetworkState, vmId: string): void;
   /** The guest has ended, so the results of its checks no longer count. */
   endChecks(vmId: string): void;
-  problems(): readonly string[];
+  /** It takes a few seconds if no name server answers. */
+  findProblems(): Promise<readonly string[]>;
   /** @throws errors of the socket; the signal's reason */
   probePort(address: string, port: number, signal: AbortSignal): Promise<(typeof portStates)[number]>;
   /** The programs go on. */
@@ -52,6 +54,10 @@ export interface NetworkEdgeOptions {
 
 const RETRY_MS = 1_000;
 const RECONNECT_MS = 100;
+const SEARCH_DOMAINS_INTERVAL_MS = 2_000;
+const NAMES_TIMEOUT_MS = 5_000;
+const NO_NAMES =
+  "Names outside the network do not resolve. Check that a name server in this host's /etc/resolv.conf answers.";
 
 export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
   const { nodeId, host } = options;
@@ -62,7 +68,7 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
 
   const changed = createWakeSignal(clock);
   let commitProblem: string | undefined;
-  let isApplied = false;
+  let applied: PrivateNetwork | undefined;
   const checks = createMemberChecks(responder, options.onChecks);
 
   function applyMember({ members, services }: NetworkState, vmId: string): void {
@@ -81,6 +87,7 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
 
   function applyAll(state: NetworkState): void {
     const { network, members, services, peers } = state;
+    writeSettings(responder, network, host);
     writeNames(responder, state);
     const wanted = [
       responder,
@@ -90,20 +97,24 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
     programs.keepOnly(wanted);
     const known = wanted.flatMap(({ journal }) => idsOf("vm", journal));
     for (const vmId of new Set([...known, ...members.keys()])) applyMember(state, vmId);
-    isApplied = true;
+    applied = network;
     changed.wake();
   }
 
   async function commitChanges(): Promise<number> {
     try {
-      if (isApplied || isAdopted) await programs.commit();
+      if (applied !== undefined) writeSettings(responder, applied, host);
+      if (applied !== undefined || isAdopted) await programs.commit();
       commitProblem = undefined;
-      return Infinity;
+      return applied?.egress === true ? SEARCH_DOMAINS_INTERVAL_MS : Infinity;
     } catch (error) {
       commitProblem = `names and published services are not up to date: ${causeChain(error).join(": ")}`;
       throw error;
     }
   }
+
+  const resolvesOutside = (): Promise<boolean> =>
+    askProgram(responder.dir, { kind: "reach" }, z.boolean(), AbortSignal.timeout(NAMES_TIMEOUT_MS)).catch(() => false);
 
   const task = { subject: `network ${basename(options.dir)}`, clock };
   const warning = "cannot update the programs of a network";
@@ -122,13 +133,16 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
   return {
     list: () => programs.list(),
     applyAll,
-    applyMember: (state, vmId) => (isApplied ? applyMember(state, vmId) : applyAll(state)),
+    applyMember: (state, vmId) => (applied === undefined ? applyAll(state) : applyMember(state, vmId)),
     endChecks(vmId) {
       checks.set(vmId, []);
       changed.wake();
     },
-    problems: () =>
-      [commitProblem, ...programs.list().map(({ kept }) => kept?.problem())].filter((text) => text !== undefined),
+    async findProblems() {
+      const ofNames = applied?.egress === true && !(await resolvesOutside()) ? NO_NAMES : undefined;
+      const ofPrograms = programs.list().map(({ kept }) => kept?.problem());
+      return [commitProblem, ...ofPrograms, ofNames].filter((text) => text !== undefined);
+    },
     probePort: (address, port, signal) =>
       askProgram(responder.dir, { kind: "probe", address, port }, z.enum(portStates), signal),
     async release() {
@@ -138,9 +152,15 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
   };
 }
 
-function writeNames({ journal }: Program, { network, services }: NetworkState): void {
-  const upstream = network.egress ? { upstream: egressAddresses.nameServer } : {};
-  journal.set("settings", { kind: "settings", domain: domainOf(network.name), range: network.range, ...upstream });
+function writeSettings({ journal }: Program, { name, range, egress }: PrivateNetwork, { etcDir }: ProgramHost): void {
+  const outside = egress && {
+    upstream: egressAddresses.nameServer,
+    searchDomains: readHostResolver(etcDir).searchDomains,
+  };
+  journal.set("settings", { kind: "settings", domain: domainOf(name), range, ...outside });
+}
+
+function writeNames({ journal }: Program, { services }: NetworkState): void {
   for (const id of new Set([...idsOf("service", journal), ...services.keys()])) {
     const service = services.get(id);
     journal.set(`service ${id}`, service && { kind: "service", id, name: service.name, address: service.address });

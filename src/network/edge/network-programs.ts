@@ -8,16 +8,14 @@ import { type OwnPorts, requireNotReserved } from "#model/cluster/own-ports.ts";
 import { replaceVolatileFileSync } from "#process/durable-file.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
-import { jailProgram, type JailRules } from "#process/jail/jail.ts";
-import { filesOfEntry } from "#process/jail/program-files.ts";
+import type { JailRules } from "#process/jail/jail.ts";
 import { copyResolver } from "#process/jail/resolver-copy.ts";
 import type { UserIds } from "#process/jail/user-ids.ts";
-import { COMPILER_GUARD } from "#process/node-flags.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { EgressGuard } from "../egress/egress-guard.ts";
 import { removeEgressLink, startEgressLink } from "../egress/egress-link.ts";
+import { writeGuestResolver } from "../egress/keep-forwarder.ts";
 import { createNetworkTools } from "../host/network-tools.ts";
-import { listenForQuestions } from "../programs/control-socket.ts";
 import { type Journal, openJournal } from "../programs/journal.ts";
 import {
   type KeptProgram,
@@ -27,6 +25,7 @@ import {
   type StartProcess,
 } from "../programs/kept-program.ts";
 import { JOURNAL_NAME } from "../programs/role.ts";
+import { planProgramRules, startRole } from "../programs/start-role.ts";
 import type { FloatingEntry } from "../publish/floating-address.ts";
 import { type HostListener, listenOnHost } from "../publish/host-listener.ts";
 import type { ProxyEntry } from "../publish/proxy.ts";
@@ -68,6 +67,8 @@ export interface ProgramHost {
   readonly tools: FindToolOptions;
   readonly qemuBinary: string;
   readonly runDir: string;
+  /** Tests use another folder than /etc. */
+  readonly etcDir?: string;
   readonly users: UserIds;
   /** Undefined: guests may connect anywhere. */
   readonly egressGuard: EgressGuard | undefined;
@@ -82,18 +83,6 @@ export interface ProgramHost {
 }
 
 const SPEC_NAME = "spec";
-/** It is the only file that a program can write. */
-const MAXIMUM_STDERR_BYTES = 2 ** 20;
-
-/** When run from source, it is in this folder; in a bundle, it is beside the entry point. */
-const ENTRY_PATH = join(
-  import.meta.dirname,
-  import.meta.filename.endsWith(".ts") ? "main.ts" : "../network-program.js",
-);
-
-export function readCodeVersion(): string {
-  return shortDigest(`${process.version} ${readFileSync(ENTRY_PATH, "utf8")}`);
-}
 
 export function shortDigest(text: string): string {
   return hash("sha256", text).slice(0, 12);
@@ -117,28 +106,25 @@ function createLauncher(networkDir: string, namespacePath: string, host: Program
   const namespaceInode = statSync(namespacePath).ino;
 
   async function launch({ spec, dir }: Program, start: StartProcess): Promise<void> {
-    const rules = { user: host.users.userOf(dir), folder: dir, limits: [`--fsize=${MAXIMUM_STDERR_BYTES}`] };
-    const startRole = (more: Partial<JailRules>, ...descriptors: readonly number[]): Promise<void> => {
-      const reads = [...filesOfEntry(ENTRY_PATH), ...(more.reads ?? [])];
-      const program = jailProgram(process.execPath, { ...rules, ...more, reads }, tools);
-      const args = [COMPILER_GUARD, "--max-semi-space-size=2", ENTRY_PATH, spec.role, dir];
-      return listenForQuestions(dir, (questions) => start({ ...program, args, extra: [questions, ...descriptors] }));
-    };
+    const rules = planProgramRules(host.users.userOf(dir), dir);
+    const startWith = (more: Omit<JailRules, "user" | "folder">, ...descriptors: readonly number[]): Promise<void> =>
+      startRole({ role: spec.role, rules: { ...rules, ...more }, tools, descriptors }, start);
     const inNetwork = { network: { namespacePath } };
     switch (spec.role) {
       case "responder":
-        return startRole(inNetwork);
+        return startWith(inNetwork);
       case "proxy":
         requireNotReserved(host.ownPorts, [{ ...spec.listener, hostPort: spec.listener.port }]);
-        return listenOnHost(spec.listener, toolsIn(undefined), (descriptor) => startRole(inNetwork, descriptor));
+        return listenOnHost(spec.listener, toolsIn(undefined), (descriptor) => startWith(inNetwork, descriptor));
       case "floating": {
         const starts = ["ip", "arping"].map((name) => findTool(name, tools));
         // It asks the service's proxy.
-        return startRole({ network: "host", capabilities: ["net_admin", "net_raw"], starts, reads: [networkDir] });
+        return startWith({ network: "host", capabilities: ["net_admin", "net_raw"], starts, reads: [networkDir] });
       }
       case "egress": {
         await guardEgress(dir, spec.ranges, false);
-        const resolverDir = copyResolver(host.runDir);
+        const resolverDir =
+          host.egressGuard === undefined ? copyResolver(host.runDir) : writeGuestResolver(host.runDir);
         return startEgressLink(
           { ...egressLink, dir, rules: { ...rules, resolverDir }, tools, qemuBinary: host.qemuBinary },
           start,

@@ -4,7 +4,7 @@ import type { Tasks } from "#base/tasks.ts";
 import { gatewayOf } from "#model/address-range.ts";
 import { createHealthChecks, type WantedCheck } from "../checks/health-checks.ts";
 import { probePort, runCheck } from "../checks/probes.ts";
-import { startNameServer } from "../names/name-server.ts";
+import { type NameServer, startNameServer } from "../names/name-server.ts";
 import { createZone, type Host, type ZoneSettings } from "../names/zone.ts";
 import type { Role } from "../programs/role.ts";
 
@@ -33,7 +33,7 @@ export function createResponder(clock: Clock, tasks: Tasks): Role<ResponderEntry
       return failure;
     },
   });
-  let close: (() => void) | undefined;
+  let server: NameServer | undefined;
 
   return {
     set(key, entry) {
@@ -42,7 +42,7 @@ export function createResponder(clock: Clock, tasks: Tasks): Role<ResponderEntry
       checks.set(key, entry?.kind === "check" ? entry : undefined);
     },
     async start() {
-      close = await startNameServer({
+      server = await startNameServer({
         zone,
         clock,
         tasks,
@@ -54,8 +54,9 @@ export function createResponder(clock: Clock, tasks: Tasks): Role<ResponderEntry
     status: () => ({ counts, problems: [] }),
     async answer(question, signal) {
       if (question.kind === "probe") return probePort(targetOf(question));
+      if (question.kind === "reach") return server?.resolvesOutside();
       return question.kind === "checks" ? checks.verdictsAfter(question.revision, signal) : undefined;
     },
-    handOver: async () => close?.(),
+    handOver: async () => server?.close(),
   };
 }

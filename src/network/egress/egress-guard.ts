@@ -10,22 +10,20 @@
  * regularly while they are needed. A file has the cluster's addresses for a daemon that starts without a server.
  */
 import { createHash } from "node:crypto";
-import { isIPv4 } from "node:net";
 import { join } from "node:path";
 import * as z from "zod/mini";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { createQueue } from "#base/slots.ts";
-import type { Tasks } from "#base/tasks.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { ClusterAddresses } from "#model/network/egress.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
-import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
+import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
 import { readOrEmpty, readOrEmptySync } from "#process/read-file.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
-import type { Logger } from "#telemetry/port.ts";
+import { readHostResolver } from "../names/host-resolver.ts";
+import { type ForwarderHost, keepForwarder } from "./keep-forwarder.ts";
 import { EGRESS_TABLE, planEgressRules } from "./plan-egress-rules.ts";
 
 /** A QEMU that opens connections for guests. */
@@ -43,27 +41,22 @@ export interface EgressProgram {
 
 export interface EgressGuard {
   /**
-   * Installs the rules and keeps them. Idempotent.
-   * @throws BlixardError EGRESS_UNPROTECTED, TOOL_MISSING; then the program must not start
+   * Installs the rules and keeps them, and the DNS forwarder to which they lead. Idempotent.
+   * @throws BlixardError EGRESS_UNPROTECTED, TOOL_MISSING, NETWORK_UNAVAILABLE; then the program must not start
    */
   close(program: EgressProgram): Promise<void>;
   /** The program has ended, so its group loses its ranges. Idempotent. */
   release(owner: string): void;
   /** It does not wait for the kernel. The change also applies to open connections. @throws errors of the file system */
   follow(cluster: ClusterAddresses): Promise<void>;
-  stop(): void;
+  /** The rules stay. The forwarder goes on if a program needs it. */
+  stop(): Promise<void>;
 }
 
-export interface EgressGuardOptions {
-  readonly tools: FindToolOptions;
+export interface EgressGuardOptions extends ForwarderHost {
   readonly isRoot: boolean;
-  /** Belongs to this node alone, and lasts as long as its guests. */
-  readonly runDir: string;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly tasks: Tasks;
-  /** Tests use another file than the system's. */
-  readonly resolverPath?: string;
+  /** Tests use another folder than /etc. */
+  readonly etcDir?: string;
   /** Interval of the checks. Default 10 s. */
   readonly intervalMs?: number;
 }
@@ -71,6 +64,7 @@ export interface EgressGuardOptions {
 const NFT_TIMEOUT_MS = 10_000;
 const DEFAULT_INTERVAL_MS = 10_000;
 const POLL_MS = 20;
+const RESOLVER_INTERVAL_MS = 1_000;
 
 const clusterSchema = z.object({
   nodeAddresses: z.array(z.string()),
@@ -80,7 +74,7 @@ const clusterSchema = z.object({
 
 export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
   const { tools, isRoot, runDir, clock, logger, tasks, intervalMs = DEFAULT_INTERVAL_MS } = options;
-  const resolverPath = options.resolverPath ?? "/etc/resolv.conf";
+  const { etcDir = "/etc" } = options;
   const path = join(runDir, "egress.json");
   const suffix = createHash("sha256").update(runDir).digest("hex").slice(0, 8);
   const stopped = new AbortController();
@@ -92,6 +86,11 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
   let cluster: ClusterAddresses | undefined = matchJson(clusterSchema, readOrEmptySync(path));
   /** Older rules must never replace newer ones. */
   const inOrder = createQueue();
+  const forwarder = keepForwarder(options);
+  /** The rules allow these. */
+  let allowedServers: readonly string[] = [];
+  /** Until then, the daemon may not have found the programs of the one before it. */
+  let hasHeardFromCluster = false;
 
   function runNft(args: readonly string[], input?: string): Promise<RunResult> {
     const command = findTool("nft", tools);
@@ -100,14 +99,19 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
   }
 
   async function writeRules(): Promise<void> {
-    const nameServers = parseNameServers(await readOrEmpty(resolverPath));
+    const { nameServers } = readHostResolver(etcDir);
+    const groupIds = [...programs.values()].map(({ groupId }) => groupId);
     const groups = [...changedGroups];
     const ranges = new Map([...groups.map((id) => [id, []] as const), ...rangesByGroup(programs.values())]);
     const known = cluster ?? { nodeAddresses: [], tunnelPorts: [], floatingPorts: [] };
     changedGroups.clear();
     try {
-      const { code, stderr } = await runNft(["-f", "-"], planEgressRules({ ...known, suffix, nameServers, ranges }));
+      const { code, stderr } = await runNft(
+        ["-f", "-"],
+        planEgressRules({ ...known, suffix, nameServers, groupIds, ranges }),
+      );
       if (code !== 0) throw unprotected(`nftables refused the rules: ${stderr.trim().split("\n")[0] ?? ""}`);
+      allowedServers = nameServers;
     } catch (error) {
       for (const id of groups) changedGroups.add(id);
       throw error;
@@ -122,6 +126,26 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
     if (!stdout.includes("jump")) logger.warn("restored the firewall rules that keep guests away from nodes");
     return intervalMs;
   });
+
+  /** It reads the files by their names each time, because hosts replace them by a rename. */
+  async function followResolver(): Promise<number> {
+    const hosts = await readOrEmpty(join(etcDir, "hosts"));
+    const resolver = readHostResolver(etcDir);
+    if (resolver.nameServers.join() !== allowedServers.join()) await inOrder(writeRules);
+    if (!stopped.signal.aborted) forwarder.follow(resolver, hosts);
+    return RESOLVER_INTERVAL_MS;
+  }
+
+  const outdated = "guests may not follow a change of the host's name servers";
+  const names = tasks.repeat(
+    { name: "resolver", subject: "the DNS forwarder", warning: outdated, clock, signal: stopped.signal },
+    followResolver,
+  );
+
+  function startWatching(): void {
+    watch.start(intervalMs);
+    names.start(RESOLVER_INTERVAL_MS);
+  }
 
   /** A node gets its VMs and the cluster's addresses at about the same time. */
   async function requireCluster(): Promise<void> {
@@ -146,9 +170,12 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
       changedGroups.add(groupId);
       if (program.ranges.length > 0 && !rangesByGroup(programs.values()).has(groupId))
         logger.warn("a guest does not reach its private ranges, because it shares its group with other guests");
-      if (isRunning) watch.start(intervalMs);
+      if (isRunning) startWatching();
       await inOrder(writeRules);
-      watch.start(intervalMs);
+      startWatching();
+      if (isRunning) return;
+      await followResolver();
+      await forwarder.waitUntilReady(stopped.signal);
     },
     release(owner) {
       const program = programs.get(owner);
@@ -159,10 +186,15 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
     },
     async follow(next) {
       cluster = next;
+      hasHeardFromCluster = true;
       changed.wake();
       await replaceVolatileFile(path, JSON.stringify(next));
     },
-    stop: () => stopped.abort(),
+    async stop() {
+      stopped.abort();
+      await forwarder.release();
+      if (hasHeardFromCluster && programs.size === 0) await forwarder.remove();
+    },
   };
 }
 
@@ -179,10 +211,4 @@ function unprotected(why: string): BlixardError {
   return new BlixardError("EGRESS_UNPROTECTED", `a guest with egress could reach this host's own services: ${why}`, {
     hint: "Run the node as root where nftables works, create the VM without egress, or allow it with `runtime.unguarded_egress = true`.",
   });
-}
-
-/** Only IPv4, because guests with egress have no IPv6. */
-export function parseNameServers(resolvConf: string): readonly string[] {
-  const found = resolvConf.matchAll(/^[ \t]*nameserver[ \t]+(\d{1,3}(?:\.\d{1,3}){3})[ \t]*(?:[#;].*)?$/gm);
-  return [...new Set([...found].flatMap((match) => (isIPv4(match[1] ?? "") ? [match[1] ?? ""] : [])))];
 }

@@ -37,10 +37,15 @@ const INTERFACE = "out0";
 /** Linux has 28,232 ports for outgoing connections, and the host needs some itself. */
 const MAXIMUM_SOCKETS = 16_384;
 
-const MASQUERADE = `table ip egress {}
+/** libslirp reports a refused datagram as "network unreachable", which Linux does not pass on to a UDP socket. */
+const RULES = `table ip egress {}
 delete table ip egress
 table ip egress {
   chain masquerading { type nat hook postrouting priority srcnat; oifname "${INTERFACE}" masquerade; }
+  chain refusals {
+    type filter hook prerouting priority raw
+    iifname "${INTERFACE}" icmp type destination-unreachable icmp code net-unreachable icmp code set admin-prohibited
+  }
 }
 `;
 
@@ -67,7 +72,7 @@ export async function startEgressLink(options: EgressLinkOptions, start: StartPr
     await host.ip([`tuntap add dev ${temporaryName} mode tap user ${rules.user.uid}`]);
     await start({ ...qemu, args });
     await host.ip([`link set dev ${temporaryName} netns ${namespacePath} name ${INTERFACE}`]);
-    await inside.nft([MASQUERADE]);
+    await inside.nft([RULES]);
     await inside.ip([
       `address add ${egressAddresses.own} dev ${INTERFACE}`,
       `link set dev ${INTERFACE} up`,

@@ -4,17 +4,38 @@
  * Several nodes may run on one host, also of different clusters. So each has its own chains, and a packet must pass all
  * of them. They share only the private ranges that each group may reach.
  */
+import { addressFromNumber } from "#model/address-range.ts";
 import { CLOSED_RANGES, type ClusterAddresses } from "#model/network/egress.ts";
 import { PRIVATE_RANGES } from "#model/vm/egress-ranges.ts";
 import { EGRESS_IDS } from "../egress-users.ts";
 
 export const EGRESS_TABLE = "inet blixard_egress";
 
+/** The DNS forwarders of a host's nodes have addresses that begin with this. */
+export const FORWARDER_PREFIX = "127.183";
+/** Only root can open it, and IANA has not assigned it. Port 53 would collide with a name server at all addresses. */
+export const FORWARDER_PORT = 335;
+
+const DNS = "meta l4proto { tcp, udp } th dport 53";
+const FORWARDERS = `ip daddr ${FORWARDER_PREFIX}.0.0/16`;
+/** One VM or network must not keep the forwarder busy. */
+const PACKETS_TO_FORWARDER = "1000/second burst 2000 packets";
+
+const hooks: Readonly<Record<string, string>> = {
+  // Before address translation, so that published ports of containers count as ports of the host.
+  output: "{ type filter hook output priority mangle; policy accept; }",
+  // Before the translations of other programs, of which some take all packets to port 53.
+  to_forwarder: "{ type nat hook output priority -110; policy accept; }",
+  from_group: "{ type nat hook postrouting priority 90; policy accept; }",
+};
+
 export interface EgressRules extends ClusterAddresses {
   /** Part of the names of this node's chains. */
   readonly suffix: string;
   /** Resolvers of the host, which guests may use too. */
   readonly nameServers: readonly string[];
+  /** The groups of all programs with egress. */
+  readonly groupIds: readonly number[];
   /** The ranges that each group may reach, by its ID. Empty: it reaches none. Other groups keep what they have. */
   readonly ranges: ReadonlyMap<number, readonly string[]>;
 }
@@ -26,6 +47,12 @@ export function planEgressRules(rules: EgressRules): string {
   const outside = `goto outside_${suffix}`;
   const floating = floatingPorts.map(({ address }) => address);
   const services = floatingPorts.map(({ address, protocol, port }) => `${address} . ${protocol} . ${port}`);
+  const { ipv4 = [], ipv6 = [] } = Object.groupBy(
+    nameServers.map((server) => server.replace(/%.*/, "")),
+    (server) => (server.includes(":") ? "ipv6" : "ipv4"),
+  );
+  // Each group gets its own loopback address, by which the forwarder limits it.
+  const sources = rules.groupIds.map((id) => `${id} : ${addressFromNumber(127 * 2 ** 24 + (id % 2 ** 24))}`);
   // A chain comes after those that it names.
   const chains = {
     refuse: ["counter name refused", "meta l4proto tcp reject with tcp reset", "reject"],
@@ -33,8 +60,11 @@ export function planEgressRules(rules: EgressRules): string {
     guests: [
       // Published ports need their replies.
       "ct direction reply accept",
+      ...match(`${DNS} ip6 daddr`, ipv6, "accept"),
       `meta nfproto ipv6 ${refuse}`,
-      ...match("meta l4proto { tcp, udp } th dport 53 ip daddr", nameServers, "accept"),
+      ...match(`${DNS} ip daddr`, ipv4, "accept"),
+      `${FORWARDERS} update @rates_${suffix} { meta skgid limit rate over ${PACKETS_TO_FORWARDER} } counter name limited drop`,
+      `${FORWARDERS} ${DNS} accept`,
       // At any machine, because a node that has just joined would accept packets with this node's address.
       ...match("udp dport", tunnelPorts, refuse),
       ...match("ip daddr", CLOSED_RANGES, refuse),
@@ -46,16 +76,16 @@ export function planEgressRules(rules: EgressRules): string {
       outside,
     ],
     output: [`meta skgid { ${EGRESS_IDS} } jump guests_${suffix}`],
+    to_forwarder: [`meta skgid { ${EGRESS_IDS} } ${FORWARDERS} ${DNS} dnat ip to ip daddr : ${FORWARDER_PORT}`],
+    from_group: match(`${FORWARDERS} snat ip to meta skgid map`, sources, ""),
   };
-  // Before address translation, so that published ports of containers count as ports of the host.
-  const hook = "{ type filter hook output priority mangle; policy accept; }";
   return [
     `add table ${EGRESS_TABLE}`,
     `add counter ${EGRESS_TABLE} refused`,
+    `add counter ${EGRESS_TABLE} limited`,
+    `add set ${EGRESS_TABLE} rates_${suffix} { type gid; flags dynamic, timeout; timeout 1m; size 65535; }`,
     `add map ${EGRESS_TABLE} granted { type gid : verdict; }`,
-    ...Object.entries(chains).flatMap(([name, lines]) =>
-      planChain(`${name}_${suffix}`, lines, name === "output" ? hook : ""),
-    ),
+    ...Object.entries(chains).flatMap(([name, lines]) => planChain(`${name}_${suffix}`, lines, hooks[name])),
     ...ranges.entries().flatMap(([groupId, own]) => planGrant(groupId, own)),
     "",
   ].join("\n");

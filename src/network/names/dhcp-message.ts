@@ -1,6 +1,7 @@
 /** Answers DHCP requests (RFC 2131, options in RFC 2132). A VM always has the same address, so there are no leases to keep. Pure. */
 import { gatewayOf, netmaskOf } from "#model/address-range.ts";
 import { GUEST_MTU_BYTES } from "#model/network/network.ts";
+import { bytesOfName } from "./dns-message.ts";
 import type { Zone } from "./zone.ts";
 
 export type DhcpResult =
@@ -44,7 +45,7 @@ export function answerDhcp(request: Buffer, zone: Pick<Zone, "settings" | "hostW
   const host = zone.hostWithMac(mac);
   if (host === undefined) return { kind: "unknown" };
 
-  const { domain, range } = zone.settings;
+  const { domain, range, searchDomains = [] } = zone.settings;
   const gateway = bytesOf(gatewayOf(range));
   const clientAddress = request.subarray(offsets.clientAddress, offsets.clientAddress + 4);
   // A clone asks for the address of its template.
@@ -60,10 +61,7 @@ export function answerDhcp(request: Buffer, zone: Pick<Zone, "settings" | "hostW
     option(codes.nameServer, gateway),
     option(codes.hostName, Buffer.from(host.name)),
     option(codes.domain, Buffer.from(domain)),
-    option(
-      codes.searchDomains,
-      [...domain.split("."), ""].flatMap((label) => [label.length, ...Buffer.from(label)]),
-    ),
+    option(codes.searchDomains, [domain, ...searchDomains].flatMap(bytesOfName)),
     option(codes.mtu, [GUEST_MTU_BYTES >> 8, GUEST_MTU_BYTES & 255]),
   ];
   const replyOptions = [

@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import fc from "fast-check";
 import { answerDhcp } from "./dhcp-message.ts";
-import { readDnsQuery, recordTypes, writeDnsAnswer } from "./dns-message.ts";
+import { readAddresses, readDnsQuery, recordTypes, writeDnsAnswer } from "./dns-message.ts";
+import { parseResolvConf } from "./host-resolver.ts";
 import { createZone, type Zone } from "./zone.ts";
 
 const AAAA = 28;
@@ -61,7 +62,7 @@ describe("DNS", () => {
     assert.deepEqual(shop().resolve({ name: "db.shop.internal", type: AAAA }), { kind: "found", record: undefined });
   });
 
-  test("other names leave the network only if it has egress, and its own names never do", () => {
+  test("other names leave the network only if it has egress, and those of its domain never do", () => {
     const names = [
       "example.org",
       "db.other.internal",
@@ -73,7 +74,7 @@ describe("DNS", () => {
     assert.deepEqual(new Set(names.map((name) => addressOf(shop(), name))), new Set(["unknown"]));
     assert.deepEqual(
       names.map((name) => addressOf(shop("192.0.0.3"), name)),
-      ["forward", "forward", "forward", "unknown", "unknown", "unknown"],
+      ["forward", "forward", "forward", "forward", "unknown", "unknown"],
     );
   });
 
@@ -113,6 +114,30 @@ describe("DNS", () => {
       assert.equal(readDnsQuery(answer), undefined);
     });
     fc.assert(property, { numRuns: 5_000 });
+  });
+
+  test("a damaged answer gives only whole addresses", () => {
+    const records = [
+      { kind: "name", name: "a.b" },
+      { kind: "address", address: "192.0.2.1" },
+    ] as const;
+    const answer = writeDnsAnswer(readDnsQuery(query("db")) ?? assert.fail(), 0, ...records);
+    assert.deepEqual(readAddresses(answer), ["192.0.2.1"]);
+    const withHeader = damaged(answer).filter(({ length }) => length >= 12);
+    fc.assert(fc.property(withHeader, (packet) => readAddresses(packet).every((text) => text.split(".").length === 4)));
+  });
+});
+
+test("the host's resolver has its first three servers and its last search domains", () => {
+  const servers = ["bad", "10.0.0.1 # first", "fe80::1%eth0", "10.0.0.3", "10.0.0.4"].map(
+    (text) => `nameserver\t${text}`,
+  );
+  const text = ["domain old.example", ";nameserver 10.0.0.9", ...servers, "search . Corp.Example. a,b=c lan"].join(
+    "\n",
+  );
+  assert.deepEqual(parseResolvConf(text), {
+    nameServers: ["10.0.0.1", "fe80::1%eth0", "10.0.0.3"],
+    searchDomains: ["corp.example", "lan"],
   });
 });
 

@@ -8,6 +8,8 @@ export interface ZoneSettings {
   readonly range: string;
   /** The name server for all other names. Absent without egress, because queries would carry data out. */
   readonly upstream?: string;
+  /** Guests try these domains of the host after their own. */
+  readonly searchDomains?: readonly string[];
 }
 
 export interface Host {
@@ -74,7 +76,7 @@ export function createZone(settings: ZoneSettings): Zone {
       if (isFull || (name !== "" && !name.includes("."))) {
         const short = isFull ? name.slice(0, -domain.length - 1) : name;
         const host = find(`service ${short}`) ?? find(`vm ${short}`);
-        return found(host && { kind: "address", address: host.address });
+        if (isFull || host !== undefined) return found(host && { kind: "address", address: host.address });
       }
       const address = REVERSE_NAME.exec(name)?.slice(1).toReversed().join(".");
       const own = readRange(range);

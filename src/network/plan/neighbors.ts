@@ -8,6 +8,7 @@ export interface Neighbor extends TunnelEndpoint {
   readonly innerAddress: string;
   /** The MAC address of its end of every network's tunnel. It tells which node has sent a packet. */
   readonly macAddress: string;
+  readonly hostAddresses: readonly string[];
 }
 
 /** The nodes by ID. Includes this node. */
@@ -24,14 +25,14 @@ export function planNeighbors(peers: Iterable<NetworkPeer>): Neighbors {
   const taken = new Set<number>();
   const sorted = [...peers].toSorted((one, other) => (one.id < other.id ? -1 : 1));
   return new Map(
-    sorted.map(({ id, address, port, wireGuard }) => {
+    sorted.map(({ id, address, port, wireGuard, hostAddresses = [] }) => {
       const digest = createHash("sha256").update(`blixard node ${id}`).digest();
       let index = digest.readUInt32BE(0) % ADDRESS_COUNT;
       while (taken.has(index)) index = (index + 1) % ADDRESS_COUNT;
       taken.add(index);
       const innerAddress = `169.254.${FIRST_BLOCK + Math.floor(index / BLOCK_SIZE)}.${1 + (index % BLOCK_SIZE)}`;
       const macAddress = `02${digest.toString("hex", 4, 9).replaceAll(/../g, ":$&")}`;
-      return [id, { id, address, port, wireGuard, innerAddress, macAddress }];
+      return [id, { id, address, port, wireGuard, innerAddress, macAddress, hostAddresses }];
     }),
   );
 }

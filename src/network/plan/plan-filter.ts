@@ -11,9 +11,10 @@
 import { EGRESS_IDS } from "../egress-users.ts";
 import { createHash } from "node:crypto";
 import { gatewayOf } from "#model/address-range.ts";
+import { entrancesOf } from "#model/network/egress.ts";
 import type { NetworkRule, NetworkService, PortRange, Selector } from "#model/network/network.ts";
 import type { NetworkView } from "./network-state.ts";
-import type { Neighbor } from "./neighbors.ts";
+import { INNER_RANGE, type Neighbor } from "./neighbors.ts";
 
 export const TABLE_NAME = "blixard";
 const TABLE = `ip ${TABLE_NAME}`;
@@ -48,6 +49,8 @@ const FROM_TUNNEL = `iifname "${TUNNEL}"`;
 /** The two ends of a connection, whichever way the packet goes. For a service, the target is the chosen VM. */
 const SOURCE = "ct original ip saddr";
 const TARGET = "ct reply ip saddr";
+/** The address that the source has called. */
+const CALLED = "ct original ip daddr";
 
 const FLOWS = `type ipv4_addr . ipv4_addr . inet_proto . inet_service; flags dynamic, timeout; timeout 5m; size ${MAXIMUM_FLOWS}; counter`;
 const BY_GUEST = "flags dynamic, timeout; size 65535";
@@ -80,6 +83,8 @@ const fixedSets = {
   /** Local VMs that a rule names as its target. */
   protected: "type ipv4_addr",
   services: "type ipv4_addr",
+  /** The addresses of all nodes, outside the network. */
+  hosts: "type ipv4_addr",
 };
 
 export interface SetElement {
@@ -111,6 +116,8 @@ const hooks: Readonly<Record<string, string>> = {
   sources: "type filter hook prerouting priority -450; policy accept",
   limits: "type filter hook prerouting priority mangle; policy accept",
   guests_to_services: "type nat hook prerouting priority dstnat; policy accept",
+  // A missing route also refuses, but the kernel sends only one such error per second.
+  dead_ends: "type filter hook prerouting priority filter; policy accept",
   node_to_services: "type nat hook output priority -100; policy accept",
   hairpin: "type nat hook postrouting priority srcnat; policy accept",
   forward: "type filter hook forward priority filter; policy drop",
@@ -126,7 +133,8 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
   const selectors = selectorsOf(view);
   const chains = {
     ...sourceChains(range, self, limits),
-    ...hookChains(gateway, range),
+    ...hookChains(gateway, range, self),
+    ...outsideChains(view),
     // Every node can send into every network, also one that has none of its VMs.
     from_node: [
       ...publishedOf(view).map(
@@ -147,7 +155,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
       "meta l4proto tcp reject with tcp reset",
       "reject with icmp type admin-prohibited",
     ],
-    no_member: ["meta l4proto tcp reject with tcp reset", "reject"],
+    nobody: ["meta l4proto tcp reject with tcp reset", "reject"],
     record_allowed: recordFlow("allowed_flows"),
     record_refused: recordFlow("refused_flows"),
     services: [
@@ -157,6 +165,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
     ...Object.fromEntries(services.flatMap((service) => Object.entries(serviceChain(service, targetsOf(service))))),
   };
   const others = [...view.neighbors.values()].filter(({ id }) => id !== self.id);
+  const hosts = new Set(view.neighbors.values().flatMap(({ hostAddresses }) => hostAddresses));
   return {
     chains: new Map(Object.entries(chains)),
     sets: new Map([...Object.entries(fixedSets), ...selectors.keys().map((set) => [set, "type ipv4_addr"] as const)]),
@@ -164,6 +173,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
     elements: [
       ...others.map(({ innerAddress, macAddress }) => ({ set: "homes", value: `${innerAddress} . ${macAddress}` })),
       ...services.map(({ address }) => ({ set: "services", value: address })),
+      ...hosts.values().map((value) => ({ set: "hosts", value })),
     ],
   };
 }
@@ -216,12 +226,40 @@ function sourceChains(range: string, { innerAddress }: Neighbor, limits: Connect
   };
 }
 
-function hookChains(gateway: string, range: string): Chains {
+/** Decides what becomes of a guest's connection to an address outside the network. */
+function outsideChains(view: NetworkView): Chains {
+  const { egress, range } = view.network;
+  const entrances = (egress ? publishedOf(view) : []).flatMap((service) => {
+    const { port, floatingAddress, isOnNodes } = entrancesOf(service);
+    const addresses = [...(floatingAddress === undefined ? [] : [floatingAddress]), ...(isOnNodes ? ["@hosts"] : [])];
+    return addresses.map((address) => ({ service, match: `ip daddr ${address} ${service.protocol} dport ${port}` }));
+  });
   return {
-    guests_to_services: [`${FROM_GUEST} ip daddr @services goto services`],
+    entrances: entrances.map(({ service, match }) => `${match} goto ${chainOf(service)}`),
+    dead_ends: [`${FROM_GUEST} ct state new ip daddr != { ${range}, 255.255.255.255 } goto leaving`],
+    leaving: [
+      // Other packets may answer a proxy whose connection this node has not seen begin.
+      `ip daddr ${INNER_RANGE} tcp flags & (syn | ack) == syn goto nobody`,
+      // A service with a member would have changed the address.
+      ...entrances.map(({ match }) => `${match} goto nobody`),
+      ...(egress ? [] : [`ip daddr != ${INNER_RANGE} goto nobody`]),
+    ],
+  };
+}
+
+function hookChains(gateway: string, range: string, { innerAddress }: Neighbor): Chains {
+  return {
+    guests_to_services: [
+      `${FROM_GUEST} ip daddr @services goto services`,
+      `${FROM_GUEST} ip daddr != ${range} goto entrances`,
+    ],
     node_to_services: ["ip daddr @services goto services"],
-    // Without this, a VM that reaches itself through a service would get a packet from its own address.
-    hairpin: [`ip saddr . ip daddr @hairpins snat to ${gateway}`],
+    hairpin: [
+      // A guest that calls a published address looks like a client of this node's proxy.
+      `ct status dnat ${CALLED} != ${range} snat to ${innerAddress}`,
+      // Without this, a VM that reaches itself through a service would get a packet from its own address.
+      `ip saddr . ip daddr @hairpins snat to ${gateway}`,
+    ],
     forward: [
       `${FROM_GUEST} goto connection`,
       `${FROM_TUNNEL} oifgroup ${GUEST_GROUP} ct state new ip saddr != ${range} jump from_node`,
@@ -239,6 +277,8 @@ function hookChains(gateway: string, range: string): Chains {
       `update @request_rates { iifname limit rate over ${PACKETS_TO_NODE} } goto over_limit`,
       "meta l4proto . th dport { udp . 53, tcp . 53, udp . 67 } accept",
       "icmp type echo-request accept",
+      `ip daddr ${gateway} ct state new tcp flags & (syn | ack) == syn goto nobody`,
+      `ip daddr ${gateway} meta l4proto udp goto nobody`,
     ],
     output: [
       // The guests' hypervisors run in this namespace. They must not use it except through their taps.
@@ -262,7 +302,7 @@ function verdictChains(generation: number): Chains {
       `ct direction original ${FROM_GUEST} oifgroup != ${GUEST_GROUP} oifname != "${TUNNEL}" jump record_allowed`,
       "accept",
     ],
-    decide: ["ip daddr @services goto no_member", `${TARGET} @local jump rules`, `ct mark set ${generation}`],
+    decide: ["ip daddr @services goto nobody", `${TARGET} @local jump rules`, `ct mark set ${generation}`],
   };
 }
 
@@ -273,11 +313,17 @@ function recordFlow(set: string): readonly string[] {
 
 function linesOfRule(rule: NetworkRule, range: string): readonly string[] {
   const { from, to, ports } = rule;
-  const sources = from === "outside" ? [`${SOURCE} != ${range}`] : from.length > 0 ? [`${SOURCE} @${setOf(from)}`] : [];
-  const ends = [...sources, `${TARGET} @${setOf(to)}`].join(" ");
-  const matches = ports.length === 0 ? [ends] : ports.map((port) => `${ends} ${matchOfPorts(port)}`);
+  const ends = matchesOfSource(from, range).map((source) => `${source} ${TARGET} @${setOf(to)}`.trim());
+  const matches =
+    ports.length === 0 ? ends : ends.flatMap((both) => ports.map((port) => `${both} ${matchOfPorts(port)}`));
   // A connection counts once, however often it is judged.
   return matches.flatMap((match) => [`${match} ct mark 0 counter name ${counterOf(rule)}`, `${match} return`]);
+}
+
+/** A guest that has called a published address counts as a client outside. */
+function matchesOfSource(from: NetworkRule["from"], range: string): readonly string[] {
+  if (from === "outside") return [`${SOURCE} != ${range}`, `${CALLED} != ${range}`];
+  return [from.length === 0 ? "" : `${SOURCE} @${setOf(from)} ${CALLED} ${range}`];
 }
 
 function matchOfPorts({ protocol, first, last }: PortRange): string {

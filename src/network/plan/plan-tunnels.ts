@@ -62,6 +62,8 @@ export const routerSettings: Readonly<Record<string, number>> = {
   [`ipv4/conf/${TUNNEL}/accept_local`]: 1,
   // Errors for guests on other nodes must come from this node's own address, not from the gateway's.
   "ipv4/icmp_errors_use_inbound_ifaddr": 1,
+  // By default, only one refusal per second would reach a guest. Its new connections have their own limit.
+  "ipv4/icmp_ratelimit": 0,
   // An entry that was copied from another node does not know the connection's windows.
   "netfilter/nf_conntrack_tcp_be_liberal": 1,
   // Without its entry, a connection cannot even close. The kernel takes a repeated FIN for that of the other end, so one

@@ -16,7 +16,7 @@ const questionSchema = z.union([
   /** Wait until the results of the health checks are not those of `revision`. */
   z.object({ kind: z.literal("checks"), revision: z.string() }),
   z.object({ kind: z.literal("probe"), address: z.string(), port: z.int() }),
-  /** Does the proxy reach one of its VMs? */
+  /** Does the proxy reach one of its VMs? Does the responder get answers for names outside? */
   z.object({ kind: z.literal("reach") }),
 ]);
 export type Question = z.output<typeof questionSchema>;

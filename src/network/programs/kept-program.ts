@@ -12,7 +12,7 @@ import type { Tasks } from "#base/tasks.ts";
 import { atMost, backoffMs, pause, succeeds, withDeadline } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import { replaceVolatileFileSync } from "#process/durable-file.ts";
-import { isAlive, type ProcessIdentity } from "#process/identity.ts";
+import { isAlive, type ProcessIdentity, readBootId } from "#process/identity.ts";
 import { identitySchema } from "#process/identity-schema.ts";
 import type { JailedProgram } from "#process/jail/jail.ts";
 import { endProcess, signalProcess } from "#process/kill-ladder.ts";
@@ -196,8 +196,10 @@ export async function removeProgram(dir: string): Promise<void> {
   rmSync(dir, { recursive: true, force: true });
 }
 
+/** A run directory on a disk outlasts a restart of the host. Its programs have not failed then. */
 function readRecord(dir: string): z.output<typeof recordSchema> | undefined {
-  return matchJson(recordSchema, readOrEmptySync(join(dir, "record")));
+  const record = matchJson(recordSchema, readOrEmptySync(join(dir, "record")));
+  return record?.identity.bootId === readBootId() ? record : undefined;
 }
 
 function lastErrorLine(dir: string): string {

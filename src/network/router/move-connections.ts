@@ -1,5 +1,6 @@
 /** Moves the kernel's entries for the connections of a VM. See plan-connections.ts. */
 import { gatewayOf, readRange } from "#model/address-range.ts";
+import { isInRange } from "#model/network/plan-address.ts";
 import type { NetworkTools } from "../host/network-tools.ts";
 import { canMove, type Connection, MAXIMUM_CONNECTIONS, parseConnections } from "../plan/plan-connections.ts";
 
@@ -14,7 +15,11 @@ export async function listConnections(
   const all = parseConnections(await tools.run("conntrack", ["--dump", filter, address, "--output", "save"]));
   const addresses = readRange(range);
   const gateway = gatewayOf(range);
-  return all.filter((one) => addresses && canMove(one, addresses, gateway)).slice(0, MAXIMUM_CONNECTIONS);
+  // A client of a published address has used the address of the node that it leaves.
+  const isBound = ({ service }: Connection): boolean => end === "client" && !isInRange(range, service.address);
+  return all
+    .filter((one) => addresses && canMove(one, addresses, gateway) && !isBound(one))
+    .slice(0, MAXIMUM_CONNECTIONS);
 }
 
 export async function changeConnections(tools: NetworkTools, commands: readonly string[]): Promise<void> {

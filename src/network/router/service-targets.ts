@@ -1,4 +1,5 @@
 /** Remembers which VMs get the new connections of each service, and plans the changes. No effects. */
+import { entrancesOf } from "#model/network/egress.ts";
 import type { NetworkMember, NetworkService } from "#model/network/network.ts";
 import { type MemberChange, planTargets } from "../plan/plan-members.ts";
 
@@ -51,7 +52,12 @@ export function createServiceTargets(offset: number): ServiceTargets {
       const addresses = planTargets(members.get(id)?.values() ?? [], blockedNodeIds, offset);
       chosen.set(id, addresses);
       const gone = protocol === "udp" ? before.filter((target) => !addresses.includes(target)) : [];
-      const endFlows = gone.map((target) => `-D -p udp -d ${address} -r ${target}`);
+      const { port, floatingAddress, isOnNodes } = entrancesOf(service);
+      const called = [
+        `-d ${address}`,
+        ...(isOnNodes || floatingAddress !== undefined ? [`--dport ${port} --dst-nat`] : []),
+      ];
+      const endFlows = gone.flatMap((target) => called.map((filter) => `-D -p udp ${filter} -r ${target}`));
       return { service, addresses, isChanged: addresses.join() !== before.join(), endFlows };
     },
     keepOnly(services) {

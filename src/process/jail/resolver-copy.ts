@@ -11,9 +11,12 @@ export const RESOLVER_REFRESH_MS = 5_000;
 
 /** Brings the copy up to date. @returns its folder. @throws errors of the file system */
 export function copyResolver(runDir: string, original = "/etc/resolv.conf"): string {
-  const folder = join(runDir, "resolver");
+  return writeResolver(join(runDir, "resolver"), readOrEmptySync(original));
+}
+
+/** Gives the folder a `resolv.conf` with this text. @returns the folder. @throws errors of the file system */
+export function writeResolver(folder: string, text: string): string {
   const path = join(folder, "resolv.conf");
-  const text = readOrEmptySync(original);
   if (existsSync(path) && readOrEmptySync(path) === text) return folder;
   mkdirSync(folder, { recursive: true });
   chmodSync(folder, 0o755);

@@ -27,7 +27,7 @@ import {
 import type { Versioned } from "../records/record-codec.ts";
 import { changeSettings, type IntentOperation, planIntentChange, type UpdatedSettings } from "#model/vm/vm-intent.ts";
 import { DEFAULT_PROJECT, inProject, qualifiedName } from "#model/project.ts";
-import type { VmWriter } from "../writes/vm-writer.ts";
+import type { VmWriteOptions, VmWriter } from "../writes/vm-writer.ts";
 import { absent, deleteKey, getKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface CreateVm extends NewVm {
@@ -35,14 +35,14 @@ export interface CreateVm extends NewVm {
   readonly requestDigest: string;
 }
 
-export interface CreateVmOptions extends CallOptions {
+export interface CreateVmOptions extends VmWriteOptions {
   /** The image, if the caller knows it without reading the store. */
   readonly knownImage?: Versioned<ImageManifest> | undefined;
   /** May throw to refuse the VM. A repeated request still gets the first response. */
   readonly admit?: () => void;
 }
 
-export interface ChangeIntentOptions extends CallOptions {
+export interface ChangeIntentOptions extends VmWriteOptions {
   /** The VM is looked for only there. Default: the default project. */
   readonly project?: string | undefined;
   /** Returns the intent to store, or throws to refuse the change. A repeated request still gets the first response. */

@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { refuseBusyVolumes } from "#kinds/busy-volumes.ts";
+import { withReservedAddresses } from "#kinds/network.ts";
 import { linksOfVm, withAddress } from "#kinds/vm-links.ts";
 import { growthOfVm } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
@@ -18,13 +19,17 @@ import { withVolumes } from "#kinds/volume-changes.ts";
  * The result fails only because of the comparisons of `transactionOf`, which must include the VM's own record.
  * @param before undefined for a new VM
  * @param transactionOf gets the intent to store, and may be called again
- * @throws BlixardError OBJECT_NOT_FOUND, NETWORK_FULL, QUOTA_EXCEEDED, STORE_*
+ * @throws BlixardError OBJECT_NOT_FOUND, NETWORK_FULL, INVALID_ARGUMENT, VALUE_TAKEN, QUOTA_EXCEEDED, STORE_*
  */
 export type VmWriter = (
   change: { readonly before: VmIntent | undefined; readonly next: VmIntent },
   transactionOf: (intent: VmIntent) => Transaction,
-  options?: CallOptions,
+  options?: VmWriteOptions,
 ) => Promise<TransactionResult>;
+
+export interface VmWriteOptions extends CallOptions {
+  readonly reservedAddresses?: ReadonlySet<string> | undefined;
+}
 
 export interface WriterOptions extends CachedStore {
   readonly withinQuota: QuotaGate;
@@ -34,7 +39,11 @@ export function createVmWriter({ withinQuota, ...cached }: WriterOptions): VmWri
   return async ({ before, next }, transactionOf, options) => {
     function decide(view: StoreView) {
       refuseBusyVolumes(view, before, next);
-      const intent = withAddress(view, before, withVolumes(view, before, next));
+      const intent = withAddress(
+        withReservedAddresses(view, options?.reservedAddresses),
+        before,
+        withVolumes(view, before, next),
+      );
       return { intent, ...planLinks(view, { ...intent, kind: "vm" }, linksOfVm(before), linksOfVm(intent)) };
     }
 

@@ -21,6 +21,7 @@ groups:
           members:
             - { id: responder, value: responder, brief: "DNS, DHCP and health checks.", stability: development }
             - { id: egress, value: egress, brief: "Connections to the outside.", stability: development }
+            - { id: forwarder, value: forwarder, brief: "Names outside, for all guests of the node.", stability: development }
             - { id: proxy, value: proxy, brief: "One published address of a service.", stability: development }
             - { id: floating, value: floating, brief: "The floating address of a service.", stability: development }
       - id: blixard.network.dns.result
@@ -31,7 +32,7 @@ groups:
             - { id: answered, value: answered, brief: "The network has the name.", stability: development }
             - { id: unknown, value: unknown, brief: "The name does not exist, or the network has no egress.", stability: development }
             - { id: forwarded, value: forwarded, brief: "The host's name server answered.", stability: development }
-            - { id: failed, value: failed, brief: "The host's name server did not answer.", stability: development }
+            - { id: failed, value: failed, brief: "The host's name servers were silent, refused the query or failed.", stability: development }
             - { id: limited, value: limited, brief: "The guest has too many open queries or connections.", stability: development }
             - { id: malformed, value: malformed, brief: "It is not a valid query.", stability: development }
       - id: blixard.network.dhcp.result
@@ -88,6 +89,14 @@ groups:
     unit: "{restart}"
     attributes:
       - { ref: blixard.network.program, requirement_level: required }
+
+  - id: metric.blixard.network.forwarder.drops
+    type: metric
+    metric_name: blixard.network.forwarder.drops
+    stability: development
+    brief: Queries that the node's DNS forwarder has dropped, because they were malformed, or their VM or network had too many open.
+    instrument: counter
+    unit: "{query}"
 
   - id: metric.blixard.network.dns.queries
     type: metric

@@ -198,6 +198,8 @@ function refuseSharedValues({ spec }: CreateVmRequest): void {
       `Use \`--publish ${port.guestPort}${port.protocol === "udp" ? "/udp" : ""}\`: the node then chooses a free port for each VM.`,
     );
   }
+  if (network?.case === "private" && network.value.address !== undefined)
+    usageError("--count creates several VMs, and each needs its own address", "Leave out --address.");
   if (network?.case === "bridge" && network.value.macAddress !== "")
     usageError("--count creates several VMs, and each needs its own MAC address", "Leave out --mac-address.");
 }

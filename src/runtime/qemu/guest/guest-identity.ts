@@ -2,6 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { vmDigest } from "#process/vm-digest.ts";
 import type { GuestBoot } from "../../runtime.ts";
+import { userNetworkAddresses } from "../network/vm-network.ts";
 import type { InstanceMachine } from "../plan/instance-note.ts";
 import type { QemuPlan } from "../plan/qemu-plan.ts";
 
@@ -16,7 +17,15 @@ export function renewalRequest(plan: QemuPlan, bootId: string, timeMs: number): 
   const seed = randomBytes(SEED_BYTES).toString("hex");
   const { address, netmask, gateway, domain } = (network?.kind === "tap" ? network.lease : undefined) ?? {};
   const optional = [network?.macAddress, address, netmask, gateway, domain].map((word) => word ?? "");
-  return ["renew", String(Math.round(timeMs)), seed, bootId, hostname, machineId, ...optional];
+  return ["renew", String(Math.round(timeMs)), seed, bootId, hostname, machineId, ...optional, planResolvConf(network)];
+}
+
+/** The template may be from another host, or differ in its egress. An empty text leaves the guest's file as it is. */
+function planResolvConf(network: QemuPlan["network"]): string {
+  const textOf = (server: string, domains: readonly string[] = []): string =>
+    `nameserver ${server}\n${domains.length === 0 ? "" : `search ${domains.join(" ")}\n`}`;
+  if (network?.kind !== "user") return network?.lease ? textOf(network.lease.gateway, network.lease.searchDomains) : "";
+  return network.egress === true ? textOf(userNetworkAddresses.nameServer, network.searchDomains) : "\n";
 }
 
 /** Describes the start from a saved state as if it were a boot. */

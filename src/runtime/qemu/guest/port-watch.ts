@@ -1,12 +1,13 @@
 /**
- * Finds out when a program in the guest accepts connections, through a published port.
+ * Finds out when a program in the guest accepts connections.
  *
- * A connection to such a port proves nothing, because QEMU accepts it before it asks the guest. But QEMU reports the
+ * A connection to a published port proves nothing, because QEMU accepts it before it asks the guest. But QEMU reports the
  * state of the guest's connection.
  */
 import { connect } from "node:net";
 import type { Clock } from "#base/clock.ts";
 import { ANY_ADDRESS, type PublishedPort } from "#model/vm/vm-network.ts";
+import type { GuestInterfaces } from "#network/guest-interface.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
 import { userNetworkAddresses } from "../network/vm-network.ts";
@@ -26,6 +27,15 @@ const QEMU_ATTEMPT_MS = 2_000;
 /** Resolves when the port accepts connections. @throws the reason of `signal` */
 export async function waitForPort(options: PortWatchOptions, signal: AbortSignal): Promise<void> {
   while (!(await isAccepted(options, signal))) await options.clock.delay(RETRY_MS, signal);
+}
+
+/** Resolves when the port of a guest in a private network accepts connections. @throws the reason of `signal` */
+export async function waitForPrivatePort(
+  network: GuestInterfaces,
+  { vmId, port, clock }: { readonly vmId: string; readonly port: number; readonly clock: Clock },
+  signal: AbortSignal,
+): Promise<void> {
+  while (!(await network.isListening(vmId, port, signal))) await clock.delay(RETRY_MS, signal);
 }
 
 async function isAccepted(options: PortWatchOptions, signal: AbortSignal): Promise<boolean> {

@@ -2,6 +2,7 @@
 import { lchownSync, lstatSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { egressGroupOf } from "#network/egress-users.ts";
+import { writeGuestResolver } from "#network/egress/keep-forwarder.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { JAIL_TOOLS, type JailedProgram, jailProgram, type JailRules } from "#process/jail/jail.ts";
 import { copyResolver } from "#process/jail/resolver-copy.ts";
@@ -55,7 +56,8 @@ export function createConfinement({ tools, directories }: ConfinementOptions): C
       if (rules.folder !== undefined) handOver(rules.folder, own);
       const gid = isEgressGuarded ? egressGroupOf(own) : own.gid;
       const user = isRelay ? companionOf(own, "relays") : { ...own, gid };
-      const resolverDir = rules.network === "host" ? copyResolver(directories.runDir) : undefined;
+      const makeResolver = isEgressGuarded ? writeGuestResolver : copyResolver;
+      const resolverDir = rules.network === "host" ? makeResolver(directories.runDir) : undefined;
       return jailProgram(program, { niceness: NICENESS, ...rules, user, resolverDir }, tools);
     },
   };

@@ -44,12 +44,14 @@ export function buildCloudInitSeed(options: SeedOptions): Buffer {
 function planNetworkConfig(network: QemuNetwork) {
   const { kind, macAddress } = network;
   const { guest, gateway, nameServer } = userNetworkAddresses;
+  const search = (network.kind === "user" && network.searchDomains) || [];
+  const nameservers = { addresses: [nameServer], ...(search.length > 0 && { search }) };
   const fixed = {
     addresses: [`${guest}/24`],
     // Other networks can reach published ports, also without egress.
     routes: [{ to: "0.0.0.0/0", via: gateway }],
     // Without egress, nobody would answer, and a name takes 10 seconds to fail. sshd and sudo look up names by themselves.
-    ...(network.kind === "user" && network.egress === true ? { nameservers: { addresses: [nameServer] } } : {}),
+    ...(network.kind === "user" && network.egress === true ? { nameservers } : {}),
   };
   // Without `use-domains`, Debian ignores the search domain, and short names fail.
   const settings = kind === "user" ? fixed : { dhcp4: true, "dhcp4-overrides": { "use-domains": true } };

@@ -133,6 +133,7 @@ function planNote(input: LaunchInput, plan: QemuPlan, hardware: BareMachine): In
           tscKhz,
           hostname: plan.hostname,
           isBridged: network.network?.kind === "tap",
+          userNetwork: network.network?.kind === "user" ? network.network : undefined,
         })
       : undefined,
     memoryBytes: spec.memoryBytes,

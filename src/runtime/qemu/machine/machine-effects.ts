@@ -16,7 +16,7 @@ import { watchBootSector } from "../guest/boot-sector.ts";
 import type { GuestPause } from "../guest/guest-pause.ts";
 import { deletePreviousRoots } from "../disks/root-disk.ts";
 import { readReadiness, writeReadiness } from "../guest/guest-readiness.ts";
-import { waitForPort } from "../guest/port-watch.ts";
+import { waitForPort, waitForPrivatePort } from "../guest/port-watch.ts";
 import { waitForQemuGuestAgent } from "../guest/qemu-guest-agent.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import type { HypervisorLink } from "../monitor/hypervisor-link.ts";
@@ -99,7 +99,11 @@ export function performEffect(parts: MachineParts, effect: MachineEffect): void 
     case "watch_firmware":
       return inBackground(watchFirmware(parts), "could not check whether the guest boots");
     case "watch_port": {
-      const { publishedPorts, readyPort } = parts.note;
+      const { publishedPorts, readyPort, isInPrivateNetwork } = parts.note;
+      if (isInPrivateNetwork && parts.privateNetworks !== undefined && readyPort !== undefined) {
+        const watch = { vmId: parts.report.vmId, port: readyPort, clock };
+        return awaitSign("port", waitForPrivatePort(parts.privateNetworks, watch, lifetime.signal));
+      }
       const port = publishedPorts.find(({ guestPort, protocol }) => protocol === "tcp" && guestPort === readyPort);
       return port && awaitSign("port", waitForPort({ port, clock, execute: parts.link.execute }, lifetime.signal));
     }

@@ -15,6 +15,7 @@ import {
   TAP_ADDRESS,
   tapNameOf,
 } from "#network/guest-interface.ts";
+import { readHostResolver } from "#network/names/host-resolver.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { readDeviceState } from "#process/jail/own-devices.ts";
 import { runCommand } from "#process/run.ts";
@@ -74,7 +75,8 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
       // The kernel may have chosen one. The launch then tries again.
       requireNotReserved(options.ownPorts, publishedPorts);
       const forwards = options.isArriving === true ? [] : publishedPorts;
-      const network = { kind: "user", macAddress, forwards, egress: spec.egress } as const;
+      const names = spec.egress && { searchDomains: readHostResolver().searchDomains };
+      const network = { kind: "user", macAddress, forwards, egress: spec.egress, ...names } as const;
       return { ...none, network, publishedPorts, needsHostNetwork: spec.egress || publishedPorts.length > 0 };
     }
     case "private": {

@@ -15,6 +15,8 @@ export interface KernelCommandLineParts {
   readonly hostname?: string;
   /** The guest has no address before it asks for one. */
   readonly isBridged?: boolean;
+  /** Container images and the demo image ask no DHCP server in this network. */
+  readonly userNetwork?: { readonly egress?: boolean; readonly searchDomains?: readonly string[] } | undefined;
 }
 
 // COMMAND_LINE_SIZE of x86, including the final zero.
@@ -22,7 +24,8 @@ const MAXIMUM_BYTES = 2047;
 
 /** @throws BlixardError INVALID_ARGUMENT if the kernel would truncate it */
 export function planKernelCommandLine(parts: KernelCommandLineParts): string {
-  const { image, vm, tscKhz, hostname, isBridged = false } = parts;
+  const { image, vm, tscKhz, hostname, isBridged = false, userNetwork } = parts;
+  const searchDomains = userNetwork?.searchDomains ?? [];
   const given = [splitWords(image), splitWords(vm)];
   const words = given.flatMap((part) => part.kernel);
   const forInit = given.flatMap((part) => part.init);
@@ -40,6 +43,8 @@ export function planKernelCommandLine(parts: KernelCommandLineParts): string {
     ...(hostname === undefined ? [] : [`hostname=${hostname}`, `systemd.hostname=${hostname}`]),
     // Container images and the demo image would otherwise all have the same address.
     ...(isBridged && !words.some((word) => word.startsWith("blixard.network=")) ? ["blixard.network=dhcp"] : []),
+    ...(userNetwork?.egress === false ? ["blixard.dns=none"] : []),
+    ...(searchDomains.length === 0 ? [] : [`blixard.search=${searchDomains.join()}`]),
   ];
   const commandLine = [...own, ...words, ...(forInit.length === 0 ? [] : ["--", ...forInit])].join(" ");
   if (Buffer.byteLength(commandLine) <= MAXIMUM_BYTES) return commandLine;

@@ -144,7 +144,8 @@ function networkArguments(plan: QemuPlan): string[] {
       );
       // With egress, only the egress guard keeps the guest from the host's loopback interface.
       const restrict = network.egress === true ? "off" : "on";
-      return ["-netdev", `user,id=net0,restrict=${restrict},ipv6=off${forwards.join("")}`, ...device];
+      const search = (network.searchDomains ?? []).map((domain) => `,dnssearch=${domain}`);
+      return ["-netdev", `user,id=net0,restrict=${restrict},ipv6=off${[...search, ...forwards].join("")}`, ...device];
     }
     case "tap":
       return ["-netdev", `tap,id=net0,ifname=${network.interfaceName},script=no,downscript=no${tap.netdev}`, ...device];

@@ -83,6 +83,8 @@ export type QemuNetwork =
       readonly macAddress: string;
       readonly forwards: readonly PublishedPort[];
       readonly egress?: boolean;
+      /** A guest with egress gets those of the host. */
+      readonly searchDomains?: readonly string[];
     }
   | {
       readonly kind: "tap";

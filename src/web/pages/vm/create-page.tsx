@@ -19,7 +19,7 @@ const groups: readonly (readonly [title: string, names: string])[] = [
   ["Disks", "volume diskSize disk root diskCopies protect"],
   ["Login and first boot", "sshKey userData hostname"],
   ["Container", "env command entrypoint user"],
-  ["Network", "egress egressRange macAddress"],
+  ["Network", "egress egressRange address macAddress"],
   ["Placement", "placement constraint affinity antiAffinity onNodeLoss acceptDiskLoss"],
   ["Start and restart", "stopped restart lifetime readyPort readyCommand bootTimeout stopTimeout watchdog"],
   ["Limits", "cpuLimit diskIops diskBandwidth"],

@@ -50,6 +50,7 @@ async function scheduleBackups({ cluster, blixard }: SignalScene): Promise<void>
 }
 
 async function publishService({ watch, blixard }: SignalScene): Promise<void> {
+  await blixard("network update shop --egress");
   await blixard("network allow shop --from outside --to app=db --port 80");
   await blixard("service create data --network shop --select app=db --port 80 --check tcp --address 10.77.0.100");
   await watch.expect([
@@ -62,6 +63,7 @@ async function publishService({ watch, blixard }: SignalScene): Promise<void> {
     "metric blixard.network.program.up",
     "metric blixard.network.program.restarts",
     "metric blixard.network.dns.queries",
+    "metric blixard.network.forwarder.drops",
     "metric blixard.network.dhcp.requests",
     "metric blixard.network.check.runs",
     "metric blixard.network.published.connections",

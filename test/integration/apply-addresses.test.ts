@@ -1,0 +1,39 @@
+/** Fixed addresses in the files of `apply`, against the real API. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createApplyScene, vmTable } from "#test/support/apply-scene.ts";
+
+const NETWORK = '[[network]]\nname = "shop"\nrange = "10.9.0.0/28"\n';
+const fixed = (name: string, last: number, ...more: readonly string[]): string =>
+  vmTable(name, 'network = "shop"', `address = "10.9.0.${last}"`, ...more);
+
+test("services and VMs that a file creates first leave its fixed addresses free, and an export has them", async (t) => {
+  const scene = await createApplyScene(t);
+  const lasts = [2, 3, 4, 5, 6, 7];
+  const services = ["a", "b", "c"].map(
+    (name) => `[[service]]\nname = "${name}"\nnetwork = "shop"\nselect = "a=b"\nport = 80\n`,
+  );
+  const text = [
+    NETWORK,
+    ...services,
+    vmTable("web", 'network = "shop"', "count = 4"),
+    ...lasts.map((last) => fixed(`db-${last - 1}`, last)),
+  ];
+  await scene.succeed("apply", "-f", await scene.write("shop.toml", text.join("")));
+  for (const last of lasts)
+    assert.match(await scene.succeed("vm", "get", `db-${last - 1}`), new RegExp(`^Address +10.9.0.${last}$`, "m"));
+  assert.equal((await scene.diff(await scene.succeed("export"))).exitCode, 0);
+});
+
+test("`diff` refuses an address that a VM cannot have, and a VM that has one can change", async (t) => {
+  const scene = await createApplyScene(t);
+  for (const [vms, reason] of [
+    [fixed("a", 2) + fixed("b", 2), /10.9.0.2 is already used by VM a/],
+    [fixed("a", 2, "count = 2"), /address: each VM needs its own address/],
+    [fixed("a", 99), /address: 10.9.0.99 is not in the range/],
+  ] as const)
+    assert.match((await scene.diff(NETWORK + vms)).errors, reason);
+  for (const vm of [fixed("a", 2), fixed("a", 2, "vcpus = 2"), fixed("a", 3)])
+    await scene.succeed("apply", "-f", await scene.write("shop.toml", NETWORK + vm));
+  assert.match(await scene.succeed("vm", "get", "a"), /^Address +10.9.0.3$/m);
+});

@@ -1,0 +1,187 @@
+/** Names and addresses outside a private network, with real programs. Namespaces stand in for guests. */
+import assert from "node:assert/strict";
+import { renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { skipWithoutRoot } from "#test/support/capability.ts";
+import { createEdgeScene, type EdgeScene } from "#test/support/edge-scene.ts";
+import { ipIn, type LabNamespace, runIn } from "#test/support/network-lab.ts";
+import { aNetwork, aService, type SceneGuest } from "#test/support/network-scene.ts";
+
+const GATEWAY = "10.9.0.1";
+const REFUSED = /^(?:ECONNREFUSED|EHOSTUNREACH|ENETUNREACH)$/;
+
+describe("a guest with egress resolves what its host resolves", { skip: skipWithoutRoot() }, () => {
+  const servers = { good: "10.1.0.1", down: "10.1.0.2", silent: "10.1.0.3", refusing: "10.1.0.4", ipv6: "fd00::2" };
+  let scene: EdgeScene;
+  let web: SceneGuest;
+  let outside: LabNamespace;
+  let changeCount = 0;
+  const lookUp = (name: string) => web.call("lookUp", { name, server: GATEWAY });
+  const problems = async () => (await scene.node(1).plane.inspect("shop"))?.problems.join() ?? "";
+
+  function replace(name: string, text: string): void {
+    const path = join(scene.node(1).runDir, name);
+    writeFileSync(`${path}.new`, text);
+    renameSync(`${path}.new`, path);
+  }
+
+  /** A new name in /etc/hosts shows that the node has read both files. */
+  async function useServers(addresses: readonly string[], search = ""): Promise<void> {
+    const mark = `change-${++changeCount}.example`;
+    replace("resolv.conf", [...addresses.map((address) => `nameserver ${address}`), `search ${search}`].join("\n"));
+    replace("hosts", `127.0.1.1 host.example\n198.51.100.1 ${mark}\n`);
+    await scene.waitFor(mark, async () => (await lookUp(mark)) === "198.51.100.1");
+  }
+
+  before(async () => {
+    scene = await createEdgeScene(1);
+    outside = await scene.lab.addMachine(100);
+    const { ipv6, ...ipv4 } = servers;
+    await ipIn(
+      outside.path,
+      ...Object.values(ipv4).map((address) => `address add ${address} dev lo`),
+      `address add ${ipv6}/64 dev lan nodad`,
+    );
+    await ipIn(scene.node(1).machine.path, "route add default via 192.0.2.100", "address add fd00::1/64 dev lan nodad");
+    const many = Array.from({ length: 200 }, (_, index) => `203.0.113.${index}`);
+    const names = { "wiki.corp.example": ["198.51.100.7"], "web.corp.example": ["198.51.100.8"], "many.example": many };
+    for (const address of [servers.good, ipv6]) await outside.call("serveDns", { address, names });
+    await outside.call("serveDns", { address: servers.silent, otherwise: "silent" });
+    await outside.call("serveDns", {
+      address: servers.refusing,
+      names: { "only.example": ["198.51.100.9"] },
+      otherwise: 5,
+    });
+    await scene.node(1).machine.call("serveDns", { address: "127.0.0.53", names });
+    await scene.change({ networks: { shop: aNetwork({ egress: true }) } });
+    web = await scene.addGuest("web", scene.node(1), { address: "10.9.0.2" });
+  });
+  after(() => scene[Symbol.asyncDispose]());
+
+  for (const [situation, addresses] of Object.entries({
+    "one server is down and one refuses": [servers.down, servers.refusing, servers.good],
+    "the first server is silent": [servers.silent, servers.good],
+    "the server is a stub on the host": ["127.0.0.53"],
+    "the server has only IPv6": [servers.ipv6],
+  })) {
+    test(`when ${situation}, also over TCP`, async () => {
+      await useServers(addresses);
+      assert.equal(await lookUp("wiki.corp.example"), "198.51.100.7");
+      assert.equal((await lookUp("many.example")).split(",").length, 200);
+      assert.equal(await lookUp("host.example"), "ENOTFOUND");
+      assert.equal(await problems(), "");
+    });
+  }
+
+  test("from the first server again when it is back", async () => {
+    await useServers([servers.silent, servers.good]);
+    assert.equal(await lookUp("inner.example"), "ENOTFOUND");
+    await outside.call("serveDns", { address: servers.silent, names: { "inner.example": ["198.51.100.2"] } });
+    await scene.waitFor("its name", async () => (await lookUp("inner.example")) === "198.51.100.2");
+  });
+
+  test("with its search domains, after the network's own names, and without a daemon", async () => {
+    await useServers([servers.good], "other.example corp.example");
+    const script = join(scene.node(1).runDir, "script");
+    writeFileSync(script, '#!/bin/sh\n[ $1 != bound ] || echo "$search"\n', { mode: 0o755 });
+    const askDhcp = () => runIn(web.path, ["busybox", "udhcpc", "-f", "-q", "-n", "-t", "30", "-T", "1", "-s", script]);
+    await scene.waitFor("DHCP", async () => (await askDhcp()) === "shop.internal other.example corp.example\n");
+    await scene.node(1).restart(async () => {
+      const answers = await Promise.all(["wiki", "web", "nobody", "wiki.shop.internal"].map(lookUp));
+      assert.deepEqual(answers, ["198.51.100.7", web.address, "ENOTFOUND", "ENOTFOUND"]);
+    });
+  });
+
+  test("and the node reports when no server answers, but not when one knows only its own names", async () => {
+    await useServers([servers.down, servers.refusing]);
+    assert.match(await problems(), /Names outside the network do not resolve/);
+    assert.equal(await lookUp("only.example"), "198.51.100.9");
+    assert.equal(await problems(), "");
+    assert.match(await web.call("tcp", { address: servers.good, port: 53 }), REFUSED, "a former server is closed");
+  });
+});
+
+describe("a guest that calls a published address", { skip: skipWithoutRoot() }, () => {
+  const FLOATING = "192.168.77.50";
+  const entrances = [FLOATING, "192.0.2.1", "192.0.2.2"];
+  const selector = [{ key: "app", value: "web", negated: false }] as const;
+  let scene: EdgeScene;
+  let web: SceneGuest;
+  let db: SceneGuest;
+
+  async function expectAll(
+    addresses: readonly string[],
+    port: number,
+    wanted: RegExp,
+    protocols: readonly ("tcp" | "udp")[] = ["tcp", "udp"],
+  ) {
+    for (const guest of [web, db])
+      for (const address of addresses)
+        for (const protocol of protocols)
+          assert.match(
+            await guest.call(protocol, { address, port }),
+            wanted,
+            `${guest.id} to ${address}:${port}/${protocol}`,
+          );
+  }
+
+  before(async () => {
+    scene = await createEdgeScene(2);
+    await ipIn(scene.node(1).machine.path, "address add 192.168.77.1/24 dev lan");
+    const common = { selector, published: { hostAddress: "0.0.0.0", hostPort: 88 } };
+    const tcp = aService("tcp", { ...common, address: "10.9.255.1", floatingAddress: FLOATING });
+    const udp = aService("udp", { ...common, address: "10.9.255.2", protocol: "udp" });
+    await scene.change({ networks: { shop: aNetwork() }, services: { tcp, udp } });
+    web = await scene.addGuest("web", scene.node(1), {
+      address: "10.9.0.2",
+      labels: { app: "web" },
+      serviceIds: ["tcp", "udp"],
+    });
+    db = await scene.addGuest("db", scene.node(2), { address: "10.9.0.3", labels: { app: "web" } });
+  });
+  after(() => scene[Symbol.asyncDispose]());
+
+  test("is refused without egress, however often it calls, as at every other dead end", async () => {
+    for (let round = 0; round < 5; round++)
+      await expectAll([...entrances, "203.0.113.9", GATEWAY, "10.9.255.1"], 88, REFUSED);
+    await expectAll(["169.254.169.254"], 80, REFUSED, ["tcp"]);
+  });
+
+  test("is answered with egress, on every node, and also by itself", async () => {
+    await scene.change({ networks: { shop: aNetwork({ egress: true }) } });
+    await expectAll(entrances, 88, /^web sees 169\.254\./, ["tcp"]);
+    await expectAll(entrances.slice(1), 88, /^web sees 169\.254\./, ["udp"]);
+  });
+
+  test("is refused at other ports, also on the node that has the floating address", async () => {
+    const outside = await scene.lab.addMachine(100);
+    for (const machine of [outside, ...scene.nodes.map((node) => node.machine)])
+      await machine.call("serve", { name: "it", port: 89 });
+    for (const guest of [web, db])
+      await scene.waitFor("egress", async () =>
+        (await guest.call("tcp", { address: outside.address, port: 89 })).includes("sees"),
+      );
+    await scene.waitFor("the address", async () =>
+      (await ipIn(scene.node(1).machine.path, "address")).includes(FLOATING),
+    );
+    await expectAll(entrances, 89, REFUSED);
+  });
+
+  test("counts as a client outside for the rules", async () => {
+    const rule = { id: "rule", networkId: "shop", name: "rule", to: selector, ports: [] };
+    await scene.change({ rules: { rule: { ...rule, from: selector } } });
+    await expectAll(entrances, 88, REFUSED, ["tcp"]);
+    await scene.change({ rules: { rule: { ...rule, from: "outside" } } });
+    await expectAll(entrances, 88, /^web sees/, ["tcp"]);
+    await expectAll(["10.9.255.1"], 8080, REFUSED, ["tcp"]);
+  });
+
+  test("is refused when the service has no member, also in a flow of UDP that has begun", async () => {
+    const flow = { address: "192.0.2.2", port: 88, ownPort: 5_000 };
+    assert.match(await db.call("udp", flow), /^web sees/);
+    await scene.changeMember("web", { serviceIds: [] });
+    await expectAll(entrances, 88, REFUSED);
+    assert.match(await db.call("udp", flow), REFUSED);
+  });
+});
