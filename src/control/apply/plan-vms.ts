@@ -282,6 +282,9 @@ function parseWanted(planning: Planning, target: Target, own: ImageManifest | un
   if (count > 1 && network.kind === "bridge" && network.macAddress !== undefined) {
     throw invalid("spec.network.bridge.macAddress", "each VM needs its own MAC address", "Leave it out.");
   }
+  if (count > 1 && network.kind === "private" && network.address !== undefined) {
+    throw invalid("spec.network.private.address", "each VM needs its own address", "Leave it out.");
+  }
   const settings = image === undefined ? guessSettings(planning, target, values, own) : fitToImage(values, image);
   return { declared, input, values, image, settings, uses, differences: new Map() };
 }
