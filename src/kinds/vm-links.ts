@@ -7,7 +7,7 @@ import { fixedAddressOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import type { Claim, KindView, ObjectOf } from "./kind.ts";
 import { type Links, noLinks, useOfProject } from "./links.ts";
-import { claimOfAddress, findNetwork, networkOf, planAddress, useOfNetwork } from "./network.ts";
+import { claimOfAddress, findNetwork, networkOf, planAddress, reservationOf, useOfNetwork } from "./network.ts";
 import { valueTaken } from "./object-errors.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { volumeKind } from "./volume.ts";
@@ -63,7 +63,10 @@ export function withAddress<T extends LinkedVm & { readonly id: string }>(
   function plan(network: VmNetwork, earlier: VmNetwork | undefined, held: Address): Address {
     if (network.kind !== "private") return undefined;
     const stays = earlier?.kind === "private" && earlier.network === network.network;
-    if (stays && (network.address === undefined || network.address === held?.address)) return held;
+    // An apply may give the address that was fixed so far to another VM.
+    const isHandedOver =
+      stays && view.reservedAddresses?.has(reservationOf(intent.project, network.network, earlier.address ?? ""));
+    if (stays && (network.address === undefined ? !isHandedOver : network.address === held?.address)) return held;
     const found = findNetwork(view, intent.project, network.network);
     const refusal = network.address === undefined ? undefined : refusalOfRange(found, network.address);
     if (refusal !== undefined) throw refusal;

@@ -164,6 +164,25 @@ scenario("a VM that is stopped by the same file leaves its renamed network", asy
   assert.equal(done.at(-1), "delete network shop");
 });
 
+scenario("fixed addresses can be swapped, handed over, and kept through a rename", async (scene) => {
+  const { apply } = filesIn(scene);
+  const [one, two] = ["10.9.0.2", "10.9.0.3"];
+  for (const addresses of [
+    { a: one, b: two },
+    { a: two, b: one },
+    { c: two, b: one },
+    { c: undefined, b: two },
+  ]) {
+    const vms = Object.entries<string | undefined>(addresses);
+    await apply(
+      table("network", "shop", { range: "10.9.0.0/29" }) +
+        vms.map(([name, address]) => table("vm", name, { network: "shop", address })).join(""),
+    );
+    for (const [name, address] of vms.filter(([, fixed]) => fixed !== undefined))
+      assert.equal(scene.cluster.view().findVm(name)?.intent.networkAddress?.address, address);
+  }
+});
+
 scenario("a renamed backup target keeps its backups and its policy", async (scene) => {
   const { apply } = filesIn(scene);
   const backups = scene.client(BackupService);
