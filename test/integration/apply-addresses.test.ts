@@ -37,3 +37,12 @@ test("`diff` refuses an address that a VM cannot have, and a VM that has one can
     await scene.succeed("apply", "-f", await scene.write("shop.toml", NETWORK + vm));
   assert.match(await scene.succeed("vm", "get", "a"), /^Address +10.9.0.3$/m);
 });
+
+test("two stopped VMs swap their fixed addresses in one apply", async (t) => {
+  const scene = await createApplyScene(t);
+  for (const last of [2, 3]) {
+    const vms = fixed("a", last, "stopped = true") + fixed("b", 5 - last, "stopped = true");
+    await scene.succeed("apply", "-f", await scene.write("shop.toml", NETWORK + vms));
+  }
+  assert.match(await scene.succeed("vm", "get", "a"), /^Address +10.9.0.3$/m);
+});
