@@ -379,6 +379,15 @@ function testRepeatedMoves(): void {
     await scene.change({ members: { twice: undefined } });
   });
 
+  it("has its old guest shut out if other changes arrive together with the failover", async () => {
+    const member = aMember("lost", { address: "10.9.0.17", nodeId: three.id });
+    await scene.change({ members: { lost: member } });
+    const sinceMs = performance.now();
+    await scene.change({ members: { lost: { ...member, nodeId: one.id } }, rules: { more: aRule("more", {}) } });
+    await scene.change({ members: { lost: undefined }, rules: { more: undefined } });
+    await assertKept(web.routerPath, "lost_homes", member.address, sinceMs);
+  });
+
   it("has its old guest shut out for the whole time after the second failover", async () => {
     const member = aMember("twice", { address: "10.9.0.16", nodeId: three.id });
     await scene.change({ members: { twice: member } });

@@ -106,13 +106,18 @@ export function planMemberChanges(changes: readonly MemberChange[]): { nft: read
     nft: [
       ...planElements("delete", without(oldElements, newElements)),
       ...planElements("add", without(newElements, oldElements)),
-      ...planLostHomes(changes.flatMap(lostHomesOf)),
+      ...planFailovers(changes),
     ],
     ip: [
       ...before.filter(({ member }) => !newAddresses.has(member.address)).map(({ route }) => `route delete ${route}`),
       ...after.filter(({ route }) => !oldRoutes.has(route)).map(({ route }) => setRoute(route)),
     ],
   };
+}
+
+/** Shuts out the old guests. This follows from the changes alone, so a table that is written again needs it too. */
+export function planFailovers(changes: readonly MemberChange[]): readonly string[] {
+  return planLostHomes(changes.flatMap(lostHomesOf));
 }
 
 function lostHomesOf({ before, after }: MemberChange): readonly SetElement[] {

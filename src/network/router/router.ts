@@ -29,6 +29,7 @@ import {
   type MemberChange,
   type MemberEntry,
   planFixedRoutes,
+  planFailovers,
   planMember,
   planMemberChanges,
   planTap,
@@ -119,9 +120,10 @@ export async function syncRouter(router: Router): Promise<void> {
   const links = planLinks(view, self);
 
   const departed = await releaseDeparted(router, changes);
+  const failovers = planFailovers(changes);
   // Updating can fail if another version made the existing table, or somebody changed it. It is then replaced.
-  if (!(await succeeds(namespace.nft(planTable(filter, elements, reading.objects))))) {
-    await namespace.nft(planTable(filter, elements, undefined));
+  if (!(await succeeds(namespace.nft([...planTable(filter, elements, reading.objects), ...failovers])))) {
+    await namespace.nft([...planTable(filter, elements, undefined), ...failovers]);
   }
   router.filter = filter;
 
