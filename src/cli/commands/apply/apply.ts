@@ -40,7 +40,7 @@ export const apply = defineCommand({
   options: {
     ...waitOptions,
     restart: flag(
-      "Restart running VMs with pending changes, one at a time. Stop at the first that does not become ready. --timeout applies to each of them. A VM whose port, address or quota another object needs is stopped first.",
+      "Restart running VMs with pending changes, one at a time. Stop at the first that is not ready within --timeout. A VM whose port, address or quota another object needs is stopped first.",
     ),
     replaceRootDisk: flag("Accept that the content of persistent root disks is lost, where VMs need new ones."),
     deleteDisks: flag(
