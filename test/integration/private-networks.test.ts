@@ -379,23 +379,16 @@ function testRepeatedMoves(): void {
     await scene.change({ members: { twice: undefined } });
   });
 
-  it("has its old guest shut out if other changes arrive together with the failover", async () => {
-    const member = aMember("lost", { address: "10.9.0.17", nodeId: three.id });
-    await scene.change({ members: { lost: member } });
-    const sinceMs = performance.now();
-    await scene.change({ members: { lost: { ...member, nodeId: one.id } }, rules: { more: aRule("more", {}) } });
-    await scene.change({ members: { lost: undefined }, rules: { more: undefined } });
-    await assertKept(web.routerPath, "lost_homes", member.address, sinceMs);
-  });
-
-  it("has its old guest shut out for the whole time after the second failover", async () => {
+  it("has its old guest shut out for the whole time after each failover, also if a rule changes with it", async () => {
     const member = aMember("twice", { address: "10.9.0.16", nodeId: three.id });
     await scene.change({ members: { twice: member } });
-    for (const { id } of [one, three]) await scene.changeMember("twice", { nodeId: id });
-    const sinceMs = performance.now();
-    await scene.changeMember("twice", { nodeId: one.id });
-    await assertKept(web.routerPath, "lost_homes", member.address, sinceMs);
-    await scene.change({ members: { twice: undefined } });
+    for (const otherChanges of [{}, { rules: { more: aRule("more", {}) } }]) {
+      for (const { id } of [one, three]) await scene.changeMember("twice", { nodeId: id });
+      const sinceMs = performance.now();
+      await scene.change({ members: { twice: { ...member, nodeId: one.id } }, ...otherChanges });
+      await assertKept(web.routerPath, "lost_homes", member.address, sinceMs);
+    }
+    await scene.change({ members: { twice: undefined }, rules: { more: undefined } });
   });
 }
 
