@@ -16,6 +16,7 @@ for (const [found, value] of [
     const telemetry = createMemoryTelemetry();
     using _group = observeNode({
       resources: { capacity, reserved: capacity },
+      readPressure: async () => [],
       kvmUsable: () => found,
       vms: () => [],
       lastHeartbeat: () => undefined,

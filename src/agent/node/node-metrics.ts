@@ -22,11 +22,12 @@ import { resourcesOf } from "#model/cluster/vm-resources.ts";
 import type { Observer, Telemetry } from "#telemetry/port.ts";
 import type { AgentVm } from "../agent.ts";
 import type { Heartbeat } from "../control-plane.ts";
-import { readPressure } from "./node-pressure.ts";
+import type { PressureSample } from "./node-pressure.ts";
 import type { MeasuredResources } from "./node-resources.ts";
 
 export interface NodeMetricsOptions {
   readonly resources: MeasuredResources;
+  readonly readPressure: () => Promise<readonly PressureSample[]>;
   /** Undefined: not tested. */
   readonly kvmUsable: () => boolean | undefined;
   readonly vms: () => readonly AgentVm[];
@@ -43,7 +44,7 @@ export function observeNode(options: NodeMetricsOptions): Disposable {
   const { resources, clock } = options;
 
   async function collect(observer: Observer): Promise<void> {
-    const pressure = await readPressure();
+    const pressure = await options.readPressure();
     observeResources(observer, resources, allocatedTo(options.vms()));
     const schedulable = options.schedulable();
     if (schedulable !== undefined) observer.observe(nodeSchedulable, schedulable ? 1 : 0, {});

@@ -2,6 +2,7 @@
 import { mkdir } from "node:fs/promises";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
+import { readPressure } from "#agent/node/node-pressure.ts";
 import { measureNodeResources, type MeasuredResources } from "#agent/node/node-resources.ts";
 import { readHostTotals } from "#agent/usage/host-totals.ts";
 import { toBlixardError } from "#base/errors.ts";
@@ -27,6 +28,7 @@ export async function inspectHost(environment: StartEnvironment): Promise<NodeHo
     etcdVersion: await inspectEtcd(environment),
     earlierUsage: await readEarlierUsage(environment),
     readInterfaces: networkInterfaces,
+    readPressure,
     readTotals: readHostTotals,
     readUptimeMs: () => readUptimeSeconds() * 1000,
   };

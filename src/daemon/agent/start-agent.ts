@@ -7,7 +7,7 @@ import { createAgent, type Agent, type AgentOptions } from "#agent/agent.ts";
 import { createNodeBackups } from "#agent/backup/node-backups.ts";
 import type { NodeBackups } from "#agent/backups.ts";
 import type { AgentRegistration } from "#agent/control-plane.ts";
-import { observeNode } from "#agent/node/node-metrics.ts";
+import { type NodeMetricsOptions, observeNode } from "#agent/node/node-metrics.ts";
 import { deliveredAddresses } from "#agent/node/node-networks.ts";
 import type { MeasuredResources } from "#agent/node/node-resources.ts";
 import { observeVmUsage } from "#agent/usage/vm-usage-metrics.ts";
@@ -50,6 +50,7 @@ export interface NodeHost extends Pick<AgentOptions, "earlierUsage" | "readUptim
   readonly location: string;
   readonly etcdVersion?: AgentRegistration["etcdVersion"];
   readonly readInterfaces: typeof networkInterfaces;
+  readonly readPressure: NodeMetricsOptions["readPressure"];
   readonly readTotals: AgentOptions["readHostTotals"];
 }
 
@@ -159,7 +160,7 @@ function registrationOf(
 
 function observe(
   { clock, telemetry, nodeId, config }: StartEnvironment,
-  { host: { resources }, capabilities, link }: AgentParts,
+  { host: { resources, readPressure }, capabilities, link }: AgentParts,
   agent: Agent,
   lifecycle: Lifecycle,
 ): void {
@@ -178,6 +179,7 @@ function observe(
   groups.use(
     observeNode({
       resources,
+      readPressure,
       kvmUsable: () => capabilities.kvmUsable,
       vms,
       lastHeartbeat: () => agent.lastHeartbeat,

@@ -205,6 +205,7 @@ function describeHost({ id, ipAddress, capacity }: MachineState, { clock }: Star
     apiAddress: `${id}:${API_PORT}`,
     location: id,
     readInterfaces: () => ({}),
+    readPressure: async () => [],
     readTotals: () => ({ cpus: 1, cpuSeconds: 0, memoryLimitBytes: capacity.memoryBytes, memoryBytes: 0, load: 0 }),
     readUptimeMs: () => clock.monotonicMs(),
   };
