@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 import { planProgram, planRootDisk } from "./convert-oci.ts";
 
@@ -36,11 +37,21 @@ test("the program of a container image gets its volumes and its stop signal", ()
   const lines = planProgram({ config: whole }).split("\n");
   assert.equal(lines[2], String.raw`enter_image() { enter_container /srv 'A=it'\''s' "$@"; }`);
   assert.equal(lines[3], `image_program() { [ $# -gt 0 ] || set -- serve 'all files'; enter /run.sh "$@"; }`);
-  assert.throws(() => planProgram({}), /does not say which program to start/);
 });
 
 test('an image with `ENTRYPOINT [""]` runs its command, as in Docker', () => {
   const config = { Entrypoint: [""] };
   assert.match(planProgram({ config: { ...config, Cmd: ["serve"] } }), /set -- serve; enter +"\$@"/);
-  assert.throws(() => planProgram({ config }), /does not say which program to start/);
+});
+
+test("an image without a program runs the command of its VM, or says that it needs one", () => {
+  for (const config of [{}, { Entrypoint: [""] }]) {
+    const script = `${planProgram({ config })} enter() { "$@"; }; image_program "$@"`;
+    const run = (...command: string[]) => spawnSync("sh", ["-c", script, "sh", ...command], { encoding: "utf8" });
+    assert.partialDeepStrictEqual(run("echo", "served"), { status: 0, stdout: "served\n" });
+    assert.partialDeepStrictEqual(run(), {
+      status: 125,
+      stdout: "The image has no ENTRYPOINT or CMD. Give the VM a command.\n",
+    });
+  }
 });

@@ -185,17 +185,17 @@ export function planProgram({ config = {} }: OciConfig): string {
   // As in Docker, `ENTRYPOINT [""]` only removes that of the base image.
   const entrypoint = Entrypoint.length === 1 && Entrypoint[0] === "" ? [] : Entrypoint;
   const cwd = join("/", WorkingDir);
-  if (entrypoint.length + command.length === 0) {
-    throw new BlixardError("IMAGE_INVALID", "the container image does not say which program to start", {
-      hint: "Give it an ENTRYPOINT or a CMD.",
-    });
-  }
+  // A base image may have no program. Its VMs then need a command.
+  const withoutCommand =
+    entrypoint.length + command.length > 0
+      ? `set -- ${quoteWordsForShell(command)}`
+      : "{ echo 'The image has no ENTRYPOINT or CMD. Give the VM a command.'; exit 125; }";
   const volumes = Object.keys(config.Volumes ?? {});
   return [
     `user=${quoteForShell(User || "0")} stop_signal=${parseStopSignal(config.StopSignal)}`,
     `make_folders() { chroot /container /run/blixard/busybox mkdir -p ${quoteWordsForShell([cwd, ...volumes])}; }`,
     `enter_image() { enter_container ${quoteWordsForShell([cwd, ...Env])} "$@"; }`,
-    `image_program() { [ $# -gt 0 ] || set -- ${quoteWordsForShell(command)}; enter ${quoteWordsForShell(entrypoint)} "$@"; }`,
+    `image_program() { [ $# -gt 0 ] || ${withoutCommand}; enter ${quoteWordsForShell(entrypoint)} "$@"; }`,
     "",
   ].join("\n");
 }
