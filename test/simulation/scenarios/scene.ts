@@ -3,6 +3,7 @@
  * and the simulator's checkers watch. So every scenario also fails if a VM runs twice or a confirmed write is lost.
  */
 import assert from "node:assert/strict";
+import { createHook } from "node:async_hooks";
 import { test } from "node:test";
 import { type Client, createClient, type Transport } from "@connectrpc/connect";
 import type { DescService } from "@bufbuild/protobuf";
@@ -96,8 +97,25 @@ export function scenario(name: string, ...rest: [Story] | [SceneOptions, Story])
 export async function play(options: SceneOptions, story: Story): Promise<void> {
   const scene = await createScene(options);
   const { scheduler, history } = scene.cluster;
-  await scheduler.run(Promise.race([setUp(scene).then(() => story(scene)), history.violated]));
+  using realWork = watchRealWork();
+  await scheduler.run(Promise.race([setUp(scene).then(() => story(scene)), history.violated, realWork.begun]));
   if (history.violations.length > 0) assert.fail(history.explain().join("\n"));
+}
+
+/** Simulated time goes on while a node waits for the real machine, so the result would depend on that machine's load. */
+function watchRealWork(): Disposable & { readonly begun: Promise<never> } {
+  const types = new Set(["FSREQPROMISE", "FSREQCALLBACK", "GETADDRINFOREQWRAP", "PROCESSWRAP", "TCPCONNECTWRAP"]);
+  const { promise, reject } = Promise.withResolvers<never>();
+  const hook = createHook({
+    trackPromises: false,
+    init(_id, type) {
+      if (!types.has(type)) return;
+      const error = new Error("a simulated node uses the real machine");
+      // The runner of the tests writes its report in the same process.
+      if (error.stack?.includes(new URL("../../../src/", import.meta.url).href) === true) reject(error);
+    },
+  }).enable();
+  return { begun: promise, [Symbol.dispose]: () => void hook.disable() };
 }
 
 export class Scene {
