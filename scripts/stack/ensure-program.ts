@@ -72,18 +72,18 @@ export async function ensureProgram(name: ProgramName, options: EnsureProgramOpt
   const tell = (line: string): void => say(`${name} ${program.version}: ${line}`);
   const go = await findGo({ path: environment["PATH"] ?? "" });
   await mkdir(dirname(folder), { recursive: true });
-  await using _ = await waitForLock(`${folder}.lock`, program, tell);
+  await using _ = await waitForLock(`${folder}.lock`, program.name, tell);
   if (!existsSync(path)) await build({ program, inputs, folder, go, environment, tell });
   return ensured;
 }
 
 /** The first process builds, the others wait. The lock of a dead process is taken over. */
-async function waitForLock(lockDir: string, program: Program, tell: (line: string) => void): Promise<DirectoryLock> {
+export async function waitForLock(lockDir: string, name: string, tell: (line: string) => void): Promise<DirectoryLock> {
   const identity = readIdentity(process.pid);
   if (identity === undefined) throw new Error("this process cannot read its own identity in /proc");
   for (let told = false; ; told = true) {
     try {
-      return await acquireLock({ lockDir, identity, description: `a build of ${program.name}` });
+      return await acquireLock({ lockDir, identity, description: `a build of ${name}` });
     } catch (error) {
       if (!(error instanceof BlixardError) || error.code !== "DATA_DIRECTORY_LOCKED") throw error;
       if (!told) tell("another run is building it; waiting");

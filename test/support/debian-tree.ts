@@ -4,8 +4,9 @@ import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { mkdir, rename, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
+import { waitForLock } from "../../scripts/stack/ensure-program.ts";
 
 const PRELUDE = `set -eu
 command -v mmdebstrap >/dev/null || { echo 'mmdebstrap is missing: apt-get install mmdebstrap' >&2; exit 1; }
@@ -18,6 +19,8 @@ command -v mmdebstrap >/dev/null || { echo 'mmdebstrap is missing: apt-get insta
 export async function buildInCache(name: string, script: string, args: readonly string[]): Promise<string> {
   const inputs = createHash("sha256").update(JSON.stringify([script, args]));
   const folder = join(findCacheDir(process.env), "images", `${name}-${inputs.digest("hex").slice(0, 12)}`);
+  await mkdir(dirname(folder), { recursive: true });
+  await using _ = await waitForLock(`${folder}.lock`, name, console.log);
   if (existsSync(folder)) return folder;
   const partial = `${folder}.partial`;
   await rm(partial, { recursive: true, force: true });
