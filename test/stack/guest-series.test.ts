@@ -1,6 +1,7 @@
 /** Series of a guest that differ are still apart behind the shipped Collector, in the real Prometheus. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { jsonToProtobuf } from "#telemetry/guest/json-request.ts";
 import { stampRequest } from "#telemetry/guest/stamp-request.ts";
 import { metricsRequest, runSteps } from "#test/support/guest-requests.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -20,9 +21,14 @@ test("Prometheus has one series for each job, process, library and odd byte of a
     changeLastShop(labelled({}), `lib${index}`),
     changeLastShop(labelled({ place: "shop" }), `caf${value}`),
   ]);
+  // Prometheus would refuse the whole request for this point.
+  const dataPoints = [{ timeUnixNano: `${Date.now()}000000`, count: 1, positive: { bucketCounts: [5] } }];
+  const metrics = [{ name: "odd", exponentialHistogram: { aggregationTemporality: 2, dataPoints } }];
+  const json = JSON.stringify({ resourceMetrics: [{ scopeMetrics: [{ metrics }] }] });
+  const odd = runSteps(jsonToProtobuf("metrics", Buffer.from(json))).result;
   const identity = { attributes: { "blixard.vm.id": "vm" }, instance: "vm/boot", serviceName: () => "shop" };
   const stamp = { ...identity, nowMs: Date.now(), causes: [], admitSeries: () => true };
-  const body = runSteps(stampRequest("metrics", Buffer.concat(requests), stamp)).result.bytes;
+  const body = runSteps(stampRequest("metrics", Buffer.concat([...requests, odd]), stamp)).result.bytes;
   const headers = { "content-type": "application/x-protobuf" };
   assert.ok((await fetch("http://otel-collector:4318/v1/metrics", { method: "POST", headers, body })).ok);
   const series = await waitFor("the series", async () => {

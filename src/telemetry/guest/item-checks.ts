@@ -4,7 +4,7 @@ import type { GuestCause } from "../guest-port.ts";
 import { writeLink } from "../otlp/encode/encode-spans.ts";
 import type { MessageRule } from "../otlp/encode/message-rules.ts";
 import type { ProtobufWriter } from "../otlp/encode/protobuf-writer.ts";
-import type { WireReader } from "../otlp/encode/wire-reader.ts";
+import { MalformedError, type WireReader } from "../otlp/encode/wire-reader.ts";
 import { isReservedMetric } from "./reserved-names.ts";
 
 export interface ItemContext {
@@ -58,10 +58,15 @@ export class ItemChecks {
     }
   }
 
-  /** Call it when the item's fields have been copied, and its message is still open. Undefined: it is kept. */
-  endItem(rule: MessageRule, item: WireReader): ItemFault | undefined {
-    if (rule.role === "span") return this.#endSpan(item);
-    return rule.role === "log" ? this.#endLog(item) : this.#endPoint(rule, item);
+  /**
+   * Call it when the item's fields have been copied, and its message is still open. Undefined: it is kept.
+   * @throws MalformedError
+   */
+  endItem(rule: MessageRule, at: WireReader): ItemFault | undefined {
+    if (rule.role === "span") return this.#endSpan(at.message());
+    if (rule.role === "log") return this.#endLog(at.message());
+    if (rule.schema.name === "ExponentialHistogramDataPoint") checkBuckets(at.message());
+    return this.#endPoint(rule, at.message());
   }
 
   #endSpan(span: WireReader): ItemFault | undefined {
@@ -140,6 +145,32 @@ export class ItemChecks {
     if (timeMs < this.#context.nowMs - POINT_PAST_MS) return "past";
     return this.#context.admitSeries(digestOf(key), weight) ? undefined : "series_limit";
   }
+}
+
+/** Prometheus refuses a whole request if the buckets of one point do not add up. Only NaN may be in no bucket. */
+function checkBuckets(point: WireReader): void {
+  let missing = 0;
+  let hasNaN = false;
+  while (point.next()) {
+    const { field, bytes, start } = point;
+    if (field === 4) missing += Number(bytes.readBigUInt64LE(start));
+    else if (field === 5) hasNaN = Number.isNaN(bytes.readDoubleLE(start));
+    else if (field === 7) missing -= Number(bytes.readBigUInt64LE(start));
+    else if (field === 8 || field === 9)
+      for (const counts = point.message(); counts.find(2);) missing -= sumOfVarints(counts);
+  }
+  if (missing < 0 || (missing > 0 && !hasNaN))
+    throw new MalformedError("the buckets of an exponential histogram do not add up to its count");
+}
+
+function sumOfVarints({ bytes, start, end }: WireReader): number {
+  let sum = 0;
+  for (let at = start, scale = 1; at < end; at++) {
+    const byte = bytes[at] ?? 0;
+    sum += (byte & 0x7f) * scale;
+    scale = byte < 0x80 ? 1 : scale * 0x80;
+  }
+  return sum;
 }
 
 /** An ID may be empty. With any other length, the Collector refuses the whole request. */

@@ -164,6 +164,23 @@ describe("a fault costs only", () => {
     assert.deepEqual([items, dropped], [2, { past: 2, malformed: 2 }]);
   });
 
+  test("the exponential histogram whose buckets do not add up, for which Prometheus would refuse the others", () => {
+    const buckets = {
+      ...now(),
+      zeroCount: 1,
+      positive: { bucketCounts: [300, 0, 2] },
+      negative: { bucketCounts: [4] },
+    };
+    const keptOf = (sum: string) =>
+      [306, 307, 308].filter((count) => {
+        const exponentialHistogram = { dataPoints: [{ ...buckets, count, sum }, now()] };
+        const { items, dropped } = stamp("metrics", metrics({ name: "a", exponentialHistogram }));
+        assert.deepEqual(dropped, items === 2 ? {} : { malformed: 1 });
+        return items === 2;
+      });
+    assert.deepEqual([keptOf("9"), keptOf("NaN")], [[307], [307, 308]]);
+  });
+
   test("the attribute of a resource or a scope", () => {
     const list = `{"attributes":[{"key":"a","value":${deep}},{"key":"b","value":1},null,{"key":"kept"}]}`;
     const { items, removedAttributes, json } = stamp("logs", logs("{}", list, list));

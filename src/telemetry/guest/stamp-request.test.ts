@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { create, type DescMessage, fromBinary, toBinary, toJson } from "@bufbuild/protobuf";
+import { create, type DescMessage, fromBinary, isMessage, toBinary, toJson } from "@bufbuild/protobuf";
 import { ExportLogsServiceRequestSchema as Logs } from "#gen/otlp/opentelemetry/proto/collector/logs/v1/logs_service_pb.ts";
 import { ExportMetricsServiceRequestSchema as Metrics } from "#gen/otlp/opentelemetry/proto/collector/metrics/v1/metrics_service_pb.ts";
 import { ExportTraceServiceRequestSchema as Traces } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
 import { KeyValueSchema } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
+import { ExponentialHistogramDataPointSchema } from "#gen/otlp/opentelemetry/proto/metrics/v1/metrics_pb.ts";
 import { Span_EventSchema, Span_LinkSchema, SpanSchema } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
 import { aGuestSpan, keyValues, metricsRequest, runSteps, tracesRequest } from "#test/support/guest-requests.ts";
 import { collectPoints, collectSpans } from "#test/support/otlp-collect.ts";
@@ -261,6 +262,10 @@ describe("compared with the real decoder", () => {
         else if (name === "key" || name === "name") fields[name] = `k${String(fields[name])}`;
         else repair(fields[name]);
       }
+      if (!isMessage(value, ExponentialHistogramDataPointSchema)) return;
+      value.count = value.zeroCount %= 2n ** 40n;
+      for (const counts of [value.positive?.bucketCounts ?? [], value.negative?.bucketCounts ?? []])
+        for (const [index, count] of counts.entries()) value.count += counts[index] = count % 2n ** 40n;
     };
     repair(message);
     return Buffer.from(toBinary(schemas[signal], message));

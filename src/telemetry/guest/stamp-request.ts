@@ -219,7 +219,7 @@ class RequestCopy {
       if (length - lengthBefore > MAXIMUM_GUEST_REQUEST_BYTES)
         throw new PartTooLargeError("an item has over 4 MiB after its repair");
       if (length > MAXIMUM_OUTPUT_BYTES) throw new TooLargeError("it is too large with the VM's attributes");
-      this.#countItems(1, this.checks.endItem(rule, at.message()));
+      this.#countItems(1, this.checks.endItem(rule, at));
       this.#item = undefined;
     }
     if ((rule.isGroup || rule.isItem) && this.items === itemsBefore) this.#writer.truncate(lengthBefore);
