@@ -226,6 +226,14 @@ describe("a file", () => {
     assert.equal((await Array.fromAsync(files.list("many", never))).length, 3000);
   });
 
+  test("that cannot be examined does not spoil the list of its directory", async () => {
+    await outputOf(guest, "mkdir closed; touch closed/one closed/two; chmod 444 closed");
+    const entries = await Array.fromAsync(guest.files().list("closed", never));
+    await outputOf(guest, "chmod 755 closed");
+    assert.deepEqual(entries.map(({ name }) => name).toSorted(), ["one", "two"]);
+    for (const { problem = "" } of entries) assert.match(problem, /cannot examine/);
+  });
+
   test("that cannot be used says why", async () => {
     const write = (path: string) => guest.files().write(path, piecesOf(randomBytes(2 ** 20)), {}, never);
     await assert.rejects(contentOf(guest, "gone"), { code: "GUEST_FILE_NOT_FOUND", message: /^gone: no such file/ });

@@ -210,7 +210,9 @@ static void list_directory(const char *path, char **) {
   for (const char *name; (name = next_name(&directory)) != NULL;) {
     long result = describe(directory.file, name, name);
     // It may have been removed meanwhile.
-    if (result != -ENOENT) or_fail(result, "file");
+    if (result >= 0 || result == -ENOENT) continue;
+    // The mode 0 says that only its name is known, as with a broken mount. If the output has failed, this fails too.
+    or_fail(write_fully(OUTPUT, buffer, pack(buffer, sizeof buffer, WORDS(name, "0", "0", "0", ""))), "file");
   }
   or_fail(directory.end, "file");
 }

@@ -125,8 +125,8 @@ export interface GuestFileInfo {
   readonly modifiedTimeMs: number;
   /** Only a link has a target. */
   readonly target?: string | undefined;
-  /** Its name or its target is not UTF-8, and has U+FFFD in place of some bytes. */
-  readonly isGarbled?: boolean;
+  /** Says why it cannot be copied. A name or a target that is not UTF-8 has U+FFFD in place of some bytes. */
+  readonly problem?: string;
 }
 
 export interface GuestFigures {

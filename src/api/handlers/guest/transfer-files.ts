@@ -18,13 +18,7 @@ import {
   WriteFilesResponseSchema,
 } from "#gen/api/blixard/v1/guest_pb.ts";
 import { invalid } from "#model/names.ts";
-import {
-  isPathBelow,
-  MAXIMUM_GUEST_PATH_BYTES,
-  NOT_UTF8,
-  parseGuestPath,
-  parseGuestUser,
-} from "#model/vm/guest-command.ts";
+import { isPathBelow, MAXIMUM_GUEST_PATH_BYTES, parseGuestPath, parseGuestUser } from "#model/vm/guest-command.ts";
 import type { GuestFileInfo, GuestFiles } from "#runtime/guest-channel.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import { limitData, outOfOrder, readStart } from "../streamed-requests.ts";
@@ -63,8 +57,8 @@ export async function* readFiles(
   async function* readChildren({ path: parent, depth }: Found): AsyncGenerator<ReadFilesResponse> {
     for await (const { name, ...info } of files.list(below(root, parent), signal)) {
       const found = { path: parent === "" ? name : `${parent}/${name}`, info, depth: depth + 1 };
-      if (info.isGarbled === true && !request.withoutContent) {
-        yield respond({ case: "failure", value: { path: found.path, message: NOT_UTF8 } });
+      if (info.problem !== undefined && !request.withoutContent) {
+        yield respond({ case: "failure", value: { path: found.path, message: info.problem } });
         continue;
       }
       if (info.kind !== "directory" || found.depth === maximumDepth) {

@@ -2,6 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import { constants } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
+import { NOT_UTF8 } from "#model/vm/guest-command.ts";
 import type { GuestFileInfo, GuestFiles } from "../../guest-channel.ts";
 import type { AgentStream } from "./agent-stream.ts";
 import { interrupted } from "./channel-errors.ts";
@@ -99,7 +100,8 @@ function parseEntry([name = "", mode = "", size = "", modified = "", target = ""
     // The end of the year 9999, where timestamps end.
     modifiedTimeMs: Math.min(Number(modified), Date.UTC(9999, 11, 31)),
     target: kind === "link" ? targetBytes.toString() : undefined,
-    ...(isUtf8(nameBytes) && isUtf8(targetBytes) ? {} : { isGarbled: true }),
+    ...(isUtf8(nameBytes) && isUtf8(targetBytes) ? {} : { problem: NOT_UTF8 }),
+    ...(mode === "0" && { problem: "the guest cannot examine it; `ls -l` there says why" }),
   };
 }
 
