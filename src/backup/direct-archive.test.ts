@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createDecipheriv, createHmac, hash, hkdfSync } from "node:crypto";
-import { cp, mkdir, readFile, rename, rm, stat, truncate, utimes, writeFile } from "node:fs/promises";
+import { chmod, cp, link, mkdir, readFile, rename, rm, stat, truncate, utimes, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { describe, it, type TestContext } from "node:test";
 import { zstdDecompressSync } from "node:zlib";
@@ -242,6 +242,19 @@ describe("a damaged target", () => {
     await assert.rejects(archive.prune(target, call), { code: "BACKUP_DAMAGED" });
     await archive.delete(target, ["moved"], call);
     assert.equal((await archive.prune(target, call)).removedChunks, 2);
+  });
+
+  it("lists the other backups beside one that the node may not read", async (context) => {
+    const { root, target, write } = await aScene(context);
+    for (const id of ["good", "refused"]) await write(id, "a");
+    // Root may read every file, but not a hard link in a folder that others can write.
+    await chmod(join(root, "backups"), 0o777);
+    await link(join(root, "backups/refused"), join(root, "other-name"));
+    const { backups, unreadable } = await archive.list(target, call);
+    assert.deepEqual([backups.map(({ id }) => id), unreadable.map(({ id }) => id)], [["good"], ["refused"]]);
+    await assert.rejects(archive.prune(target, call), { code: "BACKUP_TARGET_REFUSED" });
+    await archive.delete(target, ["good"], call);
+    await assert.rejects(archive.list(target, call), { code: "BACKUP_TARGET_REFUSED" });
   });
 
   it("is not touched if a newer release has created it", async (context) => {

@@ -23,15 +23,20 @@ import { openDisk } from "./open-disk.ts";
 export async function listBackups({ repository }: Job): Promise<BackupList> {
   const backups: BackupSummary[] = [];
   const unreadable: { id: string; reason: string }[] = [];
+  let refusal: unknown;
   await forEachConcurrently(await repository.listBackupIds(), CONCURRENT_CHUNKS, async (id) => {
     try {
       const manifest = await repository.readManifest(id);
       if (manifest !== undefined) backups.push(summaryOf(manifest));
     } catch (error) {
-      if (!isUnreadableBackup(error)) throw error;
+      // One manifest can have another owner, or a KMS key that is disabled.
+      if (toBlixardError(error).code === "BACKUP_TARGET_REFUSED") refusal = error;
+      else if (!isUnreadableBackup(error)) throw error;
       unreadable.push({ id, reason: toBlixardError(error).message });
     }
   });
+  // A target that refuses every backup must not look empty.
+  if (refusal !== undefined && backups.length === 0) throw toBlixardError(refusal);
   await repository.check();
   return {
     backups: backups.toSorted(
