@@ -151,6 +151,16 @@ test("vm cp names each file that it cannot copy, and copies the others", async (
   assert.deepEqual([sent.exitCode, fetched.exitCode, await readFile(join(back, "file"), "utf8")], [1, 1, "new"]);
   assert.equal((await vm.listFiles("/tmp/odd")).map(({ name }) => name).join(), "broken,file,link,th\uFFFD");
   assert.equal((await node.cli(["vm", "cp", "box:/tmp/odd/link", "/dev/stdout"])).stdout, "new");
+  await vm.run("cd /tmp/odd; head -c 3000000 /dev/zero >taken; echo last >last");
+  await mkdir(join(back, "taken"));
+  const several = await node.cli([
+    "vm",
+    "cp",
+    ...["taken", "gone", "last"].map((name) => `box:/tmp/odd/${name}`),
+    back,
+  ]);
+  assert.match(several.stderr, /^.*taken was not copied: .*\n.*gone was not copied: [^:]*: no such file[^:]*\n$/);
+  assert.deepEqual([several.exitCode, await readFile(join(back, "last"), "utf8")], [1, "last\n"]);
 });
 
 test("its load, disk latency and waits are on the metrics page and in vm get", async () => {

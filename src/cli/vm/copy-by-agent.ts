@@ -1,7 +1,7 @@
 /** `vm cp` through the guest's agent. As with cp, a source goes into the target if that is a folder, or else becomes it. */
 import { posix } from "node:path";
 import { FileKind, GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, causeChain } from "#base/errors.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../context.ts";
 import { exitCodes } from "../failure.ts";
@@ -41,11 +41,12 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
     return first?.event.case === "entry" ? first.event.value.kind : undefined;
   }
 
-  /** Among several sources, one that the guest refuses is only reported. */
+  /** Among several sources, one that the guest or this machine refuses is only reported. */
   const failureOf = (source: string) => async (error: unknown) => {
-    const { code, message } = fromRpcError(error);
-    if (sources.length === 1 || (code !== "GUEST_FILE_NOT_FOUND" && code !== "GUEST_REQUEST_FAILED")) throw error;
-    await onFailure(source, message);
+    const failure = fromRpcError(error);
+    const isAboutOne = ["GUEST_FILE_NOT_FOUND", "GUEST_REQUEST_FAILED", "FILE_UNUSABLE"].includes(failure.code);
+    if (sources.length === 1 || !isAboutOne) throw error;
+    await onFailure(source, causeChain(failure).join(": "));
   };
 
   if (copy.direction === "in") {
@@ -59,7 +60,11 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
   }
   requireFolderIfNeeded(isLocalFolder(target), copy);
   for (const source of sources) {
-    const responses = guests.readFiles({ vm, user, path: pathInGuest(source) }, { timeoutMs: 0 });
+    // The rest of a file that cannot be stored must not hold up the next one.
+    using cleanUp = new DisposableStack();
+    const call = cleanUp.adopt(new AbortController(), (each) => each.abort());
+    const options = { signal: AbortSignal.any([signal, call.signal]), timeoutMs: 0 };
+    const responses = guests.readFiles({ vm, user, path: pathInGuest(source) }, options);
     await downloadFiles(responses, downloadOf(copy, source, io, onFailure)).catch(failureOf(source));
   }
   return exitCode;

@@ -43,9 +43,15 @@ async function createScene() {
   return {
     at,
     send: (source: string, path: string) => run(sendFolder({ vm: "web", path, source, target: `web:${path}` }, ["-4"])),
-    async receive(path: string, target: string) {
+    async receive(paths: string | string[], target: string) {
       const io = new FakeCliIo({ environment: env });
-      const copy = { vm: "web", user: "", sources: [path], target: `${at("here")}/${target}`, keepsAllLinks: false };
+      const copy = {
+        vm: "web",
+        user: "",
+        sources: [paths].flat(),
+        target: `${at("here")}/${target}`,
+        keepsAllLinks: false,
+      };
       const status = await copyOutBySsh({ io, signal: io.interrupted }, { ...copy, direction: "out" }, ["-4"]);
       return { status, stderr: io.errors };
     },
@@ -137,8 +143,10 @@ test("over SSH, a copy follows no link that is already here", async () => {
   await symlink(scene.at("outside/kept"), scene.at("here/notes"));
   assert.match((await scene.receive("site", ".")).stderr, /site\/sub is a symbolic link/);
   await assert.rejects(scene.receive("site/sub", "."), { code: "FILE_UNUSABLE" });
-  assert.equal((await scene.receive("notes", ".")).status, 0);
-  assert.equal(await readFile(scene.at("here/notes"), "utf8"), "from the guest");
+  await assert.rejects(scene.receive("notes", "."), /is a link that a guest/);
+  await writeFile(scene.at("guest/last"), "last");
+  assert.match((await scene.receive(["notes", "last"], ".")).stderr, /^error: notes was not copied: .*\n$/);
+  assert.equal(await readFile(scene.at("here/last"), "utf8"), "last");
   assert.deepEqual(
     [await readdir(scene.at("outside")), await readFile(scene.at("outside/kept"), "utf8")],
     [["kept"], "mine"],

@@ -5,7 +5,7 @@
 import { create } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { FileEntrySchema, FileFailureSchema, FileKind } from "#gen/api/blixard/v1/guest_pb.ts";
-import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { type ByteReader, createByteReader, remainingOf } from "#image/formats/byte-reader.ts";
 import { readTar } from "#image/formats/tar-reader.ts";
 import { spawnProcess } from "#process/spawn.ts";
@@ -61,7 +61,12 @@ export async function copyOutBySsh(
       exitCode = (await ssh.exited).code ?? exitCodes.yourFault;
       await onFailure(source, ssh.stderrTail().trim().split(/\r?\n/).join("; ") || "ssh has failed");
     } catch (error) {
-      if (toBlixardError(error).code !== "IMAGE_INVALID") throw error;
+      const { code } = toBlixardError(error);
+      if (code === "FILE_UNUSABLE" && copy.sources.length > 1) {
+        await onFailure(source, causeChain(error).join(": "));
+        continue;
+      }
+      if (code !== "IMAGE_INVALID") throw error;
       throw new BlixardError("GUEST_REQUEST_FAILED", `the copy of ${source} is incomplete`, {
         cause: ssh.stderrTail().trim() || undefined,
         hint: "Check that the guest runs, and try again.",

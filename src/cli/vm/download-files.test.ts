@@ -73,7 +73,7 @@ test("a guest writes nothing outside the copy, by names or by links, and sets no
   assert.equal((await stat(join(copy, "replaced"))).mode & 0o7000, 0);
 });
 
-test("a later copy does not follow a link that has its name", async () => {
+test("a later copy does not follow a link that has its name out of the target", async () => {
   await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-copy-"));
   const [copy, outside] = [join(directory.path, "copy"), join(directory.path, "outside")];
   await mkdir(outside);
@@ -84,12 +84,22 @@ test("a later copy does not follow a link that has its name", async () => {
     link("site", outside),
     link("log", "/dev/null"),
   ]);
-  for (const name of ["notes", "log"]) {
-    await download(copy, file(""), { name });
-    assert.equal(await readFile(join(copy, name), "utf8"), "from the guest");
-  }
+  for (const name of ["notes", "log"])
+    await assert.rejects(download(copy, file(""), { name }), /is a link that a guest/);
   await assert.rejects(download(copy, [folder(""), ...file("page")], { name: "site" }), { code: "FILE_UNUSABLE" });
   assert.deepEqual([await readdir(outside), await readFile(join(outside, "kept"), "utf8")], [["kept"], "mine"]);
+});
+
+test("a file that the user copies into a folder is written through a link or a hard link there", async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-copy-"));
+  const shell = (line: string) => execFileSync("sh", ["-ec", line], { cwd: directory.path, encoding: "utf8" });
+  shell("mkdir real; touch real/soft real/hard; ln -s real/soft; ln real/hard");
+  for (const name of ["soft", "hard"]) {
+    await download(directory.path, file(""), { name });
+    assert.equal(shell(`cat real/${name}`), "from the guest");
+  }
+  shell("chmod 777 .");
+  await assert.rejects(download(directory.path, file(""), { name: "soft" }), /another user may have made/);
 });
 
 test("a copy brings no link that leads out of it", async () => {

@@ -1,14 +1,15 @@
 /**
- * Stores what a guest sends of a file or a folder. The guest may be hostile, and this command may run as root. So nothing
- * is written through a link, no special files are created, and no permissions are set beyond reading, writing and
+ * Stores what a guest sends of a file or a folder. The guest may be hostile, and this command may run as root. So no link
+ * is followed out of the target, no special files are created, and no permissions are set beyond reading, writing and
  * executing.
  */
 import { randomUUID } from "node:crypto";
 import { type Stats, statSync } from "node:fs";
-import { lstat, open, realpath, rename, rm, symlink } from "node:fs/promises";
+import { lstat, open, realpath, rename, rm, stat, symlink } from "node:fs/promises";
 import { basename, dirname, join, posix } from "node:path";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { BlixardError, messageOf } from "#base/errors.ts";
+import { unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { type FileEntry, FileKind, type ReadFilesResponse } from "#gen/api/blixard/v1/guest_pb.ts";
 import { isPathBelow } from "#model/vm/guest-command.ts";
@@ -40,6 +41,7 @@ interface ArrivingFile extends OutputFile {
 }
 
 const PERMISSIONS = 0o777;
+const WRITABLE_BY_OTHERS = 0o022;
 
 export function isLocalFolder(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
@@ -67,8 +69,9 @@ export async function downloadFiles(
     const local = join(top, path);
     if (kind === FileKind.FILE) {
       const modifiedTime = entry.modifyTime && timestampDate(entry.modifyTime);
-      if (path === "" && !isInto)
-        return { path, ...(await openOutputFile(target, { stdout, mode: mode & PERMISSIONS, modifiedTime })) };
+      const named = path !== "" ? undefined : isInto ? await findNamedFile(real, name) : target;
+      if (named !== undefined)
+        return { path, ...(await openOutputFile(named, { stdout, mode: mode & PERMISSIONS, modifiedTime })) };
       return openFile(entry, await root.openFolder(dirname(local)), basename(local), mode & PERMISSIONS);
     }
     if (kind === FileKind.DIRECTORY) {
@@ -128,6 +131,22 @@ export async function downloadFiles(
   } finally {
     await endFile(false);
   }
+}
+
+/**
+ * The user has chosen the name of a single file in a folder, so it is written as cp would write it. Undefined: it is new,
+ * or another user could turn it into a link after this check.
+ * @param folder a real path
+ */
+async function findNamedFile(folder: string, name: string): Promise<string | undefined> {
+  const path = join(folder, name);
+  const [{ uid, mode }, real] = await Promise.all([stat(folder), realpath(path).catch(() => "")]);
+  const isOwn = uid === process.getuid?.() && (mode & WRITABLE_BY_OTHERS) === 0;
+  if (isOwn && real.startsWith(join(folder, "/"))) return real;
+  if ((await unlessMissing(lstat(path)))?.isSymbolicLink() !== true) return undefined;
+  throw new BlixardError("FILE_UNUSABLE", `${path} is a link that a guest or another user may have made`, {
+    hint: "To write through it, give the link itself as the target. Otherwise, remove it.",
+  });
 }
 
 /** `..` is accepted only at the beginning. After a name, which may be a link itself, it could lead anywhere. */
