@@ -27,8 +27,9 @@ while [ $# -gt 1 ]; do shift; done
 cd "$GUEST_HOME"
 [ ! -e ../code ] || exit "$(cat ../code)"
 echo connected >>../connections
-{ sh -c "$1"; echo $? >../result; } | tee -a ../said
-exit "$(cat ../result)"
+# The command of an earlier connection may still run.
+{ sh -c "$1"; echo $? >../result.$$; } | tee -a ../said
+exit "$(cat ../result.$$)"
 `;
 
 async function createScene() {
