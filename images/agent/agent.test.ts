@@ -226,6 +226,11 @@ describe("a file", () => {
     assert.equal((await Array.fromAsync(files.list("many", never))).length, 3000);
   });
 
+  test("that leads to standard output, as the logs of many images do, takes any amount", async () => {
+    for (const path of ["/dev/stdout", "/dev/stderr"])
+      await guest.files().write(path, piecesOf(Buffer.alloc(3_000_000)), {}, AbortSignal.timeout(30_000));
+  });
+
   test("that cannot be examined does not spoil the list of its directory", async () => {
     await outputOf(guest, "mkdir closed; touch closed/one closed/two; chmod 444 closed");
     const entries = await Array.fromAsync(guest.files().list("closed", never));

@@ -41,6 +41,8 @@ export function createGuestFiles(open: OpenStream, user = ""): GuestFiles {
       const rest = keepsMode === true ? [time, "keep-mode"] : time === "" ? [] : [time];
       const permissions = mode === undefined ? "" : String(mode & PERMISSIONS);
       const stream = await begin("write", path, [permissions, ...rest], signal);
+      // The path may lead to /dev/stdout, which would block if nobody read it.
+      for (const output of [stream.output, stream.errorOutput]) output.resume();
       sendContent(stream, content).catch((error: unknown) => stream.close(error));
       await finish(stream);
     },
