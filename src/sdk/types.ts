@@ -63,7 +63,7 @@ export interface Sandbox extends Vm, AsyncDisposable {}
 export interface Vm {
   readonly id: string;
   readonly name: string;
-  /** Runs a command to its end. An exit code other than 0 is not an error. The error of a timeout has the output. */
+  /** Runs a command to its end. An exit code other than 0 is not an error. The error of `timeoutMs` has the output. */
   run(command: Command, options?: RunOptions): Promise<RunResult>;
   /** Resolves when the command has started. For long or interactive commands. */
   start(command: Command, options?: StartOptions): Promise<RunningCommand>;

@@ -6,7 +6,7 @@ import { basename, join } from "node:path";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { Client } from "@connectrpc/connect";
-import { messageOf } from "#base/errors.ts";
+import { BlixardError, messageOf } from "#base/errors.ts";
 import { NOT_UTF8 } from "#model/vm/guest-command.ts";
 import { ForeignFolder } from "#process/foreign-folder.ts";
 import { FileKind, type GuestService, type WriteFilesRequestSchema } from "#gen/api/blixard/v1/guest_pb.ts";
@@ -68,8 +68,18 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
       yield {
         message: { case: "entry", value: { path, ...time, mode } },
       };
-      for await (const value of file.createReadStream({ highWaterMark: PIECE_BYTES, autoClose: false })) {
-        yield { message: { case: "data", value: value as Buffer } };
+      const content = file.createReadStream({ highWaterMark: PIECE_BYTES, autoClose: false });
+      try {
+        for await (const value of content) {
+          yield { message: { case: "data", value: value as Buffer } };
+        }
+      } catch (cause) {
+        // A call that fails throws its own error into this generator.
+        if (cause !== content.errored) throw cause;
+        throw new BlixardError("FILE_UNUSABLE", `${local} cannot be read`, {
+          cause,
+          hint: "Check the file and its disk.",
+        });
       }
       yield { message: { case: "endOfFile", value: true } };
     } else await onFailure(local, "devices, pipes and sockets are not copied");
