@@ -1,5 +1,4 @@
-// Private networks in the real kernel, on three nodes. Namespaces stand in for machines and guests.
-
+/** Private networks in the real kernel, on three nodes. Namespaces stand in for machines and guests. */
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
 import fc from "fast-check";
@@ -101,7 +100,8 @@ function testBorders(): void {
     assert.match(await ipIn(one.machine.path, "route show"), /^192\.0\.2\.0\/24 dev lan[^\n]*\n$/);
   });
 
-  it("is sealed from the host, and from a network with the same range", async () => {
+  it("is sealed from the host, and from a network with the same range", async (context) => {
+    context.after(() => scene.change({ networks: { twin: undefined } }));
     await scene.change({ networks: { twin: aNetwork({ id: "twin", tunnelId: 2 }) } });
     const first = await scene.addGuest("first", one, { networkId: "twin", address: "10.9.0.21" });
     await scene.addGuest("second", two, { networkId: "twin", address: db.address });
