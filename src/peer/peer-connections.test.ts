@@ -111,7 +111,11 @@ function beginLongCalls(peers: PeerConnections, address: string, signal: AbortSi
 
 test("a user's long call, a migration and a transfer outlast a busy peer that other calls give up", async (context) => {
   const material = await (await createTrustedCluster("c")).node("node-1");
-  const server = createSecureServer(identityOptions(material), (_request, response) => response.writeHead(404).end());
+  const options = {
+    ...identityOptions(material),
+    ALPNCallback: ({ protocols }: { protocols: string[] }) => protocols[0],
+  };
+  const server = createSecureServer(options, (_request, response) => response.writeHead(404).end());
   const waiting: Socket[] = [];
   const busy = createTcpServer({ pauseOnConnect: true }, (socket) => waiting.push(socket.on("error", () => undefined)));
   await once(busy.listen(0, "127.0.0.1"), "listening");
@@ -126,11 +130,14 @@ test("a user's long call, a migration and a transfer outlast a busy peer that ot
   const answered = beginLongCalls(peers, address, context.signal).map((call) =>
     assert.rejects(call, (error) => fromRpcError(error).code === "UNIMPLEMENTED"),
   );
+  const tunnel = await createPeerNodes(peers).connect("vm-1", { toNodeId: "node-1", toAddress: address })(0);
+  context.after(() => tunnel.destroy());
+  const connected = once(tunnel, "secureConnect");
   await assert.rejects(peers.client(NodeService, address).listNodes({}), (error) =>
     /took too long/.test(causeChain(error).join()),
   );
   for (const socket of waiting) server.emit("connection", socket);
-  await Promise.all(answered);
+  await Promise.all([...answered, connected]);
 });
 
 /** The peer answers every call with the status 404. */

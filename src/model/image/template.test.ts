@@ -29,6 +29,16 @@ describe("a VM from a template", () => {
     checkFitsTemplate(spec, { name: "ready", guest });
   });
 
+  it("joins the private network of the saved guest, without its fixed address", () => {
+    const network = { kind: "private", network: "shop" } as const;
+    const saved = { ...guest, spec: parseVmSpec({ image: "demo", network: { ...network, address: "10.9.0.5" } }) };
+    assert.deepEqual(fillFromTemplate({ image: "ready" }, saved).network, network);
+    const own = { ...network, address: "10.9.0.6" };
+    const spec = parseVmSpecValues(fillFromTemplate({ image: "ready", network: own }, saved));
+    assert.deepEqual(spec.network, own);
+    checkFitsTemplate(spec, { name: "ready", guest: saved });
+  });
+
   it("may publish its own ports", () => {
     checkFitsTemplate(create({ network: { kind: "user", ports: [port] } }), { name: "ready", guest });
   });
