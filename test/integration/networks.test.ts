@@ -328,6 +328,18 @@ describe("explain connection", () => {
     for (const line of lines) assert.match(await fail(line), /no rule allows a client outside to reach web-1/);
   });
 
+  test("knows what is answered without a rule: the gateway, a ping of a service, and the guest itself", async (context) => {
+    const { succeed, fail, run } = await prepareShop(context);
+    await succeed("service create data --network shop --select app=db --port 5432");
+    await succeed("network allow shop --from nobody");
+    await succeed("vm create queue --image demo --network shop --hostname db");
+    await run("queue", "node-1");
+    for (const target of ["10.150.0.1:53", "10.150.0.1:53/udp", "10.150.0.1:icmp", "data:icmp", "queue:80", "db:80"])
+      assert.match(await succeed(`explain connection queue ${target}`), /^queue can reach/);
+    assert.match(await fail("explain connection queue 10.150.0.1:22"), /gateway, which answers only/);
+    assert.match(await fail("explain connection web-1 db:80"), /no rule allows/);
+  });
+
   test("follows the whole way, and names the rule that allows it and who changed that", async (context) => {
     const { succeed, addressOf } = await prepareShop(context);
     await succeed("network allow shop --from app=web --to app=db --port 5432 --name web-to-db");

@@ -11,7 +11,7 @@ import { addressScope, networkKind, networkOf, objectsIn, vmsIn } from "#kinds/n
 import { peerKind } from "#kinds/network-members.ts";
 import { ruleKind, ruleOf, ruleText } from "#kinds/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
-import { addressToNumber } from "#model/address-range.ts";
+import { addressToNumber, gatewayOf } from "#model/address-range.ts";
 import { listFirst } from "#model/names.ts";
 import { entrancesOf } from "#model/network/egress.ts";
 import { domainOf, type PortRange } from "#model/network/network.ts";
@@ -92,7 +92,8 @@ export function planWay(view: View, wanted: WantedConnection): Way {
     "source",
     `${name} has the address ${networkAddress?.address} in network ${network.metadata.name}`,
   );
-  const named = resolve(view, network, host);
+  // A guest has its host name in its own /etc/hosts.
+  const named = host === (source.intent.spec.hostname || name) ? { vm: source } : resolve(view, network, host);
   if (named === undefined) {
     const way = wayToEntrance(view, network, wanted) ?? end(wayToUnknown(view, network, wanted, source));
     return { ...way, steps: [first, ...way.steps] };
@@ -140,6 +141,13 @@ function wayToUnknown(view: View, network: ObjectOf<Network>, wanted: WantedConn
   const { host, project } = wanted;
   const { name, range, egress, egressRanges: ranges } = networkOf(network);
   const listing = `${command(project, "vm list")} and ${command(project, "service list")} show names and addresses.`;
+  if (host === gatewayOf(range)) {
+    const message = `${host} is the gateway, which answers only DNS, DHCP and ping`;
+    const isAnswered = ["53", "53/udp", "67/udp", "icmp"].includes(portText(wanted));
+    return isAnswered
+      ? passed("name", message)
+      : blocked("name", message, "Guests cannot reach programs of their node.");
+  }
   if (isInRange(range, host)) return blocked("name", `nothing has the address ${host} in network ${name}`, listing);
   if (namesObject(view, wanted)) {
     const hint = "Networks are sealed from each other. Put both in one network.";
@@ -187,6 +195,10 @@ function wayToVm(view: View, network: ObjectOf<Network>, wanted: WantedConnectio
   const { name, networkAddress } = vm.intent;
   const step = passed("name", `${wanted.host} is VM ${name}, at ${networkAddress?.address}`);
   if (!isUp(vm)) return end(step, notUp("target", vm));
+  if (wanted.source !== OUTSIDE && wanted.source.intent.id === vm.intent.id) {
+    const steps = [passed("rule", "the connection stays in the guest, so no rule applies")];
+    return { steps: [step], targets: [{ vm, networkId: network.metadata.id, port: wanted.port, steps }] };
+  }
   return { steps: [step], targets: [targetOf(rulesOf(view, network), network, wanted, vm)] };
 }
 
@@ -206,6 +218,8 @@ function wayToService(
   const stop = (message: string, hint: string): Way =>
     end(step, { ...blocked("service", message, hint), change: object.metadata.updated });
   const port = isInside ? service.port : (published?.hostPort ?? service.port);
+  if (isInside && wanted.protocol === "icmp")
+    return end(step, passed("service", "the node answers a ping of a service, even if no VM takes connections"));
   if (wanted.protocol !== protocol || wanted.port !== port) {
     const own = portText({ protocol, port });
     return stop(`service ${name} answers at port ${own}, not at ${portText(wanted)}`, `Connect to port ${own}.`);
