@@ -78,6 +78,8 @@ const fixedSets = {
   homes: "type ipv4_addr . ether_addr",
   /** VMs for which this node decides. */
   local: "type ipv4_addr",
+  /** VMs of this node that neither arrive nor leave. If one has no route, its guest has stopped. */
+  settled: "type ipv4_addr",
   /** Each local address twice. nftables cannot compare two fields of a packet. */
   hairpins: "type ipv4_addr . ipv4_addr",
   /** Local VMs that a rule names as its target. */
@@ -226,7 +228,7 @@ function sourceChains(range: string, { innerAddress }: Neighbor, limits: Connect
   };
 }
 
-/** Decides what becomes of a guest's connection to an address outside the network. */
+/** Decides what becomes of a connection to a stopped VM, or to an address outside the network. */
 function outsideChains(view: NetworkView): Chains {
   const { egress, range } = view.network;
   const entrances = (egress ? publishedOf(view) : []).flatMap((service) => {
@@ -236,13 +238,18 @@ function outsideChains(view: NetworkView): Chains {
   });
   return {
     entrances: entrances.map(({ service, match }) => `${match} goto ${chainOf(service)}`),
-    dead_ends: [`${FROM_GUEST} ct state new ip daddr != { ${range}, 255.255.255.255 } goto leaving`],
+    dead_ends: [
+      "ct state new meta l4proto { tcp, udp } ip daddr @settled fib daddr oif missing reject with icmp type admin-prohibited",
+      `${FROM_GUEST} ct state new ip daddr != { ${range}, 255.255.255.255 } goto leaving`,
+    ],
     leaving: [
       // Other packets may answer a proxy whose connection this node has not seen begin.
       `ip daddr ${INNER_RANGE} tcp flags & (syn | ack) == syn goto nobody`,
       // A service with a member would have changed the address.
       ...entrances.map(({ match }) => `${match} goto nobody`),
-      ...(egress ? [] : [`ip daddr != ${INNER_RANGE} goto nobody`]),
+      ...(egress
+        ? []
+        : [`ip daddr != ${INNER_RANGE} goto nobody`, "meta l4proto udp fib daddr oif missing goto nobody"]),
     ],
   };
 }

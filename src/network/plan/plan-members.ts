@@ -34,7 +34,7 @@ export interface MemberChange {
 export const ROUTE_PROTOCOL = 77;
 
 export function planMember(member: NetworkMember, context: MemberContext): MemberEntry {
-  const { view, selectors } = context;
+  const { view, selectors, taps } = context;
   const { address, labels, nodeId, nextNodeId } = member;
   const isOwn = nodeId === view.nodeId;
   const isLocal = isOwn || nextNodeId === view.nodeId;
@@ -43,8 +43,10 @@ export function planMember(member: NetworkMember, context: MemberContext): Membe
   const senders = isOwn ? [] : [...new Set([nodeId, nextNodeId])].filter((id) => id !== view.nodeId);
   const homes = senders.flatMap((id) => view.neighbors.get(id ?? "") ?? []);
   const isProtected = isLocal && view.rules.values().some(({ to }) => selects(to, labels));
+  const isSettled = isOwn && nextNodeId === undefined && taps.get(tapNameOf(member.id)) !== "waiting";
   const sets = [
     ...(isLocal ? ["local"] : []),
+    ...(isSettled ? ["settled"] : []),
     ...(isProtected ? ["protected"] : []),
     ...selectors.entries().flatMap(([set, selector]) => (selects(selector, labels) ? [set] : [])),
   ];

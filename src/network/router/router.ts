@@ -293,7 +293,7 @@ function planEntries(router: Router, vmIds: Iterable<string>): readonly MemberCh
   });
 }
 
-/** Only the route depends on the tap. */
+/** It changes only the route, which is quick. The set `settled` only speeds up refusals, so it follows with the next update. */
 function reroute(router: Router, vmId: string): readonly string[] {
   const entry = router.entries.get(vmId);
   if (entry === undefined) return [];
