@@ -16,6 +16,14 @@ test("each greedy holder gets half of what the earlier ones have left", () => {
   );
 });
 
+test("a maximum for each holder leaves room for more of them", () => {
+  const shares = createShares(16, 4);
+  assert.deepEqual(
+    ["a", "b", "c", "d", "e", "f"].map((holder) => takeAll(shares, holder)),
+    [4, 4, 4, 2, 1, 1],
+  );
+});
+
 test("a member leaves room for its group, and no number of members takes over two thirds", () => {
   const shares = createShares(300);
   const taken = Array.from({ length: 100 }, (_, member) => takeAll(shares, "shop", `user ${member}`));

@@ -24,7 +24,8 @@ export interface Shares {
   take(...holders: readonly string[]): Disposable | undefined;
 }
 
-export function createShares(total: number): Shares {
+/** @param maximumEach is needed where one project can have many holders, such as VMs */
+export function createShares(total: number, maximumEach = total): Shares {
   const counts = new Map<string, number>();
   let free = total;
 
@@ -40,7 +41,7 @@ export function createShares(total: number): Shares {
   return {
     take(...holders) {
       const held = holders.reduce((sum, holder) => sum + (counts.get(holder) ?? 0) / holders.length, 0);
-      if (!isWithinShare(held, free)) return undefined;
+      if (held >= maximumEach || !isWithinShare(held, free)) return undefined;
       add(holders, 1);
       let isHeld = true;
       return {

@@ -1,8 +1,11 @@
 /** Names and addresses outside a private network, with real programs. Namespaces stand in for guests. */
 import assert from "node:assert/strict";
-import { renameSync, writeFileSync } from "node:fs";
+import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { EGRESS_TABLE } from "#network/egress/plan-egress-rules.ts";
+import { writeDnsQuery } from "#network/names/dns-message.ts";
+import { sharedIds } from "#process/jail/user-ids.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
 import { createEdgeScene, type EdgeScene } from "#test/support/edge-scene.ts";
 import { ipIn, type LabNamespace, runIn } from "#test/support/network-lab.ts";
@@ -12,7 +15,14 @@ const GATEWAY = "10.9.0.1";
 const REFUSED = /^(?:ECONNREFUSED|EHOSTUNREACH|ENETUNREACH)$/;
 
 describe("a guest with egress resolves what its host resolves", { skip: skipWithoutRoot() }, () => {
-  const servers = { good: "10.1.0.1", down: "10.1.0.2", silent: "10.1.0.3", refusing: "10.1.0.4", ipv6: "fd00::2" };
+  const servers = {
+    good: "10.1.0.1",
+    down: "10.1.0.2",
+    silent: "10.1.0.3",
+    refusing: "10.1.0.4",
+    failing: "10.1.0.5",
+    ipv6: "fd00::2",
+  };
   let scene: EdgeScene;
   let web: SceneGuest;
   let outside: LabNamespace;
@@ -93,12 +103,54 @@ describe("a guest with egress resolves what its host resolves", { skip: skipWith
     });
   });
 
+  test("and hears of a failure, not that a short name does not exist, when the servers fail", async () => {
+    await outside.call("serveDns", { address: servers.failing, names: { "wiki.lan": ["198.51.100.3"] }, otherwise: 2 });
+    await useServers([servers.failing], "corp.example lan");
+    assert.deepEqual(await Promise.all(["wiki", "mail"].map(lookUp)), ["198.51.100.3", "ESERVFAIL"]);
+  });
+
   test("and the node reports when no server answers, but not when one knows only its own names", async () => {
     await useServers([servers.down, servers.refusing]);
     assert.match(await problems(), /Names outside the network do not resolve/);
     assert.equal(await lookUp("only.example"), "198.51.100.9");
     assert.equal(await problems(), "");
     assert.match(await web.call("tcp", { address: servers.good, port: 53 }), REFUSED, "a former server is closed");
+  });
+
+  test("while another VM has too many open queries, connections or packets", async () => {
+    const node = scene.node(1);
+    const [name, found] = ["quick.example", "198.51.100.4"];
+    await outside.call("serveDns", { address: servers.silent, names: { [name]: [found] }, otherwise: "silent" });
+    await useServers([servers.silent]);
+    // This program stands in for the QEMU of that VM.
+    await using noisy = await scene.lab.enter(node.machine.path);
+    await noisy.call("setGroup", { groupId: sharedIds.egressGroups });
+    const [, server = ""] = readFileSync(join(node.runDir, "guest-resolver", "resolv.conf"), "utf8").split(/\s/);
+    const target = { address: server, port: 53 };
+    const drops = () => scene.count(node, "networkForwarderDrops");
+    // A query over TCP is not repeated, so it shows a drop.
+    const expectAnswer = async () => assert.equal(await web.call("lookUpOverTcp", { name, server: GATEWAY }), found);
+
+    const hex = writeDnsQuery({ name: "slow.example", type: 1 }).toString("hex");
+    let sent = 0;
+    for (; (await noisy.call("lookUpOverTcp", { name, server })) === found; sent += 100) {
+      assert.ok(sent < 4_000, "open queries are limited");
+      await noisy.call("flood", { ...target, hex, count: 100 });
+    }
+    assert.ok(sent >= 512, `the limit came after ${sent} queries`);
+    await expectAnswer();
+
+    const earlier = await scene.waitFor("the count of queries", async () => (await drops()) || undefined);
+    const open = (index: number) => noisy.call("tcp", { ...target, name: `idle ${index}`, timeoutMs: 1 });
+    await Promise.all(Array.from({ length: 128 + 10 }, (_, index) => open(index)));
+    await scene.waitFor("the count of connections", async () => (await drops()) >= earlier + 10);
+    await expectAnswer();
+
+    await scene.waitFor("the kernel to drop packets", async () => {
+      await noisy.call("flood", { ...target, count: 5_000 });
+      return /packets [1-9]/.test(await runIn(node.machine.path, ["nft", `list counter ${EGRESS_TABLE} limited`]));
+    });
+    await expectAnswer();
   });
 });
 
@@ -145,7 +197,14 @@ describe("a guest that calls a published address", { skip: skipWithoutRoot() }, 
   test("is refused without egress, however often it calls, as at every other dead end", async () => {
     for (let round = 0; round < 5; round++)
       await expectAll([...entrances, "203.0.113.9", GATEWAY, "10.9.255.1"], 88, REFUSED);
-    await expectAll(["169.254.169.254"], 80, REFUSED, ["tcp"]);
+    await expectAll(["169.254.169.254"], 80, REFUSED);
+  });
+
+  test("is refused each time by a VM that has stopped, on any node", async () => {
+    const { id, address, node } = await scene.addGuest("cache", scene.node(2), { address: "10.9.0.4" });
+    await expectAll([address], 80, /^cache sees/);
+    await node.plane.guests.remove(id);
+    for (let round = 0; round < 10; round++) await expectAll([address], 80, /^EHOSTUNREACH$/);
   });
 
   test("is answered with egress, on every node, and also by itself", async () => {

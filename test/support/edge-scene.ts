@@ -13,8 +13,8 @@ export interface EdgeScene extends NetworkScene {
   /** All that nodes have reported, in order. */
   readonly checks: readonly { readonly vmId: string; readonly results: readonly CheckResult[] }[];
   node(number: number): SceneNode;
-  /** Sum of the series that have an attribute with this value. */
-  count(node: SceneNode, metric: Parameters<LabEdge["series"]>[0], value: string): Promise<number>;
+  /** Sum of the series that have an attribute with this value, or of all. */
+  count(node: SceneNode, metric: Parameters<LabEdge["series"]>[0], value?: string): Promise<number>;
 }
 
 export async function createEdgeScene(nodeCount: number): Promise<EdgeScene> {
@@ -29,10 +29,11 @@ export async function createEdgeScene(nodeCount: number): Promise<EdgeScene> {
   });
   return Object.assign(own, scene, {
     node: (number: number) => scene.nodes[number - 1] ?? assert.fail(),
-    async count(node: SceneNode, metric: Parameters<LabEdge["series"]>[0], wanted: string) {
+    async count(node: SceneNode, metric: Parameters<LabEdge["series"]>[0], wanted?: string) {
       const series = (await edges.get(node.id)?.series(metric)) ?? [];
       return series.reduce(
-        (sum, { attributes, value }) => sum + (Object.values(attributes).includes(wanted) ? value : 0),
+        (sum, { attributes, value }) =>
+          sum + (wanted === undefined || Object.values(attributes).includes(wanted) ? value : 0),
         0,
       );
     },

@@ -118,6 +118,11 @@ const actions = {
     await Promise.all([once(udp.bind(53, address), "listening"), once(tcp.listen(53, address), "listening")]);
   },
 
+  /** Later sockets belong to this group. */
+  async setGroup({ groupId }: { readonly groupId: number }): Promise<void> {
+    process.setegid?.(groupId);
+  },
+
   /** A second call changes the status. */
   async serveHttp({ port, status }: { readonly port: number; readonly status: number }): Promise<void> {
     const isFirst = httpStatus === undefined;
@@ -126,10 +131,16 @@ const actions = {
     if (isFirst) await once(server.listen(port), "listening");
   },
 
-  /** Sends `count` datagrams to one port. */
-  async flood({ address, port, count }: Target & { readonly count: number }): Promise<void> {
+  /** Sends `count` datagrams to one port. Default content: a word. */
+  async flood({
+    address,
+    port,
+    count,
+    hex,
+  }: Target & { readonly count: number; readonly hex?: string }): Promise<void> {
     await using socket = createSocket("udp4");
-    for (let index = 0; index < count; index++) await new Promise((sent) => socket.send("hello", port, address, sent));
+    const data = hex === undefined ? "hello" : Buffer.from(hex, "hex");
+    for (let index = 0; index < count; index++) await new Promise((sent) => socket.send(data, port, address, sent));
   },
 
   /** Greets TCP and UDP clients with `name` and their address. Over TCP, it then answers "ping" with "pong". */

@@ -24,7 +24,7 @@ type DnsQuestion = Pick<DnsQuery, "name" | "type">;
 /** A resolver knows the servers of the root zone, and the question reveals nothing. */
 export const ROOT_QUESTION: DnsQuestion = { name: "", type: recordTypes.nameServer };
 
-/** Server failure, not implemented and refused. After these, the C library asks the next server. */
+/** After the codes SERVFAIL, NOTIMP and REFUSED, the C library asks the next server. */
 const FAILURE_CODES: ReadonlySet<number> = new Set([2, 4, 5]);
 const AUTHORITATIVE = 0x0400;
 const TRUNCATED = 0x0200;

@@ -3,6 +3,7 @@ import { createSocket, type Socket as UdpSocket } from "node:dgram";
 import { once, setMaxListeners } from "node:events";
 import { connect, createServer, isIPv6, type Socket } from "node:net";
 import type { Clock } from "#base/clock.ts";
+import type { Shares } from "#base/shares.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { atMost } from "#base/waiting.ts";
 import { isAnswerTo } from "./dns-message.ts";
@@ -10,7 +11,8 @@ import { isAnswerTo } from "./dns-message.ts";
 interface DnsServerOptions {
   /** An address, or the descriptors of sockets that are open. */
   readonly at: string | { readonly tcp: number; readonly udp: number };
-  readonly connectionsPerClient: number;
+  /** The holders are the addresses of clients. */
+  readonly connections: Shares;
   readonly tasks: Tasks;
   /** Undefined: the client gets no answer. @param exchange uses the protocol that the client has used */
   answer(message: Buffer, client: string, exchange: Exchange): Promise<Buffer | undefined>;
@@ -25,12 +27,11 @@ const CONNECTION_IDLE_MS = 10_000;
 
 /** Returns a function that closes the ports. @throws errors of the sockets */
 export async function serveDns(options: DnsServerOptions): Promise<() => void> {
-  const { at, tasks } = options;
-  const takeConnection = createShares(options.connectionsPerClient);
+  const { at, connections, tasks } = options;
 
   async function serveConnection(socket: Socket): Promise<void> {
     const client = socket.remoteAddress ?? "";
-    using share = takeConnection(client);
+    using share = connections.take(client);
     if (share === undefined) return options.onLimited();
     socket.setTimeout(CONNECTION_IDLE_MS, () => socket.destroy());
     let count = 0;
@@ -80,23 +81,6 @@ export function send(socket: UdpSocket, message: Buffer, port: number, address: 
   } catch {
     // Nobody waits for it.
   }
-}
-
-/** Returns a function that takes one share of a client. Undefined: the client has all of its shares. */
-export function createShares(maximum: number): (client: string) => Disposable | undefined {
-  const taken = new Map<string, number>();
-  return (client) => {
-    const count = taken.get(client) ?? 0;
-    if (count >= maximum) return undefined;
-    taken.set(client, count + 1);
-    return {
-      [Symbol.dispose]() {
-        const left = (taken.get(client) ?? 1) - 1;
-        if (left === 0) taken.delete(client);
-        else taken.set(client, left);
-      },
-    };
-  };
 }
 
 /** Sends a query, and returns the answer. `signal` closes the socket. */

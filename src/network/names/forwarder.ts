@@ -5,11 +5,13 @@
  *   query ─► /etc/hosts ─► a name without a dot: with each search domain ─► the name servers, in their order
  */
 import type { Clock } from "#base/clock.ts";
+import { createShares } from "#base/shares.ts";
 import type { Tasks } from "#base/tasks.ts";
 import type { Role } from "../programs/role.ts";
 import {
   asForwarded,
   type DnsQuery,
+  isFinalAnswer,
   isTruncated,
   readAddresses,
   readDnsQuery,
@@ -19,7 +21,7 @@ import {
   writeDnsAnswer,
   writeDnsQuery,
 } from "./dns-message.ts";
-import { askWithinTime, createShares, type Exchange, exchangeOverTcp, serveDns } from "./dns-transport.ts";
+import { askWithinTime, type Exchange, exchangeOverTcp, serveDns } from "./dns-transport.ts";
 import { createFailover } from "./failover.ts";
 import type { HostResolver } from "./host-resolver.ts";
 
@@ -32,12 +34,15 @@ const descriptors = { tcp: 4, udp: 5 };
 /** A client is one VM with its own egress, or one private network. */
 const QUERIES_PER_CLIENT = 512;
 const CONNECTIONS_PER_CLIENT = 128;
+/** An open query uses a port of the host for each name server that it has asked. */
+const MAXIMUM_QUERIES = 8_192;
+const MAXIMUM_CONNECTIONS = 4_096;
 /** So many fit into 512 bytes with any name. */
 const MAXIMUM_ADDRESSES = 15;
 
 export function createForwarder(clock: Clock, tasks: Tasks): Role<ForwarderEntry> {
   const hosts = new Map<string, readonly string[]>();
-  const takeQuery = createShares(QUERIES_PER_CLIENT);
+  const queries = createShares(MAXIMUM_QUERIES, QUERIES_PER_CLIENT);
   const counts = { dropped: 0 };
   const drop = (): undefined => void counts.dropped++;
   let settings: HostResolver = { nameServers: [], searchDomains: [] };
@@ -46,20 +51,23 @@ export function createForwarder(clock: Clock, tasks: Tasks): Role<ForwarderEntry
 
   /** A guest has the search domains of the time and the node of its start. These are the present ones. */
   async function search(query: DnsQuery, exchange: Exchange, signal: AbortSignal): Promise<Buffer | undefined> {
+    let hasFailed = false;
     for (const name of [...settings.searchDomains.map((domain) => `${query.name}.${domain}`), query.name]) {
       const message = writeDnsQuery({ name, type: recordTypes.address });
       const first = await ask(message, exchange, signal);
       const answer = first !== undefined && isTruncated(first) ? await ask(message, exchangeOverTcp, signal) : first;
       if (answer === undefined) return undefined;
+      // Many servers fail for every name without a dot, so that does not count.
+      hasFailed ||= !isFinalAnswer(answer) && name !== query.name;
       const addresses = responseCodeOf(answer) === responseCodes.noError ? readAddresses(answer) : [];
       if (addresses.length > 0) return writeAddresses(query, addresses);
     }
-    return writeDnsAnswer(query, responseCodes.noSuchName);
+    return writeDnsAnswer(query, hasFailed ? responseCodes.serverFailure : responseCodes.noSuchName);
   }
 
   async function answerDns(message: Buffer, client: string, exchange: Exchange): Promise<Buffer | undefined> {
     const query = readDnsQuery(message);
-    using share = takeQuery(client);
+    using share = queries.take(client);
     if (query === undefined || share === undefined) return drop();
     const wantsAddress = query.type === recordTypes.address || query.type === recordTypes.ipv6Address;
     const listed = hosts.get(query.name);
@@ -82,7 +90,7 @@ export function createForwarder(clock: Clock, tasks: Tasks): Role<ForwarderEntry
       close = await serveDns({
         tasks,
         answer: answerDns,
-        connectionsPerClient: CONNECTIONS_PER_CLIENT,
+        connections: createShares(MAXIMUM_CONNECTIONS, CONNECTIONS_PER_CLIENT),
         onLimited: drop,
         at: descriptors,
       });

@@ -1,5 +1,6 @@
 /** Reads how the host looks up names, as the C library does: see resolv.conf(5) and hosts(5). */
 import { isIP, isIPv4 } from "node:net";
+import { hostname } from "node:os";
 import { join } from "node:path";
 import { readOrEmptySync } from "#process/read-file.ts";
 
@@ -16,15 +17,17 @@ const MAXIMUM_SEARCH_BYTES = 170;
 const DOMAIN = /^[\w-]{1,63}(?:\.[\w-]{1,63})*$/;
 
 export function readHostResolver(etcDir = "/etc"): HostResolver {
-  return parseResolvConf(readOrEmptySync(join(etcDir, "resolv.conf")));
+  return parseResolvConf(readOrEmptySync(join(etcDir, "resolv.conf")), hostname());
 }
 
-export function parseResolvConf(text: string): HostResolver {
+/** @param hostName its domain is the search domain, unless the text names others */
+export function parseResolvConf(text: string, hostName: string): HostResolver {
   const lines = wordsOfLines(text);
   const servers = lines.flatMap(([key, address = ""]) =>
     key === "nameserver" && isIP(address) !== 0 ? [address] : [],
   );
-  const domains = lines.findLast(([key]) => key === "search" || key === "domain")?.slice(1) ?? [];
+  const ownDomain = hostName.split(".").slice(1).join(".");
+  const domains = lines.findLast(([key]) => key === "search" || key === "domain")?.slice(1) ?? [ownDomain];
   return {
     nameServers: servers.length === 0 ? ["127.0.0.1"] : servers.slice(0, MAXIMUM_NAME_SERVERS),
     searchDomains: [...new Set(domains.map(plainName))]

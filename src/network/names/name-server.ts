@@ -5,6 +5,7 @@
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import type { Clock } from "#base/clock.ts";
+import { createShares } from "#base/shares.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
 import { gatewayOf } from "#model/address-range.ts";
@@ -18,7 +19,7 @@ import {
   writeDnsAnswer,
   writeDnsQuery,
 } from "./dns-message.ts";
-import { askWithinTime, createShares, type Exchange, exchangeOverUdp, send, serveDns } from "./dns-transport.ts";
+import { askWithinTime, type Exchange, exchangeOverUdp, send, serveDns } from "./dns-transport.ts";
 import type { Zone } from "./zone.ts";
 
 export const dnsResults = ["answered", "unknown", "forwarded", "failed", "limited", "malformed"] as const;
@@ -41,10 +42,13 @@ export interface NameServer {
 const ports = { dhcpServer: 67, dhcpClient: 68 };
 const FORWARDS_PER_GUEST = 128;
 const CONNECTIONS_PER_GUEST = 16;
+/** The node's forwarder takes no more from one network, and could not tell its guests apart. */
+const MAXIMUM_FORWARDS = 512;
+const MAXIMUM_CONNECTIONS = 1_024;
 
 /** @throws errors of the sockets */
 export async function startNameServer({ zone, clock, tasks, onDns, onDhcp }: NameServerOptions): Promise<NameServer> {
-  const takeForward = createShares(FORWARDS_PER_GUEST);
+  const forwards = createShares(MAXIMUM_FORWARDS, FORWARDS_PER_GUEST);
   /** The last question that a name server of the host has answered. Some refuse all names but those of their site. */
   let answered = ROOT_QUESTION;
   let test: Promise<boolean> | undefined;
@@ -65,7 +69,7 @@ export async function startNameServer({ zone, clock, tasks, onDns, onDhcp }: Nam
       onDns("unknown");
       return writeDnsAnswer(query, responseCodes.noSuchName);
     }
-    using share = takeForward(guest);
+    using share = forwards.take(guest);
     if (share === undefined) {
       onDns("limited");
       return undefined;
@@ -91,7 +95,7 @@ export async function startNameServer({ zone, clock, tasks, onDns, onDhcp }: Nam
 
   const closeDns = await serveDns({
     at: gatewayOf(zone.settings.range),
-    connectionsPerClient: CONNECTIONS_PER_GUEST,
+    connections: createShares(MAXIMUM_CONNECTIONS, CONNECTIONS_PER_GUEST),
     tasks,
     answer: answerDns,
     onLimited: () => onDns("limited"),
