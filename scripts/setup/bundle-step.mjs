@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { hasEmptyFile } from "./built-files.mjs";
 import { runCommand } from "./run-command.mjs";
 
 /**
@@ -21,12 +22,12 @@ export function createBundleStep({ repositoryDir, pinnedNode }) {
 }
 
 /**
- * `bin/blixard` has the same rule.
+ * `bin/blixard` has the same rule, but looks only at `main.js`.
  * @param {string} repositoryDir
  */
 export function isBundleCurrent(repositoryDir) {
   const entry = join(repositoryDir, "dist", "main.js");
-  if (!existsSync(entry)) return false;
+  if (!existsSync(entry) || hasEmptyFile(join(repositoryDir, "dist"))) return false;
   const builtMs = statSync(entry).mtimeMs;
   const sourceDir = join(repositoryDir, "src");
   const sources = readdirSync(sourceDir, { recursive: true, encoding: "utf8" }).map((name) => join(sourceDir, name));

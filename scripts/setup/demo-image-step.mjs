@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { hasEmptyFile } from "./built-files.mjs";
 import { runCommand } from "./run-command.mjs";
 
 /**
@@ -37,7 +38,7 @@ export function createDemoImageStep({ repositoryDir, cacheDir, pinnedNode }) {
  */
 function isPresent(builtDir, sources) {
   const commandLine = join(builtDir, "cmdline");
-  if (!existsSync(commandLine)) return false;
+  if (!existsSync(commandLine) || hasEmptyFile(builtDir)) return false;
   const builtMs = statSync(commandLine).mtimeMs;
   const files = sources
     .filter(existsSync)

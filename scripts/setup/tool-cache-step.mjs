@@ -163,6 +163,8 @@ async function buildGeneration({ cacheDir, distribution, pinnedNode }, say) {
   });
   say(`guest kernel ${version}`);
 
+  // Otherwise, a power failure could leave empty tools, which would count as installed.
+  await runCommand(["sync", "--file-system", buildDir]);
   rmSync(finalDir, { recursive: true, force: true });
   renameSync(buildDir, finalDir);
   for (const name of ["root", "kernel", "guest"]) pointTo(join(cacheDir, name), join(finalDir, name));

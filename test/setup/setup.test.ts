@@ -164,9 +164,9 @@ function createBareMachine(): { home: string; env: Record<string, string> } {
   writeFileSync(join(home, "package-lock.json"), '{ "packages": {} }');
   const demoImageDir = join(home, "images", "demo", "built");
   mkdirSync(demoImageDir, { recursive: true });
-  writeFileSync(join(demoImageDir, "cmdline"), "");
+  writeFileSync(join(demoImageDir, "cmdline"), "quiet");
   for (const folder of ["src", "dist"]) mkdirSync(join(home, folder));
-  writeFileSync(join(home, "dist", "main.js"), "");
+  writeFileSync(join(home, "dist", "main.js"), "export {};");
   const path = join(home, "path");
   mkdirSync(path);
   for (const command of ["flock", "env"]) {
