@@ -4,7 +4,7 @@
 import { hash } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
-import { unlessMissing } from "#base/system-error.ts";
+import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import { createSharedFile } from "#process/durable-file.ts";
 import { throwStorageError } from "#process/storage-error.ts";
 import { type ImageFolder, pathIn } from "./image-folder.ts";
@@ -45,7 +45,7 @@ export async function hasChunk(folder: ImageFolder, sha256: string, sizeBytes: n
  */
 export async function readChunk(folder: ImageFolder, sha256: string, expectedBytes?: number, space?: Buffer) {
   const data = isSha256(sha256) ? await readIfPresent(pathIn(folder, "chunks", sha256), space) : undefined;
-  if (data === undefined) throw corrupt(`chunk ${sha256} is missing`);
+  if (data === undefined) throw corrupt(`chunk ${sha256} is missing or unreadable`);
   if (hash("sha256", data) !== sha256) throw corrupt(`the bytes of chunk ${sha256} are not those of its name`);
   if (expectedBytes === undefined || data.length === expectedBytes) return data;
   throw corrupt(`chunk ${sha256} has ${data.length} bytes where the manifest says ${expectedBytes}`);
@@ -53,7 +53,10 @@ export async function readChunk(folder: ImageFolder, sha256: string, expectedByt
 
 function readIfPresent(path: string, space?: Buffer): Promise<Buffer | undefined> {
   const buffer = (size: number): Buffer => (space !== undefined && size <= space.length ? space : Buffer.alloc(size));
-  return unlessMissing(readFile(path, { buffer })).catch(throwStorageError);
+  // Bad sectors give EIO, and so do wrong checksums in Btrfs and ZFS. Such a chunk is replaced like a missing one.
+  return unlessMissing(readFile(path, { buffer })).catch((error: unknown) =>
+    systemCodeOf(error) === "EIO" ? undefined : throwStorageError(error),
+  );
 }
 
 function corrupt(message: string): BlixardError {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { chmod, open, readdir, readFile, rm, stat, truncate, utimes, writeFile } from "node:fs/promises";
+import { chmod, open, readdir, readFile, rm, stat, symlink, truncate, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { imageImportDuration, imageMaterializationDuration, imageStorageUsage } from "#gen/telemetry/metrics.ts";
@@ -136,6 +136,18 @@ test("a damaged chunk is replaced by that of another node, so that VMs start", a
   const { kernelPath } = await fixture.images.materialize(manifest, never);
   assert.deepEqual(await readFile(kernelPath ?? ""), kernel);
   assert.deepEqual(fetched, [damaged]);
+});
+
+test("a chunk that the disk cannot read is replaced by that of another node", async (context) => {
+  const kernel = aKernel(2 * CHUNK_SIZE_BYTES);
+  const fixture = await startImageStore(context, { fetchChunk: async () => kernel.subarray(CHUNK_SIZE_BYTES) });
+  const manifest = await importImage(fixture, { kernel });
+  const path = join(fixture.directory, "chunks", manifest.files[0]?.chunkSha256[1] ?? "");
+  await rm(path);
+  // Reading its beginning fails with EIO.
+  await symlink("/proc/self/mem", path);
+  const { kernelPath = "" } = await fixture.images.materialize(manifest, never);
+  assert.deepEqual(await readFile(kernelPath), kernel);
 });
 
 test("an incomplete file is created again", async (context) => {
