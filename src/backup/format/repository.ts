@@ -4,7 +4,7 @@
  *   blixard-backup.json      format, encryption and project
  *   backups/<id>             manifests; written last, so each stands for a complete backup
  *   chunks/<ab>/<id>         content, by its hash
- *   damaged/<id>             a reader found this chunk damaged, so the next backup that has it writes it again
+ *   damaged/<id>             a reader could not use this chunk, so the next backup that has it writes it again
  *   locks/, temporary/
  */
 import { posix } from "node:path";
@@ -56,11 +56,6 @@ export function manifestKey(id: string): string {
   if (!BACKUP_ID.test(id))
     throw new BlixardError("INVALID_ARGUMENT", `${JSON.stringify(id)} is not the ID of a backup`);
   return `${BACKUPS}/${id}`;
-}
-
-/** Returns whether the error is about one backup, so that the others in the target may still be read. */
-export function isUnreadableBackup(error: unknown): boolean {
-  return ["BACKUP_DAMAGED", "BACKUP_ARCHIVED", "BACKUP_TOO_NEW"].includes(toBlixardError(error).code);
 }
 
 export class Repository {
@@ -189,6 +184,13 @@ export class Repository {
     for (const { name } of await this.objects.list(DAMAGED)) this.#damaged.add(name);
   }
 
+  /** Every restore needs this file. If it was restored from an archive for a while, it would return there. */
+  async keepTargetFileReadable(): Promise<void> {
+    if ((await this.objects.stat(TARGET_FILE))?.isReadable !== false) return;
+    const content = await this.objects.get(TARGET_FILE);
+    if (content !== undefined) await this.objects.put(TARGET_FILE, content);
+  }
+
   /** Returns whether a restore could read the chunk, as far as that shows without its content. */
   async hasUsableChunk(id: string): Promise<boolean> {
     if (id === ZEROS) return true;
@@ -227,9 +229,15 @@ export class Repository {
   async readChunk(id: string, length: number): Promise<Buffer> {
     if (id === ZEROS) return EMPTY_CHUNK.subarray(0, length);
     const key = chunkKey(id);
-    const object = await this.objects.get(key);
+    // A chunk can look fine although its content is lost, as with a bad sector. A needless mark costs one upload.
+    const mark = `${DAMAGED}/${id}`;
+    const object = await this.objects.get(key).catch(async (error: unknown) => {
+      await this.objects.tryMark(mark);
+      throw error;
+    });
     if (object === undefined) {
       await this.check();
+      if (await this.hasUsableChunk(id).catch(() => false)) await this.objects.tryMark(mark);
       throw damagedChunk(`${key} is missing`);
     }
     this.receivedBytes += object.length;
@@ -237,7 +245,7 @@ export class Repository {
     if (content?.length === length && this.#codec.idOf(content) === id) return content;
     this.#damaged.add(id);
     // The target may be read-only.
-    await succeeds(this.objects.put(`${DAMAGED}/${id}`, Buffer.alloc(0)));
+    await succeeds(this.objects.put(mark, Buffer.alloc(0)));
     throw damagedChunk(`${key} has the wrong checksum`);
   }
 

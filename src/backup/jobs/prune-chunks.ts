@@ -6,9 +6,10 @@
  */
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { isUnreadableBackup } from "#model/backup/archive.ts";
 import type { PruneResult } from "../archive.ts";
 import { CHUNK_ID, type Manifest } from "../format/manifest.ts";
-import { chunkKey, CHUNKS, isUnreadableBackup, manifestKey } from "../format/repository.ts";
+import { chunkKey, CHUNKS, manifestKey } from "../format/repository.ts";
 import { TEMPORARY_FOLDER } from "../stores/object-store.ts";
 import { CONCURRENT_CHUNKS, CONCURRENT_REQUESTS, type Job } from "./job.ts";
 import { takeLock } from "./target-lock.ts";
@@ -75,9 +76,9 @@ async function keepNeeded(job: Job, round: Round): Promise<void> {
     try {
       const manifest = await repository.readManifest(id);
       if (manifest !== undefined) await keepChunksOf(job, manifest, round);
-    } catch (cause) {
-      const { code, message, hint } = toBlixardError(cause);
-      if (!isUnreadableBackup(cause)) throw cause;
+    } catch (error) {
+      if (!isUnreadableBackup(error)) throw error;
+      const { code, message, cause, hint } = toBlixardError(error);
       // Another prune may have removed its pages.
       if ((await repository.objects.stat(manifestKey(id))) === undefined) return;
       throw new BlixardError(code, `cannot prune, because the chunks of backup ${id} are unknown: ${message}`, {

@@ -3,7 +3,7 @@ import { ftruncate, write as writeBytes } from "node:fs";
 import { promisify } from "node:util";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import type { BackupSummary, PartDestination } from "#model/backup/archive.ts";
+import { type BackupSummary, isUnreadableBackup, type PartDestination } from "#model/backup/archive.ts";
 import { ALLOCATION } from "#nbd/nbd-client.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import type { BackupList, RestoreRequest } from "../archive.ts";
@@ -16,7 +16,6 @@ import {
   summaryOf,
   ZEROS,
 } from "../format/manifest.ts";
-import { isUnreadableBackup } from "../format/repository.ts";
 import { CONCURRENT_CHUNKS, type Job } from "./job.ts";
 import { openDisk } from "./open-disk.ts";
 

@@ -8,7 +8,7 @@ import { fstat, read } from "node:fs";
 import { promisify } from "node:util";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import type { BackupSummary, ChangeHint, PartSource } from "#model/backup/archive.ts";
+import { type BackupSummary, type ChangeHint, isUnreadableBackup, type PartSource } from "#model/backup/archive.ts";
 import { ALLOCATION, bitmapContext } from "#nbd/nbd-client.ts";
 import type { WriteRequest } from "../archive.ts";
 import {
@@ -22,7 +22,7 @@ import {
   summaryOf,
   ZEROS,
 } from "../format/manifest.ts";
-import { isUnreadableBackup, manifestKey } from "../format/repository.ts";
+import { manifestKey } from "../format/repository.ts";
 import { CONCURRENT_CHUNKS, CONCURRENT_REQUESTS, type Job } from "./job.ts";
 import { openDisk } from "./open-disk.ts";
 import { ABANDONED_MS, takeLock, type TargetLock } from "./target-lock.ts";
@@ -47,6 +47,7 @@ export async function writeBackup(job: Job, request: WriteRequest): Promise<Back
   await using lock = await takeLock(repository.objects, "backup", job);
   await awaitPrunes(job, lock);
   await repository.loadDamage();
+  await repository.keepTargetFileReadable();
   const earlier = await findEarlier(job, hint);
   const totals: Totals = { dataBytes: 0, readBytes: 0 };
   const parts: ManifestPart[] = [];
@@ -126,7 +127,8 @@ async function writePart(
   const pages: string[] = [];
   for (let page = 0; page * CHUNKS_IN_PAGE < chunkCountOf(sizeBytes); page++) {
     const places = placesIn(sizeBytes, page);
-    const known = before && (await repository.readPage(before, page).catch(ignoreUnreadable));
+    const hasPage = before !== undefined && (await repository.hasUsableChunk(before.pages[page] ?? ""));
+    const known = hasPage ? await repository.readPage(before, page).catch(ignoreUnreadable) : undefined;
     const ids = places.map(() => ZEROS);
     const toRead: ChunkPlace[] = [];
     const settle = ({ index, length }: ChunkPlace, id: string): void => {

@@ -8,10 +8,11 @@ const REPLACE_CREDENTIALS =
 
 /** The first pattern that matches the error's code or message applies. */
 const HINTS: readonly (readonly [RegExp, string])[] = [
-  [/^NoSuchBucket/, "Create the bucket, or correct its name."],
+  [/^NoSuchBucket/, "Create the bucket, or correct its name. If it exists, try the other `--s3-addressing`."],
   [/^InvalidToken/, `The session token has expired, or belongs to other credentials. ${REPLACE_CREDENTIALS}`],
   [/^InvalidAccessKeyId/, "Check the access key. A temporary one needs its session token, and may have expired."],
   [/^RequestTimeTooSkewed/, "Correct the clock of the node, or that of the server."],
+  [/^NotImplemented/, "If the server has no server-side encryption, use the target without `--sse`."],
   [
     /\bkms[.: ]/i,
     "Check that the KMS key exists and is enabled. The credentials need kms:GenerateDataKey and kms:Decrypt for it.",
@@ -22,7 +23,7 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 const CHECK_ACCESS =
-  "Check the endpoint, the region and the access key. The key must be allowed to list, get, put and delete objects. " +
+  "Check the region, the access key, and the endpoint, which must not name the bucket. The key must be allowed to list, get, put and delete objects. " +
   "Some buckets also need `--sse` or `--s3-addressing virtual`.";
 
 /** The status is 0 if the server has not answered. */
@@ -51,7 +52,7 @@ export function toTargetError(cause: unknown, name: string, key = "an object"): 
   }
   const isPassing =
     [408, 409, 429].includes(status) || /^(?:RequestTimeout|BadDigest|IncompleteBody)$|Throttling/.test(code);
-  if (status >= 300 && status < 500 && !isPassing) {
+  if ((status >= 300 && status < 500 && !isPassing) || status === 501) {
     const hint = HINTS.find(([pattern]) => pattern.test(String(cause)))?.[1] ?? CHECK_ACCESS;
     return new BlixardError("BACKUP_TARGET_REFUSED", `${name} refused a request (${status} ${code})`, { cause, hint });
   }

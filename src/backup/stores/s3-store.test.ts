@@ -86,6 +86,37 @@ for (const prefix of ["chunks/", "backups/"]) {
   });
 }
 
+for (const answer of [refusal, [404, "NoSuchKey"], [403, "AccessDenied"]] as const) {
+  test(`chunks that look fine are written again after a reader got ${answer[1]}`, async (context) => {
+    const { change, writeUnchanged, assertContent } = await aScene(context);
+    // First the data is lost, and then only the list of chunks.
+    for (const minimumBytes of [4096, 0]) {
+      change("chunks/", { refusal: answer }, minimumBytes);
+      if (minimumBytes === 0) change("chunks/", {}, 4096);
+      await assert.rejects(assertContent("one", "a b"));
+      await writeUnchanged(`next-${minimumBytes}`);
+      await assertContent("one", "a b");
+    }
+  });
+}
+
+test("a backup stays readable when the target's own file was only restored for a while", async (context) => {
+  const { bucket, change, write, assertContent } = await aScene(context);
+  change("", { headers: { [CLASS]: "GLACIER", "x-amz-restore": 'ongoing-request="false"' } });
+  await write("two", "a");
+  for (const [key, { headers }] of bucket.objects) if (headers?.[CLASS] === "GLACIER") change(key, DEEP_ARCHIVE);
+  await assertContent("two", "a");
+});
+
+test("a server that has no server-side encryption is not taken for one that is down", async (context) => {
+  const bucket = await startS3Double(context);
+  bucket.refuse = ({ method }) => (method === "PUT" ? [501, "NotImplemented"] : undefined);
+  await assert.rejects(archive.prepare(targetIn(bucket, { sse: "AES256" }), call), {
+    code: "BACKUP_TARGET_REFUSED",
+    hint: /without `--sse`/,
+  });
+});
+
 test("a backup fails if the bucket archives new chunks at once", async (context) => {
   const { bucket, write, listed } = await aScene(context);
   bucket.fateOfNewChunks = DEEP_ARCHIVE;

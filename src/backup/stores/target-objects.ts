@@ -1,7 +1,7 @@
 /** The objects of a target as one job uses them: each request has a deadline, and those that may be lost are repeated. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import { backoffMs, unlessAborted, withDeadline } from "#base/waiting.ts";
+import { backoffMs, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
 import type { ObjectState, ObjectStore, StoredObject } from "./object-store.ts";
 
 /** The methods work like those of `ObjectStore`. Methods also throw the reason of the job's signal. */
@@ -17,6 +17,8 @@ export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote"> {
   flush(): Promise<void>;
   /** Returns whether a change of such a key got no answer, so that it may still take effect. */
   isUnsettled(isRelevant: (method: "put" | "delete", key: string) => boolean): boolean;
+  /** Writes an empty object. It tries once, and briefly, because the target may be down. */
+  tryMark(key: string): Promise<void>;
   /** Tries once, and briefly, even if the job was cancelled. */
   discard(key: string): Promise<void>;
 }
@@ -103,6 +105,10 @@ export function useObjects(store: ObjectStore, clock: Clock, signal: AbortSignal
     flush: () => request((limited) => store.flush(limited)),
     isUnsettled: (isRelevant) =>
       unsettled.length === MAXIMUM_UNSETTLED || unsettled.some(([method, key]) => isRelevant(method, key)),
+    async tryMark(key) {
+      signal.throwIfAborted();
+      await succeeds(attempt((limited) => store.put(key, Buffer.alloc(0), limited), FIRST_CONTACT.timeoutMs));
+    },
     discard: (key) =>
       withDeadline(clock, DISCARD_TIMEOUT_MS, undefined, (limited) =>
         unlessAborted(store.delete(key, limited), limited),

@@ -1,4 +1,5 @@
 /** Declares the parts of a backup and where it is kept. `docs/reference/backup-format.md` describes its stored form. */
+import { toBlixardError } from "#base/errors.ts";
 import type { Secret } from "#base/secret.ts";
 import type { EndpointBounds } from "./endpoint-reach.ts";
 
@@ -127,4 +128,9 @@ export interface PartDestination {
     | { readonly kind: "file"; readonly path: string }
     /** Only verifies the chunks. */
     | { readonly kind: "nowhere" };
+}
+
+/** Returns whether the error is about one backup, so that the others in the target may still be read. */
+export function isUnreadableBackup(error: unknown): boolean {
+  return ["BACKUP_DAMAGED", "BACKUP_ARCHIVED", "BACKUP_TOO_NEW"].includes(toBlixardError(error).code);
 }
