@@ -37,7 +37,7 @@ function clockText(time: Timestamp | undefined, nowMs: number): string {
 
 /** Returns the most significant result of the backup's checks, for a table. */
 export function checksText({ dataCheck, bootCheck }: Backup): string {
-  if (dataCheck?.failure) return "damaged";
+  if (dataCheck?.failure) return dataCheck.advisory ? "archived" : "damaged";
   if (bootCheck?.failure) return "does not boot";
   if (bootCheck !== undefined) return bootCheck.onlyStarted ? "starts" : "boots";
   return dataCheck === undefined ? "" : "data";

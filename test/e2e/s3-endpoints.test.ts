@@ -6,6 +6,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { temporaryFolder } from "#test/support/archive-scene.ts";
+import { aKernel } from "#test/support/image-files.ts";
 import { loopbackCertificate } from "#test/support/loopback-certificate.ts";
 import { startS3Double } from "#test/support/s3-double.ts";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
@@ -77,4 +78,27 @@ test("a node backs up over HTTPS with a KMS key and a session token, which a use
   await run("backup create db --wait");
   await run("backup verify db --wait");
   await run("export");
+});
+
+test("a backup whose chunks were archived no longer counts as verified, and can be deleted", async (context) => {
+  const bucket = await startS3Double(context);
+  await using node = await TestNode.start({ toml: SIMULATED_NODE });
+  const environment = { AWS_ENDPOINT_URL: bucket.endpoint, AWS_ACCESS_KEY_ID: "a", AWS_SECRET_ACCESS_KEY: "b" };
+  async function run(line: string): Promise<string> {
+    const { exitCode, stdout, stderr } = await node.cli(line.split(" "), { environment });
+    if (exitCode !== 0) throw new Error(stderr);
+    return stdout;
+  }
+  await writeFile(`${node.directory}/kernel`, aKernel(2 ** 20));
+  await run(`image import linux --kernel ${node.directory}/kernel`);
+  await run("vm create db --image linux --wait");
+  await run("backup target create s3 s3://bucket --no-encryption --reach nodes");
+  const [, first] = /backup (\S+) of db/.exec(await run("backup create db --wait")) ?? [];
+  await run("backup create db --wait");
+  await run("backup verify db --wait");
+  for (const [key, { body }] of bucket.objects)
+    if (key.startsWith("chunks/")) bucket.objects.set(key, { body, refusal: [403, "InvalidObjectState"] });
+  await assert.rejects(run("backup verify db --wait"), /BACKUP_ARCHIVED/);
+  assert.match(await run("backup list"), / archived$/m);
+  assert.match(await run(`backup delete ${first} --yes --wait`), /is deleted; cannot prune.*archive storage/);
 });

@@ -22,6 +22,7 @@ import { approximateSize } from "#base/quantity.ts";
 import { succeeds } from "#base/waiting.ts";
 import { backupPolicyKind } from "#kinds/backup-policy.ts";
 import { type BackupJobKind, hasEnded, listedDisks, msOf, nextSequence, timeOf } from "#kinds/backup-view.ts";
+import { isUnreadableBackup } from "#model/backup/archive.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
 import { traceContextFromMessage } from "#wire/common-codec.ts";
 import { jobIdOf, newJob } from "./backup-environment.ts";
@@ -57,7 +58,12 @@ const steps: Readonly<Record<BackupJobKind, (run: JobRun) => Promise<void>>> = {
       run.archive.delete(access, [run.job.backupId], call),
     );
     await changeJob(run, { job: (job) => ({ ...job }), backup: () => undefined });
-    await succeed(run, `backup ${run.job.backupId} is deleted; ${await freeSpace(run)}`);
+    // Another backup may stop the prune, but this one is gone.
+    const freed = await freeSpace(run).catch((error: unknown) => {
+      if (!isUnreadableBackup(error)) throw error;
+      return failureOf(error).message;
+    });
+    await succeed(run, `backup ${run.job.backupId} is deleted; ${freed}`);
   },
   prune,
 };
@@ -111,11 +117,14 @@ async function recordFailure(run: JobRun, error: unknown): Promise<void> {
   });
   const judge = (listed: Backup): Backup => {
     if (code === "BACKUP_DAMAGED") return { ...listed, dataCheck: check };
+    // Its data can come back, so it does not expire earlier. Known damage stays known.
+    if (code === "BACKUP_ARCHIVED")
+      return listed.dataCheck?.failure ? listed : { ...listed, dataCheck: { ...check, advisory: true } };
     // An operator can end the guest of a test, and could so make any backup expire.
     const hasFailed = listed.bootCheck !== undefined && listed.bootCheck.failure !== "" && !listed.bootCheck.advisory;
     return { ...listed, bootCheck: { ...check, advisory: run.job.policy === "" && !hasFailed } };
   };
-  const isVerdict = code === "BACKUP_DAMAGED" || code === "VM_FAILED";
+  const isVerdict = code === "BACKUP_DAMAGED" || code === "BACKUP_ARCHIVED" || code === "VM_FAILED";
   const backup: JobChange["backup"] = isVerdict ? (listed) => listed && judge(listed) : undefined;
   await changeJob(run, { job: (job) => ({ ...job, failure: job.failure ?? failureOf(error) }), backup });
 }

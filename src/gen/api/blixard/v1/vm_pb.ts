@@ -817,7 +817,7 @@ export type BackupCheck = Message<"blixard.v1.BackupCheck"> & {
   onlyStarted: boolean;
 
   /**
-   * The failure does not make the backup expire earlier, because only a test that a user has started has failed.
+   * The failure does not make the backup expire earlier: its data is only archived, or a user has started the test.
    *
    * @generated from field: bool advisory = 5;
    */
