@@ -125,7 +125,7 @@ describe("a suspended guest", () => {
     assert.match(await runInGuest(runtime, await start(), "echo; echo $kept"), /^in-memory/m);
   });
 
-  it("is refused by another version of QEMU, and its memory is kept", async () => {
+  it("is refused by another version of QEMU, which keeps its memory, and if that is truncated", async () => {
     const first = running ?? (await start());
     await runtime.suspend(first.vmId);
     await end(first);
@@ -137,6 +137,10 @@ describe("a suspended guest", () => {
       message: /VM web-1 was suspended on another machine: QEMU 1\.0, this node has/,
       hint: "`blixard vm restart web-1` boots it without the saved memory.",
     });
-    assert.ok((await stat(join(scene.vmsDir, request.vmId, "memory"))).size > MEBIBYTE);
+    const memory = join(scene.vmsDir, request.vmId, "memory");
+    assert.ok((await stat(memory)).size > MEBIBYTE);
+    await writeFile(path, text);
+    await truncate(memory, MEBIBYTE);
+    await assert.rejects(start(), { code: "SAVED_STATE_UNUSABLE", message: /incomplete/, hint: /vm restart web-1/ });
   });
 });

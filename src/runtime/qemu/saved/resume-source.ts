@@ -2,6 +2,7 @@
 import { stat } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
 import { findOtherSetting } from "#model/image/template.ts";
+import { unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import type { GuestState, LaunchRequest } from "../../runtime.ts";
@@ -28,9 +29,14 @@ export async function findResumeSource(
   if (request.arriving !== undefined) return acceptGuest(request.vmName, request.arriving, host);
   const suspension = await readSuspension(directory);
   if (suspension === undefined) return findTemplate(request, directory, host);
+  const { vmName } = request;
+  if ((await unlessMissing(stat(directory.memory)))?.size !== suspension.sizeBytes) {
+    throw new BlixardError("SAVED_STATE_UNUSABLE", `the saved memory is missing or incomplete: ${directory.memory}`, {
+      hint: `Restore the file. Or \`blixard vm restart ${vmName}\` boots the VM without it.`,
+    });
+  }
   const differences = findDifferences(suspension.machine, host);
   if (differences.length === 0) return { ...suspension, memory: "state", devicesPath: directory.memory };
-  const { vmName } = request;
   const waitsForKvm = suspension.machine.accelerator === "kvm" && host.capabilities.lacksKvm === true;
   throw new BlixardError(
     "SAVED_STATE_UNUSABLE",

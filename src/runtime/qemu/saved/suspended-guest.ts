@@ -17,6 +17,8 @@ import type { VmDirectory } from "../host/vm-directory.ts";
 import { hasRoom, withStorageErrors } from "../disks/vm-disks.ts";
 
 export type Suspension = Pick<SavedGuest, "machine" | "bootMs">;
+/** `sizeBytes` is that of the file with the state. */
+type SuspensionRecord = Suspension & { readonly sizeBytes: number };
 
 /** The guest is halted after that. Repeating it has no further effect. @throws BlixardError as `Runtime.suspend` */
 export async function suspendGuest(machine: QemuMachine, directory: VmDirectory, host: LaunchHost): Promise<void> {
@@ -33,11 +35,12 @@ export async function suspendGuest(machine: QemuMachine, directory: VmDirectory,
       hint: "Delete images or VMs that you no longer need, or enlarge the disk.",
     });
   }
-  const suspension: Suspension = { machine: instance.saved, bootMs };
   await machine.halt(() =>
     withStorageErrors(async () => {
       await saveWholeGuest({ machine, directory, host }, directory.memory, machine.lifetime);
       await syncFile(directory.memory);
+      const { size: sizeBytes } = await stat(directory.memory);
+      const suspension: SuspensionRecord = { machine: instance.saved, bootMs, sizeBytes };
       await replaceDurableFile(directory.suspension, JSON.stringify(suspension));
     }),
   );
@@ -70,9 +73,11 @@ export async function isSuspended({ suspension }: Pick<VmDirectory, "suspension"
  * Undefined: the guest boots when it starts. A file that cannot be read is an error, because a boot would lose the saved
  * memory. @throws BlixardError SAVED_STATE_UNUSABLE
  */
-export async function readSuspension({ suspension }: Pick<VmDirectory, "suspension">): Promise<Suspension | undefined> {
+export async function readSuspension({
+  suspension,
+}: Pick<VmDirectory, "suspension">): Promise<SuspensionRecord | undefined> {
   try {
-    return JSON.parse(await readFile(suspension, "utf8")) as Suspension;
+    return JSON.parse(await readFile(suspension, "utf8")) as SuspensionRecord;
   } catch (cause) {
     if (systemCodeOf(cause) === "ENOENT") return undefined;
     const message = `the record of the VM's saved memory cannot be read: ${suspension}`;
