@@ -98,14 +98,16 @@ test("a count keeps the VM that had none, names those that stay without --prune,
 test("diff shows plain values of variables, but nothing that may be a secret", async (t) => {
   const scene = await createApplyScene(t);
   const file = (...variables: string[]) => vmTable("web", `environment = ${JSON.stringify(variables)}`);
-  Object.assign(scene.environment, { X: "hidden" });
+  Object.assign(scene.environment, { X: "42" });
   await prune(scene, file("VERSION=1.2", "DB_PASSWORD=hidden", "WAS=${env:X}"));
   const text = file(
     "VERSION=1.3.0-rc1",
     "DB_PASSWORD=hiddentoo",
-    "WAS=plain",
+    "WAS=30s",
     "LOG=debug",
-    "REF=a${env:X}",
+    "REF=1${env:X}",
+    "ADMIN=hidden",
+    "LOGIN=12hidden34",
     "URL=pg://a:hidden@db",
   );
   const lines = (await scene.diff(text)).output.matchAll(/environment: (.*) \(/g).map(([, line]) => line);
@@ -113,12 +115,22 @@ test("diff shows plain values of variables, but nothing that may be a secret", a
     [...lines],
     [
       'VERSION: "1.2" → "1.3.0-rc1"',
-      'WAS: not shown → "plain"',
+      'WAS: not shown → "30s"',
       'LOG: not set → "debug"',
-      "DB_PASSWORD REF URL changed, not shown",
+      "DB_PASSWORD REF ADMIN LOGIN URL changed, not shown",
     ],
   );
   assert.doesNotMatch((await scene.diff(text, "-o", "json")).output, /hidden/);
+});
+
+test("diff hides old words that came from a reference or from `vm update`", async (t) => {
+  const scene = await createApplyScene(t);
+  Object.assign(scene.environment, { X: "hidden", Y: "WHOLE=hidden" });
+  await prune(scene, vmTable("web", 'environment = ["PART=a${env:X}", "${env:Y}", "BY_HAND=1"]'));
+  await scene.succeed("vm", "update", "web", "--env", "BY_HAND=hidden");
+  const { output } = await scene.diff(vmTable("web", 'environment = ["PART=1", "WHOLE=1", "BY_HAND=1"]'), "-o", "json");
+  assert.match(output, /BY_HAND/);
+  assert.doesNotMatch(output, /hidden/);
 });
 
 test("--prune keeps what has moved to another file", async (t) => {

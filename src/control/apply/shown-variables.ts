@@ -5,8 +5,11 @@ import { wantedSettings } from "#model/vm/vm-intent.ts";
 
 const SECRET_NAME =
   /pass|pw|secret|token|key|cred|auth|salt|seed|pin|otp|code|priv|sign|hash|cookie|session|licen[sc]e/i;
-/** A version, a small number with an optional unit, or a short word. */
-const PLAIN_VALUE = /^(?:v?\d{1,5}(?:\.\d{1,5}){0,3}(?:-?[A-Za-z]{1,8}\.?\d{0,3})?|[A-Za-z][a-z]{0,11}|[A-Z]{1,8}|)$/;
+const VERSION_OR_NUMBER = /^v?\d{1,5}(?:\.\d{1,5}){0,2}(?:-?(?:alpha|beta|rc)\.?\d{0,3}|ms|[smhd]|[KMG]i?B?)?$/;
+/** Any other word could be a password. */
+const COMMON_WORD =
+  /^(?:true|false|yes|no|on|off|trace|debug|info|warn|warning|error|development|staging|production)$/i;
+const isPlain = (value: string): boolean => VERSION_OR_NUMBER.test(value) || COMMON_WORD.test(value);
 
 /** @param author the caller, as `SecretReferences` names it */
 export function describeVariables(intent: VmIntent, after: readonly string[], declared: VmDeclaration, author: string) {
@@ -17,10 +20,10 @@ export function describeVariables(intent: VmIntent, after: readonly string[], de
   const shownVariables = variables.flatMap((name) => {
     const [before, value] = [old.get(name), next.get(name)];
     const isLiteral = declared.literalVariables.includes(name);
-    if (value === undefined || !isLiteral || SECRET_NAME.test(name) || !PLAIN_VALUE.test(value)) return [];
-    // The caller learns only what an apply of their own has written.
+    if (value === undefined || !isLiteral || SECRET_NAME.test(name) || !isPlain(value)) return [];
+    // The old value may also come from `vm update`, or from a text with a reference in it.
     const isOwn = references?.author === author && !Object.hasOwn(references.byField, `environment.${name}`);
-    const isShown = before !== undefined && isOwn && PLAIN_VALUE.test(before);
+    const isShown = before !== undefined && isOwn && isPlain(before);
     return [{ name, after: value, isNew: before === undefined, ...(isShown && { before }) }];
   });
   return { variables, shownVariables };
