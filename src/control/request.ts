@@ -17,7 +17,7 @@ export interface Request {
   readonly project?: string | undefined;
   /** The request runs with the rights of this principal. Default: the owner of the node. */
   readonly principal?: Principal | undefined;
-  /** Other steps of the same apply need these addresses: see `withReservedAddresses`. */
+  /** Other steps of the same apply need these addresses: see `KindView.reservedAddresses`. */
   readonly reservedAddresses?: ReadonlySet<string> | undefined;
 }
 

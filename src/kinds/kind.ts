@@ -94,8 +94,8 @@ export interface KindView {
   usersOf(used: ObjectName): ReadonlyMap<string, ObjectReference>;
   /** Returns the holder of each value in the scope. */
   claims(scope: string): ReadonlyMap<string, ObjectReference>;
-  /** The cluster does not choose these addresses, because the same apply fixes them: see `withReservedAddresses`. */
-  readonly reservedAddresses?: ReadonlySet<string>;
+  /** The cluster does not choose these addresses, because the same apply fixes them: see `reservationOf`. */
+  readonly reservedAddresses?: ReadonlySet<string> | undefined;
   vm(vmId: string): Vm | undefined;
   /** Returns the usage that counts towards the quotas of the project. */
   usageOf(project: string): Usage;
@@ -107,6 +107,11 @@ export interface KindView {
   /** Returns the VMs in the order of their names, from the first name after `after`. */
   vmsByName(project: string, after?: string): IteratorObject<Vm>;
   readonly backups: BackupView;
+}
+
+/** A copy would not do, because the properties of a view may be getters. */
+export function overrideView<View extends KindView>(view: View, own: Partial<KindView>): View {
+  return Object.create(view, Object.getOwnPropertyDescriptors(own)) as View;
 }
 
 interface KindRules<T extends KindMessage> {

@@ -228,15 +228,6 @@ export function reservationOf(project: string, networkName: string, address: str
   return `${project}/${networkName}/${address}`;
 }
 
-/** @param reservedAddresses results of `reservationOf` */
-export function withReservedAddresses<View extends KindView>(
-  view: View,
-  reservedAddresses: ReadonlySet<string> | undefined,
-): View {
-  // The properties of a view may be getters, so it is not copied.
-  return reservedAddresses === undefined ? view : Object.assign(Object.create(view) as View, { reservedAddresses });
-}
-
 /** @param id of the VM or service @throws BlixardError NETWORK_FULL */
 export function planAddress(view: KindView, network: ObjectOf<Network>, id: string): string {
   const { id: networkId, project, name, range } = networkOf(network);

@@ -6,13 +6,13 @@ import { createApplyScene, vmTable } from "#test/support/apply-scene.ts";
 const NETWORK = '[[network]]\nname = "shop"\nrange = "10.9.0.0/28"\n';
 const fixed = (name: string, last: number, ...more: readonly string[]): string =>
   vmTable(name, 'network = "shop"', `address = "10.9.0.${last}"`, ...more);
+const service = (name: string, network = "shop"): string =>
+  `[[service]]\nname = "${name}"\nnetwork = "${network}"\nselect = "a=b"\nport = 80\n`;
 
 test("services and VMs that a file creates first leave its fixed addresses free, and an export has them", async (t) => {
   const scene = await createApplyScene(t);
   const lasts = [2, 3, 4, 5, 6, 7];
-  const services = ["a", "b", "c"].map(
-    (name) => `[[service]]\nname = "${name}"\nnetwork = "shop"\nselect = "a=b"\nport = 80\n`,
-  );
+  const services = ["a", "b", "c"].map((name) => service(name));
   const text = [
     NETWORK,
     ...services,
@@ -45,4 +45,21 @@ test("two stopped VMs swap their fixed addresses in one apply", async (t) => {
     await scene.succeed("apply", "-f", await scene.write("shop.toml", NETWORK + vms));
   }
   assert.match(await scene.succeed("vm", "get", "a"), /^Address +10.9.0.3$/m);
+});
+
+test("services that move to a network leave its fixed addresses free", async (t) => {
+  const scene = await createApplyScene(t);
+  const file = (network: string) =>
+    `${NETWORK}[[network]]\nname = "old"\n${["a", "b", "c"].map((name) => service(name, network)).join("")}`;
+  const vms = Array.from({ length: 10 }, (_, index) => fixed(`db${index}`, index + 2));
+  for (const text of [file("old"), file("shop") + vms.join("")])
+    await scene.succeed("apply", "-f", await scene.write("shop.toml", text));
+});
+
+test("a service gets the address that a VM gives up for the last free one", async (t) => {
+  const scene = await createApplyScene(t);
+  const others = Array.from({ length: 11 }, (_, index) => fixed(`db${index}`, index + 4));
+  for (const text of [fixed("a", 2), fixed("a", 3) + service("web")])
+    await scene.succeed("apply", "-f", await scene.write("shop.toml", NETWORK + others.join("") + text));
+  assert.match(await scene.succeed("service", "get", "web"), /10\.9\.0\.2:80/);
 });

@@ -7,7 +7,6 @@ import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createTurns } from "#base/turns.ts";
 import { pathOf } from "#kinds/kind.ts";
-import { withReservedAddresses } from "#kinds/network.ts";
 import { projectKind } from "#kinds/project.ts";
 import { describePrincipal, hasRole } from "#model/access/principal.ts";
 import { callerWithFile } from "#model/applied.ts";
@@ -39,12 +38,7 @@ const CONCURRENT_VMS = 16;
 export function createApplier({ writers, locks, cache, clock }: ApplierOptions): Applier {
   async function diff(input: ApplyInput, signal: AbortSignal): Promise<Plan> {
     checkHeader(input.header);
-    return planApply(
-      withReservedAddresses(cache.snapshot(), reserveAddresses(input)),
-      input,
-      clock.now(),
-      createTurns(clock, signal),
-    );
+    return planApply(cache.snapshot(), input, clock.now(), createTurns(clock, signal));
   }
 
   /** The cluster may have changed since the plan. The first refusal ends the apply. */

@@ -50,6 +50,7 @@ import {
 import { createVmPlanner } from "./plan-vms.ts";
 import { createPlannedView } from "./planned-view.ts";
 import { createPools } from "./pools.ts";
+import { reserveAddresses } from "./reserve-addresses.ts";
 import type { Attempt, Caller, Planning, Target, Transition } from "./steps.ts";
 
 export const MAXIMUM_OBJECTS = 10_000;
@@ -116,7 +117,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
   const leaving = new Map([...deleting, ...pruned].map((object) => [pathOf(object), object]));
   const isInApply = (object: ObjectName): boolean => targets.has(pathOf(object)) || leaving.has(pathOf(object));
   const uses = new Map<string, { readonly target: Target; readonly used: UsedObject }>();
-  const { view: planned, add } = createPlannedView(view, isInApply);
+  const { view: planned, add } = createPlannedView(view, isInApply, reserveAddresses(input));
   let restartReason = "";
   const planning: Planning = {
     ...input,
@@ -197,7 +198,7 @@ function refuseEmptyFile(): never {
   );
 }
 
-/** These VMs are about to free what they hold, whoever has deleted them. */
+/** These VMs are about to free what they hold, also if another request has deleted them. */
 function findDeleting(view: StoreView, projects: ReadonlySet<string>): readonly StoredObject[] {
   return [...projects].flatMap((project) =>
     view

@@ -3,16 +3,29 @@
  * apply declares or deletes holds nothing in it, because `plan-order.ts` decides who gets what, and when.
  */
 import type { ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
-import { type Kind, type KindMessage, nameOf, type ObjectName, type ObjectOf, pathOf } from "#kinds/kind.ts";
+import {
+  type Kind,
+  type KindMessage,
+  nameOf,
+  type ObjectName,
+  type ObjectOf,
+  overrideView,
+  pathOf,
+} from "#kinds/kind.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
-export function createPlannedView(stored: StoreView, isInApply: (object: ObjectName) => boolean) {
+export function createPlannedView(
+  stored: StoreView,
+  isInApply: (object: ObjectName) => boolean,
+  reservedAddresses: ReadonlySet<string>,
+) {
   const added = new Map<string, Map<string, ObjectOf>>();
   const addedOf = <T extends KindMessage>({ name }: Kind<T>) =>
     added.getOrInsertComputed(name, () => new Map()) as Map<string, ObjectOf<T>>;
   const claims = new Map<string, ReadonlyMap<string, ObjectReference>>();
   const publishers = [...stored.publishingVmIds].flatMap((id) => stored.vm(id)?.intent ?? []);
-  const view = overriding(stored, {
+  const view = overrideView(stored, {
+    reservedAddresses,
     object: (kind, project, name) =>
       addedOf(kind).get(pathOf({ kind: kind.name, project, name })) ?? stored.object(kind, project, name),
     objectById: (kind, id) =>
@@ -52,10 +65,5 @@ export function createPlannedView(stored: StoreView, isInApply: (object: ObjectN
 
 /** In this view, no volume is attached. */
 export function withoutVms(view: StoreView): StoreView {
-  return overriding(view, { vm: () => undefined });
-}
-
-/** A copy would not do, because the properties of a view may be getters. */
-function overriding(view: StoreView, own: Partial<StoreView>): StoreView {
-  return Object.create(view, Object.getOwnPropertyDescriptors(own)) as StoreView;
+  return overrideView(view, { vm: () => undefined });
 }

@@ -1,10 +1,19 @@
 /** Counts what is limited in amount: quotas, and the addresses, rules and services of a network. Changes nothing. */
+import { isMessage } from "@bufbuild/protobuf";
+import { ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
 import { type Kind, type KindView, type ObjectName, type ObjectOf } from "#kinds/kind.ts";
-import { addressScope, MAXIMUM_PER_NETWORK, networkKind, networkOf, noAddressLeft, noRoomFor } from "#kinds/network.ts";
+import {
+  addressScope,
+  MAXIMUM_PER_NETWORK,
+  networkKind,
+  networkOf,
+  noAddressLeft,
+  noRoomFor,
+  reservationOf,
+} from "#kinds/network.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
 import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/project.ts";
-import { serviceKind } from "#kinds/service.ts";
 import { linksOfVm } from "#kinds/vm-links.ts";
 import { addressCountOf } from "#model/network/plan-address.ts";
 import {
@@ -43,6 +52,7 @@ export function growthBetween(before: Amounts, after: Amounts): ReadonlyMap<Pool
 /** @param planned has the quotas and the networks of the apply, which are planned before all that they limit */
 export function createPools(view: StoreView, planned: KindView) {
   const pools = new Map<string, Pool | undefined>();
+  const reserved = planned.reservedAddresses ?? new Set<string>();
   const specOf = (project: string) => planned.object(projectKind, project, project)?.spec;
   const requestOf = (object: ObjectName) => ({
     project: object.project,
@@ -81,12 +91,16 @@ export function createPools(view: StoreView, planned: KindView) {
     return [...count, ...ofUsage(project, usage)];
   }
 
-  function ofAddress(project: string, name: string): Amounts {
+  /** The pool has only the addresses that the cluster may choose. Those that the apply fixes are claims. */
+  function ofAddress(project: string, name: string, address = ""): Amounts {
+    if (reserved.has(reservationOf(project, name, address))) return [];
     return take(`addresses ${project} ${name}`, 1, () => {
       const network = planned.object(networkKind, project, name);
       if (network === undefined) return undefined;
       const { id, range } = networkOf(network);
-      const free = addressCountOf(range) - view.claims(addressScope(id)).size;
+      const fixed = [...reserved].filter((each) => each.startsWith(reservationOf(project, name, "")));
+      const held = [...view.claims(addressScope(id)).keys()].map((each) => reservationOf(project, name, each));
+      const free = addressCountOf(range) - new Set([...fixed, ...held]).size;
       return {
         resource: "addresses",
         description: `an address in network ${name}`,
@@ -97,7 +111,7 @@ export function createPools(view: StoreView, planned: KindView) {
   }
 
   function ofMember({ name: kind, plural }: Kind, project: string, name: string): Amounts {
-    const place = take(`${plural} ${project} ${name}`, 1, () => {
+    return take(`${plural} ${project} ${name}`, 1, () => {
       const users = [...view.usersOf({ kind: networkKind.name, project, name }).values()];
       const free = MAXIMUM_PER_NETWORK - users.filter((user) => user.kind === kind).length;
       return {
@@ -107,7 +121,6 @@ export function createPools(view: StoreView, planned: KindView) {
         refuse: () => noRoomFor(plural, name),
       };
     });
-    return kind === serviceKind.name ? [...place, ...ofAddress(project, name)] : place;
   }
 
   return {
@@ -119,6 +132,9 @@ export function createPools(view: StoreView, planned: KindView) {
       return [
         ...ofRecord(metadata.project, kind.usage?.(spec) ?? noUsage),
         ...networks.flatMap(({ name }) => ofMember(kind, metadata.project, name)),
+        ...(isMessage(object, ServiceSchema)
+          ? ofAddress(metadata.project, object.spec.network, object.assigned?.address)
+          : []),
       ];
     },
     /** It counts the addresses that the VM has claimed, in the network of its present or its pending settings. */
@@ -128,7 +144,7 @@ export function createPools(view: StoreView, planned: KindView) {
       const addresses = [...names].flatMap((name) => {
         const scope = addressScope(view.object(networkKind, vm.project, name)?.metadata.id ?? "");
         const held = new Set(claims.filter((claim) => claim.scope === scope).map(({ value }) => value));
-        return [...held].flatMap(() => ofAddress(vm.project, name));
+        return [...held].flatMap((address) => ofAddress(vm.project, name, address));
       });
       return [...ofUsage(vm.project, usageOfVm(vm)), ...addresses];
     },
@@ -136,7 +152,7 @@ export function createPools(view: StoreView, planned: KindView) {
       const { network } = vm.spec;
       return [
         ...ofUsage(vm.project, usageOfVm(vm)),
-        ...(network.kind === "private" ? ofAddress(vm.project, network.network) : []),
+        ...(network.kind === "private" ? ofAddress(vm.project, network.network, network.address) : []),
       ];
     },
   };

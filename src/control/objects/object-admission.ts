@@ -6,8 +6,7 @@ import { objectAdmit } from "#gen/telemetry/spans.ts";
 import { type Requester, requirePowers } from "#model/access/host-access.ts";
 import { type Principal, requireRight } from "#model/access/principal.ts";
 import { isObjectId, parseObjectName } from "#model/names.ts";
-import { type Kind, type KindMessage, nounOf, type ObjectOf } from "#kinds/kind.ts";
-import { withReservedAddresses } from "#kinds/network.ts";
+import { type Kind, type KindMessage, nounOf, type ObjectOf, overrideView } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import {
   findObject,
@@ -118,11 +117,13 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
     create(kind, input, signal) {
       const id = options.newObjectId();
       return accept("create", kind, input, signal, (view, change) =>
-        planCreate(withReservedAddresses(view, input.reservedAddresses), kind, input, { id, change }),
+        planCreate(overrideView(view, { reservedAddresses: input.reservedAddresses }), kind, input, { id, change }),
       );
     },
     update: (kind, input, signal) =>
-      accept("update", kind, input, signal, (view, change) => planUpdate(view, kind, input, change)),
+      accept("update", kind, input, signal, (view, change) =>
+        planUpdate(overrideView(view, { reservedAddresses: input.reservedAddresses }), kind, input, change),
+      ),
     delete: (kind, input, signal) =>
       accept("delete", kind, input, signal, (view, change) => planDelete(view, kind, input, change)),
     act: (kind, input, signal) =>

@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { refuseBusyVolumes } from "#kinds/busy-volumes.ts";
-import { withReservedAddresses } from "#kinds/network.ts";
+import { overrideView } from "#kinds/kind.ts";
 import { linksOfVm, withAddress } from "#kinds/vm-links.ts";
 import { growthOfVm } from "#model/quota.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
@@ -40,7 +40,7 @@ export function createVmWriter({ withinQuota, ...cached }: WriterOptions): VmWri
     function decide(view: StoreView) {
       refuseBusyVolumes(view, before, next);
       const intent = withAddress(
-        withReservedAddresses(view, options?.reservedAddresses),
+        overrideView(view, { reservedAddresses: options?.reservedAddresses }),
         before,
         withVolumes(view, before, next),
       );
