@@ -30,10 +30,11 @@ import { requireSamePolicies } from "../vm/keep-policies.ts";
 import { refuseWhileRestored, stateConflict } from "../vm/operation-legality.ts";
 import {
   checkVmUpdate,
+  createRoomCheck,
   needsNodeCheck,
   requirePossibleOnNode,
+  type RoomCheck,
   selectImmediate,
-  whyNoRoom,
 } from "../vm/plan-vm-update.ts";
 import { checkUserData } from "../vm/user-data.ts";
 import { findUsedImage } from "./plan-images.ts";
@@ -58,9 +59,14 @@ interface Wanted {
   readonly differences: Map<VmSpec, readonly VmFieldName[]>;
 }
 
+interface VmPlanning extends Planning {
+  readonly whyNoRoom: RoomCheck;
+}
+
 /** Call it when the objects of declared kinds are planned. */
-export function createVmPlanner(planning: Planning): (target: Target) => Transition | undefined {
-  const { view, planned } = planning;
+export function createVmPlanner(common: Planning): (target: Target) => Transition | undefined {
+  const { view, planned } = common;
+  const planning = { ...common, whyNoRoom: createRoomCheck(planned) };
   const parsed = new Map<string, Wanted>();
   /** Equal VMs would all choose the same place, so each plan makes room for one of them. */
   const searched = new Set<Wanted>();
@@ -89,20 +95,22 @@ export function createVmPlanner(planning: Planning): (target: Target) => Transit
 }
 
 /** Returns the leaving VMs without which the VM fits: on its own nodes, or else on the node where the fewest must go. */
-function findDisplaced({ planned, leavingVms }: Planning, vm: Vm, next: VmIntent): readonly Vm[] {
+function findDisplaced({ planned, leavingVms, whyNoRoom }: VmPlanning, vm: Vm, next: VmIntent): readonly Vm[] {
   if (leavingVms.length === 0) return [];
   const costOfDeleting = (...vms: readonly Vm[]): number => vms.filter(({ intent }) => !isBeingDeleted(intent)).length;
   function on(nodeId: string): readonly Vm[] | undefined {
-    const fits = (gone: readonly Vm[]): boolean => whyNoRoom(planned, vm, next, nodeId, gone) === undefined;
+    const fits = (gone: readonly Vm[]): boolean => whyNoRoom(vm, next, nodeId, gone) === undefined;
     if (fits([])) return [];
     const all = leavingVms.filter(({ placement }) => activeNodesOf(placement).includes(nodeId));
-    if (!fits(all)) return undefined;
-    return all
-      .toSorted((a, b) => costOfDeleting(b) - costOfDeleting(a))
-      .reduce((gone, spared) => {
-        const fewer = gone.filter((each) => each !== spared);
-        return fits(fewer) ? fewer : gone;
-      }, all);
+    all.sort((a, b) => costOfDeleting(b) - costOfDeleting(a));
+    // A node may have hundreds of them, and a few are usually enough.
+    let count = 1;
+    for (; !fits(all.slice(-count)); count *= 2) if (count >= all.length) return undefined;
+    const enough = all.slice(-count);
+    return enough.reduce((gone, spared) => {
+      const fewer = gone.filter((each) => each !== spared);
+      return fits(fewer) ? fewer : gone;
+    }, enough);
   }
   if (vm.placement?.nodeId !== undefined) return activeNodesOf(vm.placement).flatMap((nodeId) => on(nodeId) ?? []);
   const choices = planned
@@ -166,10 +174,10 @@ function planCreation(
   };
 }
 
-function planChange(planning: Planning, target: Target, vm: Vm, wanted: Wanted): Transition {
+function planChange(planning: VmPlanning, target: Target, vm: Vm, wanted: Wanted): Transition {
   const { intent } = vm;
   if (isBeingDeleted(intent)) throw stateConflict("update", vm);
-  const { view, planned, pools, header, timeMs } = planning;
+  const { view, planned, pools, header, timeMs, whyNoRoom } = planning;
   const { declared, values, settings, differences, uses } = wanted;
   const before = wantedSettings(intent);
   const changed = differences.getOrInsertComputed(before.spec, () => differingFields(before.spec, settings.spec));
@@ -192,7 +200,7 @@ function planChange(planning: Planning, target: Target, vm: Vm, wanted: Wanted):
   const next = step === undefined ? asked : withVolumes(planned, intent, asked, givesWay);
   const isChecked = step !== undefined && vm.placement?.nodeId !== undefined && needsNodeCheck(vm, settings, true);
   const gone = isChecked ? findDisplaced(planning, vm, next) : [];
-  if (isChecked) requirePossibleOnNode(planned, vm, settings, { givesWay, gone });
+  if (isChecked) requirePossibleOnNode(planned, vm, settings, { givesWay, gone, whyNoRoom });
   const isSettled = step === undefined && intent.pending === undefined;
   let giveWay: Transition["giveWay"] | undefined;
   return {

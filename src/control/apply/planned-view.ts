@@ -12,6 +12,7 @@ import {
   overrideView,
   pathOf,
 } from "#kinds/kind.ts";
+import { serviceKind } from "#kinds/service.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 export function createPlannedView(
@@ -19,29 +20,26 @@ export function createPlannedView(
   isInApply: (object: ObjectName) => boolean,
   reservedAddresses: ReadonlySet<string>,
 ) {
-  const added = new Map<string, Map<string, ObjectOf>>();
-  const addedOf = <T extends KindMessage>({ name }: Kind<T>) =>
-    added.getOrInsertComputed(name, () => new Map()) as Map<string, ObjectOf<T>>;
+  const byPath = new Map<string, ObjectOf>();
+  const lists = new Map<string, Map<string, ObjectOf>>();
+  const listOf = <T extends KindMessage>(kind: Kind<T>) =>
+    lists.getOrInsertComputed(kind.name, () => {
+      // Only objects that use others compete with their own kind. A pruned network still has its range.
+      const kept = stored.objects(kind).filter((object) => kind.uses === undefined || !isInApply(nameOf(kind, object)));
+      return new Map(kept.map((object) => [object.metadata.id, object]));
+    }) as Map<string, ObjectOf<T>>;
   const claims = new Map<string, ReadonlyMap<string, ObjectReference>>();
   const publishers = [...stored.publishingVmIds].flatMap((id) => stored.vm(id)?.intent ?? []);
   const view = overrideView(stored, {
     reservedAddresses,
-    object: (kind, project, name) =>
-      addedOf(kind).get(pathOf({ kind: kind.name, project, name })) ?? stored.object(kind, project, name),
-    objectById: (kind, id) =>
-      addedOf(kind)
+    object: <T extends KindMessage>(kind: Kind<T>, project: string, name: string) =>
+      (byPath.get(pathOf({ kind: kind.name, project, name })) as ObjectOf<T> | undefined) ??
+      stored.object(kind, project, name),
+    objectById: (kind, id) => listOf(kind).get(id) ?? stored.objectById(kind, id),
+    objects: (kind, range) =>
+      listOf(kind)
         .values()
-        .find(({ metadata }) => metadata.id === id) ?? stored.objectById(kind, id),
-    objects(kind, range) {
-      // Only objects that use others compete with their own kind. A pruned network still has its range.
-      const isHidden = (object: ObjectName): boolean =>
-        addedOf(kind).has(pathOf(object)) || (kind.uses !== undefined && isInApply(object));
-      const kept = stored.objects(kind, range).filter((object) => !isHidden(nameOf(kind, object)));
-      const more = addedOf(kind)
-        .values()
-        .filter(({ metadata }) => (range?.project ?? metadata.project) === metadata.project);
-      return [...kept, ...more].values();
-    },
+        .filter(({ metadata }) => (range?.project ?? metadata.project) === metadata.project),
     claims: (scope) =>
       claims.getOrInsertComputed(
         scope,
@@ -59,7 +57,11 @@ export function createPlannedView(
   });
   return {
     view,
-    add: (kind: Kind, object: ObjectOf): void => void addedOf(kind).set(pathOf(nameOf(kind, object)), object),
+    add(kind: Kind, object: ObjectOf): void {
+      byPath.set(pathOf(nameOf(kind, object)), object);
+      // Each service would compare its ports with all others. `checkClaims` does that with an index.
+      if (kind.name !== serviceKind.name) listOf(kind).set(object.metadata.id, object);
+    },
   };
 }
 

@@ -29,6 +29,7 @@ import { requestFieldName, type VmFieldName, vmFields, type VmSpecValues } from 
 import type { Vm, VmIntent, VmSettings } from "#model/vm/vm.ts";
 import { refusePastLifetime } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { neighbourOf } from "#store/cache/vm-index.ts";
 import {
   isBeingDeleted,
   isStopped,
@@ -179,15 +180,16 @@ export function requirePossibleOnNode(
   view: StoreView,
   vm: Vm,
   next: VmSettings,
-  others: { readonly givesWay?: GivesWay; readonly gone?: readonly Vm[] } = {},
+  others: { readonly givesWay?: GivesWay; readonly gone?: readonly Vm[]; readonly whyNoRoom?: RoomCheck } = {},
 ): void {
   const { intent, placement, status } = vm;
   // If only its volumes have kept it on its node, its own disks were never meant to last.
   const givesUpDisks = mayStartWithoutDisks(next.spec) && !mayStartWithoutDisks(intent.spec);
   if (status.snapshots.length > 0 && givesUpDisks) throw wouldLoseSnapshots(vm);
   const wanted = withVolumes(view, intent, { ...intent, ...next, pending: undefined }, others.givesWay);
+  const { whyNoRoom = createRoomCheck(view) } = others;
   for (const nodeId of activeNodesOf(placement)) {
-    const reasons = whyNoRoom(view, view.vm(intent.id) ?? vm, wanted, nodeId, others.gone);
+    const reasons = whyNoRoom(view.vm(intent.id) ?? vm, wanted, nodeId, others.gone);
     if (reasons === undefined) continue;
     throw new BlixardError("VM_STATE_CONFLICT", `VM ${intent.name} cannot run with these settings: ${reasons}`, {
       field: "spec",
@@ -221,30 +223,27 @@ function wouldLoseSnapshots({ intent: { name }, status: { snapshots } }: Vm): Bl
  * Returns undefined if the VM fits on the node together with the other VMs.
  * @param gone these VMs count as deleted. Their disks still count, because they may go to the trash
  */
-export function whyNoRoom(
-  view: StoreView,
-  vm: Vm,
-  next: VmIntent,
-  nodeId: string,
-  gone: readonly Vm[] = [],
-): string | undefined {
-  const snapshot = placementSnapshot(
-    view,
-    [vm, ...gone].map(({ intent }) => intent),
-    Number.POSITIVE_INFINITY,
-  );
-  const freed = gone
-    .filter(({ placement }) => activeNodesOf(placement).includes(nodeId))
-    .map((each) => ({ ...resourcesOfVm(each), diskBytes: 0 }));
-  const nodes = snapshot.nodes
-    .filter(({ id }) => id === nodeId)
-    .map((node) => (vm.placement?.nodeId === undefined ? node : withoutVm(node, vm)))
-    .map((node) => ({ ...node, allocated: freed.reduce<NodeResources>(subtract, node.allocated) }));
-  const pending = pendingOf(view, next);
-  const diskBytes = pending.diskBytes - presentBytesOn(view, next, nodeId);
-  const wanted = { ...pending, diskBytes, leavingNodeIds: [], reservedNodeId: undefined };
-  const { refusals } = createPlacementPlanner({ ...snapshot, nodes }).place(wanted);
-  return refusals.length === 0 ? undefined : summarizeRefusals(refusals).join("; ");
+export type RoomCheck = (vm: Vm, next: VmIntent, nodeId: string, gone?: readonly Vm[]) => string | undefined;
+
+/** It reads all nodes, volumes and ports once, so an apply uses one check for all its VMs. */
+export function createRoomCheck(view: StoreView): RoomCheck {
+  const snapshot = placementSnapshot(view, [], Number.POSITIVE_INFINITY);
+  const publishers = [...snapshot.publishers];
+  return (vm, next, nodeId, gone = []) => {
+    const leaving = [vm, ...gone].flatMap((each) => neighbourOf(each) ?? []);
+    const freed = gone
+      .filter(({ placement }) => activeNodesOf(placement).includes(nodeId))
+      .map((each) => ({ ...resourcesOfVm(each), diskBytes: 0 }));
+    const nodes = snapshot.nodes
+      .filter(({ id }) => id === nodeId)
+      .map((node) => (vm.placement?.nodeId === undefined ? node : withoutVm(node, vm)))
+      .map((node) => ({ ...node, allocated: freed.reduce<NodeResources>(subtract, node.allocated) }));
+    const pending = pendingOf(view, next);
+    const diskBytes = pending.diskBytes - presentBytesOn(view, next, nodeId);
+    const wanted = { ...pending, diskBytes, leavingNodeIds: [], reservedNodeId: undefined };
+    const { refusals } = createPlacementPlanner({ ...snapshot, nodes, leaving, publishers }).place(wanted);
+    return refusals.length === 0 ? undefined : summarizeRefusals(refusals).join("; ");
+  };
 }
 
 /** The volumes that the VM is about to get, as far as the node has them already. */
