@@ -49,7 +49,8 @@ export type GivesWay = (vm: VmIntent) => boolean;
 /**
  * Checks a user's request, and adds the IDs of the volumes that it names.
  * @param before is undefined for a new VM
- * @param givesWay says whether a VM has given up its volume by the time of the write. Default: none has
+ * @param givesWay says whether a VM, also this one, has stopped or given up a volume by the time of the write, as far as
+ * that is needed. Default: none has
  * @throws BlixardError OBJECT_NOT_FOUND, OBJECT_IN_USE, VM_STATE_CONFLICT
  */
 export function withVolumes(
@@ -72,7 +73,7 @@ export function withVolumes(
     return wanted;
   });
   const next = { ...asked, volumes };
-  if (vm !== undefined) checkChange(vm, next);
+  if (vm !== undefined) checkChange(vm, next, givesWay?.(vm.intent) === true);
   return next;
 }
 
@@ -106,31 +107,37 @@ function refuseVolumesOfSuspended(vm: Vm): void {
   throw conflict(`VM ${name} is suspended, so its volumes cannot change`, hint);
 }
 
-function checkChange(vm: Vm, next: VmIntent): void {
+function checkChange(vm: Vm, next: VmIntent, givesWay: boolean): void {
   const { intent, placement } = vm;
   const { name } = intent;
   const spec = effectiveSpecOf({ intent: next, placement });
-  for (const disk of volumesOf(vm).filter(hasArrived)) if (!isOwn(disk)) checkArrivedVolume(disk, next);
+  for (const disk of volumesOf(vm).filter(hasArrived)) if (!isOwn(disk)) checkArrivedVolume(disk, next, givesWay);
   if (spec.disks.length > MAXIMUM_DISKS) {
     throw conflict(`VM ${name} would have more than ${MAXIMUM_DISKS} disks`, "Wait until its volumes are detached.");
   }
   if (hasSameContent(intent.spec.volumes, next.spec.volumes)) return;
   refuseVolumesOfSuspended(vm);
-  const mayRunUnfenced = placement?.nodeId !== undefined && !isStopped(vm) && !mayStartElsewhere(effectiveSpecOf(vm));
-  if (!mayRunUnfenced || spec.diskCopies === 1) return;
+  if (givesWay || !mustStopForCopy(vm, next)) return;
   throw conflict(
     `VM ${name} has one copy of its disks, and must be stopped to get a volume with two`,
     `Run \`blixard vm stop ${name} --wait\`, attach the volume, and start the VM again.`,
   );
 }
 
-function checkArrivedVolume({ name, path, volume }: VolumeDisk, vm: VmIntent): void {
+/** A guest that started with one copy is not fenced, so it could go on running after a failover. */
+export function mustStopForCopy(vm: Vm, next: VmIntent): boolean {
+  const { placement } = vm;
+  const mayRunUnfenced = placement?.nodeId !== undefined && !isStopped(vm) && !mayStartElsewhere(effectiveSpecOf(vm));
+  return mayRunUnfenced && effectiveSpecOf({ intent: next, placement }).diskCopies > 1;
+}
+
+function checkArrivedVolume({ name, path, volume }: VolumeDisk, vm: VmIntent, givesWay: boolean): void {
   const wanted = vm.volumes?.find(({ id }) => id === volume.id);
   const wait = `Wait until \`blixard volume get ${name}\` shows that it is detached.`;
   if (wantedSettings(vm).spec.disks.some((own) => own.name === name)) {
     throw conflict(`VM ${vm.name} still has volume ${name}, so no disk can have this name`, wait);
   }
-  if (wanted === undefined) return;
+  if (wanted === undefined || givesWay) return;
   if (volume.state === "released") throw conflict(`volume ${name} is being detached from VM ${vm.name}`, wait);
   if (wanted.path === path) return;
   throw conflict(

@@ -1,11 +1,17 @@
 /** `blixard apply` with a whole node: it waits, restarts and prunes in the right order. */
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
+import { runCli } from "#cli/run-cli.ts";
 import { applyAt, vmTable } from "#test/support/apply-scene.ts";
+import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
+import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { freePort } from "#test/support/free-port.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 
 test("a new image is rolled out one VM at a time, and the old one is pruned last", async () => {
   await using node = await TestNode.start({ toml: SIMULATED_NODE });
@@ -60,6 +66,37 @@ test("one command renames a VM with a volume and swaps ports, and waits for the 
   const swapped = await apply(file("pg", 8081, 8080), "--restart", "--wait");
   assert.match(swapped.stdout, /is stopped first.*0 created, 2 updated, 0 deleted, 3 unchanged\n$/s, swapped.stderr);
   assert.ok((await list()).every(({ status, pending }) => status.state === "VM_STATE_RUNNING" && !pending));
+});
+
+test("a volume gets another path and a second copy, and --wait ends only when that copy is complete", async () => {
+  const port = await freePort();
+  await using node = await TestNode.start({ toml: clusterNodeToml("node-1", `127.0.0.1:${port}`) });
+  await using other = await TestNode.prepare({ toml: clusterNodeToml("node-2", `127.0.0.2:${port}`) });
+  await other.startDaemon(["--join", await node.invite()]);
+  await node.json(["node", "cordon", "node-2"]);
+  const { apply } = applyAt(node);
+  await writeFile(join(node.directory, "kernel"), aKernel(5000));
+  const file = (folder: string, copies: number) =>
+    [
+      '[[image]]\nname = "app"\nkernel = "kernel"\ncommand_line = "blixard.workload=container"\n',
+      `[[volume]]\nname = "data"\nsize = "64MiB"\ncopies = ${copies}\n`,
+      vmTable("db", `volumes = ["data:${folder}"]`),
+    ].join("");
+  const first = await apply(file("/old", 1), "--wait");
+  assert.equal(first.exitCode, 0, first.stderr);
+  const moved = await apply(file("/new", 1), "--restart", "--wait");
+  assert.match(moved.stdout, /stopped first, because VM db needs volume data at \/new.*1 updated/s, moved.stderr);
+
+  const path = join(node.directory, "shop.toml");
+  await writeFile(path, file("/new", 2));
+  const io = new FakeCliIo({ environment: node.environment, randomHex: (bytes) => randomBytes(bytes).toString("hex") });
+  const ended = runCli(["apply", "-f", path, "--restart", "--wait", "--data-dir", node.dataDirectory], io);
+  await waitFor("the wait for the copy", () =>
+    io.errors.includes("it waits for the second copy of the disks of VM db"),
+  );
+  await node.json(["node", "uncordon", "node-2"]);
+  assert.equal(await ended, 0, io.errors);
+  assert.match((await node.cli(["volume", "get", "data"])).stdout, /(?<!NOT )protected by a copy/);
 });
 
 test("with real guests, restarts stop at the first VM that does not become ready, also in a second run", async () => {

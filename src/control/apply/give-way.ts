@@ -1,17 +1,33 @@
-/** Decides how a VM that stays gives up what another object of the apply needs. Changes nothing. */
+/** Decides how a VM that stays gives up what the apply needs. Changes nothing. */
 import { BlixardError } from "#base/errors.ts";
+import { refuseBusyVolumes } from "#kinds/busy-volumes.ts";
 import { claimOfVolume } from "#kinds/vm-links.ts";
+import { mustStopForCopy } from "#kinds/volume-changes.ts";
 import { statusOfVolume, volumeKind } from "#kinds/volume.ts";
 import type { Vm, VmIntent, VmSpec } from "#model/vm/vm.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { isStopped, isSuspended, wantedSettings } from "#model/vm/vm-intent.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
+import { hasArrived, volumesOf } from "#model/vm/vm-volumes.ts";
 import { planSettings } from "../vm/plan-vm-update.ts";
-import { type Planning, stepFor, type Target, type Transition, type Way } from "./steps.ts";
+import { type Need, type Planning, stepFor, type Target, type Transition, type Way } from "./steps.ts";
 
 /** A guest may have the VM's present settings. */
 export function hasGuest(vm: Vm): boolean {
   return vm.placement?.nodeId !== undefined && !isStopped(vm);
+}
+
+/** Returns the changes of its volumes for which the VM first has to stop, or to give a volume up. */
+export function findOwnNeeds(vm: Vm, next: VmIntent): readonly Need[] {
+  const again = volumesOf(vm)
+    .filter(hasArrived)
+    .flatMap(({ name, path, volume }) => {
+      const wanted = next.volumes?.find(({ id }) => id === volume.id);
+      if (wanted === undefined || (wanted.path === path && volume.state !== "released")) return [];
+      const place = wanted.path === undefined ? "without a path" : `at ${wanted.path}`;
+      return { ...claimOfVolume(next.project, name), description: `volume ${name} ${place}` };
+    });
+  return mustStopForCopy(vm, next) ? [{ description: "a second copy of its disks" }, ...again] : again;
 }
 
 /** @param next the VM as the file declares it */
@@ -20,7 +36,10 @@ export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmInt
   const { id, name, project } = intent;
   const { header, timeMs, view } = planning;
   const { spec: before, isNodeLossDefault } = wantedSettings(intent);
-  const kept = keptSpec(before, next.spec);
+  const copiesOf = (owner: VmIntent, text: string) =>
+    owner.volumes?.find((each) => each.name === splitVolume(text).name)?.copies;
+  const volumes = next.spec.volumes.filter((text) => copiesOf(intent, text) === copiesOf(next, text));
+  const kept = keptSpec(before, { ...next.spec, volumes });
   const removedVolumes = before.volumes
     .filter((text) => !kept.volumes.includes(text))
     .map((text) => splitVolume(text).name);
@@ -35,13 +54,15 @@ export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmInt
   );
   /** Without its volumes, the root disk counts as the VM's data. The next plan must not be the first to say so. */
   function checkRelease(): void {
-    planSettings({ ...intent, spec: { ...intent.spec, volumes: kept.volumes } }, next, { ...header, timeMs });
+    const released = { ...intent, spec: { ...intent.spec, volumes: kept.volumes } };
+    refuseBusyVolumes(view, intent, released);
+    planSettings(released, next, { ...header, timeMs });
   }
   const refusal = (state: string): Way => ({
     step: stop,
     stopsGuest: true,
     check(reason) {
-      throw new BlixardError("VM_STATE_CONFLICT", `${reason}, which VM ${name} keeps while it is ${state}`, {
+      throw new BlixardError("VM_STATE_CONFLICT", `${reason}, but VM ${name} gives nothing up while it is ${state}`, {
         hint: `Continue it first: \`blixard vm resume ${name} --wait\`.`,
       });
     },
@@ -52,7 +73,7 @@ export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmInt
     if (intent.desiredState === "stopped") return way;
     const check = (reason: string): void => {
       checkRelease();
-      if (next.desiredState !== "stopped") planning.requireRestart(`${reason}, which VM ${name} has while it runs`);
+      if (next.desiredState !== "stopped") planning.requireRestart(`${reason}, so VM ${name} has to stop first`);
     };
     return { ...way, step: stop, check };
   }
@@ -73,7 +94,11 @@ export function waysOfVm(planning: Planning, target: Target, vm: Vm, next: VmInt
       // A running guest that is left with one copy could not get a volume with two again.
       const copied = (next.volumes ?? []).filter(({ copies }) => copies > intent.spec.diskCopies);
       const losesCopy = copied.length > 0 && !copied.some((each) => intent.volumes?.some((had) => had.id === each.id));
-      return losesCopy && !isWritten && hasGuest(vm) ? byStopping() : byDetaching(need.value, isWritten);
+      // A guest that keeps a volume must not run without it in between.
+      const getsOneBack = next.volumes?.some((each) => removedVolumes.includes(each.name)) === true;
+      return (losesCopy || getsOneBack) && !isWritten && hasGuest(vm)
+        ? byStopping()
+        : byDetaching(need.value, isWritten);
     }
     if (hasGuest(vm)) return byStopping();
     return isWritten ? {} : { step: release, check: checkRelease };

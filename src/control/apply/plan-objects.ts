@@ -15,7 +15,6 @@ import { checkPowers } from "../objects/object-admission.ts";
 import { networkKind, vmsIn } from "#kinds/network.ts";
 import { claimOfVolume } from "#kinds/vm-links.ts";
 import { userOf, volumeKind } from "#kinds/volume.ts";
-import { splitVolume } from "#model/vm/vm-disk.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import { heldByObject, wantedByObject } from "./claims.ts";
@@ -129,7 +128,12 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
   // Files often share their project, which is never pruned while it has objects.
   const leavesSet = !kind.isProject && planning.isOfOtherSet(before.metadata.appliedFrom);
   const changes = { ...input, replace: true, ...(leavesSet && { appliedFrom: "" }) };
-  const isDetached = kind.name === volumeKind.name && isGivenUp(planning, target);
+  const volume =
+    kind.name === volumeKind.name ? planning.view.object(volumeKind, target.project, target.name) : undefined;
+  const user = volume && userOf(planning.view, volume);
+  // A detach may wait for the second copy. The change to one copy ends that wait, so it must not wait for the detach.
+  const endsWait = volume?.spec.copies === 2 && user?.disk.volume.state === "released";
+  const isDetached = user !== undefined && !endsWait && planning.isInApply({ ...user.vm.intent, kind: "vm" });
   const view = isDetached ? withoutVms(planning.planned) : planning.planned;
   const { after = before } = checkPowers(kind, planning, planUpdate(view, kind, changes, create(ChangeSchema)));
   if (after === before) return { after, step: undefined, giveWay: () => undefined };
@@ -150,7 +154,10 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
       ...difference,
       warnings: [...(kind.warnings?.(after) ?? [])],
     }),
-    borrowed: isDetached && isChanged("copies") ? [claimOfVolume(target.project, target.name)] : [],
+    borrowed:
+      isDetached && isChanged("copies")
+        ? [{ ...claimOfVolume(target.project, target.name), description: "another number of copies" }]
+        : [],
     untilPruning: release && { step: undefined },
     giveWay: (need, isWritten) => (isWritten ? {} : "scope" in need ? { step: release } : undefined),
   };
@@ -159,14 +166,6 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
 function declaredSpecOf({ targets }: Planning, { project, name }: VmIntent): VmSpec | undefined {
   const content = targets.get(pathOf({ kind: "vm", project, name }))?.declaration.content;
   return content?.case === "vm" && content.value.spec ? vmSpecFromMessage(content.value.spec) : undefined;
-}
-
-/** Returns whether the apply takes the volume from the VM that has it. */
-function isGivenUp(planning: Planning, { project, name }: Target): boolean {
-  const volume = planning.view.object(volumeKind, project, name);
-  const user = volume && userOf(planning.view, volume)?.vm.intent;
-  if (user === undefined || !planning.isInApply({ ...user, kind: "vm" })) return false;
-  return !declaredSpecOf(planning, user)?.volumes.some((text) => splitVolume(text).name === name);
 }
 
 /** A rule or a service moves at once. Guests that are meant to follow it would be without it until their restart. */

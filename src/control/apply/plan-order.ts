@@ -51,14 +51,14 @@ export async function planOrder(
   const among = (objects: readonly ObjectName[] = []) => objects.flatMap((each) => byPath.get(pathOf(each)) ?? []);
   const holders = createClaimIndex<Transition>();
   for (const each of transitions) holders.add(each, each.held);
-  const conflictsOf = (one: Transition) =>
-    [...one.wanted, ...(one.borrowed ?? [])].flatMap((claim) =>
-      holders
-        .find(claim)
-        // A holder that keeps it is a problem already.
-        .filter((holder) => holder !== one && !holder.wanted.some((kept) => collide(kept, claim)))
-        .map((holder) => ({ holder, claim })),
-    );
+  const holdersOf = (one: Transition, claims: readonly PlannedClaim[] = []) =>
+    claims.flatMap((need) => holders.find(need).flatMap((holder) => (holder === one ? [] : { holder, need })));
+  const conflictsOf = (one: Transition) => [
+    ...(one.ownNeeds ?? []).map((need) => ({ holder: one, need })),
+    ...holdersOf(one, one.borrowed),
+    // A holder that keeps it is a problem already.
+    ...holdersOf(one, one.wanted).filter(({ holder, need }) => !holder.wanted.some((kept) => collide(kept, need))),
+  ];
   const steps = new Set<Step>();
   const waits = new Set<string>();
   /** These transitions have their place in the order. The value says what they wait for. */
@@ -94,7 +94,7 @@ export async function planOrder(
     const free = (holder: Transition, need: Need): string =>
       makeWay(holder, need, reason ?? `${titleOfObject(one)} needs ${need.description}`);
     return firstOf([
-      ...conflictsOf(one).map(({ holder, claim }) => free(holder, claim)),
+      ...conflictsOf(one).map(({ holder, need }) => free(holder, need)),
       ...among(one.displaced).map((holder) => free(holder, { description: "its place on a node" })),
     ]);
   }
@@ -160,7 +160,7 @@ export async function planOrder(
   /** A volume must have left its VM, and a stopped VM must have left its old network and image. */
   function deleteLast(one: Transition, step: Step, handover: string): void {
     if (planning.header.deferPruning) return append(step, "");
-    const detaches = conflictsOf(one).map(({ holder, claim }) => holder.giveWay(claim, true)?.wait ?? "");
+    const detaches = conflictsOf(one).map(({ holder, need }) => holder.giveWay(need, true)?.wait ?? "");
     const need = { description: titleOfObject(one) };
     const stops = among(one.displaced)
       .filter(({ endsStopped }) => endsStopped)

@@ -39,10 +39,11 @@ import {
 import { checkUserData } from "../vm/user-data.ts";
 import { findUsedImage } from "./plan-images.ts";
 import { heldByVm, wantedByVm } from "./claims.ts";
-import { waysOfVm } from "./give-way.ts";
+import { findOwnNeeds, waysOfVm } from "./give-way.ts";
 import { growthBetween } from "./pools.ts";
 import { describeVariables } from "./shown-variables.ts";
 import { LEAVES_SET, type Planning, type Step, stepFor, type Target, type Transition } from "./steps.ts";
+import { volumeKind } from "#kinds/volume.ts";
 import { findWantedVolume, type GivesWay, withVolumes } from "#kinds/volume-changes.ts";
 import { requireMountableSize, splitVolume } from "#model/vm/vm-disk.ts";
 
@@ -197,11 +198,16 @@ function planChange(planning: VmPlanning, target: Target, vm: Vm, wanted: Wanted
     refuseBusyVolumes(view, intent, asked);
     checkVmUpdate(vm, { ...wanted, replaceRootDisk: header.replaceRootDisk, timeMs }, () => settings);
   }
-  const next = step === undefined ? asked : withVolumes(planned, intent, asked, givesWay);
+  const attached = step === undefined ? asked : withVolumes(planned, intent, asked, givesWay);
+  const volumes = (attached.volumes ?? []).map((each) => ({
+    ...each,
+    copies: planned.objectById(volumeKind, each.id)?.spec.copies ?? each.copies,
+  }));
+  const next = { ...attached, volumes };
   const isChecked = step !== undefined && vm.placement?.nodeId !== undefined && needsNodeCheck(vm, settings, true);
   const gone = isChecked ? findDisplaced(planning, vm, next) : [];
   if (isChecked) requirePossibleOnNode(planned, vm, settings, { givesWay, gone, whyNoRoom });
-  const isSettled = step === undefined && intent.pending === undefined;
+  const isSettled = step === undefined && intent.pending === undefined && volumes.length === 0;
   let giveWay: Transition["giveWay"] | undefined;
   return {
     ...target,
@@ -210,6 +216,7 @@ function planChange(planning: VmPlanning, target: Target, vm: Vm, wanted: Wanted
     endsStopped: declared.stopped,
     held: heldByVm(vm),
     wanted: claimsOf(planning, intent, next),
+    ownNeeds: changed.includes("volumes") ? findOwnNeeds(vm, next) : [],
     growth: isSettled ? new Map() : growthBetween(pools.ofStoredVm(intent), pools.ofVm(next)),
     displaced: namesOf(gone),
     giveWay: (need, isWritten) => (giveWay ??= waysOfVm(planning, target, vm, next))(need, isWritten),

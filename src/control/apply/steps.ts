@@ -57,6 +57,8 @@ export interface Transition extends ObjectName {
   readonly wanted: readonly PlannedClaim[];
   /** Nobody may hold these during the step. */
   readonly borrowed?: readonly PlannedClaim[];
+  /** For these, the object itself has to give way before its step. */
+  readonly ownNeeds?: readonly Need[];
   /** An amount is negative if the object frees it. */
   readonly growth: ReadonlyMap<Pool, number>;
   readonly uses?: readonly ObjectName[];

@@ -119,6 +119,38 @@ for (const copies of [1, 2]) {
   });
 }
 
+scenario("a VM keeps the data of a volume that gets another number of copies, and is stopped for it", async (scene) => {
+  const { apply, call } = filesIn(scene);
+  const file = (copies: number) => volume("data", copies) + table("vm", "db", { volumes: ["data"] });
+  await scene.settle(apply(file(1)));
+  for (const copies of [2, 1]) {
+    const earlier = scene.foundOn("data") ?? 0;
+    assert.match((await call("apply", file(copies), { restart: false })).problems[0]?.hint ?? "", /--restart/);
+    const done = await scene.settle(apply(file(copies)));
+    assert.deepEqual(done, ["stop vm db", "release vm db", "update volume data", "update vm db"]);
+    assert.equal((await scene.vm("db")).diskCopy?.state, copies === 2 ? "complete" : "ended");
+    assert.ok((scene.foundOn("data") ?? 0) > earlier);
+  }
+});
+
+scenario("a VM with one copy is stopped to get a volume with two", async (scene) => {
+  const { apply } = filesIn(scene);
+  const file = (...volumes: readonly string[]) => volume("x") + volume("y", 2) + table("vm", "db", { volumes });
+  await apply(file("x"));
+  assert.deepEqual(await apply(file("x", "y")), ["stop vm db", "update vm db"]);
+  await scene.expectVm("db", { state: "running", volumesSettled: true });
+});
+
+scenario("a volume goes back to one copy while the node of its second one is down", { nodes: 2 }, async (scene) => {
+  const { apply } = filesIn(scene);
+  const file = (name: string, copies: number) => volume("data", copies) + table("vm", name, { volumes: ["data"] });
+  await scene.settle(apply(file("db", 2)));
+  scene.otherThan(await scene.machineOf("db")).powerOff();
+  await scene.pass(60_000);
+  await apply(file("pg", 1));
+  assert.ok((scene.foundOn("data") ?? 0) > 0);
+});
+
 scenario("a quota costs as few VMs as possible before their time, and first those without data", async (scene) => {
   const { apply } = filesIn(scene);
   const db = `${table("vm", "db")}disks = [{ name = "own", size = "1MiB", persistent = true }]\n`;
@@ -151,10 +183,13 @@ scenario("no guest is stopped or cut off without --restart, and a suspended one 
     assert.deepEqual(changes, []);
     return problems.map(({ message, hint }) => `${message}. ${hint}`).join();
   }
-  assert.match(await refusal(file("shop", "b"), false), /VM b needs the port 8080\/tcp, which VM a has.*--restart/);
+  assert.match(
+    await refusal(file("shop", "b"), false),
+    /VM b needs the port 8080\/tcp, so VM a has to stop.*--restart/,
+  );
   assert.match(await refusal(file("store", "a"), false), /service web leaves network shop.*--restart/);
   await scene.change("suspend", "a");
-  assert.match(await refusal(file("shop", "b"), true), /VM a keeps while it is suspended/);
+  assert.match(await refusal(file("shop", "b"), true), /VM a gives nothing up while it is suspended/);
 });
 
 scenario("a VM that is stopped by the same file leaves its renamed network", async (scene) => {

@@ -40,7 +40,7 @@ export const apply = defineCommand({
   options: {
     ...waitOptions,
     restart: flag(
-      "Restart running VMs with pending changes, one at a time. Stop at the first that is not ready within --timeout. A VM whose port, address or quota another object needs is stopped first.",
+      "Restart running VMs with pending changes, one at a time. Stop at the first that is not ready within --timeout. A VM that must give up a port, address, volume or quota may stop first.",
     ),
     replaceRootDisk: flag("Accept that the content of persistent root disks is lost, where VMs need new ones."),
     deleteDisks: flag(
@@ -143,6 +143,11 @@ function isUnfinished({ changes }: ApplyPlan): boolean {
   return changes.some(({ done }) => !done);
 }
 
+/** A change can become possible while others still wait for the same node. */
+function blockedIn({ waits, changes }: ApplyPlan) {
+  return { waits, count: changes.filter(({ waitsFor }) => waitsFor !== "").length };
+}
+
 /** Prints each change when it is made, so that the user knows what was done before a failure. */
 function createRun(context: CommandContext, request: FileRequest, timeoutMs: number) {
   const { node, printer } = context;
@@ -198,7 +203,7 @@ function createRun(context: CommandContext, request: FileRequest, timeoutMs: num
       for (;;) {
         const plan = await applyOnce(header);
         if (plan.waits.length === 0 || plan.changes.some(isMissingImage)) return plan;
-        await awaitDiff(header, limit, ({ waits }) => (hasSameContent(waits, plan.waits) ? waits : []));
+        await awaitDiff(header, limit, (now) => (hasSameContent(blockedIn(now), blockedIn(plan)) ? now.waits : []));
       }
     },
   };
