@@ -232,8 +232,9 @@ export function reservationOf(project: string, networkName: string, address: str
 export function planAddress(view: KindView, network: ObjectOf<Network>, id: string): string {
   const { id: networkId, project, name, range } = networkOf(network);
   const claims = view.claims(addressScope(networkId));
+  // A VM may take the address of pending settings that it gives up.
   const has = (text: string): boolean =>
-    claims.has(text) || view.reservedAddresses?.has(reservationOf(project, name, text)) === true;
+    (claims.get(text)?.id ?? id) !== id || view.reservedAddresses?.has(reservationOf(project, name, text)) === true;
   const address = chooseAddress(range, { has }, id);
   if (address !== undefined) return address;
   throw noAddressLeft(network);

@@ -218,6 +218,16 @@ scenario("fixed addresses can be swapped, handed over, and kept through a rename
   }
 });
 
+scenario("a VM that hands its address over in a full network takes that of its pending settings", async (scene) => {
+  const { apply, call } = filesIn(scene);
+  const vm = (name: string, last?: number) => table("vm", name, { network: "shop", address: last && `10.9.0.${last}` });
+  const others = table("network", "shop", { range: "10.9.0.0/29" }) + vm("x", 4) + vm("y", 5) + vm("z", 6);
+  await apply(others + vm("a", 2));
+  await call("apply", others + vm("a", 3), { restart: false });
+  await apply(others + vm("a") + vm("b", 2));
+  assert.equal(scene.cluster.view().findVm("a")?.intent.networkAddress?.address, "10.9.0.3");
+});
+
 scenario("a renamed backup target keeps its backups and its policy", async (scene) => {
   const { apply } = filesIn(scene);
   const backups = scene.client(BackupService);
