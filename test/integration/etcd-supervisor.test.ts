@@ -10,6 +10,7 @@ import {
   readlink,
   rm,
   stat,
+  symlink,
   truncate,
   writeFile,
 } from "node:fs/promises";
@@ -19,6 +20,7 @@ import { BlixardError, causeChain, type ErrorCode } from "#base/errors.ts";
 import { isAlive, readIdentity } from "#process/identity.ts";
 import { fixedUser } from "#process/jail/user-ids.ts";
 import { spawnProcess } from "#process/spawn.ts";
+import { readEtcdVersion } from "#store/etcd/member/etcd-version.ts";
 import type { MemberExit } from "#store/etcd/member/keep-member.ts";
 import { createEtcdSupervisor, type EtcdSupervisorOptions } from "#store/etcd/member/supervisor.ts";
 import { hasRoot } from "#test/support/capability.ts";
@@ -252,6 +254,37 @@ test("data of a newer etcd is refused and not changed", async (t) => {
   const error = await failureOf(createEtcdSupervisor(etcd.options).start());
   assert.equal(error.code, "TOOL_TOO_OLD");
   assert.match(error.hint ?? "", /3\.99/);
+});
+
+/** A real member has run, and its program is replaced by one that is newer by some minor versions and cannot start. */
+async function upgraded(t: TestContext, minors: number) {
+  const { minor } = await readEtcdVersion(findTestEtcd());
+  const etcdPath = await fakeEtcd(t, "");
+  async function install(program: string): Promise<void> {
+    await rm(etcdPath);
+    await symlink(program, etcdPath);
+  }
+  await install(findTestEtcd());
+  const etcd = await started(t, { etcdPath });
+  await install(await fakeEtcd(t, `[ "$1" = --version ] && echo "etcd Version: 3.${minor + minors}.0"`));
+  return { etcd, minor, goBack: () => install(findTestEtcd()) };
+}
+
+test("an upgrade that skips a minor version is refused, also if the daemon has not restarted since", async (t) => {
+  const { etcd, minor, goBack } = await upgraded(t, 2);
+  const hint = new RegExp(`with etcd 3\\.${minor + 1} first`);
+  await assert.rejects(etcd.supervisor.restart(), { code: "VERSION_UNSUPPORTED", hint });
+  await goBack();
+  await waitFor("the old etcd", () => etcd.supervisor.state.kind === "ready");
+});
+
+test("the old etcd can be used again after a newer one did not start", async (t) => {
+  const { etcd, goBack } = await upgraded(t, 1);
+  await etcd.supervisor.stop();
+  await assert.rejects(createEtcdSupervisor(etcd.options).start(), { code: "STORE_UNAVAILABLE" });
+  await goBack();
+  await using again = createEtcdSupervisor(etcd.options);
+  await again.start();
 });
 
 test("a missing program, an old etcd and another program have different errors", async (t) => {

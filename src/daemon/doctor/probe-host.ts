@@ -31,6 +31,7 @@ import { createVersionReader } from "#runtime/qemu/host/qemu-version.ts";
 import { findUefiFirmware } from "#runtime/qemu/host/uefi-firmware.ts";
 import { measureFdatasync } from "#store/etcd/member/disk-probe.ts";
 import { readEtcdVersion } from "#store/etcd/member/etcd-version.ts";
+import { checkVersionFits, memberPathsIn, readMemberFile } from "#store/etcd/member/member-files.ts";
 import { peerBindOf } from "../addresses/peer-listener.ts";
 import { guardianEntry } from "../guardian-program.ts";
 import type { DeviceState, HostFacts, KernelFeatureFact, Problem, ToolFact } from "./host-facts.ts";
@@ -60,7 +61,7 @@ export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
   // Probes that measure time come first, one after the other.
   const kvm = await probeKvm(options, qemu);
   const disk = await probeDisk(options, qemu);
-  const tools = await probeTools(options);
+  const tools = await probeTools(options, own);
   const facts: HostFacts = {
     isRoot,
     kvm,
@@ -114,12 +115,23 @@ const optionalTools = {
   xz: "images that are compressed with xz",
 } as const;
 
-function probeTools({ config, tools, isRoot, signal }: ProbeHostOptions): Promise<ToolFact[]> {
+function probeTools(
+  { config, tools, isRoot, signal }: ProbeHostOptions,
+  own: OwnNode | undefined,
+): Promise<ToolFact[]> {
   const { runtime, store } = config;
   const findPath = async (name: string) => ({ path: findTool(name, tools) });
   const findFirmware = async () => ({ path: findUefiFirmware(tools).codePath });
   const qemuVersion = (path: string): Promise<string> => createVersionReader(path)();
-  const etcdVersion = async (path: string): Promise<string> => formatEtcdVersion(await readEtcdVersion(path, signal));
+
+  async function etcdVersion(path: string): Promise<string> {
+    const version = await readEtcdVersion(path, signal);
+    // Only the node's user may read it.
+    const member = await readMemberFile(memberPathsIn(config.node.dataDir)).catch(() => undefined);
+    // A node that runs may have another program than the doctor's settings name.
+    if (member !== undefined && own === undefined) checkVersionFits(member, version);
+    return formatEtcdVersion(version);
+  }
 
   async function withVersion(name: string, read: (path: string) => Promise<string>) {
     const path = findTool(name, tools);

@@ -9,7 +9,8 @@ import { keepMember } from "./keep-member.ts";
 import type { PreparedMember, RunningMember } from "./prepare-member.ts";
 
 async function launchSleeper(): Promise<RunningMember> {
-  return { child: await spawnProcess({ command: "/bin/sleep", args: ["infinity"] }), startedAtMs: 0 };
+  const child = await spawnProcess({ command: "/bin/sleep", args: ["infinity"] });
+  return { child, version: { major: 3, minor: 5, patch: 0 }, startedAtMs: 0 };
 }
 
 test("a member whose socket was removed is started again, even if it does not obey SIGTERM", async (t) => {
@@ -17,7 +18,6 @@ test("a member whose socket was removed is started again, even if it does not ob
   first.child.kill("SIGSTOP");
   const launch = t.mock.fn(launchSleeper);
   const member: PreparedMember = {
-    version: { major: 3, minor: 5, patch: 0 },
     launch,
     explainExit: () => assert.fail("a requested end is no failure"),
     openToPeers: async () => false,

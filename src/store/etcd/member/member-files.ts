@@ -3,7 +3,7 @@
  *
  *   <dataDir>/etcd/           0700
  *     data/                   etcd's --data-dir
- *     member.json             its name, its cluster, and the newest etcd that has opened the data
+ *     member.json             its name, its cluster, and the last etcd that has served the data
  *     process.json            who ran last, to end what a crashed daemon left behind
  *     etcd.log, etcd.log.1    its log, capped
  *     removed                 it was removed from its cluster: never start it again
@@ -20,13 +20,19 @@ import type { ProcessIdentity } from "#process/identity.ts";
 import { identitySchema } from "#process/identity-schema.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { REPAIR_HINT } from "./etcd-failure.ts";
-import { type EtcdVersion, formatEtcdVersion, isOlderMinor, parseEtcdVersion } from "#model/cluster/etcd-version.ts";
+import {
+  canJoin,
+  type EtcdVersion,
+  formatEtcdVersion,
+  isOlderMinor,
+  parseEtcdVersion,
+} from "#model/cluster/etcd-version.ts";
 
 export type MemberPaths = ReturnType<typeof memberPathsIn>;
 
 const memberFile = z.object({
   name: z.string().check(z.regex(/^[a-z0-9-]{1,64}$/)),
-  /** Newest etcd version that has opened the data. Absent before the first start. */
+  /** The last etcd that has served the data. Absent before it was ready. */
   etcdVersion: z.optional(z.pipe(z.string(), z.transform(parseEtcdVersion))),
   /** It was ready at least once, so its log must exist. */
   bootstrapped: z.boolean(),
@@ -103,15 +109,19 @@ export async function checkLogPresent(paths: MemberPaths, member: MemberFile): P
   });
 }
 
-/** @throws BlixardError TOOL_TOO_OLD if a newer etcd has opened the data, because this cannot be undone */
-export function checkNotDowngraded(member: MemberFile, version: EtcdVersion, dataDir: string): void {
-  if (member.etcdVersion === undefined || !isOlderMinor(version, member.etcdVersion)) return;
-  const written = formatEtcdVersion(member.etcdVersion);
-  throw new BlixardError(
-    "TOOL_TOO_OLD",
-    `the store in ${dataDir} was written by etcd ${written}, and this is etcd ${formatEtcdVersion(version)}`,
-    { hint: `Use etcd ${member.etcdVersion.major}.${member.etcdVersion.minor} or newer.` },
-  );
+/** @throws BlixardError TOOL_TOO_OLD after a downgrade; VERSION_UNSUPPORTED after an upgrade that skips a minor version */
+export function checkVersionFits({ etcdVersion: last }: MemberFile, version: EtcdVersion): void {
+  if (last === undefined || canJoin(version, last)) return;
+  const { major, minor } = last;
+  const message = `the node's store was written by etcd ${formatEtcdVersion(last)}, and this is etcd ${formatEtcdVersion(version)}`;
+  if (isOlderMinor(version, last)) {
+    throw new BlixardError("TOOL_TOO_OLD", message, {
+      hint: `Install etcd ${major}.${minor} again, or set store.etcd_binary.`,
+    });
+  }
+  throw new BlixardError("VERSION_UNSUPPORTED", message, {
+    hint: `An upgrade cannot skip a minor version. Run all servers with etcd ${major}.${minor + 1} first.`,
+  });
 }
 
 /** Identity of the last process in this directory. Ignored in a copy of the directory. */

@@ -2,6 +2,7 @@
  * Starts the etcd process of this node's member as its files say: alone on Unix sockets, or with a TLS listener for
  * other members. The supervisor decides when.
  */
+import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
@@ -20,7 +21,7 @@ import type { EtcdVersion } from "#model/cluster/etcd-version.ts";
 import { readEtcdVersion } from "./etcd-version.ts";
 import {
   checkLogPresent,
-  checkNotDowngraded,
+  checkVersionFits,
   ensureMemberDirectory,
   isMarkedRemoved,
   markRemoved,
@@ -60,7 +61,6 @@ export interface MemberOptions {
 
 /** A member whose files are in order. Launch it again only after its last process has ended. */
 export interface PreparedMember {
-  readonly version: EtcdVersion;
   /** Resolves when it serves requests. After an error, no process is left. @throws BlixardError why it does not serve */
   launch(signal: AbortSignal): Promise<RunningMember>;
   /** Explains why a process that had served ended by itself. */
@@ -77,6 +77,7 @@ export interface PreparedMember {
 
 export interface RunningMember {
   readonly child: ChildHandle;
+  readonly version: EtcdVersion;
   readonly startedAtMs: number;
 }
 
@@ -88,22 +89,16 @@ const STOP_GRACE_MS = 5000;
 const POLL_MS = 25;
 
 /**
- * Checks that this etcd can use the data, and ends the etcd of a crashed daemon.
- * @throws BlixardError TOOL_MISSING, TOOL_TOO_OLD, DATA_DIRECTORY_*, DISK_FULL, MEMBER_REMOVED, CANCELLED
+ * Reads the member's files, and ends the etcd of a crashed daemon.
+ * @throws BlixardError DATA_DIRECTORY_*, DISK_FULL, MEMBER_REMOVED
  */
-export async function prepareMember(
-  options: MemberOptions,
-  endpoint: EtcdEndpoint,
-  signal: AbortSignal,
-): Promise<PreparedMember> {
+export async function prepareMember(options: MemberOptions, endpoint: EtcdEndpoint): Promise<PreparedMember> {
   const { clock, logger, dataDir } = options;
   const paths = memberPathsIn(dataDir);
-  const version = await readEtcdVersion(options.etcdPath, signal);
-  let file = await readUsableFile(paths, version, dataDir);
+  let file = await readUsableFile(paths);
   if (file.openToPeers) requirePeers(options);
   await endPredecessor(paths);
   await warnOfSlowDisk(paths, options);
-  await change({ etcdVersion: version });
   const log = openMemberLog({ path: paths.log });
   /** Certificate authorities that the running member trusts. */
   let trustedPem: string | undefined;
@@ -117,17 +112,22 @@ export async function prepareMember(
     file = changed;
   }
 
-  async function spawnMember(): Promise<RunningMember> {
+  async function spawnMember(signal: AbortSignal): Promise<RunningMember> {
+    // A package may have replaced the program since the last launch.
+    const version = await readEtcdVersion(options.etcdPath, signal);
+    checkVersionFits(file, version);
+    // Its name must be on disk before etcd uses it.
+    if (!file.bootstrapped) await writeMemberFile(paths, file);
     await checkLogPresent(paths, file);
     const peers = file.openToPeers ? requirePeers(options) : undefined;
     trustedPem = peers && (await readAuthorities(peers));
     const child = await spawnEtcd(options, version, file, prepareJail(jail, peers));
     if (child.stderr !== undefined) log.follow(child.stderr);
-    return { child, startedAtMs: clock.monotonicMs() };
+    return { child, version, startedAtMs: clock.monotonicMs() };
   }
 
   async function launch(launchSignal: AbortSignal): Promise<RunningMember> {
-    const member = await spawnMember();
+    const member = await spawnMember(launchSignal);
     try {
       await writeProcessFile(paths, member.child.identity);
       const memberId = await waitUntilServing(member, options, {
@@ -137,8 +137,9 @@ export async function prepareMember(
         checkReady,
         explainExit: (exit) => explainExit(exit, true),
       });
-      // From now on its log must exist, and its ID is known.
-      if (!file.bootstrapped || file.memberId === undefined) await change({ bootstrapped: true, memberId });
+      // From now on its log must exist, and its ID is known. An etcd that never served must not lock out the one before.
+      const served = { ...file, bootstrapped: true, memberId, etcdVersion: member.version };
+      if (!isDeepStrictEqual(served, file)) await change(served);
       return member;
     } catch (error) {
       await endMember(member);
@@ -166,7 +167,6 @@ export async function prepareMember(
   }
 
   return {
-    version,
     launch,
     explainExit,
     async openToPeers() {
@@ -310,12 +310,10 @@ export async function endMember({ child }: RunningMember): Promise<void> {
   await endProcess(child.identity, { graceMs: STOP_GRACE_MS, exited: child.exited });
 }
 
-async function readUsableFile(paths: MemberPaths, version: EtcdVersion, dataDir: string): Promise<MemberFile> {
+async function readUsableFile(paths: MemberPaths): Promise<MemberFile> {
   await ensureMemberDirectory(paths);
   if (await isMarkedRemoved(paths)) throw removedError();
-  const file = (await readMemberFile(paths)) ?? { name: newMemberName(), bootstrapped: false, openToPeers: false };
-  checkNotDowngraded(file, version, dataDir);
-  return file;
+  return (await readMemberFile(paths)) ?? { name: newMemberName(), bootstrapped: false, openToPeers: false };
 }
 
 function requirePeers({ peers, dataDir }: MemberOptions): PeerListener {

@@ -11,7 +11,7 @@
 import { constants } from "node:fs";
 import { cp, lstat, mkdir, readdir, realpath, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { syncFile } from "#process/durable-file.ts";
 import { endProcess } from "#process/kill-ladder.ts";
@@ -79,7 +79,7 @@ async function createRecoveredMember(options: RecoverMemberOptions, workDir: str
     if (member !== undefined) await writeMemberFile(work, { ...member, openToPeers });
   } catch (error) {
     if (options.fill === undefined || options.signal.aborted) throw error;
-    // Its own data is missing or damaged.
+    options.logger.info(`the snapshot needs a new member: ${toBlixardError(error).message}`);
     await options.onNewMember();
     await rm(workDir, { recursive: true, force: true });
     await serveOnce(recovered, false);

@@ -15,7 +15,7 @@ export interface EtcdSupervisor extends AsyncDisposable {
   /**
    * Resolves when the member is ready. After an error, no process is left. A joining member is ready when it can vote.
    * @throws BlixardError TOOL_MISSING, TOOL_TOO_OLD, DATA_DIRECTORY_CORRUPT, DATA_DIRECTORY_UNUSABLE, DISK_FULL,
-   * STORE_UNAVAILABLE, CANCELLED
+   * VERSION_UNSUPPORTED, STORE_UNAVAILABLE, CANCELLED
    */
   start(signal?: AbortSignal): Promise<void>;
   /**
@@ -47,9 +47,9 @@ export function createEtcdSupervisor(options: EtcdSupervisorOptions): EtcdSuperv
   async function start(signal: AbortSignal = stopping.signal): Promise<void> {
     isStarting = true;
     try {
-      member = await prepareMember(options, endpoint, signal);
+      member = await prepareMember(options, endpoint);
       const running = await member.launch(AbortSignal.any([signal, stopping.signal]));
-      const etcd = `etcd ${formatEtcdVersion(member.version)}, pid ${running.child.pid}`;
+      const etcd = `etcd ${formatEtcdVersion(running.version)}, pid ${running.child.pid}`;
       options.logger.info(`the consensus member is ready: ${etcd}`);
       kept = keepMember(member, running, socketPath, options);
     } catch (error) {
