@@ -10,12 +10,12 @@ import type { Node } from "#model/cluster/node.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { VoterNode } from "./plan-voters.ts";
 
-type VotersView = Pick<StoreView, "nodes" | "serverParts" | "memberReports" | "policy" | "nodeKeys">;
+type VotersView = Pick<StoreView, "node" | "nodes" | "serverParts" | "memberReports" | "policy" | "nodeKeys">;
 
 /** A removed node has left, also while lost VMs keep its record. Otherwise, its member would still get all data. */
 export function voterNodesOf(view: VotersView): readonly VoterNode[] {
   const present = view.nodes().filter(({ removed }) => !removed);
-  const etcdProblemOf = createEtcdCheck(view);
+  const etcdProblemOf = compareWithMembers(view, []);
   return present.map((node) => {
     const { id, alive, cordoned, server, peerUrl } = node;
     const part = view.serverParts.get(id)?.value;
@@ -32,16 +32,30 @@ export function voterNodesOf(view: VotersView): readonly VoterNode[] {
   });
 }
 
-/** The returned function says why a node's etcd keeps it from becoming a server, or returns undefined. */
-export function createEtcdCheck(view: VotersView): (node: Node) => string | undefined {
-  const cluster = clusterVersionOf(Array.from(view.memberReports.keys(), (id) => memberVersionOf(view, id)));
+/** Says why a node's etcd keeps it from becoming a server, or returns undefined. */
+type EtcdCheck = (node: Node) => string | undefined;
+
+/**
+ * Also explains why a node cannot replace servers that are down. `voterNodesOf` leaves this out, because the number of
+ * voters must not change while a server restarts.
+ */
+export function createEtcdCheck(view: VotersView): EtcdCheck {
+  const down = [...view.memberReports.keys()].filter((id) => memberVersionOf(view, id) && !view.node(id)?.alive);
+  const [now, later] = [compareWithMembers(view, []), compareWithMembers(view, down)];
+  return (node) => now(node) ?? later(node);
+}
+
+function compareWithMembers(view: VotersView, exceptIds: readonly string[]): EtcdCheck {
+  const ids = [...view.memberReports.keys()].filter((id) => !exceptIds.includes(id));
+  const cluster = clusterVersionOf(ids.map((id) => memberVersionOf(view, id)));
+  const without = exceptIds.length === 0 ? "" : `without ${exceptIds.join(" and ")}, `;
   return (node) => {
     if (!isWilling(view, node) || node.server || memberVersionOf(view, node.id) !== undefined) return undefined;
     if (node.etcdVersion === "") return "etcd is missing or too old";
     const version = parseEtcdVersion(node.etcdVersion ?? "");
     if (version === undefined || cluster === undefined || canJoin(version, cluster)) return undefined;
     const { major, minor } = cluster;
-    return `etcd ${formatEtcdVersion(version)} is installed, but the cluster needs ${major}.${minor} or ${major}.${minor + 1}`;
+    return `etcd ${formatEtcdVersion(version)} is installed, but ${without}the cluster needs ${major}.${minor} or ${major}.${minor + 1}`;
   };
 }
 
