@@ -1,8 +1,11 @@
 /** `blixard node doctor` with the real CLI on this machine. test/kvm/limits.test.ts runs it on a host with KVM. */
 import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
 import { readdir } from "node:fs/promises";
+import { join } from "node:path";
 import { test } from "node:test";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { clientOf } from "#test/support/open-calls.ts";
@@ -14,6 +17,13 @@ interface Line {
   readonly check?: { step: string; outcome: string; message: string; finding: string; fix: string };
   readonly diagnosis?: { failed: number };
 }
+
+const linesOf = (stdout: string) =>
+  stdout
+    .trim()
+    .split("\n")
+    .map((line) => JSON.parse(line) as Line);
+const findCheck = (stdout: string, step: string) => linesOf(stdout).find(({ check }) => check?.step === step)?.check;
 
 test("checks a host without a node, beside its node, and beside another program on its port", async () => {
   const port = await freePort();
@@ -30,12 +40,8 @@ test("checks a host without a node, beside its node, and beside another program 
       "json",
     ]);
     assert.equal(stderr, "");
-    const lines = stdout
-      .trim()
-      .split("\n")
-      .map((line) => JSON.parse(line) as Line);
-    const stepOf = (step: string) => lines.find((line) => line.check?.step === step)?.check;
-    return { result: [exitCode, lines.at(-1)?.diagnosis?.failed], stepOf };
+    const stepOf = (step: string) => findCheck(stdout, step);
+    return { result: [exitCode, linesOf(stdout).at(-1)?.diagnosis?.failed], stepOf };
   }
 
   const alone = await check(node.dataDirectory);
@@ -53,6 +59,22 @@ test("checks a host without a node, beside its node, and beside another program 
   const other = await check(`${node.dataDirectory}-2`);
   assert.deepEqual(other.result, [1, 1]);
   assert.equal(other.stepOf("port")?.finding, "port_taken");
+});
+
+test("finds an installation that a strict umask hides from the users of the jail, and its fix works", async (context) => {
+  if (!hasRoot(context)) return;
+  await using node = await TestNode.prepare();
+  const install = 'umask 077; cp -r bin dist package.json "$0"; ln -s "$PWD/node_modules" "$0"';
+  execFileSync("sh", ["-ec", install, node.directory], { cwd: join(import.meta.dirname, "../..") });
+  function checkInstallation() {
+    const args = ["node", "doctor", "-c", node.configFile, "--data-dir", node.dataDirectory, "-o", "json"];
+    return findCheck(spawnSync(join(node.directory, "bin/blixard"), args, { encoding: "utf8" }).stdout, "blixard");
+  }
+
+  const { outcome, fix } = checkInstallation() ?? assert.fail();
+  assert.equal(outcome, "CHECK_OUTCOME_FAILED");
+  execFileSync("sh", ["-c", /`(chmod .+)`/.exec(fix)?.[1] ?? assert.fail(fix)]);
+  assert.equal(checkInstallation()?.outcome, "CHECK_OUTCOME_OK");
 });
 
 test("a server has another node check its own machine, and says what to do when that node is down", async () => {
