@@ -328,7 +328,7 @@ function whyNoCopy(data: VolumeData, user: VolumeUser | undefined, silent: reado
 }
 
 /** Names what keeps the next copy from beginning. Why the last one ended may be long over, as a migration is. */
-function whyVmHasNoCopy(vm: Vm, silent: readonly string[]): string {
+export function whyVmHasNoCopy(vm: Vm, silent: readonly string[]): string {
   const { placement, status, intent } = vm;
   const copy = placement?.diskCopy;
   const when = (event: string): string => `it gets its second copy when ${event}`;

@@ -1,7 +1,7 @@
 /** Finds the declared disks and volumes that lack their second copy. Pure. */
 import type { KindView } from "#kinds/kind.ts";
 import { titleOfObject } from "#kinds/object-errors.ts";
-import { isInVm, statusOfVolume, userOf, volumeKind } from "#kinds/volume.ts";
+import { isInVm, statusOfVolume, userOf, volumeKind, whyVmHasNoCopy } from "#kinds/volume.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { effectiveSpecOf } from "#model/vm/vm-volumes.ts";
@@ -13,7 +13,7 @@ export function findMissingCopies(view: KindView, targets: readonly Target[], vm
   const ofVms = vms
     .filter(({ intent, status }) => intent.desiredState === "running" && status.state === "running")
     .filter((vm) => effectiveSpecOf(vm).diskCopies > 1 && completeDiskCopy(vm.placement) === undefined)
-    .map(({ intent, placement }) => describe(`the disks of VM ${intent.name}`, placement?.diskCopy?.reason));
+    .map((vm) => describe(`the disks of VM ${vm.intent.name}`, whyVmHasNoCopy(vm, [])));
   const ofVolumes = targets.flatMap((target) => {
     const volume = target.kind === volumeKind.name ? view.object(volumeKind, target.project, target.name) : undefined;
     if (volume === undefined || volume.spec.copies === 1 || isInVm(userOf(view, volume))) return [];
@@ -23,6 +23,6 @@ export function findMissingCopies(view: KindView, targets: readonly Target[], vm
   return [...ofVms, ...ofVolumes];
 }
 
-function describe(subject: string, reason = ""): string {
+function describe(subject: string, reason: string): string {
   return `the second copy of ${subject}${reason && ` (${reason})`}`;
 }

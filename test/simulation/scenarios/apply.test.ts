@@ -247,6 +247,20 @@ scenario("a renamed backup target keeps its backups and its policy", async (scen
   );
 });
 
+scenario("a plan says what a second copy waits for, not why the last one ended", async (scene) => {
+  const { call } = filesIn(scene);
+  const text = volume("data", 2) + table("vm", "db", { volumes: ["data"] });
+  await call("apply", text);
+  const copy = () => scene.cluster.view().findVm("db")?.placement?.diskCopy;
+  await scene.until("the first copy", () => copy()?.state === "copying", { stepMs: 1 });
+  await scene.vms.migrateVm({ vm: "db" });
+  async function hasCopy(): Promise<boolean> {
+    assert.doesNotMatch((await call("diff", text)).missingCopies.join(), /migration/);
+    return copy()?.state === "complete";
+  }
+  await scene.until("the next copy", hasCopy, { stepMs: 1 });
+});
+
 scenario("a plan names the second copy of a volume until it is complete", async (scene) => {
   const { call } = filesIn(scene);
   const text = volume("data", 2) + table("vm", "db", { volumes: ["data"] });
