@@ -1,6 +1,6 @@
 /** Nodes with two real versions of etcd, as on Debian 12 and 13. Their guests are simulated. */
 import assert from "node:assert/strict";
-import { writeFile } from "node:fs/promises";
+import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
@@ -63,6 +63,14 @@ test("nodes with an older etcd or none stay agents and say why, and become serve
   await cluster.install(2, NEW);
   await cluster.waitForTolerance();
   assert.deepEqual((await cluster.status()).etcdProblems, {});
+
+  // A server returns without its data, and with an older system.
+  await waitFor("all reports", async () => (await cluster.status()).members.every(({ version }) => version !== ""));
+  await cluster.stopAndInstall(2, OLD);
+  await rm(join(cluster.nodeAt(2).dataDirectory, "etcd"), { recursive: true });
+  await cluster.nodeAt(2).startDaemon();
+  await waitFor("the reason", async () => (await cluster.status()).etcdProblems["node-3"]);
+  assert.equal((await cluster.status()).members.length, 3);
 });
 
 test("nodes with the next version of etcd become servers, and so do others with the old one after them", async () => {

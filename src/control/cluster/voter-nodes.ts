@@ -19,13 +19,15 @@ export function voterNodesOf(view: VotersView): readonly VoterNode[] {
   return present.map((node) => {
     const { id, alive, cordoned, server, peerUrl } = node;
     const part = view.serverParts.get(id)?.value;
+    const memberVersion = memberVersionOf(view, id);
+    const isSuitable = memberVersion !== undefined || etcdProblemOf(node) === undefined;
     return {
       id,
       alive,
       cordoned,
       server,
-      peerUrl: isWilling(view, node) && etcdProblemOf(node) === undefined ? peerUrl : undefined,
-      etcdVersion: memberVersionOf(view, id) ?? parseEtcdVersion(node.etcdVersion ?? ""),
+      peerUrl: isWilling(view, node) && isSuitable ? peerUrl : undefined,
+      etcdVersion: memberVersion ?? parseEtcdVersion(node.etcdVersion ?? ""),
       joinTimeMs: view.nodeKeys.get(id)?.joinTimeMs,
       givenUpTimeMs: part?.invitation === undefined ? part?.changeTimeMs : undefined,
     };
@@ -36,8 +38,8 @@ export function voterNodesOf(view: VotersView): readonly VoterNode[] {
 type EtcdCheck = (node: Node) => string | undefined;
 
 /**
- * Also explains why a node cannot replace servers that are down. `voterNodesOf` leaves this out, because the number of
- * voters must not change while a server restarts.
+ * Also explains why a node cannot start the member that it has, or cannot replace servers that are down. `voterNodesOf`
+ * leaves both out, because the number of voters must not change while a server is away for a moment.
  */
 export function createEtcdCheck(view: VotersView): EtcdCheck {
   const down = [...view.memberReports.keys()].filter((id) => memberVersionOf(view, id) && !view.node(id)?.alive);
@@ -50,7 +52,7 @@ function compareWithMembers(view: VotersView, exceptIds: readonly string[]): Etc
   const cluster = clusterVersionOf(ids.map((id) => memberVersionOf(view, id)));
   const without = exceptIds.length === 0 ? "" : `without ${exceptIds.join(" and ")}, `;
   return (node) => {
-    if (!isWilling(view, node) || node.server || memberVersionOf(view, node.id) !== undefined) return undefined;
+    if (!isWilling(view, node) || node.server || exceptIds.includes(node.id)) return undefined;
     if (node.etcdVersion === "") return "etcd is missing or too old";
     const version = parseEtcdVersion(node.etcdVersion ?? "");
     if (version === undefined || cluster === undefined || canJoin(version, cluster)) return undefined;

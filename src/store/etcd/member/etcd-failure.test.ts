@@ -88,3 +88,8 @@ test("after problems that are temporary or can be repaired, the member is starte
   assert.equal(worth("permission denied"), true);
   assert.equal(worth("read-only file system"), true);
 });
+
+test("an upgrade from the etcd of Debian 13 to 3.6 names the release that must come between", () => {
+  const line = '{"level":"fatal","msg":"discovery failed","error":"membership: too many learner members in cluster"}';
+  assert.match(diagnoseMemberEnd(exitOne, [line], "/data", true).hint ?? "", /latest release of etcd 3\.5/);
+});

@@ -64,6 +64,13 @@ const symptoms: readonly Symptom[] = [
     hint: "Use an etcd of the newer version.",
   },
   {
+    // Before 3.5.20, etcd did not store promotions where 3.6 reads them (etcd-io/etcd#19557). Debian 13 has 3.5.16.
+    text: /"level":"fatal".*too many learner members/,
+    code: "STORE_UNAVAILABLE",
+    message: "this etcd cannot use the data of an early release of etcd 3.5",
+    hint: "Run all servers with the latest release of etcd 3.5 first.",
+  },
+  {
     text: /permission denied|operation not permitted/i,
     code: "DATA_DIRECTORY_UNUSABLE",
     message: "the store's data directory cannot be used by this user",
