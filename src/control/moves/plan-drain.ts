@@ -17,7 +17,7 @@ import { currentMigration, GUEST_SENT } from "#model/vm/vm-migration.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { isSuspended } from "#model/vm/vm-intent.ts";
-import { type MigrationRequest, planMigration, type PlannedMigration } from "./plan-migration.ts";
+import { drainTimeOf, type MigrationRequest, planMigration, type PlannedMigration } from "./plan-migration.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type PlacementDecision, planPlacements } from "../scheduler/plan-placements.ts";
 
@@ -81,12 +81,10 @@ function planDeparture(
   if (mayMigrate(view, nodeId, vm)) {
     const failed = lastFailure(view, nodeId, vmId);
     if (vm.status.state !== "running" || isChangingDisks(vm) || isTooEarly(failed, limits.timeMs)) return [];
-    // The clock may have been set back since. A migration that fails must still count as one of this drain.
-    const timeMs = Math.max(limits.timeMs, drainTimeOf(view, nodeId));
     // The scheduler's choice considers the other VMs that leave, but not whether the guest can continue there.
     const choices = [...(failed === undefined ? [] : [{ exceptNodeId: failed.toNodeId }]), { toNodeId }, {}];
     for (const choice of choices) {
-      const planned = tryMigration(view, vm, { ...limits, timeMs, ...choice });
+      const planned = tryMigration(view, vm, { ...limits, ...choice });
       if (planned instanceof BlixardError) continue;
       const migration = { ...planned.migration, earlierFailures: countFailures(failed) };
       return [{ kind: "migration", planned: { ...planned, migration } }];
@@ -124,7 +122,7 @@ function mayMigrate(view: StoreView, nodeId: string, { intent, status }: Vm): bo
 function lastFailure(view: StoreView, nodeId: string, vmId: string): VmMigration | undefined {
   const migration = view.placements.get(vmId)?.value.migration;
   const hasFailed = migration !== undefined && migration.failure !== "";
-  return hasFailed && migration.timeMs >= drainTimeOf(view, nodeId) ? migration : undefined;
+  return hasFailed && migration.drainTimeMs === drainTimeOf(view, nodeId) ? migration : undefined;
 }
 
 function wasCancelled(view: StoreView, nodeId: string, vmId: string): boolean {
@@ -148,10 +146,6 @@ function keepsMemory(vm: Vm): boolean {
   const isPaused = intent.desiredState === "paused" || (status.state === "paused" && status.reason === PAUSED);
   if (isPaused || status.hasSavedMemory) return true;
   return status.state === "stopped" ? status.reason === SUSPENDED : isSuspended(vm);
-}
-
-function drainTimeOf(view: StoreView, nodeId: string): number {
-  return view.policy(nodeId)?.events?.find(({ change }) => change === "drain")?.timeMs ?? 0;
 }
 
 /** Chooses new nodes for the VMs that may leave this one, oldest VM first. */

@@ -56,10 +56,16 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
     if (placement.diskCopy?.toNodeId !== to.id) placement = beginDiskCopy(placement, route, timeMs);
   }
   const epoch = nextEpoch(placement);
+  const drainTimeMs = drainTimeOf(view, from.id);
   return {
     placement,
-    migration: { ...route, swap, epoch, reason, timeMs, trace, failure: "", ...(caller && { caller }) },
+    migration: { ...route, swap, epoch, reason, timeMs, drainTimeMs, trace, failure: "", ...(caller && { caller }) },
   };
+}
+
+/** Returns when a drain of the node was last requested, or 0. */
+export function drainTimeOf(view: StoreView, nodeId: string): number {
+  return view.policy(nodeId)?.events?.find(({ change }) => change === "drain")?.timeMs ?? 0;
 }
 
 /** On a copy that differs, the guest's disks would change under it. */

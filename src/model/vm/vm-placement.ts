@@ -100,6 +100,8 @@ export interface VmMigration {
   /** A user has called it off. */
   readonly isCancelled?: boolean | undefined;
   readonly failureTimeMs?: number | undefined;
+  /** Identifies the old node's last drain before the migration. The order of the two times would depend on clocks. */
+  readonly drainTimeMs?: number;
   /** Number of migrations of the same drain that have failed before this one. Default 0. */
   readonly earlierFailures?: number;
 }

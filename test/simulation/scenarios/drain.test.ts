@@ -98,6 +98,16 @@ scenario("a VM whose move is cancelled runs on where it is, until the drain is r
   await assertRunsElsewhere(scene, home);
 });
 
+scenario("a move that was cancelled while the clocks were ahead does not hold up a later drain", async (scene) => {
+  const home = await createDb(scene);
+  for (const machine of scene.machines) machine.stepClock(86_400_000);
+  await beginDrain(scene, home);
+  await scene.settle(scene.vms.cancelVmMigration({ vm: "db" }));
+  for (const machine of scene.machines) machine.stepClock(-86_400_000);
+  assert.equal((await drain(scene, home)).safe, true);
+  await assertRunsElsewhere(scene, home);
+});
+
 const hypervisors = ["7.2.22", "10.0.13"].map((hypervisorVersion) => ({ hypervisorVersion }));
 
 scenario("a drain ends at once if the guest can continue on no other node", { hypervisors }, async (scene) => {
