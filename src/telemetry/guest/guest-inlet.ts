@@ -178,7 +178,7 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
     environment,
     source,
   );
-  const startTimeMs = clock.now();
+  let startTimeMs = clock.now();
   /** One request after the other: many that unpack at once would pass the limit together. */
   let last: Promise<unknown> = Promise.resolve();
   let lastFigures: SystemFigures | undefined;
@@ -207,6 +207,8 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
   function forwardSystem(figures: SystemFigures, isEnd: boolean): void {
     const guest = createGuestResource(environment.resource, source);
     const resource = { ...guest, attributes: { ...guest.attributes, ...identity } };
+    // The clock may have been ahead at the start.
+    startTimeMs = Math.min(startTimeMs, clock.now());
     const options = { resource, scope, startTimeMs, now: () => clock.now(), isEnd };
     routes.forward(source, "metrics", encodeMeasurements(systemMeasurementsOf(figures), options));
   }

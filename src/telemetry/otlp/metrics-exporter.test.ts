@@ -226,6 +226,20 @@ test("if a request fails, the rest of the export is sent with the next one", asy
   assert.equal(receiver.points.filter((point) => point.name === counter.name).length, 60_000);
 });
 
+test("a total that began while the clock was ahead does not seem to begin again with each export", async (t) => {
+  const engine = createMetricsEngine({ clock: { ...clock, now: () => clock.now() + 86_400_000 } });
+  const { exporter, take } = await startExporter(t, engine, {});
+  engine.bind(counter, { name: "a" }).add(1);
+  await exporter.flush();
+  await exporter.flush();
+  const points = take("blixard.test.things{name=a}");
+  const firstNano = points[0]?.timeUnixNano;
+  assert.deepEqual(
+    points.map(({ startUnixNano }) => startUnixNano),
+    [firstNano, firstNano],
+  );
+});
+
 test("an error while metrics are encoded is logged, its points are counted, and the next export succeeds", async (t) => {
   const { engine, exporter, logs, take } = await start(t, 50);
   engine.bind(counter, { name: "a" }).add(1);

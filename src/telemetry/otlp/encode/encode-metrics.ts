@@ -140,6 +140,20 @@ export function encodeMeasurements(measurements: readonly Measurement[], options
   return builder.take();
 }
 
+const correctedStarts = new WeakMap<Series, { readonly wrongMs: number; readonly startMs: number }>();
+
+/**
+ * A series that began in the future begins with the first point that shows this, which OTLP calls an unknown start time.
+ * The start must then stay, because backends take each new one for a reset.
+ */
+function startOf(series: Series, timeMs: number): number {
+  const corrected = correctedStarts.get(series);
+  const startMs = corrected?.wrongMs === series.startTimeMs ? corrected.startMs : series.startTimeMs;
+  if (startMs <= timeMs) return startMs;
+  correctedStarts.set(series, { wrongMs: series.startTimeMs, startMs: timeMs });
+  return timeMs;
+}
+
 class MetricsRequestBuilder {
   readonly #options: MetricsEncoderOptions;
   readonly #targetBytes: number;
@@ -221,7 +235,8 @@ class MetricsRequestBuilder {
       this.#timeMs = this.#options.now();
     }
     const timeMs = this.#timeMs;
-    const startMs = descriptor.instrument === "gauge" ? undefined : Math.min(sinceMs ?? series.startTimeMs, timeMs);
+    const startMs =
+      descriptor.instrument === "gauge" ? undefined : Math.min(sinceMs ?? startOf(series, timeMs), timeMs);
     const isWanted = this.#options.histogramAggregation === "base2_exponential_bucket_histogram";
     const isExponential = isWanted && series.kind === "histogram" && series.exponential !== undefined;
     this.#openMetric(descriptor, sinceMs !== undefined, isExponential);
