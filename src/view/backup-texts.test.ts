@@ -22,3 +22,8 @@ test("an old backup has its date, and failures are not hidden", () => {
   );
   assert.equal(text, "last backup 2026-12-24 03:00; failed: it is full; restore test failed 03:10: no room");
 });
+
+test("a backup from the future does not pass for today's", () => {
+  const text = backupsText(create(VmBackupsSchema, { lastTime: at(30, 3, 0) }), nowMs);
+  assert.equal(text, "last backup 2026-12-30 03:00 (in the future)");
+});

@@ -9,4 +9,5 @@ test("relative times change in steps, and small differences of clocks do not sho
   assert.equal(timeAgo(now + 300_000, now), "in 5 min");
   assert.equal(timeFor(now - 3_600_000, now), "for 1 h");
   assert.equal(timeFor(now + 1_000, now), "for a few seconds");
+  assert.equal(timeFor(now + 3_600_000, now), "since a time in the future");
 });

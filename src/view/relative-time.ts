@@ -1,15 +1,16 @@
 /** Times in steps that do not change all the time. */
+import { isInFuture } from "#base/clock.ts";
 
 /** Formats how long ago something happened: `just now`, `40 s ago`, `3 h ago`. */
 export function timeAgo(timeMs: number, nowMs: number): string {
   const seconds = Math.round((nowMs - timeMs) / 1000);
-  // Clocks differ a little.
-  if (seconds < -60) return `in ${amountOfTime(-seconds)}`;
+  if (isInFuture(timeMs, nowMs)) return `in ${amountOfTime(-seconds)}`;
   return seconds < 10 ? "just now" : `${amountOfTime(seconds)} ago`;
 }
 
 /** Formats how long something has lasted: `for 3 h`. */
 export function timeFor(timeMs: number, nowMs: number): string {
+  if (isInFuture(timeMs, nowMs)) return "since a time in the future";
   return `for ${amountOfTime(Math.max(0, Math.round((nowMs - timeMs) / 1000)))}`;
 }
 

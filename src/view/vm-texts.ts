@@ -126,7 +126,7 @@ export function vmProperties(vm: Vm, nowMs: number, settings: readonly Property[
     ["Name", vm.name],
     ["Project", vm.project === DEFAULT_PROJECT ? "" : vm.project],
     ["Id", vm.id],
-    ["State", joined(stateName(status?.state), age && `for ${age}`)],
+    ["State", joined(stateName(status?.state), age === "future" ? "since a time in the future" : age && `for ${age}`)],
     ["Why", joined(status?.message ?? "", status?.reason ? `(${status.reason})` : "")],
     ["Error", status?.errorCode ?? ""],
     ...(status?.warnings ?? []).map((warning) => ["Warning", warning] as const),

@@ -359,11 +359,13 @@ function createQueueMetrics(telemetry: Telemetry, clock: Clock) {
   const age = telemetry.metrics.bind(schedulerQueueAge, {});
   let shownSize = 0;
   let shownPending = 0;
+  /** The oldest VM has waited at least since this monotonic time, even if its creation is dated in the future. */
+  let first = { vmId: "", sinceMs: 0 };
 
-  function set(nextSize: number, nextPending: number, oldestTimeMs: number): void {
+  function set(nextSize: number, nextPending: number, ageMs: number): void {
     size.add(nextSize - shownSize);
     pending.add(nextPending - shownPending);
-    age.set(Math.max(0, clock.now() - oldestTimeMs) / 1000);
+    age.set(ageMs / 1000);
     shownSize = nextSize;
     shownPending = nextPending;
   }
@@ -371,10 +373,12 @@ function createQueueMetrics(telemetry: Telemetry, clock: Clock) {
   return {
     show({ unplacedVms }: StoreView, moving: number): void {
       const [oldest] = unplacedVms.from().take(1);
-      set(moving + unplacedVms.size, unplacedVms.size, oldest?.createTimeMs ?? clock.now());
+      if (oldest?.id !== first.vmId) first = { vmId: oldest?.id ?? "", sinceMs: clock.monotonicMs() };
+      const ageMs = oldest && Math.max(clock.now() - oldest.createTimeMs, clock.monotonicMs() - first.sinceMs);
+      set(moving + unplacedVms.size, unplacedVms.size, ageMs ?? 0);
     },
     clear(): void {
-      set(0, 0, clock.now());
+      set(0, 0, 0);
     },
   };
 }

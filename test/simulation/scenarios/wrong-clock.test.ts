@@ -5,7 +5,7 @@ import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
-import { backupAge, backupFailed, backupOverdue } from "#gen/telemetry/metrics.ts";
+import { backupAge, backupFailed, backupOverdue, schedulerQueueAge } from "#gen/telemetry/metrics.ts";
 import { msOf } from "#kinds/backup-view.ts";
 import { addTarget, MINUTE_MS } from "./backup-steps.ts";
 import { listTrash, restoreFromTrash } from "./recovery.ts";
@@ -115,4 +115,23 @@ scenario("the history of a VM keeps the order of requests, and points out the wr
   const [stop, start] = entries.filter(({ kind }) => kind === "stop" || kind === "start");
   assert.deepEqual([stop?.kind, start?.kind], ["stop", "start"]);
   assert.match(stop?.reasons.join() ?? "", /in the future/);
+});
+
+scenario("the age of the queue grows while a VM from the future waits for a node", ONE, async (scene) => {
+  await scene.nodes.cordonNode({ node: "node-1" });
+  await whileAhead(scene, () => scene.vms.createVm({ name: "web", spec: { image: "small" } }));
+  await scene.pass(1.75 * MINUTE_MS);
+  assert.equal(Math.floor((scene.telemetry.value(schedulerQueueAge, {}) ?? 0) / 60), 1);
+});
+
+scenario("jobs from the future are forgotten when newer ones have ended", ONE, async (scene) => {
+  const backups = await addTarget(scene);
+  await scene.createVm("db", WITH_DISK);
+  await whileAhead(scene, () => backups.make("db"));
+  const newer = [await backups.make("db"), await backups.make("db"), await backups.make("db")];
+  await scene.pass(MINUTE_MS);
+  assert.deepEqual(
+    (await backups.listJobs()).map(({ backupId }) => backupId),
+    newer.map(({ id }) => id),
+  );
 });
