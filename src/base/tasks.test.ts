@@ -41,6 +41,16 @@ describe("background tasks", () => {
     assert.deepEqual(logged(), ["warn: no heartbeat"]);
   });
 
+  it("a failure from a clock that was ahead is not shown until its date", async () => {
+    const { clock, tasks } = createScene();
+    clock.setTime(86_400_000);
+    tasks.run({ name: "heartbeat" }, () => Promise.reject(unreachable));
+    await nextTurn();
+    assert.equal(tasks.failing().length, 1);
+    clock.setTime(0);
+    assert.deepEqual(tasks.failing(), []);
+  });
+
   it("a bug is logged once as an error, also when it was wrapped, and the task goes on", async () => {
     const { clock, telemetry, tasks, task, logged } = createScene();
     const bug = toBlixardError(new TypeError("x is not a function"));

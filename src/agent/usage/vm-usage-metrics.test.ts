@@ -108,6 +108,15 @@ describe("usage metrics of VMs", () => {
     assert.ok((bench.telemetry.value(vmUptime, series("a")) ?? 0) >= 1000);
   });
 
+  test("have no uptime of a guest that was started while the clock was ahead", async () => {
+    const guest = vm("a", async () => usage(5));
+    const bench = createBench([guest]);
+    bench.clock.setTime((guest.machine?.startTimeMs ?? 0) - 3_600_000);
+    await bench.collect();
+    assert.equal(bench.telemetry.value(vmUptime, series("a")), undefined);
+    assert.equal(bench.telemetry.value(vmCpuWaitTime, series("a")), 2);
+  });
+
   test("have the bytes that the host has counted on a tap, whatever the guest says", async () => {
     const bench = createBench([vm("a", async () => ({ ...usage(5), network: { receivedBytes: 70, sentBytes: 80 } }))]);
     await bench.collect();

@@ -51,6 +51,12 @@ test("a failed VM that will be restarted is not final, another one is", () => {
   );
 });
 
+test("a run that was completed while the clock was ahead does not pass for the new one", () => {
+  const lastExit = { cause: "completed", time: timestampFromMs(86_400_000) };
+  const starting = vm({ state: VmState.STARTING, observedGeneration: 2n, stateTime: timestampFromMs(2_000), lastExit });
+  assert.equal(judgeVm("running", starting, asked).kind, "waiting");
+});
+
 test("a start fails if the guest ends before it is ready, but an earlier end does not matter", () => {
   const stopped = (exitTimeMs: number): Vm =>
     vm({

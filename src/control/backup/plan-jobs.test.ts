@@ -27,6 +27,7 @@ test("a target that is never idle gets a pause for its prune, which never holds 
   assert.equal(runningAfter(61, long, prune, next), "long");
   assert.equal(runningAfter(61, prune, next), "prune");
   assert.equal(runningAfter(121, long, prune, next), "long prune next");
+  assert.equal(runningAfter(-60, long, prune, next), "long prune next", "it was requested in the future");
   const others = [aJob("manual", "backup", { policy: "" }), aJob("elsewhere", "backup", { targetId: "other" })];
   assert.equal(runningAfter(61, prune, ...others), "prune manual elsewhere");
 });

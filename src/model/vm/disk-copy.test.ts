@@ -11,6 +11,7 @@ import {
   completeDiskCopy,
   currentDiskCopy,
   type DiskCopyChange,
+  nextScrubTimeMs,
 } from "./disk-copy.ts";
 import { nextEpoch, type VmDiskCopy, type VmPlacement } from "./vm-placement.ts";
 
@@ -133,3 +134,9 @@ for (const mistake of ["starts_without_asking", "lets_go_without_asking", "uses_
     assert.notEqual(findLoss(mistake).story, undefined);
   });
 }
+
+test("a copy that is dated in the future is compared one interval after its node has learned of it", () => {
+  const copy = { fromNodeId: "a", toNodeId: "b", toAddress: "b:1", epoch: 2, state: "complete", reason: "" } as const;
+  const nextMs = (timeMs: number) => nextScrubTimeMs({ ...copy, timeMs }, 1000, { nowMs: 500, knownSinceMs: 300 });
+  assert.deepEqual([nextMs(100), nextMs(86_400_000)], [1100, 1300]);
+});

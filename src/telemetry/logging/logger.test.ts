@@ -144,6 +144,18 @@ test("a message that repeats too often is dropped, and the number of dropped one
   assert.match(lines.at(-1) ?? "", /dropped messages that repeat: other .*item_count=3/);
 });
 
+test("dropped messages are still reported after the clock was set back", () => {
+  let nowMs = 86_400_000;
+  const rateLimit = { windowMs: 10_000, messagesPerWindow: 1, maximumKinds: 10 };
+  const { log, lines } = start(human, { now: () => nowMs, rateLimit });
+  log.warn("ahead");
+  nowMs = 0;
+  for (let index = 0; index < 3; index++) log.warn("noisy");
+  nowMs += 10_000;
+  log.warn("later");
+  assert.match(lines.join(""), /dropped messages that repeat: noisy .*item_count=2/);
+});
+
 test("the memory of repeated messages is bounded", () => {
   const { log, lines } = start(human, { rateLimit: { windowMs: 10_000, messagesPerWindow: 1, maximumKinds: 3 } });
   for (let index = 0; index < 50; index++) log.info(`message ${index}`);

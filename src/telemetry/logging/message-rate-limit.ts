@@ -3,6 +3,7 @@
  * are counted and reported later.
  */
 import { isWithinLast } from "#base/clock.ts";
+
 export interface MessageRateLimit {
   /** `suppressed`: number of dropped messages of this kind since the last one that passed. */
   admit(kind: string, nowMs: number): { readonly pass: boolean; readonly suppressed: number };

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readFile, rm, utimes, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
@@ -12,9 +12,16 @@ const machine = aSavedMachine({ cpu: TCG_CPU });
 const host = { capabilities: machine };
 const image = { hasDisk: true };
 
-async function keepGuest(context: TestContext) {
+/** @param othersUsed the store already has a guest for each of these times */
+async function keepGuest(context: TestContext, othersUsed: readonly Date[] = []) {
   const directory = await mkdtemp(join(tmpdir(), "blixard-prepared-"));
   context.after(() => rm(directory, { recursive: true }));
+  for (const [index, time] of othersUsed.entries()) {
+    const folder = join(directory, "prepared", `other-${index}`);
+    await mkdir(folder, { recursive: true });
+    await writeFile(join(folder, "guest.json"), "");
+    await utimes(join(folder, "guest.json"), time, time);
+  }
   const store = createPreparedGuestStore(join(directory, "prepared"), createSystemClock());
   const files = (["memory", "devices", "disk"] as const).map((role) => ({
     role,
@@ -47,3 +54,9 @@ for (const name of ["guest.json", "memory", "devices", "disk"]) {
     assert.equal(await store.find("key", host, image), undefined);
   });
 }
+
+test("guests that were used while the clock was ahead make room for a new one", async (context) => {
+  const tomorrow = Array.from({ length: 20 }, () => new Date(Date.now() + 86_400_000));
+  const { store } = await keepGuest(context, tomorrow);
+  assert.equal((await store.find("key", host, image))?.bootMs, 900);
+});
