@@ -146,15 +146,13 @@ export function retentionOf(spec: BackupPolicySpec): Retention {
   return { last, hourly, daily, weekly, monthly };
 }
 
-/** An earlier policy with the same name had other rules. If a backup lacks the ID of its policy, its time decides. */
+/** An earlier policy with the same name had other rules. */
 export function backupsOfPolicy(view: KindView, { metadata, spec }: ObjectOf<BackupPolicy>) {
   const targetId = view.object(backupTargetKind, metadata.project, spec.target)?.metadata.id ?? "";
   const all: Iterable<Backup> = view.backups.inTargets.get(targetId)?.values() ?? [];
-  const isOwn = ({ policyId, time }: Backup): boolean =>
-    policyId === "" ? msOf(time) >= msOf(metadata.created?.time) : policyId === metadata.id;
   const { own = [], earlier = [] } = Object.groupBy(
     Iterator.from(all).filter(({ foreign, policy }) => !foreign && policy === metadata.name),
-    (backup) => (isOwn(backup) ? "own" : "earlier"),
+    ({ policyId }) => (policyId === metadata.id ? "own" : "earlier"),
   );
   return { own, earlier };
 }

@@ -28,7 +28,7 @@ export interface BackupView {
   ofVm(vm: VmInProject): readonly Backup[];
   /** The result of each target's last listing, by the ID of the target. */
   readonly listings: ReadonlyMap<string, BackupTargetStatus>;
-  /** No job or backup of the project has a higher `sequenceOf`. */
+  /** No job or backup of the project has a higher `sequence`. */
   lastSequence(project: string): number;
 }
 
@@ -67,17 +67,12 @@ export function nextSequence(view: BackupView, project: string, nowMs: number): 
   return BigInt(Math.min(Math.max(Math.round(nowMs), view.lastSequence(project) + 1), Number.MAX_SAFE_INTEGER));
 }
 
-/** Older records have only a time. */
-export function sequenceOf(record: Sequenced): number {
-  return Number(record.sequence) || timeMsOf(record);
-}
-
 function timeMsOf(record: Sequenced): number {
   return msOf("kind" in record ? record.created?.time : record.time);
 }
 
 export function oldestFirst(left: Sequenced, right: Sequenced): number {
-  return sequenceOf(left) - sequenceOf(right) || timeMsOf(left) - timeMsOf(right);
+  return Number(left.sequence - right.sequence) || timeMsOf(left) - timeMsOf(right);
 }
 
 export function newest<T extends Sequenced>(records: Iterable<T>): T | undefined {
@@ -121,8 +116,8 @@ export function backupOf(
     vmId: summary.vmId,
     time: timeOf(summary.timeMs),
     policy: summary.policy,
-    policyId: summary.policyId ?? "",
-    sequence: BigInt(summary.sequence || Math.round(summary.timeMs)),
+    policyId: summary.policyId,
+    sequence: BigInt(summary.sequence),
     sizeBytes: BigInt(sizeBytes),
     storedBytes: BigInt(summary.addedBytes),
     guest: summary.guest,

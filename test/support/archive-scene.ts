@@ -61,6 +61,8 @@ export function aDescription(id: string, more: Partial<BackupDescription> = {}):
     vmId: "vm-1",
     vmName: "db",
     policy: "",
+    policyId: "",
+    sequence: 1,
     timeMs: 1_000,
     guest: "stopped",
     ...more,

@@ -26,7 +26,7 @@ export const noBackups: NodeBackups = {
 /** Every target has it. */
 export const theBackup: StoredBackup = {
   ...{ id: "20260101-030000-1a2b3c4d", clusterId: "other", project: "default", vmId: "", vmName: "saved", policy: "" },
-  ...{ timeMs: Date.UTC(2026, 0, 1, 3), guest: "frozen", parts: [] },
+  ...{ policyId: "", sequence: 1, timeMs: Date.UTC(2026, 0, 1, 3), guest: "frozen", parts: [] },
   ...{ dataBytes: 0, readBytes: 0, addedBytes: 0, durationMs: 1 },
   settings: toJsonString(BackupSettingsSchema, create(BackupSettingsSchema, { spec: { image: "demo" }, image: {} })),
 };

@@ -39,8 +39,7 @@ export async function listBackups({ repository }: Job): Promise<BackupList> {
   await repository.check();
   return {
     backups: backups.toSorted(
-      (left, right) =>
-        (right.sequence || right.timeMs) - (left.sequence || left.timeMs) || right.id.localeCompare(left.id),
+      (left, right) => right.sequence - left.sequence || right.timeMs - left.timeMs || right.id.localeCompare(left.id),
     ),
     unreadable: unreadable.toSorted((left, right) => left.id.localeCompare(right.id)),
   };

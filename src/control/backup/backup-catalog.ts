@@ -168,7 +168,7 @@ function planListing(view: StoreView, target: Target, listing: Listing): Listing
 
 /** Everyone who can write to the target chooses these values. */
 function isPlausible(summary: BackupSummary): boolean {
-  const { id, clusterId, project, vmId, vmName, policy, policyId = "", timeMs, addedBytes, parts } = summary;
+  const { id, clusterId, project, vmId, vmName, policy, policyId, timeMs, addedBytes, parts } = summary;
   const sizes = parts.map(({ sizeBytes }) => sizeBytes);
   const numbers = [Math.round(timeMs), addedBytes, ...sizes, sizes.reduce((sum, size) => sum + size, 0)];
   return (

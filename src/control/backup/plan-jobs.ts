@@ -14,7 +14,7 @@ import {
   selectedVms,
 } from "#kinds/backup-policy.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
-import { type BackupJobKind, hasEnded, kindOfJob, msOf, oldestFirst, sequenceOf } from "#kinds/backup-view.ts";
+import { type BackupJobKind, hasEnded, kindOfJob, msOf, oldestFirst } from "#kinds/backup-view.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import { planExpiry, type Present, type RetainedBackup } from "#model/backup/plan-retention.ts";
@@ -158,9 +158,8 @@ function existingVolumes(view: KindView, { project, disks }: Backup): readonly s
   return disks.map(({ name }) => name).filter((name) => view.object(volumeKind, project, name) !== undefined);
 }
 
-function retained(backup: Backup): RetainedBackup {
-  const { id, time, dataCheck, bootCheck } = backup;
+function retained({ id, time, sequence, dataCheck, bootCheck }: Backup): RetainedBackup {
   const checks = [dataCheck, bootCheck].flatMap((check) => (check === undefined || check.advisory ? [] : [check]));
   const result = checks.some(({ failure }) => failure !== "") ? "failed" : "passed";
-  return { id, timeMs: msOf(time), sequence: sequenceOf(backup), verified: checks.length === 0 ? undefined : result };
+  return { id, timeMs: msOf(time), sequence: Number(sequence), verified: checks.length === 0 ? undefined : result };
 }

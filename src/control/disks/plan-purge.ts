@@ -1,6 +1,7 @@
 /** Decides whether a user may give up an item of the trash, and lets its disk sets expire. Pure. */
 import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { projectKind } from "#kinds/project.ts";
 import { dataOf, statusOfVolume, withData } from "#kinds/volume.ts";
 import { type DiskSet, isRestorable, PURGED, purgeDiskSet } from "#model/disks/disk-set.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
@@ -18,7 +19,7 @@ import { type AdmittedOperation, vmOperationOf } from "../admission.ts";
 /** @throws BlixardError VM_STATE_CONFLICT */
 export function planPurge(view: StoreView, entry: TrashEntry, operation: AdmittedOperation): TrashWrite {
   const { item: answer } = entry;
-  if (entry.kind === "orphan") return { kind: "vm", answer, write: planOrphanDeletion(entry, operation) };
+  if (entry.kind === "orphan") return { kind: "vm", answer, write: planOrphanDeletion(view, entry, operation) };
   const isChosen = (set: DiskSet): boolean =>
     answer.state === "deleted" ? set.state !== "found" : set.id === answer.id && isRestorable(set);
   const purge = (sets: readonly DiskSet[]) => sets.map((set) => (isChosen(set) ? purgeDiskSet(set) : set));
@@ -44,7 +45,11 @@ export function planPurge(view: StoreView, entry: TrashEntry, operation: Admitte
 }
 
 /** The orphan gets the record of a deleted VM, and then ends like any other. */
-function planOrphanDeletion({ item, orphan }: OrphanEntry, operation: AdmittedOperation): PlacementWrite {
+function planOrphanDeletion(
+  view: StoreView,
+  { item, orphan }: OrphanEntry,
+  operation: AdmittedOperation,
+): PlacementWrite {
   const { vmId } = orphan;
   const { timeMs } = operation;
   const intent: VmIntent = {
@@ -55,6 +60,7 @@ function planOrphanDeletion({ item, orphan }: OrphanEntry, operation: AdmittedOp
     ),
     // If nobody knows its project, what other nodes have of it must not get the project of the request.
     project: item.project,
+    trashProjectId: view.object(projectKind, item.project, item.project)?.metadata.id,
     desiredState: "deleted",
     operations: [vmOperationOf(operation, "delete")],
     purgeTimeMs: PURGED,

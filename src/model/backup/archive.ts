@@ -56,10 +56,9 @@ export interface BackupDescription {
   readonly vmName: string;
   /** Name of the policy. Empty: a user asked for it. */
   readonly policy: string;
-  /** Older backups lack this and `sequence`. */
-  readonly policyId?: string | undefined;
-  /** A later backup has a higher number. If it is absent or 0, `timeMs` takes its place. */
-  readonly sequence?: number | undefined;
+  readonly policyId: string;
+  /** A later backup has a higher number, whatever its time says. */
+  readonly sequence: number;
   /** The moment that it shows. Unix time in ms. */
   readonly timeMs: number;
   readonly guest: BackupGuest;

@@ -2,7 +2,7 @@
 import { setIn, setOrDelete } from "#base/maps.ts";
 import type { Backup, BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupTargetStatus } from "#gen/api/blixard/v1/backup_target_pb.ts";
-import { BACKUP_JOBS, type BackupView, hasEnded, sequenceOf } from "#kinds/backup-view.ts";
+import { BACKUP_JOBS, type BackupView, hasEnded } from "#kinds/backup-view.ts";
 import { backupCodec, backupJobCodec, backupListingCodec } from "../records/codecs.ts";
 import { recordsIn, type SomeTables, valueOf } from "./record-table.ts";
 
@@ -19,7 +19,7 @@ export function createBackupIndex() {
   const lastSequence = (project: string): number => lastSequences.get(project) ?? 0;
 
   function followSequence(record: Backup | BackupJob | undefined): void {
-    if (record) lastSequences.set(record.project, Math.max(lastSequence(record.project), sequenceOf(record)));
+    if (record) lastSequences.set(record.project, Math.max(lastSequence(record.project), Number(record.sequence)));
   }
 
   const tables = {

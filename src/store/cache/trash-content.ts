@@ -27,7 +27,7 @@ export type TrashEntry = VmEntry | VolumeEntry | OrphanEntry;
 
 interface Deletion {
   readonly timeMs: number;
-  /** Older records lack it. */
+  /** It is undefined for an orphan whose project did not exist. */
   readonly projectId: string | undefined;
 }
 
@@ -132,10 +132,9 @@ function toListed(
 }
 
 /** An earlier project with the same name had other users. */
-function isSameProject(view: StoreView, project: string, { timeMs, projectId }: Deletion): boolean {
-  const { id, created } = view.object(projectKind, project, project)?.metadata ?? {};
-  if (created?.time === undefined) return true;
-  return projectId ? projectId === id : Math.round(timeMs) >= timestampMs(created.time);
+function isSameProject(view: StoreView, project: string, { projectId }: Deletion): boolean {
+  const present = view.object(projectKind, project, project);
+  return present === undefined || present.metadata.id === projectId;
 }
 
 /** A VM that several nodes have reported is one item. What the others have is listed as soon as it has a record. */

@@ -193,6 +193,17 @@ scenario("the purge of an orphan without a project gives its other disks to no p
   assert.deepEqual(scene.holders(), []);
 });
 
+scenario("the purge of an orphan leaves its other disks to its project", TWO, async (scene) => {
+  const forget = await prepareForgetting(scene);
+  await scene.createCopiedVm();
+  const { id } = await scene.vm("db");
+  await scene.change("stop", "db");
+  await forget();
+  giveUp(scene.ledger.ownDisksOf(id));
+  await scene.settle(deleteOrphan(scene, id));
+  assert.partialDeepStrictEqual(await listItems(scene, "found"), [{ project: "default" }]);
+});
+
 for (const forgotten of ["stop", "restart"] as const) {
   scenario(
     `a request that has the generation of a forgotten ${forgotten} is carried out`,

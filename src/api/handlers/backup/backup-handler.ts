@@ -6,7 +6,7 @@ import { jobNotFound } from "#control/backup/backup-requests.ts";
 import { findTargets, findVmWithDisks } from "#control/backup/find-backup.ts";
 import { refuseWhileRestored } from "#control/vm/operation-legality.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
-import { hasEnded, sequenceOf } from "#kinds/backup-view.ts";
+import { hasEnded } from "#kinds/backup-view.ts";
 import { selectProjects } from "#model/access/principal.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
 import { principalOf, requestOf } from "../../call/call.ts";
@@ -37,7 +37,7 @@ export function createBackupHandler(ports: ServerPorts): ServiceImpl<typeof Back
         )
         .flatMap(({ metadata }) => [...(view.backups.inTargets.get(metadata.id)?.values() ?? [])]);
       const page = selectPage(listed, pageRequest, {
-        nameOf: (each: Backup) => [each.project, each.vm, sortable(sequenceOf(each)), each.id, each.targetId].join(" "),
+        nameOf: (each: Backup) => [each.project, each.vm, sortable(each.sequence), each.id, each.targetId].join(" "),
         matches: (each) => vm === "" || each.vm === vm,
       });
       return { backups: page.items, nextPageToken: page.nextToken, problems: [...problems] };
@@ -49,7 +49,7 @@ export function createBackupHandler(ports: ServerPorts): ServiceImpl<typeof Back
         jobs.filter(({ project, vm, restore }) => isSelected(project) && ["", vm, restore?.name].includes(request.vm)),
         parsePageRequest(request),
         {
-          nameOf: (job) => `${sortable(sequenceOf(job))} ${job.id}`,
+          nameOf: (job) => `${sortable(job.sequence)} ${job.id}`,
           bytesOf: (job) => toBinary(BackupJobSchema, job).length,
         },
       );
@@ -74,6 +74,6 @@ export function createBackupHandler(ports: ServerPorts): ServiceImpl<typeof Back
   };
 }
 
-function sortable(sequence: number): string {
+function sortable(sequence: bigint): string {
   return String(sequence).padStart(16, "0");
 }

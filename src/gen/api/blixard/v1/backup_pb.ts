@@ -141,7 +141,7 @@ export type Backup = Message<"blixard.v1.Backup"> & {
   sequence: bigint;
 
   /**
-   * The ID of `policy`. Older backups lack it.
+   * The ID of `policy`.
    *
    * @generated from field: string policy_id = 19;
    */
