@@ -54,7 +54,9 @@ export function changeText(change: Change | undefined): string {
   return change.caller === "" ? timestampText(change.time) : `${timestampText(change.time)} by ${change.caller}`;
 }
 
-export function remainingText(expireTime: Timestamp | undefined, nowMs: number): string {
+/** @param leaseTime a lease that began then ends it. So its whole duration is the most that is left, whatever a clock said */
+export function remainingText(expireTime: Timestamp | undefined, nowMs: number, leaseTime?: Timestamp): string {
+  const fromMs = Math.max(nowMs, timestampMs(leaseTime) ?? nowMs);
   const timeMs = timestampMs(expireTime);
-  return timeMs === undefined ? "" : shortDuration(Math.max(0, timeMs - nowMs));
+  return timeMs === undefined ? "" : shortDuration(Math.max(0, timeMs - fromMs));
 }

@@ -152,7 +152,11 @@ export const clusterTokenList = defineCommand({
         { title: "ROLE", value: tokenRolesText },
         { title: "FOR", value: (token) => token.name },
         { title: "AGE", align: "right", value: (token) => ageText(token.createTime, io.now()) },
-        { title: "EXPIRES IN", align: "right", value: (token) => remainingText(token.expireTime, io.now()) },
+        {
+          title: "EXPIRES IN",
+          align: "right",
+          value: (token) => remainingText(token.expireTime, io.now(), token.createTime),
+        },
         { title: "USED BY", value: (token) => token.usedBy },
       ],
       whenEmpty: "There are no tokens. `blixard cluster token create` creates one.",
