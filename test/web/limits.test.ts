@@ -99,7 +99,8 @@ test("a page that stays open does not grow, although its guest floods the log an
   await settle(page);
   await waitFor("the first requests", () => polls >= 60);
   const early = await measure(page);
-  await waitFor("many more requests", () => polls >= 360);
+  // The deadline is for a page that hangs. These rounds never rest, so together they take minutes on a busy machine.
+  for (let count = 120; count <= 360; count += 60) await waitFor(`${count} requests`, () => polls >= count);
   const late = await measure(page);
   context.diagnostic(JSON.stringify({ early, late, changes }));
   assert.ok(
