@@ -1,5 +1,6 @@
 /** A service is one name and address for the ready VMs that it selects. */
 import { type Service, ServiceSchema, ServiceService, type ServiceSpec } from "#gen/api/blixard/v1/service_pb.ts";
+import { isWithinLast } from "#base/clock.ts";
 import { type Power, powerOfPort } from "#model/access/host-access.ts";
 import { invalid } from "#model/names.ts";
 import type { NetworkService } from "#model/network/network.ts";
@@ -9,6 +10,8 @@ import { selects } from "#model/network/plan-connection.ts";
 import { NOT_CHECKED_YET, whyNotServing } from "#model/network/service-members.ts";
 import { choiceField, integerField, termsField, textField } from "#model/vm/vm-field-kinds.ts";
 import { fixedPortsOf, portsCollide } from "#model/vm/vm-network.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { msOf } from "./backup-view.ts";
 import { type Claim, defineKind, type Kind, type KindView, nameOf, type ObjectOf } from "./kind.ts";
 import {
   claimOfAddress,
@@ -26,6 +29,8 @@ import { valueTaken } from "./object-errors.ts";
 
 const MAXIMUM_MEMBERS_SHOWN = 100;
 const port = { minimum: 1, maximum: 65_535, default: 0, placeholder: "PORT" };
+/** After this time, a check without a result is a warning. */
+const FIRST_CHECK_MS = 60_000;
 
 export const serviceKind: Kind<Service> = defineKind({
   name: "service",
@@ -84,15 +89,22 @@ export const serviceKind: Kind<Service> = defineKind({
     return [claimOfAddress(networkId, address), ...claimsOfPort(object), ...floating];
   },
   withoutClaims: (spec) => ({ ...spec, publish: "", address: "" }),
-  status(object, view) {
+  status(object, view, nowMs) {
     const service = serviceOf(object);
+    const problemOf = (vm: Vm): string => {
+      const problem = whyNotServing(service, vm);
+      if (problem !== NOT_CHECKED_YET) return problem;
+      const changesMs = [msOf(object.metadata.updated?.time), vm.status.stateTimeMs];
+      const isNew = changesMs.some((timeMs) => isWithinLast(FIRST_CHECK_MS, timeMs, nowMs));
+      return isNew ? problem : "its node reports no result of its check";
+    };
     const members = vmsIn(view, findNetwork(view, object.metadata.project, object.spec.network))
       .filter(({ intent }) => selects(service.selector, intent.spec.labels))
       .map((vm) => ({
         vmName: vm.intent.name,
         address: vm.intent.networkAddress?.address ?? "",
         nodeId: vm.placement?.nodeId ?? "",
-        problem: whyNotServing(service, vm),
+        problem: problemOf(vm),
       }))
       .toArray()
       .toSorted(

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { describe, test, type TestContext } from "node:test";
 import { runCli } from "#cli/run-cli.ts";
+import { withStatus } from "#kinds/plan-object.ts";
 import { observeCluster } from "#daemon/server/observe-cluster.ts";
 import { networkAddressUtilization, networkServiceMemberCount } from "#gen/telemetry/metrics.ts";
 import { addressScope, networkKind } from "#kinds/network.ts";
@@ -277,6 +278,17 @@ describe("rules and services", () => {
     assert.match(await succeed("service get web"), /Serving +1 of 1\n/);
     await succeed("vm restart web-1");
     assert.match(await succeed("service get web"), /gets no connections: it is about to stop/);
+  });
+
+  test("a check without a result is no warning at first, but is one after a minute", async (context) => {
+    const { api, succeed } = await prepareShop(context);
+    const created = await succeed("service create web --network shop --select app=web --port 80 --check tcp");
+    assert.doesNotMatch(created, /warning/);
+    const view = api.cache.snapshot();
+    const service = view.object(serviceKind, "default", "web") ?? assert.fail();
+    assert.deepEqual(serviceKind.warnings?.(withStatus(view, serviceKind, service, Date.now() + 61_000)), [
+      "Connections go to 0 of 1 VM. web-1 gets none: its node reports no result of its check.",
+    ]);
   });
 });
 
