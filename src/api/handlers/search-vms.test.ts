@@ -133,3 +133,12 @@ test("each project has its own troubles, and a summary says if it leaves some ou
   const { troubles, truncated } = await summarizeVms(among(failed));
   assert.deepEqual([troubles.length, troubles[0]?.count, truncated], [100, 1, true]);
 });
+
+test("a warning does not get the time at which its VM began to run", async () => {
+  const failed = aStoredVm("db", { status: { state: "failed" } });
+  const { troubles } = await summarizeVms(among([failed, aStoredVm("web", { status: { warnings: ["it is slow"] } })]));
+  assert.deepEqual(
+    troubles.map(({ stateTime }) => stateTime !== undefined),
+    [true, false],
+  );
+});

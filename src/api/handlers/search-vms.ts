@@ -139,6 +139,13 @@ function compareStates(left: VmState, right: VmState): number {
   return stateRanks[left] - stateRanks[right];
 }
 
+/** These begin with the VM's state. The time of a lost VM is that of its last report, not that of its loss. */
+const datedTroubles = new Set<VmTroubleKind>([
+  VmTroubleKind.FAILED,
+  VmTroubleKind.WAITS_FOR_RESTART,
+  VmTroubleKind.WAITS_FOR_NODE,
+]);
+
 interface Trouble {
   readonly kind: VmTroubleKind;
   readonly first: ReturnType<typeof keepFirst>;
@@ -176,8 +183,7 @@ export async function summarizeVms(candidates: Candidates): Promise<SummarizeVms
         kind,
         count,
         vms: Array.from(first.sorted(), (vm) => ({ ...listedVmToMessage(vm), backups: candidates.backupsOf?.(vm) })),
-        // The time of a lost VM is that of its last report, not that of its loss.
-        stateTime: kind === VmTroubleKind.LOST ? undefined : timeToMessage(stateTimeMs),
+        stateTime: datedTroubles.has(kind) ? timeToMessage(stateTimeMs) : undefined,
       })),
   });
 }

@@ -1910,7 +1910,7 @@ export type VmTrouble = Message<"blixard.v1.VmTrouble"> & {
   vms: Vm[];
 
   /**
-   * The latest change of state among all of them. Absent if they are lost.
+   * The latest change of state among all of them. Only set if they have failed or wait.
    *
    * @generated from field: google.protobuf.Timestamp state_time = 4;
    */
