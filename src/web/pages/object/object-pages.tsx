@@ -45,7 +45,7 @@ export function ObjectsPage({ kind }: { readonly kind: Kind }) {
       title: column,
       kind: "prose",
       // A phone has room for one of the kind's columns.
-      shownFrom: index < 1 ? undefined : index < 4 ? "medium" : "wide",
+      shownFrom: index < 1 ? undefined : index < 5 ? "medium" : "wide",
       cell: (object) => <Sentence text={text(object)} />,
     })),
     {
@@ -54,7 +54,7 @@ export function ObjectsPage({ kind }: { readonly kind: Kind }) {
       shownFrom: "wide",
       cell: ({ metadata }) => <Sentence text={labelsText(metadata.labels)} />,
     },
-    { title: "Changed", shownFrom: "medium", cell: ({ metadata }) => <Time at={metadata.updated?.time} /> },
+    { title: "Changed", shownFrom: "wide", cell: ({ metadata }) => <Time at={metadata.updated?.time} /> },
   ];
   return (
     <>
@@ -117,7 +117,14 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
     <>
       <PageHeader
         title={object?.metadata.name ?? name}
-        aside={isDeletable ? <ChangeButton changes={changes} change={deleting(object)} /> : undefined}
+        aside={
+          isDeletable ? (
+            <>
+              {isMessage(object, BackupPolicySchema) && <PausePolicy policy={object} />}
+              <ChangeButton changes={changes} change={deleting(object)} />
+            </>
+          ) : undefined
+        }
       >
         <p class="muted">
           <Link href={objectPath(kind)}>{kindTitle(kind)}</Link>
@@ -127,7 +134,6 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
         {(known) => (
           <>
             <Warnings of={kind.warnings?.(known) ?? []} isFailure={kind.isFailing?.(known) === true} />
-            {isMessage(known, BackupPolicySchema) && <PausePolicy policy={known} />}
             {details}
             <Section title={`Settings of the ${noun}`}>
               <Properties of={objectProperties(kind, known)} />

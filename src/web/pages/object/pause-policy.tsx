@@ -23,9 +23,9 @@ export function PausePolicy({ policy: { metadata, spec } }: { readonly policy: O
     run: ({ objects }, { operationId }) => objects(backupPolicyKind).update({ ...update, operationId }, {}),
   };
   return (
-    <div>
+    <>
       <ChangeButton changes={changes} change={change} />
       {changes.dialog}
-    </div>
+    </>
   );
 }
