@@ -1,6 +1,7 @@
 /** Runs one parsed command with a connection to the node and a trace. Renders its failure. */
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
+import { addProjectToCommands } from "#model/project.ts";
 import { writesToJournal } from "#process/journal.ts";
 import { shortDuration } from "#view/time.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
@@ -99,11 +100,9 @@ function asBlixardError(error: unknown): unknown {
   return error instanceof Error && error.name === "ConnectError" ? fromRpcError(error) : error;
 }
 
-/** Without the project, the commands in a hint would act on another object with the same name. */
 function withProject(error: unknown, project: unknown): unknown {
   if (!(error instanceof BlixardError) || error.hint === undefined || typeof project !== "string") return error;
-  const commands = /`blixard (?!access |cluster |context |node |project )(?![^`]*--project)/g;
-  return Object.assign(error, { hint: error.hint.replaceAll(commands, () => `\`blixard --project ${project} `) });
+  return Object.assign(error, { hint: addProjectToCommands(error.hint, project) });
 }
 
 /** Writes the error to stderr. Resolves with its exit code. */

@@ -11,7 +11,6 @@ import type { Retention } from "#model/backup/plan-retention.ts";
 import { nextRunMs, parseSchedule } from "#model/backup/schedule.ts";
 import { readSelector } from "#model/network/network-texts.ts";
 import { selects } from "#model/network/plan-connection.ts";
-import { projectOption } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { choiceField, flagField, integerField, termsField, textField } from "#model/vm/vm-field-kinds.ts";
 import { isBeingDeleted } from "#model/vm/vm-intent.ts";
@@ -124,10 +123,8 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
     { title: "Next run", text: ({ spec, status }) => (spec.paused ? "paused" : minuteText(status?.nextRunTime)) },
   ],
   details: ({ status }) => [["Last run", minuteText(status?.lastRunTime)]],
-  warnings: ({ metadata: { name, project }, spec, status }) => [
-    ...(spec.paused
-      ? [`It makes no backups until you resume it: \`blixard backup policy resume ${name}${projectOption(project)}\`.`]
-      : []),
+  warnings: ({ metadata: { name }, spec, status }) => [
+    ...(spec.paused ? [`It makes no backups until you resume it: \`blixard backup policy resume ${name}\`.`] : []),
     ...futureWarnings(status?.futureBackupCount),
     ...(status?.selectedCount === 0 && spec.select.length > 0 ? [`No VM matches ${spec.select.join(",")} now.`] : []),
     ...(status?.failedCount ? ["The last backup of a VM has failed. `blixard backup job list` says why."] : []),

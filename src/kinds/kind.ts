@@ -10,6 +10,7 @@ import type { DescField, DescMessage, DescMethod, DescService, Message, MessageI
 import type { GenMessage } from "@bufbuild/protobuf/codegenv2";
 import type { Change, Metadata, ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import type { Power } from "#model/access/host-access.ts";
+import { addProjectToCommands, DEFAULT_PROJECT } from "#model/project.ts";
 import type { Holdings, Usage } from "#model/quota.ts";
 import type { Node } from "#model/cluster/node.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -178,7 +179,7 @@ interface KindRules<T extends KindMessage> {
   explain?(object: ObjectOf<T>): string;
   /**
    * Lists what is wrong or probably not intended, usually from the status. Users see it after a change, in the details,
-   * and among the problems of the console.
+   * and among the problems of the console. Write whole sentences. `defineKind` adds the project to their commands.
    */
   warnings?(object: ObjectOf<T>): readonly string[];
   /** Says whether an object with warnings does not do its work at all. Such problems come first. */
@@ -236,6 +237,11 @@ export function defineKind<T extends KindMessage>(declaration: KindDeclaration<T
     rules.service.methods.find(({ localName }) => localName.startsWith(verb)) ?? missing(`method to ${verb}`);
   return {
     ...rules,
+    warnings(object) {
+      const { project } = object.metadata;
+      const texts = rules.warnings?.(object) ?? [];
+      return project === DEFAULT_PROJECT ? texts : texts.map((text) => addProjectToCommands(text, project));
+    },
     specSchema,
     fields: Object.entries<Field>(fields).map(([name, field]) => ({
       name,

@@ -112,7 +112,11 @@ export const volumeKind: Kind<Volume> = defineKind({
     const survives = spec.copies > 1 && hasAllCopies;
     return `It is ${use}${where}.${where && ` It ${survives ? "survives" : "does not survive"} the loss of a node.`}`;
   },
-  warnings: ({ status }) => (status === undefined || status.message === "" ? [] : [status.message]),
+  warnings({ status }) {
+    if (!status?.message) return [];
+    const { state, message } = status;
+    return [`It is ${state}${state === "attached" || state === "detached" ? ", but" : ":"} ${message}.`];
+  },
   isFailing: ({ status }) => status?.hasFailed === true || status?.state === "lost" || status?.state === "unavailable",
   deliverTo: (volume) => dataOf(volume).diskSets.map(({ nodeId }) => nodeId),
 });
@@ -321,7 +325,7 @@ function whyNoCopy(data: VolumeData, user: VolumeUser | undefined, silent: reado
   if (isInVm(user)) return whyVmHasNoCopy(user.vm, silent);
   const [wanted] = incomingFilesOf(data);
   if (wanted !== undefined) return `it is being copied to ${wanted.nodeId}`;
-  const lack = "it has no second copy: no other node that answers has room for it and a fixed address";
+  const lack = "it has no second copy: no other node that answers has room for it and a fixed address (node.bind)";
   if (user?.disk.volume.state !== "released") return lack;
   const command = `\`blixard volume update ${user.disk.name} --copies 1\``;
   return `${lack}. Until then, VM ${user.vm.intent.name} keeps it and its earlier copy. To go on with one copy: ${command}`;

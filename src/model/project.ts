@@ -49,6 +49,12 @@ export function projectOption(project: string): string {
   return project === DEFAULT_PROJECT ? "" : ` --project ${project}`;
 }
 
+/** Without the project, the commands in a text would act on another object with the same name. */
+export function addProjectToCommands(text: string, project: string): string {
+  const commands = /`blixard (?!access |cluster |context |node |project )(?![^`]*--project)/g;
+  return text.replaceAll(commands, () => `\`blixard --project ${project} `);
+}
+
 /** Returns a phrase for messages: ` in project shop`, or nothing for the default project. */
 export function inProject(project: string): string {
   return project === DEFAULT_PROJECT || project === SHARED ? "" : ` in project ${project}`;

@@ -100,7 +100,7 @@ function warned<T extends KindMessage>(
 }
 
 test("the warnings of objects are problems, and equal ones in one project are one", () => {
-  const noCopy = { status: { message: "node-2 does not answer" } };
+  const noCopy = { status: { state: "attached", message: "node-2 does not answer" } };
   const serving = (problem: string) => ({
     status: { selectedCount: 2, servingCount: 1, members: [{ vmName: "a", problem }] },
   });
@@ -117,10 +117,18 @@ test("the warnings of objects are problems, and equal ones in one project are on
     listProblems({ objects }).map(({ project, path, title, reason }) => `${project} ${path} ${title}: ${reason}`),
     [
       "shop /backup-targets/far The backup target far is failing: It cannot be read: access is denied.",
-      "shop /volumes 2 volumes have warnings: data, logs: node-2 does not answer.",
-      "blog /volumes/data The volume data has a warning: node-2 does not answer.",
+      "shop /volumes 2 volumes have warnings: data, logs: It is attached, but node-2 does not answer.",
+      "blog /volumes/data The volume data has a warning: It is attached, but node-2 does not answer.",
       "shop /services/web The service web has a warning: Connections go to 1 of 2 VMs. a gets none: it is lost.",
       "shop /projects/shop The project shop has a warning: Its quota for VMs is nearly full: it has 9 of 10.",
     ],
+  );
+});
+
+test("a command in a warning names the project, because another one may have an object with that name", () => {
+  const lost = { status: { state: "lost", message: "run `blixard volume detach data`" } };
+  assert.deepEqual(
+    ["shop", "default"].flatMap((project) => warned(volumeKind, "data", lost, project).warnings),
+    ["It is lost: run `blixard --project shop volume detach data`.", "It is lost: run `blixard volume detach data`."],
   );
 });

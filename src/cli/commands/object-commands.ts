@@ -183,7 +183,7 @@ export function explainCommand(kind: Kind): Command {
           ? []
           : [{ time: change.time, actor: change.caller, message, traceId: change.trace?.traceId ?? "" }];
       const file = appliedFrom === "" ? "" : `, and was applied from ${appliedFrom}`;
-      const warnings = (kind.warnings?.(object) ?? []).map((warning) => ` Warning: ${warning}.`).join("");
+      const warnings = (kind.warnings?.(object) ?? []).map((warning) => ` Warning: ${warning}`).join("");
       const now = kind.explain === undefined ? "" : ` ${kind.explain(object)}${warnings}`;
       const timeline = create(ExplainVmResponseSchema, {
         summary: `The ${describeObject(nameOf(kind, object))} has generation ${generation}${file}.${now}`,
