@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
 import type { Browser } from "playwright-core";
 import type { GetVmUsageRequest } from "#gen/api/blixard/v1/usage_pb.ts";
+import { BlixardError } from "#base/errors.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { launchBrowser } from "./browser.ts";
 import { openScriptedConsole, type ScriptedConsole } from "./scripted-console.ts";
@@ -204,4 +205,27 @@ test("a map shows states, and no label covers another one where lines cross", as
   for (const [index, one] of labels.entries())
     for (const other of labels.slice(index + 1))
       assert.ok(isBefore(one, other) || isBefore(other, one), JSON.stringify([one, other]));
+});
+
+test("a link to a VM of a forbidden project says so, and does not fill the audit log", async () => {
+  let [denials, polls] = [0, 0];
+  await using console = await openScriptedConsole(browser, {
+    ...shopScript,
+    WatchVms() {
+      denials++;
+      throw new BlixardError("PERMISSION_DENIED", "you have no role in project bank");
+    },
+    ListProjects() {
+      polls++;
+      return {};
+    },
+  });
+  const { page } = console;
+  await page.addInitScript("const real = setTimeout; window.setTimeout = (run, ms) => real(run, ms / 100);");
+  await console.open("/vms/db?project=bank");
+  await page.getByText("you have no role in project bank").waitFor();
+  const pollsBefore = polls;
+  await waitFor("the time of several retries", () => polls > pollsBefore + 3);
+  assert.equal(denials, 1);
+  assert.equal(await page.getByRole("heading", { level: 1 }).innerText(), "db");
 });

@@ -53,10 +53,16 @@ export async function followStream(
     } catch (error) {
       if (signal.aborted) return;
       onFailure(toFailure(error));
+      if (isDenied(error)) return;
     }
     await new Promise((resolve) => setTimeout(resolve, delayMs));
     delayMs = Math.min(delayMs * 2, MAXIMUM_RETRY_DELAY_MS);
   }
+}
+
+/** Such a call is not repeated, because each attempt would be a line in the audit log. */
+function isDenied(error: unknown): boolean {
+  return toFailure(error).code === "PERMISSION_DENIED";
 }
 
 export interface Polled<T> extends Loading<T> {
@@ -89,8 +95,7 @@ export function usePolled<T>(
       } catch (error) {
         if (!signal.aborted)
           setAnswer((last) => ({ ...(last.key === key ? last : { key }), failure: toFailure(error) }));
-        // Each attempt would be a line in the audit log.
-        if (toFailure(error).code === "PERMISSION_DENIED") return;
+        if (isDenied(error)) return;
       }
       const restMs = Math.min((performance.now() - startMs) * REST_PER_WORK, LONGEST_REST_MS);
       await new Promise((resolve) => setTimeout(resolve, Math.max(intervalMs, restMs)));

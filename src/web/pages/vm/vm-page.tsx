@@ -49,7 +49,12 @@ interface VmAddress {
 export function VmPage({ name, ...address }: VmAddress & { readonly name: string }) {
   const { value, failure } = useVm(name);
   if (value === null || failure?.code === "VM_NOT_FOUND") return <Gone name={name} />;
-  return <Loaded of={{ value, failure }}>{(vm) => <VmDetails key={vm.id} vm={vm} {...address} />}</Loaded>;
+  return (
+    <>
+      {value === undefined && failure !== undefined && <PageHeader title={name} />}
+      <Loaded of={{ value, failure }}>{(vm) => <VmDetails key={vm.id} vm={vm} {...address} />}</Loaded>
+    </>
+  );
 }
 
 function VmDetails({ vm, tab, search }: VmAddress & { readonly vm: Vm }) {

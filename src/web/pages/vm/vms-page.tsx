@@ -2,7 +2,7 @@
 import type { SummarizeVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allVms, parseSelection, selectionParameters, type VmSelection, WITH_PROBLEMS } from "#view/vm-selection.ts";
 import { stateName } from "#view/vm-texts.ts";
-import { commandInProject, setParameters } from "../data/address.ts";
+import { commandInProject, projectOfAddress, setParameters } from "../data/address.ts";
 import { useSettled } from "../data/live-data.ts";
 import { useVmSummary } from "../data/vm-search.ts";
 import { Link } from "../parts/link.tsx";
@@ -86,9 +86,10 @@ function Filters({ selection, summary, matchCount }: FiltersProps) {
 }
 
 export function NoVms() {
+  const project = projectOfAddress();
   return (
     <Empty>
-      <h2>There are no VMs yet</h2>
+      <h2>There are no VMs{project && ` in project ${project}`} yet</h2>
       <p>
         <Link href="/create?image=demo">Create the first one</Link> here, or in a terminal:
       </p>
