@@ -39,6 +39,9 @@ describe("admission", () => {
     await assert.rejects(admission.createVm({ name: "Web", spec: demo }), { code: "INVALID_ARGUMENT", field: "name" });
     await assert.rejects(admission.createVm({ name: "web", spec: { ...demo, vcpus: 99 } }), { field: "spec.vcpus" });
     await assert.rejects(admission.createVm({ name: "web", spec: { image: "absent" } }), { code: "IMAGE_NOT_FOUND" });
+    await assert.rejects(admission.createVm({ name: "web", spec: { image: "absent", diskCopies: 2 } }), {
+      code: "IMAGE_NOT_FOUND",
+    });
     await assert.rejects(admission.changeVm("stop", { vm: "nobody" }), { code: "VM_NOT_FOUND" });
     await assert.rejects(admission.changeVm("stop", { vm: "../etc" }), { code: "INVALID_ARGUMENT", field: "vm" });
     assert.equal(cache.snapshot().intents.size, 0);

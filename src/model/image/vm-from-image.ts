@@ -73,8 +73,10 @@ export function parseNewVmSpec(
 export function fitToImage(values: VmSpecValues, image: ImageManifest | undefined): VmSettings {
   const imageDiskBytes = image === undefined ? 0 : rootDiskBytesOf(values, image);
   const imageHasKernel = image === undefined || image.files.some(({ role }) => role === "kernel");
+  // A missing image must be reported as that, not as a VM without a disk to copy.
+  const needsRoot = values.diskCopies > 1 && values.disks.length === 0;
   const spec = completeVmSpec(values, {
-    imageHasDisk: imageDiskBytes > 0,
+    imageHasDisk: image === undefined ? needsRoot : imageDiskBytes > 0,
     imageHasKernel,
     isContainerImage: image === undefined || isContainerImage(image),
     minimumMemoryBytes: image === undefined ? 0 : minimumMemoryBytesOf(image),
