@@ -172,7 +172,7 @@ function refuse(
   refusals: readonly PlacementRefusal[],
   timeMs: number,
 ): DiskCopyPlan | undefined {
-  const others = refusals.filter(({ nodeId }) => nodeId !== placement.nodeId);
+  const others = refusals.filter(({ nodeId, reason }) => nodeId !== placement.nodeId && reason !== "no_nodes");
   const named = others.slice(0, MAXIMUM_NAMED_NODES).map(({ nodeId, reason }) => {
     if (reason === "found_disks") return `${nodeId} (keeps found disks of the VM in the trash)`;
     const words = reason === "leaving" ? "still has the VM's earlier files" : reason.replaceAll("_", " ");
@@ -182,7 +182,7 @@ function refuse(
   const more = others.length > named.length ? `, and ${others.length - named.length} more` : "";
   const reason =
     others.length === 0
-      ? "there is no other node with the same release and a fixed address"
+      ? "there is no other node with the same release and a fixed address (node.bind)"
       : `no other node is suitable: ${named.join(", ")}${more}`;
   if (placement.diskCopy?.reason === reason) return undefined;
   return { kind: "refused", placement: { ...placement, diskCopy: refusedDiskCopy(placement, reason, timeMs) } };

@@ -212,7 +212,7 @@ function refuseContainerSettings(values: VmSpecValues, field: string): void {
   if (given === undefined) return;
   throw invalid(
     `${field}.${given}`,
-    `"${values.image}" is not a container image, so it has no program that this applies to`,
+    `"${values.image}" is not a container image, and only those have this setting`,
     "Configure the guest with --user-data, or run programs there with `blixard vm exec`.",
   );
 }
