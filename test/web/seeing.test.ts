@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
 import type { Browser } from "playwright-core";
 import type { GetVmUsageRequest } from "#gen/api/blixard/v1/usage_pb.ts";
-import { BlixardError } from "#base/errors.ts";
+import { projectNotFound } from "#model/not-found.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { launchBrowser } from "./browser.ts";
 import { openScriptedConsole, type ScriptedConsole } from "./scripted-console.ts";
@@ -207,13 +207,13 @@ test("a map shows states, and no label covers another one where lines cross", as
       assert.ok(isBefore(one, other) || isBefore(other, one), JSON.stringify([one, other]));
 });
 
-test("a link to a VM of a forbidden project says so, and does not fill the audit log", async () => {
+test("a link to a VM of a forbidden project shows the refusal, and does not fill the audit log", async () => {
   let [denials, polls] = [0, 0];
   await using console = await openScriptedConsole(browser, {
     ...shopScript,
     WatchVms() {
       denials++;
-      throw new BlixardError("PERMISSION_DENIED", "you have no role in project bank");
+      throw projectNotFound("bank");
     },
     ListProjects() {
       polls++;
@@ -223,7 +223,7 @@ test("a link to a VM of a forbidden project says so, and does not fill the audit
   const { page } = console;
   await page.addInitScript("const real = setTimeout; window.setTimeout = (run, ms) => real(run, ms / 100);");
   await console.open("/vms/db?project=bank");
-  await page.getByText("you have no role in project bank").waitFor();
+  await page.getByText("there is no project bank").waitFor();
   const pollsBefore = polls;
   await waitFor("the time of several retries", () => polls > pollsBefore + 3);
   assert.equal(denials, 1);

@@ -62,7 +62,9 @@ export async function followStream(
 
 /** Such a call is not repeated, because each attempt would be a line in the audit log. */
 function isDenied(error: unknown): boolean {
-  return toFailure(error).code === "PERMISSION_DENIED";
+  const { code, field } = toFailure(error);
+  // To a user without a role in it, a project seems not to exist.
+  return code === "PERMISSION_DENIED" || (code === "OBJECT_NOT_FOUND" && field === "project");
 }
 
 export interface Polled<T> extends Loading<T> {
