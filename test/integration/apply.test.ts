@@ -95,6 +95,7 @@ describe("apply", () => {
     image: "v1" → "v2" (new root disk at the next start)
     user_data: changed, not shown (new root disk at the next start)
 0 to create, 2 to update, 0 to delete, 0 unchanged
+The apply needs --replace-root-disk, because it loses data.
 `,
     );
     const shown = [
@@ -402,7 +403,8 @@ describe("--prune", () => {
       errors,
       /VM db with its persistent disks: data.*--delete-disks.*VM mail with its persistent disks: root/s,
     );
-    assert.match((await scene.diff(vmTable("web"), "--prune")).output, /^- vm db \(loses the data on: data\)$/m);
+    const { output } = await scene.diff(vmTable("web"), "--prune");
+    assert.match(output, /^- vm db \(loses the data on: data\)$.*^The apply needs --delete-disks/ms);
     await applied(scene, vmTable("web"), "--prune", "--delete-disks");
     assert.deepEqual(scene.vmNames(), ["web"]);
   });

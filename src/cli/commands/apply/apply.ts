@@ -25,7 +25,15 @@ import { defineCommand, flag } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
 import { startLimit, type TimeLimit, VM_TIMEOUT_MS, waitFor, waitForAnswer, waitOptions } from "../../wait.ts";
-import { changeLines, onePerObject, pendingLines, subjectOf, summaryLine, warningLines } from "./plan-view.ts";
+import {
+  changeLines,
+  neededOptionLines,
+  onePerObject,
+  pendingLines,
+  subjectOf,
+  summaryLine,
+  warningLines,
+} from "./plan-view.ts";
 import { awaitDeletions, rollOut } from "./roll-out.ts";
 import { fileOptions, type FileRequest, messagesOf, readRequest, throwProblems } from "./send-files.ts";
 
@@ -243,7 +251,7 @@ export const diff = defineCommand({
       ...plan.changes.flatMap((change) => changeLines(change, printer.style)),
       summaryLine(plan.changes, plan.unchanged, "planned"),
       ...pendingLines(plan),
-      ...(plan.restartReason === "" ? [] : [printable(`The apply needs --restart: ${plan.restartReason}.`)]),
+      ...neededOptionLines(plan),
     ]);
     await printer.warn(...plan.changes.flatMap((change) => warningLines(change)), ...plan.warnings.map(printable));
     return plan.changes.length === 0 ? undefined : DIFFERENT;

@@ -96,3 +96,14 @@ export function pendingLines({ unsettledVms }: ApplyPlan): readonly string[] {
     ),
   ];
 }
+
+/** A diff plans as if the user had accepted all costs. These lines name the options that accept them. */
+export function neededOptionLines({ changes, restartReason }: ApplyPlan): readonly string[] {
+  const options = changes
+    .filter(({ lostDisks }) => lostDisks.length > 0)
+    .map(({ action }) => (action === "delete" ? "--delete-disks" : "--replace-root-disk"));
+  return [
+    ...Array.from(new Set(options), (option) => `The apply needs ${option}, because it loses data.`),
+    ...(restartReason === "" ? [] : [printable(`The apply needs --restart: ${restartReason}.`)]),
+  ];
+}
