@@ -291,6 +291,19 @@ test("ssh begins with the guest's user and keys, and its server gets a socket", 
   assert.match(String((await output.next()).value), /^A+$/);
 });
 
+test("the guest's own name is the first line of its hosts, and localhost stays on the loopback", async () => {
+  await writeFile(join(agent.directory, "original"), "192.0.2.1 partner");
+  await outputOf(guest, "cp original hosts");
+  for (const [words, line] of [
+    ["db 10.1.0.2 shop.internal", "10.1.0.2 db.shop.internal db"],
+    ["mx.example.com '' shop.internal", "10.1.0.2 mx.example.com mx"],
+    ["localhost 10.1.0.3 ''", "127.0.0.1 localhost"],
+  ]) {
+    const hosts = await outputOf(guest, `./agent name hosts ${words} && cat hosts`);
+    assert.equal(hosts.replace(/ #.*/, "").trim(), `${line}\n192.0.2.1 partner`);
+  }
+});
+
 test("the figures are those of the machine", async () => {
   const { memory, load } = await guest.figures(never);
   assert.equal(memory.totalBytes, Number(/\d+/.exec(await readFile("/proc/meminfo", "utf8"))) * 1024);

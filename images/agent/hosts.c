@@ -32,6 +32,8 @@ bool write_own_name(int file, const char *name, const char *address, const char 
   const char *host = split(&own_domain, '.');
   if (own_domain != NULL) domain = own_domain;
   if (*address == 0) address = earlier_address;
+  // This line comes first, so it would cut programs off from servers that listen on the loopback.
+  if (equal(host, "localhost")) address = "127.0.0.1";
   // `hostname -f` prints the first name of the first line that matches.
   if (*domain == 0) JOIN(own, address, " ", host, MARK "\n");
   else JOIN(own, address, " ", host, ".", domain, " ", host, MARK "\n");
