@@ -55,3 +55,14 @@ test("an image without a program runs the command of its VM, or says that it nee
     });
   }
 });
+
+test("an image that names no user, or only a group, runs as root", () => {
+  for (const [User, expected] of [
+    [undefined, "0"],
+    ["", "0"],
+    [":5", "0:5"],
+    ["web:5", "web:5"],
+  ]) {
+    assert.match(planProgram({ config: { Cmd: ["/app"], User } }), new RegExp(`^user=${expected} `));
+  }
+});

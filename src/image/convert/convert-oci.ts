@@ -181,9 +181,10 @@ async function writeStart(directory: string, image: OciConfig): Promise<void> {
  * @throws BlixardError IMAGE_INVALID
  */
 export function planProgram({ config = {} }: OciConfig): string {
-  const { Entrypoint = [], Cmd: command = [], Env = [], User, WorkingDir = "" } = config;
+  const { Entrypoint = [], Cmd: command = [], Env = [], User = "", WorkingDir = "" } = config;
   // As in Docker, `ENTRYPOINT [""]` only removes that of the base image.
   const entrypoint = Entrypoint.length === 1 && Entrypoint[0] === "" ? [] : Entrypoint;
+  const user = User === "" || User.startsWith(":") ? `0${User}` : User;
   const cwd = join("/", WorkingDir);
   // A base image may have no program. Its VMs then need a command.
   const withoutCommand =
@@ -192,7 +193,7 @@ export function planProgram({ config = {} }: OciConfig): string {
       : "{ echo 'The image has no ENTRYPOINT or CMD. Give the VM a command.'; exit 125; }";
   const volumes = Object.keys(config.Volumes ?? {});
   return [
-    `user=${quoteForShell(User || "0")} stop_signal=${parseStopSignal(config.StopSignal)}`,
+    `user=${quoteForShell(user)} stop_signal=${parseStopSignal(config.StopSignal)}`,
     `make_folders() { chroot /container /run/blixard/busybox mkdir -p ${quoteWordsForShell([cwd, ...volumes])}; }`,
     `enter_image() { enter_container ${quoteWordsForShell([cwd, ...Env])} "$@"; }`,
     `image_program() { [ $# -gt 0 ] || ${withoutCommand}; enter ${quoteWordsForShell(entrypoint)} "$@"; }`,
