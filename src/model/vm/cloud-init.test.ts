@@ -37,3 +37,9 @@ describe("user data", () => {
     assert.equal(parseUserData(text.slice(0, -8), "userData"), text.slice(0, -8));
   });
 });
+
+it("gzip that is too large is refused with the limit of its file, not that of its base64", () => {
+  const largest = "H4sI".padEnd(64 * 1024, "A");
+  assert.equal(parseUserData(largest, "userData"), largest);
+  assert.throws(() => parseUserData(`${largest}AA==`, "userData"), /more than 48 KiB with gzip/);
+});

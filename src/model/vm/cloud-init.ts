@@ -117,6 +117,10 @@ export function parseUserData(value: unknown, path: string): string {
   if (typeof value !== "string" || !value.isWellFormed() || value.includes("\0")) {
     throw invalid(path, "the user data is not text", "Give plain text, or gzip in base64.");
   }
+  if (isCompressed(value)) {
+    if (utf8Length(value) <= MAXIMUM_USER_DATA_BYTES) return value;
+    throw invalid(path, "the user data has more than 48 KiB with gzip", "Let the guest download the rest.");
+  }
   // Each UTF-16 unit needs 1 to 3 bytes.
   const bytes = value.length * 3 > MAXIMUM_USER_DATA_BYTES ? utf8Length(value) : 0;
   if (bytes > MAXIMUM_USER_DATA_BYTES) {
@@ -126,7 +130,7 @@ export function parseUserData(value: unknown, path: string): string {
       `Use at most ${MAXIMUM_USER_DATA_BYTES} bytes. Compress it with gzip to 48 KiB, or let the guest download the rest.`,
     );
   }
-  return isCompressed(value) ? value : parsePlainUserData(value, path);
+  return parsePlainUserData(value, path);
 }
 
 /** Does not check the size. @throws BlixardError INVALID_ARGUMENT */
