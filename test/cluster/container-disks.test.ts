@@ -19,9 +19,8 @@ const folder = (name: string, mode = 0o755, uid = "0", gid = uid): LayerEntry =>
 const link = (name: string, linkName: string): LayerEntry => ({ name, type: "2", linkName });
 
 const FILES: readonly LayerEntry[] = [
-  { name: "etc/passwd", content: "root:x:0:0::/root:/bin/sh\nweb:x:1000:1001::/home/web:/bin/sh\n" },
   { name: "etc/group", content: "web:x:1001:\nssl:x:77:web\n" },
-  { name: "etc/hosts", content: "127.0.0.1 localhost\n192.0.2.1 partner" },
+  { name: "etc/hosts", content: "192.0.2.1 partner" },
   { name: "etc/hostname", content: "builder\n" },
   folder("tmp", 0o1777),
   folder("run", 0o775, "0", "77"),
@@ -34,10 +33,11 @@ const FILES: readonly LayerEntry[] = [
   link("var/run", "../run"),
   link("dangling", "opt/missing"),
 ];
+const WEB = "web:x:1000:1001::/home/web:/bin/sh";
 const PROGRAM =
   'echo "$(id -G) $HOME ${TERM-none} $(umask)" >/dev/shm/program; trap exit TERM; tail -f /dev/null & wait';
 
-async function setUp(node: TestNode, environment: readonly string[] = []) {
+async function setUp(node: TestNode, passwd: string, environment: readonly string[] = []) {
   const cli = (line: string, ...more: readonly string[]) =>
     node.cli([...line.split(" "), ...more], { timeoutMs: DEADLINE_MS });
   async function run(line: string, ...more: readonly string[]): Promise<string> {
@@ -48,7 +48,8 @@ async function setUp(node: TestNode, environment: readonly string[] = []) {
   const shell = { name: "bin/sh", mode: 0o755, content: await readFile(findTool("busybox", imageTools.tools)) };
   const config = { User: "web", Env: environment, Cmd: ["sh", "-c", PROGRAM] };
   const archive = join(node.directory, "app.tar");
-  await writeFile(archive, archiveOfLayers([tarOf([shell, ...FILES])], { fields: { config } }));
+  const layer = tarOf([shell, { name: "etc/passwd", content: passwd }, ...FILES]);
+  await writeFile(archive, archiveOfLayers([layer], { fields: { config } }));
   await run("image import app", archive);
   for (const name of ["data", "logs", "more"]) await run(`volume create ${name} --size 64MiB`);
   return {
@@ -63,16 +64,19 @@ async function setUp(node: TestNode, environment: readonly string[] = []) {
 test("a container has the image's owners, files, groups and variables, also on new disks", async (context) => {
   if (!hasRoot(context)) return;
   await using node = await TestNode.start();
-  const { run, create, inGuest, refuse } = await setUp(node, ["HOME=/data"]);
+  // The image lacks root and localhost, and its lists of users and hosts end without a line break.
+  const { run, create, inGuest, refuse } = await setUp(node, WEB, ["HOME=/data"]);
   const disks = "--volume data:/data --volume logs:/a/logs --disk name=tmp,size=64MiB,path=/tmp";
   await create(`${disks} --root ephemeral --network user`);
-  const facts = `cat /dev/shm/program /etc/hostname; hostname -i; grep partner /etc/hosts; ls -A /data /data/logs | xargs
+  const facts = `cat /dev/shm/program /etc/hostname; hostname -i; tail -n +2 /etc/hosts; ls -A /data /data/logs | xargs
     stat -c '%n %u:%g %a' /tmp /run /dev/null /data /data/.seed /data/logs || true; stat -c %d / /data /a/logs | uniq | wc -l`;
   assert.deepEqual((await inGuest(facts)).split("\n"), [
     "1001 77 /data none 0022",
     "app",
     "10.0.2.15",
     "192.0.2.1 partner",
+    "127.0.0.1 localhost",
+    "::1 localhost",
     "/data: .seed logs /data/logs: first",
     "/tmp 0:0 1777",
     "/run 0:77 775",
@@ -116,7 +120,7 @@ test("a container has the image's owners, files, groups and variables, also on n
 test("a disk that would hide what a guest uses says so, and waits", async (context) => {
   if (!hasRoot(context)) return;
   await using node = await TestNode.start();
-  const { run, create, inGuest, refuse } = await setUp(node);
+  const { run, create, inGuest, refuse } = await setUp(node, `root:x:0:0::/root:/bin/sh\n${WEB}\n`);
   await create("--volume logs:/a/logs --user root");
   await refuse("volume attach data:/data app --wait", /would hide logs at \/a\/logs.*restart the VM/s);
   await inGuest("echo kept >/data/logs/file");
@@ -141,7 +145,9 @@ test("a disk that would hide what a guest uses says so, and waits", async (conte
   const holding = inGuest("exec 5>/tmp/open; until [ -e /release ]; do sleep 1; done; echo last >&5");
   await waitFor("the open file", async () => (await inGuest("ls /tmp")) === "open");
   await refuse("volume attach more:/tmp app --wait", /would hide \/tmp\/open, which a program uses/);
-  await Promise.all([holding, inGuest("touch /release")]);
+  await inGuest("mkdir /mnt; mount -t ext4 /dev/disk/by-id/*_more /mnt");
+  await waitFor("the new reason", async () => /mounted at \/mnt instead of \/tmp/.test(await run("volume get more")));
+  await Promise.all([holding, inGuest("umount /mnt; touch /release")]);
   await waitFor("the mount", async () => (await inGuest("cat /proc/mounts")).includes(" /tmp "));
   await run("volume detach more --wait");
   await run("volume attach more:/dangling app --wait");
