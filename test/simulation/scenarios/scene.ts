@@ -91,14 +91,18 @@ const DURATIONS_MS: Readonly<Record<SimulatedWork, number>> = {
 export function scenario(name: string, ...rest: [Story] | [SceneOptions, Story]): void {
   const options = rest.length === 2 ? rest[0] : {};
   const story = rest.length === 2 ? rest[1] : rest[0];
-  test(name, () => play(options, story));
+  test(name, () =>
+    play(options, async (scene) => {
+      using realWork = watchRealWork();
+      await Promise.race([story(scene), realWork.begun]);
+    }),
+  );
 }
 
 export async function play(options: SceneOptions, story: Story): Promise<void> {
   const scene = await createScene(options);
   const { scheduler, history } = scene.cluster;
-  using realWork = watchRealWork();
-  await scheduler.run(Promise.race([setUp(scene).then(() => story(scene)), history.violated, realWork.begun]));
+  await scheduler.run(Promise.race([setUp(scene).then(() => story(scene)), history.violated]));
   if (history.violations.length > 0) assert.fail(history.explain().join("\n"));
 }
 
