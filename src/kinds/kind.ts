@@ -105,6 +105,7 @@ export interface KindView {
   readonly publishingVmIds: ReadonlySet<string>;
   node(nodeId: string): Node | undefined;
   nodes(): readonly Node[];
+  allocation(nodeId: string): { readonly diskBytes: number };
   /** Returns the VMs in the order of their names, from the first name after `after`. */
   vmsByName(project: string, after?: string): IteratorObject<Vm>;
   readonly backups: BackupView;

@@ -121,16 +121,41 @@ export const volumeKind: Kind<Volume> = defineKind({
   deliverTo: (volume) => dataOf(volume).diskSets.map(({ nodeId }) => nodeId),
 });
 
-function checkUpdate(view: VolumeView, before: VolumeObject, { spec, metadata }: VolumeObject): void {
+function checkUpdate(view: KindView, before: VolumeObject, { spec, metadata }: VolumeObject): void {
   if (spec.sizeBytes < before.spec.sizeBytes) {
     const hint = `Use at least ${approximateSize(Number(before.spec.sizeBytes))}, or copy the data to a smaller volume.`;
     throw invalid("spec.sizeBytes", "volumes cannot shrink", hint);
   }
+  requireRoomToGrow(view, before, spec.sizeBytes);
   const user = spec.copies === before.spec.copies ? undefined : userOf(view, before);
   // A detach waits for the second copy. If no node can take it, this is how a user does without it.
   if (user === undefined || user.disk.volume.state === "released") return;
   const problem = `VM ${user.vm.intent.name} uses volume ${metadata.name}, so its number of copies cannot change`;
   throw invalid("spec.copies", problem, `Detach it first: \`blixard volume detach ${metadata.name} --wait\`.`);
+}
+
+/** A volume cannot shrink again, and an overbooked node takes no new disks. @throws BlixardError INVALID_ARGUMENT */
+export function requireRoomToGrow(view: KindView, volume: VolumeObject, sizeBytes: bigint): void {
+  const growthBytes = Number(sizeBytes - volume.spec.sizeBytes);
+  if (growthBytes <= 0) return;
+  for (const { id, capacity } of statusOfVolume(view, volume).nodeIds.flatMap((nodeId) => view.node(nodeId) ?? [])) {
+    const freeBytes = capacity.diskBytes - view.allocation(id).diskBytes - (detachedVolumeBytes(view).get(id) ?? 0);
+    if (growthBytes <= freeBytes) continue;
+    const problem = `${id} has no room for ${approximateSize(growthBytes)} more of volume ${volume.metadata.name}`;
+    throw invalid("spec.sizeBytes", problem, "Choose a smaller size, or move the VM to a node with more free space.");
+  }
+}
+
+/** Returns the sum for each node. A volume that a VM uses counts as one of the VM's disks. */
+export function detachedVolumeBytes(view: KindView): ReadonlyMap<string, number> {
+  const bytes = new Map<string, number>();
+  for (const volume of view.objects(volumeKind)) {
+    if (userOf(view, volume) !== undefined) continue;
+    for (const { nodeId, state } of dataOf(volume).diskSets) {
+      if (state !== "obsolete") bytes.set(nodeId, (bytes.get(nodeId) ?? 0) + Number(volume.spec.sizeBytes));
+    }
+  }
+  return bytes;
 }
 
 export function redundancyText({ spec, status }: Volume): string {

@@ -1,5 +1,5 @@
 /** Plans an apply for the objects of every declared kind. Changes nothing. */
-import { create, fromJson, type JsonObject, type Message, toJson } from "@bufbuild/protobuf";
+import { create, fromJson, isMessage, type JsonObject, type Message, toJson } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import { ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -14,7 +14,7 @@ import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { checkPowers } from "../objects/object-admission.ts";
 import { networkKind, vmsIn } from "#kinds/network.ts";
 import { claimOfVolume } from "#kinds/vm-links.ts";
-import { userOf, volumeKind } from "#kinds/volume.ts";
+import { requireRoomToGrow, userOf, volumeKind } from "#kinds/volume.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import { heldByObject, wantedByObject } from "./claims.ts";
@@ -138,6 +138,9 @@ function planChange(planning: Planning, target: Target, kind: Kind, input: Input
   const { after = before } = checkPowers(kind, planning, planUpdate(view, kind, changes, create(ChangeSchema)));
   if (after === before) return { after, step: undefined, giveWay: () => undefined };
   planning.authorize(kind, "update", target.project);
+  // Without its VM, the volume seems to be on no node.
+  if (volume && isDetached && isMessage(after, volumeKind.schema))
+    requireRoomToGrow(planning.view, volume, after.spec.sizeBytes);
   const difference = differenceOf(kind, before, after);
   const isChanged = (field: string): boolean => difference.fields.some(({ name }) => name === field);
   if (isChanged("network")) requireMovingGuests(planning, target, kind, before);

@@ -1,5 +1,4 @@
 /** Creates the scheduler's input from the store's view. Pure. */
-import { addCount } from "#base/maps.ts";
 import { completeDiskCopy, currentDiskCopy, nextDiskCopyOf } from "#model/vm/disk-copy.ts";
 import { networkKind } from "#kinds/network.ts";
 import { serviceKind } from "#kinds/service.ts";
@@ -13,7 +12,7 @@ import { neighbourOf } from "#store/cache/vm-index.ts";
 import { MAXIMUM_NAMED_VMS, type PendingVm, type SchedulableNode } from "./nodes-and-vms.ts";
 import type { PlacementSnapshot } from "./plan-placements.ts";
 import { type PortPublisher, publisherOfService } from "./port-claims.ts";
-import { completeFilesOf, dataOf, userOf, volumeKind } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, detachedVolumeBytes, volumeKind } from "#kinds/volume.ts";
 import { volumesOf } from "#model/vm/vm-volumes.ts";
 
 /** @param leaving VMs that will leave their nodes */
@@ -52,18 +51,6 @@ function nodesOf(view: StoreView): readonly SchedulableNode[] {
       stopped: { ...stopped, vmNames: (project) => stoppedVmNames(view, id, project) },
     };
   });
-}
-
-/** Returns the sum for each node. A volume that a VM uses counts as one of the VM's disks. */
-function detachedVolumeBytes(view: StoreView): ReadonlyMap<string, number> {
-  const bytes = new Map<string, number>();
-  for (const volume of view.objects(volumeKind)) {
-    if (userOf(view, volume) !== undefined) continue;
-    for (const { nodeId, state } of dataOf(volume).diskSets) {
-      if (state !== "obsolete") addCount(bytes, nodeId, Number(volume.spec.sizeBytes));
-    }
-  }
-  return bytes;
 }
 
 /** Returns the nodes of the VM's largest volume that has data. */

@@ -270,3 +270,17 @@ scenario("a plan names the second copy of a volume until it is complete", async 
   await scene.until("the copy", async () => (await call("diff", text)).missingCopies.length === 0);
   assert.equal((await scene.volumes.getVolume({ name: "data" })).status?.hasAllCopies, true);
 });
+
+scenario("a volume grows only as far as its node has room, and a diff says so", { nodes: 1 }, async (scene) => {
+  const { call, apply } = filesIn(scene);
+  const file = (size: string, volumes = ["data"]) =>
+    table("volume", "data", { size }) + table("volume", "logs", { size: "30GiB" }) + table("vm", "db", { volumes });
+  await apply(file("1GiB", ["data", "logs"]));
+  const noRoom = /node-1 has no room for 39 GiB more of volume data/;
+  for (const volumes of [["data"], []]) {
+    await apply(file("1GiB", volumes));
+    assert.match((await call("diff", file("40GiB", volumes))).problems[0]?.message ?? "", noRoom);
+    await assert.rejects(scene.volumes.updateVolume({ name: "data", spec: { sizeBytes: 40n << 30n } }), noRoom);
+  }
+  assert.deepEqual(await apply(file("30GiB", [])), ["update volume data"]);
+});
