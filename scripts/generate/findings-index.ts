@@ -9,7 +9,7 @@ const INTRODUCTION = `# Findings
 
 Each script shows one surprising behaviour of other software. It installs pinned public packages in a temporary folder, runs them on valid input without Blixard, prints what it saw, and fails if the behaviour has changed. Its first lines name the version and explain the result. The scripts are not part of the tests.
 
-Run one on Debian 12. It needs the package manager that it names: apt, npm, pip, Go or Cargo.
+Run one on Debian 12. It needs the package manager that it names: apt, npm, pip, micromamba, Go or Cargo.
 
 \`\`\`sh parse
 sh findings/qemu-img-dd-copies-less.sh
@@ -26,6 +26,7 @@ const TOPICS: Readonly<Record<string, string>> = {
     "dd debugfs mke2fs mkfs mksquashfs rdsquashfs squashfs sload jffs2reader fsxfsinfo ext4 pyfatfs diskfs iso9660 " +
     "xorriso sfdisk gpt pymdstat cpio libarchive tar nanotar unpacked",
   "Container images": "containerregistry docker umoci",
+  Backups: "rclone",
   "Consensus and key-value stores": "etcd etcd3 etcd3gw etcdctl nats",
   "OpenTelemetry and Prometheus": "opentelemetry prometheus aioprometheus promql promotel grafanalib",
   "Other metrics and logs":

@@ -8,6 +8,7 @@ import type { Archive, ArchiveCall, WriteRequest } from "#backup/archive.ts";
 import { createDirectArchive, openTargetStore } from "#backup/direct-archive.ts";
 import { CHUNK_BYTES } from "#backup/format/manifest.ts";
 import type { ObjectStore } from "#backup/stores/object-store.ts";
+import { useObjects } from "#backup/stores/target-objects.ts";
 import { type ArchiveOptions, createArchive } from "#backup/worker-archive.ts";
 import type { Clock } from "#base/clock.ts";
 import { Secret } from "#base/secret.ts";
@@ -133,12 +134,18 @@ export function interceptedArchive(
     const store = await openTargetStore(location);
     const pass = <T>(method: StoreRequest["method"], key: string, proceed: () => Promise<T>): Promise<T> =>
       intercept({ method, key }, proceed) as Promise<T>;
+    // `isRemote: false` ends a job at the first injected error. A real server's own errors still need their repetition:
+    // rclone 1.73 refuses an upload with 500 if another client empties its folder at that moment.
+    const put: ObjectStore["put"] = (key, data, signal) =>
+      isRemote === false && store.isRemote
+        ? useObjects(store, clock, signal).put(key, data)
+        : store.put(key, data, signal);
     return {
       ...store,
       isRemote: isRemote ?? store.isRemote,
       get: (key, signal) => pass("get", key, () => store.get(key, signal)),
       stat: (key, signal) => pass("stat", key, () => store.stat(key, signal)),
-      put: (key, data, signal) => pass("put", key, () => store.put(key, data, signal)),
+      put: (key, data, signal) => pass("put", key, () => put(key, data, signal)),
       delete: (key, signal) => pass("delete", key, () => store.delete(key, signal)),
       list: (key, cursor, signal) => pass("list", key, () => store.list(key, cursor, signal)),
     };
