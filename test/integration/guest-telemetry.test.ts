@@ -234,6 +234,22 @@ describe("a program in a guest", () => {
 });
 
 describe("the guest's system", () => {
+  test("keeps one start time after the node's clock was ahead", async (t) => {
+    const { site, telemetry, startGuest } = await startNode(t);
+    const ahead = t.mock.method(telemetry.clock, "now", () => Date.now() + 86_400_000);
+    const { inlet } = await startGuest("web");
+    ahead.mock.restore();
+    const points = () =>
+      site.points.filter(({ name, resource }) => name === "system.memory.usage" && resource["host.id"] === "id-web");
+    for (const count of [1, 2]) {
+      inlet.reportSystem({ load: [0, 0, 0], memory: { totalBytes: 1000, availableBytes: 700 }, fileSystems: [] });
+      await site.waitFor(() => points().length === count);
+    }
+    const [first = assert.fail(), second] = points();
+    assert.ok(first.startUnixNano <= first.timeUnixNano);
+    assert.equal(second?.startUnixNano, first.startUnixNano);
+  });
+
   test("arrives with the names of the semantic conventions, and so does its journal", async (t) => {
     const { site, startGuest } = await startNode(t);
     const { inlet } = await startGuest("web");

@@ -209,6 +209,19 @@ test("metrics are sent later if configured, in order, and with the times at whic
   assert.deepEqual(receiver.problems, []);
 });
 
+test("losses are still logged after the clock was ahead", async (t) => {
+  const receiver = await startReceiver(t);
+  const clock = createManualClock();
+  const node = startNode(t, { destinations: [{ endpoint: receiver.grpcEndpoint }], clock });
+  receiver.misbehave({ kind: "refuse", grpcCode: status.INVALID_ARGUMENT }, { signal: "traces" });
+  for (const count of [1, 2]) {
+    node.live("lost");
+    await turnUntil(clock, "the loss", () => node.status("traces").failedItems === count);
+    clock.setTime(clock.now() - 86_400_000);
+  }
+  assert.equal(node.lines.filter((line) => line.includes("traces were lost")).length, 2);
+});
+
 test("what a node cannot deliver before it stops is stored, and the next process delivers it to the same destination only", async (t) => {
   const receiver = await startReceiver(t);
   const other = await startReceiver(t);

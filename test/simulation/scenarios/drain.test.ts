@@ -239,6 +239,14 @@ for (const holder of ["VM", "copy"]) {
   );
 }
 
+scenario("a drain that began while the clocks were ahead warns of a lost copy", { nodes: 2 }, async (scene) => {
+  const { first } = await scene.createCopiedVm();
+  for (const machine of scene.machines) machine.stepClock(86_400_000);
+  await scene.nodes.drainNode({ node: first.id });
+  for (const machine of scene.machines) machine.stepClock(-86_400_000);
+  assert.match((await verdictOn(scene, first)).warnings.join(), /db has no second copy of its disks/);
+});
+
 scenario("a drain warns if no node can take a disk copy", { nodes: 2 }, async (scene) => {
   const { second } = await scene.createCopiedVm();
   const { safe, warnings } = await drain(scene, second);

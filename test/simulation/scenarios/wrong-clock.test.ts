@@ -124,6 +124,15 @@ scenario("the age of the queue grows while a VM from the future waits for a node
   assert.equal(Math.floor((scene.telemetry.value(schedulerQueueAge, {}) ?? 0) / 60), 1);
 });
 
+scenario("a VM that was refused in the future shows how much room its node has now", ONE, async (scene) => {
+  await scene.createVm("large", { vcpus: 12 });
+  const refused = await whileAhead(scene, () => scene.createVm("web", { vcpus: 8 }));
+  assert.match(refused.message, /has 4 of 16 vCPUs free/);
+  await scene.createVm("small", { vcpus: 1 });
+  await scene.pass(MINUTE_MS);
+  assert.match((await scene.vm("web")).message, /has 3 of 16 vCPUs free/);
+});
+
 scenario("jobs from the future are forgotten when newer ones have ended", ONE, async (scene) => {
   const backups = await addTarget(scene);
   await scene.createVm("db", WITH_DISK);
