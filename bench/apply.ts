@@ -46,7 +46,7 @@ async function applyUnchanged(node: TestNode): Promise<BenchmarkRow> {
   };
 }
 
-/** The time of a plan must not grow faster than the number of its objects. */
+/** A plan must take linear time. The budget is below 4, because both times include the start of the command. */
 async function planVolumes(node: TestNode): Promise<BenchmarkRow> {
   async function diffMs(count: number): Promise<number> {
     const file = await writeTables(node, count, vmWithVolume);
@@ -62,7 +62,7 @@ async function planVolumes(node: TestNode): Promise<BenchmarkRow> {
     what: `diff of ${VMS} VMs with a new volume over ${VMS / 4}, median`,
     unit: "×",
     interval: bootstrap(ratios, median),
-    budget: { atMost: 4 },
+    budget: { atMost: 3 },
     observations: PAIRS,
   };
 }
