@@ -12,14 +12,18 @@ const ROOTS = [
   "busybox-static",
   "cloud-init",
   "conntrack",
+  "dnsmasq-base",
   "docker-registry",
   "etcd-client",
   "etcd-server",
+  "haproxy",
   "iputils-arping",
   "nftables",
   "ovmf",
+  "pebble",
   "prometheus",
   "python3-prometheus-client",
+  "slirp4netns",
   "umoci",
   "wireguard-tools",
 ];
@@ -38,13 +42,14 @@ const ADDITIONS = {
   },
 };
 
-/** Dependencies that come along: the kernel behind the meta package, Python, and libraries of nft and cloud-init. */
+/** Dependencies that come along: the kernel behind the meta package, Python, and libraries that QEMU lacks. */
 const WANTED_DEPENDENCIES = [
   /^linux-(image|modules|binary)-[0-9].*-amd64$/,
   /^(lib)?python3(\.[0-9]+)?(-minimal|-stdlib|-decorator)?$/,
   /^libexpat1$/,
   /^python3-(yaml|jinja2|markupsafe|jsonpatch|json-pointer|requests|urllib3|certifi|chardet|charset-normalizer|idna|six)$/,
   /^lib(nftables1|nftnl11|jansson4|mnl0|edit2|bsd0|md0|gmp10|xtables12|netfilter-conntrack3|nfnetlink0)$/,
+  /^lib(dbus-1-3|jemalloc2|lua5\.[0-9]-0|opentracing.*)$/,
 ];
 
 // The ssh server of the demo image, and the libraries that it needs there.
