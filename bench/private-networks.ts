@@ -218,7 +218,15 @@ async function networkOf(size: number, parts: AsyncDisposableStack): Promise<() 
   await waitFor("the monitor", () =>
     /\n\S+ +0 +\d+ +0*[1-9a-f]/.test(readFileSync(`/proc/${monitor.pid}/net/netlink`, "utf8")),
   );
-  const unchanged = { isComplete: false, networks: new Map(), rules: new Map(), services: new Map(), peers: new Map() };
+  const unchanged = {
+    isComplete: false,
+    networks: new Map(),
+    rules: new Map(),
+    services: new Map(),
+    routes: new Map(),
+    certificates: new Map(),
+    peers: new Map(),
+  };
   const added = Array.from({ length: VMS_IN_BLOCK }, (_, index) => memberOf(size + index));
   async function tell(members: typeof added, isThere: boolean): Promise<void> {
     const last = ` ${members.at(-1)?.address} `;

@@ -12,7 +12,7 @@ import { healthOf } from "#model/network/service-members.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
 import { addressToNumber } from "#model/address-range.ts";
-import { type ClusterAddresses, floatingPortOf, hostAddressesOf } from "#model/network/egress.ts";
+import { type ClusterAddresses, floatingPortsOf, hostAddressesOf } from "#model/network/egress.ts";
 import type { DerivedKind, KindView, ObjectOf } from "./kind.ts";
 import { serviceKind, serviceOf } from "./service.ts";
 
@@ -77,7 +77,7 @@ export function clusterAddressesOf(
   return {
     nodeAddresses: nodes.flatMap(({ addresses }) => addresses).filter((text) => addressToNumber(text) !== undefined),
     tunnelPorts: [...new Set(nodes.flatMap(({ tunnelPorts }) => tunnelPorts))].filter((port) => port <= 65_535),
-    floatingPorts: services.map(serviceOf).flatMap(floatingPortOf),
+    floatingPorts: services.map(serviceOf).flatMap(floatingPortsOf),
   };
 }
 

@@ -3,6 +3,7 @@ import { type Service, ServiceSchema, ServiceService, type ServiceSpec } from "#
 import { isWithinLast } from "#base/clock.ts";
 import { type Power, powerOfPort } from "#model/access/host-access.ts";
 import { invalid } from "#model/names.ts";
+import { entrancesOf, floatingPortsOf } from "#model/network/egress.ts";
 import type { NetworkService } from "#model/network/network.ts";
 import { isLanAddress, readCheck, readPublished, readSelector } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
@@ -144,12 +145,18 @@ export function serviceOf({ metadata, spec, assigned }: ObjectOf<Service>): Netw
     name: metadata.name,
     address: assigned?.address ?? "",
     selector: readSelector(spec.select),
-    protocol: spec.protocol === "udp" ? "udp" : "tcp",
-    port: spec.port,
-    targetPort: spec.targetPort || spec.port,
-    published: readPublished(spec.publish),
+    ports: [
+      {
+        protocol: spec.protocol === "udp" ? "udp" : "tcp",
+        port: spec.port,
+        targetPort: spec.targetPort || spec.port,
+        published: readPublished(spec.publish),
+      },
+    ],
     floatingAddress: spec.address || undefined,
-    check: readCheck(spec.check),
+    sendsProxyHeader: false,
+    check: readCheck(spec.check, spec.targetPort || spec.port),
+    drainTimeoutMs: 30_000,
   };
 }
 
@@ -173,7 +180,7 @@ function normalize(spec: ServiceSpec): ServiceSpec {
   if (spec.address !== "" && !isLanAddress(spec.address)) {
     throw invalid("spec.address", `"${spec.address}" is not an address of a LAN`, "Write it like 192.168.1.50.");
   }
-  if (spec.check !== "" && readCheck(spec.check) === undefined) {
+  if (spec.check !== "" && readCheck(spec.check, spec.port) === undefined) {
     throw invalid("spec.check", `"${spec.check}" is not a check`, "Write tcp, or http:/healthz.");
   }
   if (spec.check !== "" && spec.protocol === "udp") {
@@ -200,7 +207,7 @@ function claimsOfPort({ spec }: ObjectOf<Service>): readonly Claim[] {
 
 /** VMs get their ports from the scheduler, which in turn keeps them away from those of services. */
 function requireFreePort(object: ObjectOf<Service>, view: KindView): void {
-  const { published, protocol } = serviceOf(object);
+  const { published, protocol = "tcp" } = serviceOf(object).ports[0] ?? {};
   const [claim] = claimsOfPort(object);
   if (published === undefined || claim === undefined) return;
   for (const vmId of view.publishingVmIds) {
@@ -215,16 +222,17 @@ function requireFreePort(object: ObjectOf<Service>, view: KindView): void {
 /** A port that is published at all addresses is also taken at every floating one. */
 function requireFreeFloatingPort(object: ObjectOf<Service>, view: KindView): void {
   const own = serviceOf(object);
-  const covers = ({ published, protocol }: NetworkService, other: NetworkService): boolean =>
-    published?.hostAddress === "0.0.0.0" &&
-    other.floatingAddress !== undefined &&
-    published.hostPort === (other.published?.hostPort ?? other.port) &&
-    protocol === other.protocol;
-  if ((own.published ?? own.floatingAddress) === undefined) return;
+  const covers = (one: NetworkService, other: NetworkService): boolean =>
+    entrancesOf(one).some(
+      ({ isOnNodes, port, protocol }) =>
+        isOnNodes && floatingPortsOf(other).some((each) => each.port === port && each.protocol === protocol),
+    );
+  const [entrance] = entrancesOf(own);
+  if (entrance === undefined) return;
   for (const each of view.objects(serviceKind)) {
     const other = serviceOf(each);
     if (other.id === own.id || !(covers(own, other) || covers(other, own))) continue;
-    const description = `the port ${own.published?.hostPort ?? own.port}/${own.protocol}`;
+    const description = `the port ${entrance.port}/${entrance.protocol}`;
     throw valueTaken({ description }, nameOf(serviceKind, each), object.metadata.project);
   }
 }

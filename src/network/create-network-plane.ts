@@ -11,6 +11,7 @@ import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
+import { entrancesOf } from "#model/network/egress.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { connectGuests } from "./connect-guests.ts";
@@ -217,7 +218,7 @@ async function findSupport({ tunnel, tools, isRoot, dataDir, telemetry }: Networ
 
 /** Nothing in it would go on without the daemon, which may never come back. */
 function isUnused({ view, open }: KeptNetwork): boolean {
-  const isPublished = view.services.values().some((one) => (one.published ?? one.floatingAddress) !== undefined);
+  const isPublished = view.routes.size > 0 || view.services.values().some((one) => entrancesOf(one).length > 0);
   return !isPublished && (open?.router.taps.size ?? 0) === 0;
 }
 

@@ -4,8 +4,10 @@
  */
 import type {
   CheckResult,
+  EdgeCertificate,
   NetworkMember,
   NetworkPeer,
+  NetworkRoute,
   NetworkRule,
   NetworkService,
   PortRange,
@@ -41,7 +43,7 @@ export type NetworkSupport =
   /** @param reason what is missing, and how to get it */
   | { readonly kind: "unsupported"; readonly reason: string };
 
-/** A node gets the networks in which it has a VM, and those with a published service, with all that belongs to them. */
+/** A node gets the networks in which it has a VM, and those with a published service or a route, with all their parts. */
 export interface NetworkChange {
   /** This is everything: what it does not contain is gone. */
   readonly isComplete: boolean;
@@ -49,6 +51,8 @@ export interface NetworkChange {
   readonly members: Changed<NetworkMember>;
   readonly rules: Changed<NetworkRule>;
   readonly services: Changed<NetworkService>;
+  readonly routes: Changed<NetworkRoute>;
+  readonly certificates: Changed<EdgeCertificate>;
   /** Includes this node. */
   readonly peers: Changed<NetworkPeer>;
 }

@@ -71,6 +71,8 @@ export async function readRecords(directory: string): Promise<NetworkChange> {
     members: byId(members),
     rules: new Map(),
     services: new Map(),
+    routes: new Map(),
+    certificates: new Map(),
     peers: byId(peers.map(({ wireGuard, ...rest }) => ({ ...rest, wireGuard, isHealthy: true }))),
   };
 }

@@ -126,7 +126,7 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
   test("checks the VMs of a service, and an upgrade takes none of them out", async () => {
     const node = scene.node(1);
     const selector = [{ key: "app", value: "db", negated: false }] as const;
-    const check = { kind: "http", path: "/healthz" } as const;
+    const check = { kind: "http", port: 90, path: "/healthz", host: undefined } as const;
     const reports = (): string[] =>
       scene.checks.map(
         ({ vmId, results }) => `${vmId}: ${results.map((one) => (one.isPassing ? "passes" : one.message)).join()}`,

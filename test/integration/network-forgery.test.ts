@@ -177,9 +177,10 @@ describe("a guest of a private network", { skip: skipWithoutRoot(), timeout: 600
     await scene.change({ services: { open: service } });
     assert.equal(await framesTo(81), 0);
     const published = { hostAddress: "0.0.0.0", hostPort: 8080 };
-    await scene.change({ services: { open: { ...service, published, selector: selectorOf("app=web") } } });
+    const ports = service.ports.map((port) => ({ ...port, published }));
+    await scene.change({ services: { open: { ...service, ports, selector: selectorOf("app=web") } } });
     assert.equal(await framesTo(81), 0);
-    await scene.change({ services: { open: { ...service, published, selector: selectorOf("app=db") } } });
+    await scene.change({ services: { open: { ...service, ports, selector: selectorOf("app=db") } } });
     assert.deepEqual([await framesTo(81), await framesTo(82)], [1, 0]);
   });
 

@@ -104,7 +104,14 @@ describe("the network of a node", { skip: skipWithoutRoot(), timeout: 300_000 },
 
   it("goes without a warning when its last VM has left the node, which then hears of no other nodes", async () => {
     const logCount = two.telemetry.logs.length;
-    const nothing = { networks: new Map(), members: new Map(), rules: new Map(), services: new Map() };
+    const nothing = {
+      networks: new Map(),
+      members: new Map(),
+      rules: new Map(),
+      services: new Map(),
+      routes: new Map(),
+      certificates: new Map(),
+    };
     two.plane.update({ ...nothing, peers: new Map(), isComplete: true });
     await waitFor("node-2 is clean", async () => (await traces(two)).join("") === "");
     assert.deepEqual(two.telemetry.logs.slice(logCount), []);

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import * as metrics from "#gen/telemetry/metrics.ts";
 import { createEdge, type Edge, type EdgeOptions } from "#network/edge/edge.ts";
-import { floatingPortOf } from "#model/network/egress.ts";
+import { floatingPortsOf } from "#model/network/egress.ts";
 import type { NetworkPeer } from "#model/network/network.ts";
 import { createEgressGuard } from "#network/egress/egress-guard.ts";
 import type { NetworkChange } from "#network/network-plane.ts";
@@ -70,7 +70,7 @@ if (import.meta.main) {
   const egressGuard = createEgressGuard({ ...settings, ...telemetry, tools: labTools, isRoot: true, clock });
   const edge = createEdge({ ...settings, egressGuard, ownPorts: [STORE_PORTS], tools: labTools, clock, telemetry });
   const peers = new Map<string, NetworkPeer | undefined>();
-  const floating = new Map<string, ReturnType<typeof floatingPortOf>>();
+  const floating = new Map<string, ReturnType<typeof floatingPortsOf>>();
   let followed = Promise.resolve();
   edge.onChecks((...checks) => process.send?.({ checks }));
   const methods = {
@@ -78,7 +78,7 @@ if (import.meta.main) {
     async update(change: NetworkChange) {
       edge.update(change);
       if (change.peers.size + change.services.size === 0) return;
-      for (const [id, service] of change.services) floating.set(id, service ? floatingPortOf(service) : []);
+      for (const [id, service] of change.services) floating.set(id, service ? floatingPortsOf(service) : []);
       for (const [id, peer] of change.peers) peers.set(id, peer);
       const nodes = [...peers.values()].filter((peer) => peer !== undefined);
       const [nodeAddresses, tunnelPorts] = [nodes.map(({ address }) => address), nodes.map(({ port }) => port)];

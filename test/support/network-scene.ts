@@ -7,11 +7,14 @@ import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type {
+  EdgeCertificate,
   NetworkMember,
   NetworkPeer,
+  NetworkRoute,
   NetworkRule,
   NetworkService,
   PrivateNetwork,
+  ServicePort,
 } from "#model/network/network.ts";
 import { createNetworkPlane, type NetworkPlaneOptions } from "#network/create-network-plane.ts";
 import { tapNameOf } from "#network/guest-interface.ts";
@@ -48,7 +51,14 @@ export interface SceneGuest extends LabNamespace {
   routerPath: string;
 }
 
-type Tables = { networks: PrivateNetwork; members: NetworkMember; rules: NetworkRule; services: NetworkService };
+type Tables = {
+  networks: PrivateNetwork;
+  members: NetworkMember;
+  rules: NetworkRule;
+  services: NetworkService;
+  routes: NetworkRoute;
+  certificates: EdgeCertificate;
+};
 type SceneChange = { readonly [Table in keyof Tables]?: Readonly<Record<string, Tables[Table] | undefined>> };
 
 export interface NetworkScene extends AsyncDisposable {
@@ -90,17 +100,38 @@ export function aMember(id: string, values: Partial<NetworkMember> & { address: 
   return { id, name: id, networkId: "shop", labels: {}, serviceIds: [], ...unplaced, ...values };
 }
 
-export function aService(id: string, values: Partial<NetworkService> & { address: string }): NetworkService {
-  const inside = { published: undefined, floatingAddress: undefined, check: undefined };
+/** Without `ports`, it has one port, which takes its settings from `values`. */
+export function aService(
+  id: string,
+  values: Partial<NetworkService & ServicePort> & { address: string },
+): NetworkService {
+  const { protocol = "tcp", port = 8080, targetPort = 80, published, ...rest } = values;
   return {
     id,
     name: id,
     networkId: "shop",
     selector: [],
-    protocol: "tcp",
-    port: 8080,
+    ports: [{ protocol, port, targetPort, published }],
+    floatingAddress: undefined,
+    sendsProxyHeader: false,
+    check: undefined,
+    drainTimeoutMs: 30_000,
+    ...rest,
+  };
+}
+
+export function aRoute(id: string, values: Partial<NetworkRoute> & { host: string; serviceId: string }): NetworkRoute {
+  return {
+    id,
+    name: id,
+    networkId: "shop",
+    project: "default",
+    path: "/",
     targetPort: 80,
-    ...inside,
+    protocol: "http1",
+    certificateId: undefined,
+    floatingAddress: undefined,
+    timeoutMs: 60_000,
     ...values,
   };
 }
@@ -119,6 +150,8 @@ export async function createNetworkScene(
     members: new Map<string, NetworkMember>(),
     rules: new Map<string, NetworkRule>(),
     services: new Map<string, NetworkService>(),
+    routes: new Map<string, NetworkRoute>(),
+    certificates: new Map<string, EdgeCertificate>(),
     peers: new Map<string, NetworkPeer>(),
   };
 
@@ -240,10 +273,10 @@ export async function createNetworkScene(
   };
 }
 
-function changeOf({ networks, members, rules, services }: SceneChange): NetworkChange {
+function changeOf({ networks, members, rules, services, routes, certificates }: SceneChange): NetworkChange {
   const mapOf = <Value>(values: Readonly<Record<string, Value>> = {}) => new Map(Object.entries(values));
   const tables = { networks: mapOf(networks), members: mapOf(members), rules: mapOf(rules), services: mapOf(services) };
-  return { ...tables, peers: new Map(), isComplete: false };
+  return { ...tables, routes: mapOf(routes), certificates: mapOf(certificates), peers: new Map(), isComplete: false };
 }
 
 async function readProblems(nodes: readonly SceneNode[], networks: ReadonlyMap<string, unknown>): Promise<string[]> {

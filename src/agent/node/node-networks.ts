@@ -89,6 +89,8 @@ export function createNodeNetworks({ nodeId, plane, objects, clock }: NodeNetwor
       rules: convert(changesOf(ruleKind, changes), ruleOf),
       peers: convert(changesOf(peerKind, changes), toPeer),
       services,
+      routes: new Map(),
+      certificates: new Map(),
       members,
     };
   }

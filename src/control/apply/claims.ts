@@ -35,15 +35,17 @@ function portsOfVm(network: VmNetwork): readonly PlannedClaim[] {
 
 /** A port that is published at all addresses is also taken at every floating one. */
 function portsOfService(service: ObjectOf<Service>): readonly PlannedClaim[] {
-  const { published, protocol, port, floatingAddress } = serviceOf(service);
-  const hostPort = published?.hostPort ?? port;
-  const hostAddress = published?.hostAddress === ANY_ADDRESS ? ANY_ADDRESS : floatingAddress;
-  return [
-    ...(published === undefined ? [] : [claimOfPort("host-port", "spec.publish", { ...published, protocol })]),
-    ...(hostAddress === undefined
-      ? []
-      : [claimOfPort("floating-port", "spec.address", { hostAddress, hostPort, protocol })]),
-  ];
+  const { ports, floatingAddress } = serviceOf(service);
+  return ports.flatMap(({ published, protocol, port }) => {
+    const hostPort = published?.hostPort ?? port;
+    const hostAddress = published?.hostAddress === ANY_ADDRESS ? ANY_ADDRESS : floatingAddress;
+    return [
+      ...(published === undefined ? [] : [claimOfPort("host-port", "spec.publish", { ...published, protocol })]),
+      ...(hostAddress === undefined
+        ? []
+        : [claimOfPort("floating-port", "spec.address", { hostAddress, hostPort, protocol })]),
+    ];
+  });
 }
 
 export function heldByObject(kind: Kind, object: ObjectOf | undefined): readonly PlannedClaim[] {

@@ -125,12 +125,12 @@ function wayToEntrance(view: View, network: ObjectOf<Network>, wanted: WantedCon
   const { host, project } = wanted;
   const { name, egress } = networkOf(network);
   const isNode = view.nodes().some((node) => peerKind.deriveFromNode?.(node)?.hostAddresses.includes(host));
-  const found = objectsIn(view, serviceKind, network.metadata).find((object) => {
-    const service = serviceOf(object);
-    const { port, floatingAddress, isOnNodes } = entrancesOf(service);
-    const hasAddress = host === floatingAddress || (isNode && isOnNodes);
-    return hasAddress && port === wanted.port && service.protocol === wanted.protocol;
-  });
+  const found = objectsIn(view, serviceKind, network.metadata).find((object) =>
+    entrancesOf(serviceOf(object)).some(({ protocol, port, floatingAddress, isOnNodes }) => {
+      const hasAddress = host === floatingAddress || (isNode && isOnNodes);
+      return hasAddress && port === wanted.port && protocol === wanted.protocol;
+    }),
+  );
   if (found === undefined) return undefined;
   if (egress) return wayToService(view, network, { ...wanted, source: OUTSIDE }, found);
   const hint = `Connect to ${found.metadata.name}:${found.spec.port}, or allow it with ${command(project, `network update ${name} --egress`)}.`;
@@ -209,7 +209,7 @@ function wayToService(
   object: ObjectOf<Service>,
 ): Way {
   const service = serviceOf(object);
-  const { name, address, published, protocol } = service;
+  const { name, address } = service;
   const isInside = wanted.source !== OUTSIDE;
   const step = passed(
     "name",
@@ -217,11 +217,12 @@ function wayToService(
   );
   const stop = (message: string, hint: string): Way =>
     end(step, { ...blocked("service", message, hint), change: object.metadata.updated });
-  const port = isInside ? service.port : (published?.hostPort ?? service.port);
   if (isInside && wanted.protocol === "icmp")
     return end(step, passed("service", "the node answers a ping of a service, even if no VM takes connections"));
-  if (wanted.protocol !== protocol || wanted.port !== port) {
-    const own = portText({ protocol, port });
+  const ports = isInside ? service.ports : entrancesOf(service);
+  const port = ports.find((each) => each.protocol === wanted.protocol && each.port === wanted.port)?.targetPort;
+  if (port === undefined) {
+    const own = ports.map(portText).join(" or ");
     return stop(`service ${name} answers at port ${own}, not at ${portText(wanted)}`, `Connect to port ${own}.`);
   }
   const selected = vmsIn(view, network)
@@ -245,7 +246,7 @@ function wayToService(
     `service ${name} sends it to ${names}${problems === "" ? "" : `, but not to ${problems}`}`,
   );
   const rules = rulesOf(view, network);
-  const targets = serving.map((vm) => targetOf(rules, network, { ...wanted, port: service.targetPort }, vm));
+  const targets = serving.map((vm) => targetOf(rules, network, { ...wanted, port }, vm));
   return { steps: [step, members], targets };
 }
 

@@ -18,8 +18,10 @@ export interface PortPublisher {
 }
 
 export function publisherOfService(object: ObjectOf<Service>): PortPublisher {
-  const { id, name, published, protocol, port: guestPort } = serviceOf(object);
-  const ports = published === undefined ? [] : [{ ...published, protocol, guestPort }];
+  const { id, name, ports: all } = serviceOf(object);
+  const ports = all.flatMap(({ published, protocol, port }) =>
+    published === undefined ? [] : [{ ...published, protocol, guestPort: port }],
+  );
   return { vmId: id, project: object.metadata.project, vmName: name, isService: true, ports };
 }
 

@@ -31,15 +31,10 @@ export interface FloatingPort {
   readonly port: number;
 }
 
-export function floatingPortOf({
-  floatingAddress,
-  protocol,
-  published,
-  port,
-}: NetworkService): readonly FloatingPort[] {
-  return floatingAddress === undefined
-    ? []
-    : [{ address: floatingAddress, protocol, port: published?.hostPort ?? port }];
+export function floatingPortsOf(service: NetworkService): readonly FloatingPort[] {
+  return entrancesOf(service).flatMap(({ floatingAddress: address, protocol, port }) =>
+    address === undefined ? [] : [{ address, protocol, port }],
+  );
 }
 
 /** Returns the addresses of a node that guests may call. They become part of firewall rules, whatever it has registered. */
@@ -48,12 +43,33 @@ export function hostAddressesOf(addresses: readonly string[]): string[] {
   return addresses.filter((address) => addressToNumber(address) !== undefined && !isClosed(address));
 }
 
+/** A port of a service, as clients outside see it. */
+export interface Entrance {
+  readonly protocol: "tcp" | "udp";
+  readonly port: number;
+  readonly targetPort: number;
+  readonly floatingAddress: string | undefined;
+  /** It is open at all addresses of every node. */
+  readonly isOnNodes: boolean;
+}
+
 /**
  * Returns where clients outside reach a service. With egress, the guests of its own network reach it there too, as such
  * clients. Their packets stay in the network, so they need no private range, and reach no program of a node.
  */
-export function entrancesOf({ published, floatingAddress, port }: NetworkService) {
-  return { port: published?.hostPort ?? port, floatingAddress, isOnNodes: published?.hostAddress === ANY_ADDRESS };
+export function entrancesOf({
+  ports,
+  floatingAddress,
+}: Pick<NetworkService, "ports" | "floatingAddress">): readonly Entrance[] {
+  return ports
+    .filter(({ published }) => (published ?? floatingAddress) !== undefined)
+    .map(({ protocol, port, targetPort, published }) => ({
+      protocol,
+      port: published?.hostPort ?? port,
+      targetPort,
+      floatingAddress,
+      isOnNodes: published?.hostAddress === ANY_ADDRESS,
+    }));
 }
 
 /** Returns why the kernel refuses a connection, if it does. The host's resolvers answer at port 53 in any case. */

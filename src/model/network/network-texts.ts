@@ -2,7 +2,7 @@
 import { parseLabelTerm } from "../vm/label-term.ts";
 import { ANY_ADDRESS, isOnEveryMachine } from "../vm/vm-network.ts";
 import { addressToNumber } from "../address-range.ts";
-import type { HealthCheck, NetworkRule, NetworkService, PortRange, Selector } from "./network.ts";
+import type { HealthCheck, NetworkRule, PortRange, Selector, ServicePort } from "./network.ts";
 
 export const OUTSIDE = "outside";
 /** In flows, the name of the address from which nodes check and forward. */
@@ -34,7 +34,7 @@ export function portRangeText({ protocol, first, last }: PortRange): string {
 }
 
 /** Reads `8080`, which is on the loopback interface, or `0.0.0.0:8080`. Undefined: every node cannot listen there. */
-export function readPublished(text: string): NetworkService["published"] {
+export function readPublished(text: string): ServicePort["published"] {
   const [, hostAddress = "127.0.0.1", portText] = /^(?:([\d.]+):)?(\d+)$/.exec(text) ?? [];
   const hostPort = Number(portText);
   const isValid = addressToNumber(hostAddress) !== undefined && hostPort >= 1 && hostPort <= HIGHEST_PORT;
@@ -48,8 +48,8 @@ export function isLanAddress(text: string): boolean {
 }
 
 /** Reads `tcp` or `http:/path`. Undefined: the text is neither. */
-export function readCheck(text: string): HealthCheck | undefined {
-  if (text === "tcp") return { kind: "tcp" };
+export function readCheck(text: string, port: number): HealthCheck | undefined {
+  if (text === "tcp") return { kind: "tcp", port };
   const path = /^http:(\/(?!\/)[!-~]*)$/.exec(text)?.[1];
-  return path === undefined ? undefined : { kind: "http", path };
+  return path === undefined ? undefined : { kind: "http", port, path, host: undefined };
 }

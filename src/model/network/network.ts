@@ -72,19 +72,72 @@ export interface NetworkService {
   /** The address is in the network's range. */
   readonly address: string;
   readonly selector: Selector;
+  /** There is at least one. */
+  readonly ports: readonly ServicePort[];
+  /**
+   * An address of the LAN that one healthy node has at a time. Each port answers there at its published number, or else
+   * at its own. Services and routes of one project can share the address.
+   */
+  readonly floatingAddress: string | undefined;
+  /** Each TCP connection from a node's proxy begins with the client's address, in version 2 of the PROXY protocol. */
+  readonly sendsProxyHeader: boolean;
+  readonly check: HealthCheck | undefined;
+  /** A VM that is about to stop has at most this long to finish its requests. */
+  readonly drainTimeoutMs: number;
+}
+
+export interface ServicePort {
   readonly protocol: "tcp" | "udp";
   readonly port: number;
   /** The port of the VMs. */
   readonly targetPort: number;
   /** Every node accepts connections at this address and port of its own. */
   readonly published: { readonly hostAddress: string; readonly hostPort: number } | undefined;
-  /** An address of the LAN that one healthy node has at a time. It answers at the published port, or else at `port`. */
-  readonly floatingAddress: string | undefined;
-  readonly check: HealthCheck | undefined;
 }
 
-/** The node of a VM runs it against the target port for as long as the guest runs. HTTP: a status of 200 to 399 passes. */
-export type HealthCheck = { readonly kind: "tcp" } | { readonly kind: "http"; readonly path: string };
+/**
+ * The node of a VM runs it against this TCP port of the VM for as long as the guest runs. HTTP passes with a status of 200
+ * to 399. HTTPS does not verify the guest's certificate. For gRPC, an empty `service` asks about the whole server.
+ */
+export type HealthCheck = { readonly port: number } & (
+  | { readonly kind: "tcp" }
+  | { readonly kind: "http" | "https"; readonly path: string; readonly host: string | undefined }
+  | { readonly kind: "grpc"; readonly service: string; readonly host: string | undefined }
+);
+
+/** Sends the HTTP requests for a host name and a path to a service. Every node answers them. */
+export interface NetworkRoute {
+  readonly id: string;
+  /** The network of its service. */
+  readonly networkId: string;
+  readonly project: string;
+  readonly name: string;
+  /** Lower-case ASCII, without a dot at its end. A leading `*.` stands for exactly one label. */
+  readonly host: string;
+  /** A prefix of whole segments, such as `/api`. Only `/` ends with a slash. */
+  readonly path: string;
+  readonly serviceId: string;
+  /** The TCP port of the VMs. */
+  readonly targetPort: number;
+  /** What the proxy speaks to the VMs. Requests of gRPC always use HTTP/2. */
+  readonly protocol: "http1" | "http2";
+  /** With a certificate, the route answers HTTPS, and redirects HTTP. */
+  readonly certificateId: string | undefined;
+  readonly floatingAddress: string | undefined;
+  /** How long a VM may be silent while it has a request. */
+  readonly timeoutMs: number;
+}
+
+export interface EdgeCertificate {
+  readonly id: string;
+  readonly project: string;
+  readonly name: string;
+  readonly hosts: readonly string[];
+  /** Undefined: the authority has not issued it yet. */
+  readonly issued: { readonly chainPem: string; readonly keyPem: string; readonly expiryTimeMs: number } | undefined;
+  /** With this thumbprint of the ACME account, every node answers the HTTP-01 challenges for `hosts` without state. */
+  readonly challengeThumbprint: string | undefined;
+}
 
 export type CheckResult = Omit<VmCheck, "serviceName">;
 

@@ -16,7 +16,7 @@ async function verdictsOf(results: string): Promise<string> {
     tasks: strictTasks(),
     run: async () => (results[runs++] === "+" ? undefined : "status 503"),
   });
-  checks.set("web", { runId: "1", address: "10.9.0.2", port: 80, check: { kind: "tcp" } });
+  checks.set("web", { runId: "1", address: "10.9.0.2", port: 80, check: { kind: "tcp", port: 80 } });
   let seen = "";
   while (seen.length < results.length) {
     await clock.advance(100);
@@ -41,7 +41,7 @@ test("an HTTP check ends whatever the guest answers", async () => {
     await using server = createServer((socket) => socket.on("error", () => {}).once("data", () => answer(socket)));
     await once(server.listen(0, "127.0.0.1"), "listening");
     const { address, port } = server.address() as AddressInfo;
-    return await runCheck({ address, port, source: address }, { kind: "http", path: "/" });
+    return await runCheck({ address, port, source: address }, { kind: "http", port, path: "/", host: undefined });
   }
   assert.equal(await check((socket) => socket.write(`HTTP/1.1 302 Found\r\n\r\n${"x".repeat(2 ** 20)}`)), undefined);
   assert.equal(await check((socket) => socket.end("SSH-2.0\r\n")), "the answer is not valid HTTP");

@@ -44,9 +44,9 @@ export function createMemberChecks(
   }
 
   function plan({ id: vmId, address, labels }: NetworkMember, services: Iterable<NetworkService>): CheckEntry[] {
-    return [...services].flatMap(({ id: serviceId, selector, targetPort: port, check }) => {
+    return [...services].flatMap(({ id: serviceId, selector, check }) => {
       if (check === undefined || !selects(selector, labels)) return [];
-      const entry = { kind: "check", vmId, serviceId, address, port, check, runId: "" } as const;
+      const entry = { kind: "check", vmId, serviceId, address, port: check.port, check, runId: "" } as const;
       const isSame = (old: CheckEntry): boolean => JSON.stringify({ ...old, runId: "" }) === JSON.stringify(entry);
       return [checks.get(vmId)?.find(isSame) ?? { ...entry, runId: randomUUID() }];
     });

@@ -174,12 +174,15 @@ function publish(
   service: NetworkService,
   peers: NetworkState["peers"],
 ): Program[] {
-  const { id: serviceId, name: serviceName, protocol, targetPort, floatingAddress: address } = service;
-  const proxies = planListeners(service).map((listener) =>
-    programs.want({ role: "proxy", serviceId, serviceName, listener }),
+  const { id: serviceId, name: serviceName, ports, floatingAddress: address } = service;
+  const proxies = ports.flatMap((port) =>
+    planListeners(port, address).map((listener) => {
+      const proxy = programs.want({ role: "proxy", serviceId, serviceName, listener });
+      const { protocol, targetPort } = port;
+      proxy.journal.set("settings", { kind: "settings", protocol, targetPort, source: nodeAddress });
+      return proxy;
+    }),
   );
-  for (const { journal } of proxies)
-    journal.set("settings", { kind: "settings", protocol, targetPort, source: nodeAddress });
   if (address === undefined) return proxies;
   const floating = programs.want({ role: "floating", serviceId, serviceName, address });
   const { journal } = floating;

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import type {
   NetworkMember,
   NetworkPeer,
+  NetworkRoute,
   NetworkRule,
   NetworkService,
   PrivateNetwork,
@@ -18,6 +19,7 @@ export interface NetworkView {
   readonly members: ReadonlyMap<string, NetworkMember>;
   readonly rules: ReadonlyMap<string, NetworkRule>;
   readonly services: ReadonlyMap<string, NetworkService>;
+  readonly routes: ReadonlyMap<string, NetworkRoute>;
   readonly neighbors: Neighbors;
 }
 
@@ -39,6 +41,7 @@ export function createNetworkState(nodeId: string): NetworkState {
   const members = createNetworkTable<NetworkMember>();
   const rules = createNetworkTable<NetworkRule>();
   const services = createNetworkTable<NetworkService>();
+  const routes = createNetworkTable<NetworkRoute>();
   let neighbors: Neighbors = new Map();
 
   function apply(change: NetworkChange): Touched {
@@ -48,7 +51,11 @@ export function createNetworkState(nodeId: string): NetworkState {
       const ids = touched.get(networkId) ?? new Set<string>();
       if (ids !== "all") touched.set(networkId, ids.add(id));
     }
-    const shared = [...rules.apply(change.rules, isComplete), ...services.apply(change.services, isComplete)];
+    const shared = [
+      ...rules.apply(change.rules, isComplete),
+      ...services.apply(change.services, isComplete),
+      ...routes.apply(change.routes, isComplete),
+    ];
     for (const { networkId } of shared) touched.set(networkId, "all");
     for (const { id } of applyChanges(networks, change.networks, isComplete)) touched.set(id, "all");
     const before = neighbors;
@@ -66,7 +73,15 @@ export function createNetworkState(nodeId: string): NetworkState {
     view(id) {
       const network = networks.get(id);
       if (network === undefined) return undefined;
-      return { nodeId, network, members: members.of(id), rules: rules.of(id), services: services.of(id), neighbors };
+      return {
+        nodeId,
+        network,
+        members: members.of(id),
+        rules: rules.of(id),
+        services: services.of(id),
+        routes: routes.of(id),
+        neighbors,
+      };
     },
     member: members.get,
     get neighbors() {

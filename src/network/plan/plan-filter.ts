@@ -12,7 +12,7 @@ import { EGRESS_IDS } from "../egress-users.ts";
 import { createHash } from "node:crypto";
 import { gatewayOf } from "#model/address-range.ts";
 import { entrancesOf } from "#model/network/egress.ts";
-import type { NetworkRule, NetworkService, PortRange, Selector } from "#model/network/network.ts";
+import type { NetworkRule, NetworkService, PortRange, Selector, ServicePort } from "#model/network/network.ts";
 import type { NetworkView } from "./network-state.ts";
 import { INNER_RANGE, type Neighbor } from "./neighbors.ts";
 
@@ -139,7 +139,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
     ...outsideChains(view),
     // Every node can send into every network, also one that has none of its VMs.
     from_node: [
-      ...publishedOf(view).map(
+      ...openPortsOf(view).map(
         (one) => `ip daddr @${setOf(one.selector)} ${one.protocol} dport ${one.targetPort} return`,
       ),
       "goto refuse",
@@ -161,10 +161,14 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
     record_allowed: recordFlow("allowed_flows"),
     record_refused: recordFlow("refused_flows"),
     services: [
-      ...services.map((one) => `ip daddr ${one.address} ${one.protocol} dport ${one.port} goto ${chainOf(one)}`),
+      ...services.flatMap((service) =>
+        service.ports.map(
+          (one) => `ip daddr ${service.address} ${one.protocol} dport ${one.port} goto ${chainOf(service, one)}`,
+        ),
+      ),
       `icmp type echo-request dnat to ${gateway}`,
     ],
-    ...Object.fromEntries(services.flatMap((service) => Object.entries(serviceChain(service, targetsOf(service))))),
+    ...Object.fromEntries(services.flatMap((service) => Object.entries(serviceChains(service, targetsOf(service))))),
   };
   const others = [...view.neighbors.values()].filter(({ id }) => id !== self.id);
   const hosts = new Set(view.neighbors.values().flatMap(({ hostAddresses }) => hostAddresses));
@@ -183,12 +187,22 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
 /** Returns the selectors by the name of the set that has the selected members. */
 export function selectorsOf(view: NetworkView): ReadonlyMap<string, Selector> {
   const ofRules = view.rules.values().flatMap(({ from, to }) => (from === "outside" ? [to] : [from, to]));
-  const selectors = [...ofRules, ...publishedOf(view).map(({ selector }) => selector)];
+  const selectors = [...ofRules, ...openPortsOf(view).map(({ selector }) => selector)];
   return new Map(selectors.map((terms) => [setOf(terms), terms]));
 }
 
-function publishedOf({ services }: NetworkView): readonly NetworkService[] {
-  return [...services.values()].filter((one) => (one.published ?? one.floatingAddress) !== undefined);
+type TargetPort = Pick<ServicePort, "protocol" | "targetPort">;
+
+/** Returns the ports of VMs to which the nodes' proxies carry clients. */
+function openPortsOf({ services, routes }: NetworkView): readonly (TargetPort & { readonly selector: Selector })[] {
+  const published = services
+    .values()
+    .flatMap((service) => entrancesOf(service).map((port) => ({ ...port, selector: service.selector })));
+  const routed = routes.values().flatMap(({ serviceId, targetPort }) => {
+    const selector = services.get(serviceId)?.selector;
+    return selector === undefined ? [] : [{ protocol: "tcp", targetPort, selector } as const];
+  });
+  return [...published, ...routed];
 }
 
 type Chains = Readonly<Record<string, readonly string[]>>;
@@ -231,13 +245,18 @@ function sourceChains(range: string, { innerAddress }: Neighbor, limits: Connect
 /** Decides what becomes of a connection to a stopped VM, or to an address outside the network. */
 function outsideChains(view: NetworkView): Chains {
   const { egress, range } = view.network;
-  const entrances = (egress ? publishedOf(view) : []).flatMap((service) => {
-    const { port, floatingAddress, isOnNodes } = entrancesOf(service);
-    const addresses = [...(floatingAddress === undefined ? [] : [floatingAddress]), ...(isOnNodes ? ["@hosts"] : [])];
-    return addresses.map((address) => ({ service, match: `ip daddr ${address} ${service.protocol} dport ${port}` }));
-  });
+  const entrances = (egress ? [...view.services.values()] : []).flatMap((service) =>
+    entrancesOf(service).flatMap((entrance) => {
+      const { protocol, port, floatingAddress, isOnNodes } = entrance;
+      const addresses = [...(floatingAddress === undefined ? [] : [floatingAddress]), ...(isOnNodes ? ["@hosts"] : [])];
+      return addresses.map((address) => ({
+        chain: chainOf(service, entrance),
+        match: `ip daddr ${address} ${protocol} dport ${port}`,
+      }));
+    }),
+  );
   return {
-    entrances: entrances.map(({ service, match }) => `${match} goto ${chainOf(service)}`),
+    entrances: entrances.map(({ chain, match }) => `${match} goto ${chain}`),
     dead_ends: [
       "ct state new meta l4proto { tcp, udp } ip daddr @settled fib daddr oif missing reject with icmp type admin-prohibited",
       `${FROM_GUEST} ct state new ip daddr != { ${range}, 255.255.255.255 } goto leaving`,
@@ -338,20 +357,24 @@ function matchOfPorts({ protocol, first, last }: PortRange): string {
   return `meta l4proto ${protocol} ct reply proto-src ${first === last ? first : `${first}-${last}`}`;
 }
 
-/** It always has one rule, so that the number of rules shows whether the table is complete. */
-function serviceChain(service: NetworkService, targets: readonly string[]): Chains {
+/** Each always has one rule, so that the number of rules shows whether the table is complete. */
+function serviceChains(service: NetworkService, targets: readonly string[]): Chains {
   const slots = targets.map((address, index) => `${index} : ${address}`).join(", ");
-  const target = `numgen inc mod ${targets.length} map { ${slots} } : ${service.targetPort}`;
-  return {
-    [chainOf(service)]: [targets.length === 0 ? "return" : `meta l4proto ${service.protocol} dnat to ${target}`],
-  };
+  const target = `numgen inc mod ${targets.length} map { ${slots} }`;
+  return Object.fromEntries(
+    service.ports.map((port) => [
+      chainOf(service, port),
+      [targets.length === 0 ? "return" : `meta l4proto ${port.protocol} dnat to ${target} : ${port.targetPort}`],
+    ]),
+  );
 }
 
 // --- Names. IDs and labels never become part of a command.
 
 const digestOf = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, 16);
 const setOf = (selector: Selector): string => `selector_${digestOf(JSON.stringify(selector))}`;
-const chainOf = ({ id }: NetworkService): string => `service_${digestOf(id)}`;
+const chainOf = ({ id }: NetworkService, { protocol, targetPort }: TargetPort): string =>
+  `service_${digestOf(id)}_${protocol}_${targetPort}`;
 export const counterOf = ({ id }: Pick<NetworkRule, "id">): string => `rule_${digestOf(id)}`;
 
 // --- Input for `nft -f`. Each is one transaction.
@@ -395,7 +418,7 @@ export function planElements(verb: "add" | "delete", elements: readonly SetEleme
 export const planGeneration = (generation: number): readonly string[] => planChains(verdictChains(generation));
 
 export function planServiceTargets(service: NetworkService, targets: readonly string[]): readonly string[] {
-  return planChains(serviceChain(service, targets));
+  return planChains(serviceChains(service, targets));
 }
 
 /** Other nodes learn of a move within moments. */

@@ -9,7 +9,15 @@ import { parseConnections, parseHandOver } from "./plan-connections.ts";
 import { planMember, planMemberChanges, planTargets } from "./plan-members.ts";
 
 const peerOf = (id: string) => ({ id, address: "192.0.2.1", port: 7001, wireGuard: undefined, isHealthy: true });
-const nothing = { networks: new Map(), members: new Map(), rules: new Map(), services: new Map(), peers: new Map() };
+const nothing = {
+  networks: new Map(),
+  members: new Map(),
+  rules: new Map(),
+  services: new Map(),
+  routes: new Map(),
+  certificates: new Map(),
+  peers: new Map(),
+};
 
 function stateOfShop() {
   const state = createNetworkState("one");

@@ -7,7 +7,7 @@ import { systemCodeOf } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { ANY_ADDRESS } from "#model/vm/vm-network.ts";
 import { descriptorOf } from "#process/child-listener.ts";
-import type { NetworkService } from "#model/network/network.ts";
+import type { ServicePort } from "#model/network/network.ts";
 import type { NetworkTools } from "../host/network-tools.ts";
 
 export interface HostListener {
@@ -21,7 +21,10 @@ export interface HostListener {
 }
 
 /** The last one serves the floating address, if the service has one. */
-export function planListeners({ protocol, port, published, floatingAddress }: NetworkService): readonly HostListener[] {
+export function planListeners(
+  { protocol, port, published }: ServicePort,
+  floatingAddress: string | undefined,
+): readonly HostListener[] {
   const isEverywhere = published?.hostAddress === ANY_ADDRESS;
   // A UDP socket without an address would answer from the host's own address, which clients ignore.
   const hasOwnListener = floatingAddress !== undefined && !(isEverywhere && protocol === "tcp");

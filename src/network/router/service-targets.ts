@@ -25,6 +25,8 @@ export interface TargetChoice {
   readonly endFlows: readonly string[];
 }
 
+const isUdp = ({ protocol }: { readonly protocol: string }): boolean => protocol === "udp";
+
 /** @param offset see `planTargets` */
 export function createServiceTargets(offset: number): ServiceTargets {
   const members = new Map<string, Map<string, NetworkMember>>();
@@ -47,16 +49,15 @@ export function createServiceTargets(offset: number): ServiceTargets {
       return serviceIds;
     },
     choose(service, blockedNodeIds) {
-      const { id, address, protocol } = service;
+      const { id, address, ports } = service;
       const before = chosen.get(id) ?? [];
       const addresses = planTargets(members.get(id)?.values() ?? [], blockedNodeIds, offset);
       chosen.set(id, addresses);
-      const gone = protocol === "udp" ? before.filter((target) => !addresses.includes(target)) : [];
-      const { port, floatingAddress, isOnNodes } = entrancesOf(service);
-      const called = [
-        `-d ${address}`,
-        ...(isOnNodes || floatingAddress !== undefined ? [`--dport ${port} --dst-nat`] : []),
-      ];
+      const gone = ports.some(isUdp) ? before.filter((target) => !addresses.includes(target)) : [];
+      const entrances = entrancesOf(service).filter(
+        (one) => isUdp(one) && (one.isOnNodes || one.floatingAddress !== undefined),
+      );
+      const called = [`-d ${address}`, ...entrances.map(({ port }) => `--dport ${port} --dst-nat`)];
       const endFlows = gone.flatMap((target) => called.map((filter) => `-D -p udp ${filter} -r ${target}`));
       return { service, addresses, isChanged: addresses.join() !== before.join(), endFlows };
     },
