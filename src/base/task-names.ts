@@ -26,6 +26,7 @@ export type TaskName =
   | "hypervisor"
   | "image_cleanup"
   | "image_copies"
+  | "kept_programs"
   | "key_checks"
   | "kvm"
   | "member_authorities"

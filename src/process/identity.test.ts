@@ -61,6 +61,7 @@ describe("/proc", () => {
     assert.deepEqual(stat, {
       state: "S",
       parentPid: 4,
+      sessionId: 6,
       userTicks: 14,
       systemTicks: 15,
       startTicks: 22,

@@ -61,6 +61,7 @@ export interface ProcessStat {
   /** One letter; see proc(5). */
   readonly state: string;
   readonly parentPid: number;
+  readonly sessionId: number;
   readonly userTicks: number;
   readonly systemTicks: number;
   readonly startTicks: number;
@@ -82,6 +83,7 @@ export function parseProcessStat(text: string): ProcessStat | undefined {
   return {
     state,
     parentPid: number(4),
+    sessionId: number(6),
     userTicks: number(14),
     systemTicks: number(15),
     startTicks,

@@ -5,7 +5,7 @@
  * identified by its identity, never by its PID alone. Wrappers are a chain of exec calls without a fork, so the PID is
  * that of the program:
  *
- *   setpriv --pdeathsig … → nice -n … → program
+ *   setpriv --pdeathsig … → gate → nice -n … → program
  *
  * Only the jail has a fork. Its handle has the identity of the program too, and hides the processes that wait for it.
  */
@@ -59,6 +59,11 @@ export interface SpawnOptions {
    */
   readonly parentDeathSignal?: "KILL" | "TERM";
   readonly niceness?: number;
+  /**
+   * Gets the first process, which runs nothing until this has returned. It ends instead if this throws, or if our own
+   * process is killed before. The program then has no `stdin`.
+   */
+  readonly beforeStart?: (launcher: ProcessIdentity) => void;
   /** This works only for a Node.js program. Called with each socket that it hands over with `process.send`. */
   readonly onHandle?: (handle: unknown) => void;
 }
@@ -88,6 +93,7 @@ export interface ChildHandle {
   unref(): void;
 }
 
+const GATE = ["/bin/sh", "-c", 'read -r _ && exec "$@" </dev/null', "sh"];
 const STDERR_TAIL_BYTES = 4096;
 /** bubblewrap, like a shell, exits with this plus the number of the signal that has ended its program. */
 const SIGNAL_EXIT_CODE = 128;
@@ -103,7 +109,7 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
   requireExecutable(options.command);
   const [command, ...args] = wrapCommand(options);
   const stdio: StdioOptions = [
-    options.stdin ?? "ignore",
+    options.beforeStart === undefined ? (options.stdin ?? "ignore") : "pipe",
     options.stdout ?? "ignore",
     options.stderr === undefined || options.stderr === "tail" ? "pipe" : options.stderr,
     ...(options.extra ?? []),
@@ -129,7 +135,17 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
   const handle = identity && toHandle(child, identity, options);
   await started(child, command);
   if (handle === undefined) throw new BlixardError("INTERNAL", `${options.command} has no pid`);
+  if (options.beforeStart !== undefined) openGate(handle, options.beforeStart);
   return options.jail?.sandbox === undefined ? handle : enterSandbox(child, handle, options);
+}
+
+function openGate({ identity, stdin }: ChildHandle, beforeStart: (launcher: ProcessIdentity) => void): void {
+  try {
+    beforeStart(identity);
+    stdin?.write("\n");
+  } finally {
+    stdin?.end();
+  }
 }
 
 function firstFreeDescriptor({ extra = [] }: SpawnOptions): number {
@@ -189,6 +205,7 @@ function wrapCommand(options: SpawnOptions): [string, ...string[]] {
   if (options.parentDeathSignal !== undefined) {
     wrapped.push("setpriv", "--pdeathsig", options.parentDeathSignal, "--");
   }
+  if (options.beforeStart !== undefined) wrapped.push(...GATE);
   if (options.niceness !== undefined) wrapped.push("nice", "-n", String(options.niceness), "--");
   wrapped.push(...(options.jail?.wrapper ?? []));
   if (options.jail?.sandbox !== undefined) {
