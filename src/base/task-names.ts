@@ -36,6 +36,7 @@ export type TaskName =
   | "metrics_certificate"
   | "migration"
   | "name_server"
+  | "network_links"
   | "network_paths"
   | "network_programs"
   | "network_tunnels"

@@ -10,6 +10,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { NetworkMember, NetworkPeer, NetworkService, PrivateNetwork } from "#model/network/network.ts";
 import { openUserIds } from "#process/jail/user-ids.ts";
 import type { Telemetry } from "#telemetry/port.ts";
+import { KeptLinks } from "../links/edge-links.ts";
 import type { NetworkChange, NetworkPlane, NetworkReport } from "../network-plane.ts";
 import { applyChanges, createNetworkTable } from "../plan/network-state.ts";
 import { readCodeVersion } from "../programs/start-role.ts";
@@ -53,6 +54,8 @@ export function createEdge(options: EdgeOptions): Edge {
     [...networks.values()].map((network) => ({ network, programs: attached.get(network.id)?.list() ?? [] })),
   );
   const host = programHostOf(options, signals.countRestart);
+  const checkerDir = join(options.runDir, "checker");
+  const links = new KeptLinks({ ...host, checkerUserId: () => host.users.userOf(checkerDir).uid });
   const attached: AttachedNetworks = createAttachedNetworks({
     edgeDir: join(options.runDir, "edge"),
     logger,
@@ -95,8 +98,16 @@ export function createEdge(options: EdgeOptions): Edge {
       }
       if (isComplete) attached.removeUnknown(networks.keys());
     },
-    attach: attached.attach,
-    detach: (networkId) => attached.detach(networkId, (programDir) => egressGuard?.release(programDir)),
+    attach(namespace) {
+      links.attach(namespace.networkId, namespace.namespacePath);
+      attached.attach(namespace);
+    },
+    async detach(networkId) {
+      await Promise.all([
+        links.detach(networkId),
+        attached.detach(networkId, (programDir) => egressGuard?.release(programDir)),
+      ]);
+    },
     setRunning(vmId, isRunning) {
       const member = members.get(vmId);
       if (isRunning) running.add(vmId);
@@ -104,7 +115,10 @@ export function createEdge(options: EdgeOptions): Edge {
       if (!isRunning) for (const edge of attached.list()) edge.endChecks(vmId);
       else if (member !== undefined) withNetwork(member.networkId, (edge, state) => edge.applyMember(state, vmId));
     },
-    report: (networkId) => reportOf(attached.get(networkId)),
+    async report(networkId) {
+      const report = await reportOf(attached.get(networkId));
+      return { ...report, problems: [...report.problems, ...links.problemsOf(networkId)] };
+    },
     onChecks: (listener) => void listeners.add(listener),
     async probePort(vmId, port, signal) {
       const member = members.get(vmId);
@@ -121,6 +135,7 @@ export function createEdge(options: EdgeOptions): Edge {
     async stop() {
       signals[Symbol.dispose]();
       await attached.releaseAll();
+      await links.stop();
     },
   };
 }

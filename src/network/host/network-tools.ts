@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
@@ -80,3 +81,16 @@ export function createNetworkTools(search: FindToolOptions, directory: string): 
     };
   };
 }
+
+/** Also switches IPv6 off. @param settings the keys are paths below /proc/sys/net */
+export async function applySettings(
+  tools: NetworkTools,
+  settings: Readonly<Record<string, number | string>>,
+): Promise<void> {
+  const lines = Object.entries(settings).map(([name, value]) => `echo ${value} > ${name}`);
+  const withoutIpv6 = "if [ -d ipv6 ]; then echo 1 > ipv6/conf/all/disable_ipv6; fi";
+  await tools.run("sh", ["-ec", ["cd /proc/sys/net", withoutIpv6, ...lines].join("\n")]);
+}
+
+export const refuseOutputOf = (tool: string) => (problem: string) =>
+  new BlixardError("TOOL_FAILED", `cannot read the output of ${tool}: ${problem}`);

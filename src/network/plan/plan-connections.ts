@@ -7,6 +7,8 @@
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
 import { type AddressRange, rangeContains } from "#model/address-range.ts";
+import { isInRange } from "#model/network/plan-address.ts";
+import { CHECK_SOURCES } from "../links/plan-links.ts";
 
 const endSchema = z.object({ address: z.ipv4(), port: z.int().check(z.gte(0), z.lte(65_535)) });
 const word = z.string().check(z.regex(/^[A-Z][A-Z0-9_,]{0,63}$/));
@@ -71,7 +73,8 @@ export function parseConnections(output: string): readonly Connection[] {
 
 /** Connections to the outside and to the node itself end at a program of the node, which stays behind. */
 export function canMove({ client, server }: Connection, range: AddressRange, gateway: string): boolean {
-  return rangeContains(range, server.address) && server.address !== gateway && client.address !== gateway;
+  const isCheck = client.address === gateway || isInRange(CHECK_SOURCES, client.address);
+  return rangeContains(range, server.address) && server.address !== gateway && !isCheck;
 }
 
 /**

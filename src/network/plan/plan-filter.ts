@@ -13,6 +13,7 @@ import { createHash } from "node:crypto";
 import { gatewayOf } from "#model/address-range.ts";
 import { entrancesOf } from "#model/network/egress.ts";
 import type { NetworkRule, NetworkService, PortRange, Selector, ServicePort } from "#model/network/network.ts";
+import { CHECK_SOURCES, CLIENT_SOURCES, LINK_GROUP } from "../links/plan-links.ts";
 import type { NetworkView } from "./network-state.ts";
 import { INNER_RANGE, type Neighbor } from "./neighbors.ts";
 
@@ -46,6 +47,7 @@ const PACKETS_TO_NODE = "200/second burst 400 packets";
 
 const FROM_GUEST = `iifgroup ${GUEST_GROUP}`;
 const FROM_TUNNEL = `iifname "${TUNNEL}"`;
+const FROM_LINK = `iifgroup ${LINK_GROUP}`;
 /** The two ends of a connection, whichever way the packet goes. For a service, the target is the chosen VM. */
 const SOURCE = "ct original ip saddr";
 const TARGET = "ct reply ip saddr";
@@ -53,6 +55,7 @@ const TARGET = "ct reply ip saddr";
 const CALLED = "ct original ip daddr";
 
 const FLOWS = `type ipv4_addr . ipv4_addr . inet_proto . inet_service; flags dynamic, timeout; timeout 5m; size ${MAXIMUM_FLOWS}; counter`;
+const PORTS = "type ipv4_addr . inet_proto . inet_service";
 const BY_GUEST = "flags dynamic, timeout; size 65535";
 
 /** Sets that packets fill. They outlast changes. */
@@ -71,6 +74,8 @@ const trafficSets = {
   relays: "type ipv4_addr . ether_addr; flags timeout",
   /** A VM, and a node that has lost it and may still run its old guest. Not even a relay lets that guest through. */
   lost_homes: "type ipv4_addr . ether_addr; flags timeout",
+  /** Ports that have just left `open_ports`. A proxy that has not heard of that yet would lose its requests. */
+  closing_ports: `${PORTS}; flags timeout`,
 };
 
 const fixedSets = {
@@ -84,6 +89,8 @@ const fixedSets = {
   hairpins: "type ipv4_addr . ipv4_addr",
   /** Local VMs that a rule names as its target. */
   protected: "type ipv4_addr",
+  /** Ports of local VMs to which the proxies carry clients. */
+  open_ports: PORTS,
   services: "type ipv4_addr",
   /** The addresses of all nodes, outside the network. */
   hosts: "type ipv4_addr",
@@ -121,7 +128,7 @@ const hooks: Readonly<Record<string, string>> = {
   // A missing route also refuses, but the kernel sends only one such error per second.
   dead_ends: "type filter hook prerouting priority filter; policy accept",
   node_to_services: "type nat hook output priority -100; policy accept",
-  hairpin: "type nat hook postrouting priority srcnat; policy accept",
+  new_sources: "type nat hook postrouting priority srcnat; policy accept",
   forward: "type filter hook forward priority filter; policy drop",
   input: "type filter hook input priority filter; policy drop",
   output: "type filter hook output priority filter; policy drop",
@@ -137,11 +144,10 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
     ...sourceChains(range, self, limits),
     ...hookChains(gateway, range, self),
     ...outsideChains(view),
+    ...linkChains(range),
     // Every node can send into every network, also one that has none of its VMs.
     from_node: [
-      ...openPortsOf(view).map(
-        (one) => `ip daddr @${setOf(one.selector)} ${one.protocol} dport ${one.targetPort} return`,
-      ),
+      ...["open_ports", "closing_ports"].map((set) => `ip daddr . meta l4proto . th dport @${set} return`),
       "goto refuse",
     ],
     ...verdictChains(generation),
@@ -187,14 +193,14 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
 /** Returns the selectors by the name of the set that has the selected members. */
 export function selectorsOf(view: NetworkView): ReadonlyMap<string, Selector> {
   const ofRules = view.rules.values().flatMap(({ from, to }) => (from === "outside" ? [to] : [from, to]));
-  const selectors = [...ofRules, ...openPortsOf(view).map(({ selector }) => selector)];
-  return new Map(selectors.map((terms) => [setOf(terms), terms]));
+  return new Map(ofRules.map((terms) => [setOf(terms), terms]));
 }
 
 type TargetPort = Pick<ServicePort, "protocol" | "targetPort">;
+export type OpenPort = TargetPort & { readonly selector: Selector };
 
 /** Returns the ports of VMs to which the nodes' proxies carry clients. */
-function openPortsOf({ services, routes }: NetworkView): readonly (TargetPort & { readonly selector: Selector })[] {
+export function openPortsOf({ services, routes }: NetworkView): readonly OpenPort[] {
   const published = services
     .values()
     .flatMap((service) => entrancesOf(service).map((port) => ({ ...port, selector: service.selector })));
@@ -273,6 +279,21 @@ function outsideChains(view: NetworkView): Chains {
   };
 }
 
+/** The link to the edge namespace: see links/plan-links.ts. Checks are neither judged nor recorded as flows. */
+function linkChains(range: string): Chains {
+  return {
+    from_link: [
+      "ct state { invalid, untracked } drop",
+      `ip saddr ${CHECK_SOURCES} oifgroup ${GUEST_GROUP} meta l4proto tcp accept`,
+      `ip saddr != ${CLIENT_SOURCES} goto nobody`,
+      `ip daddr != ${range} goto nobody`,
+      `oifgroup ${GUEST_GROUP} ct state new jump from_node`,
+      "goto connection",
+    ],
+    to_link: [`ct direction reply ip daddr ${CHECK_SOURCES} accept`, "ct direction reply goto connection", "drop"],
+  };
+}
+
 function hookChains(gateway: string, range: string, { innerAddress }: Neighbor): Chains {
   return {
     guests_to_services: [
@@ -280,13 +301,18 @@ function hookChains(gateway: string, range: string, { innerAddress }: Neighbor):
       `${FROM_GUEST} ip daddr != ${range} goto entrances`,
     ],
     node_to_services: ["ip daddr @services goto services"],
-    hairpin: [
+    new_sources: [
+      `${FROM_LINK} ip saddr ${CHECK_SOURCES} snat to ${gateway}`,
+      // Other nodes route this address back, so the connection goes on when its VM moves.
+      `${FROM_LINK} snat to ${innerAddress}`,
       // A guest that calls a published address looks like a client of this node's proxy.
       `ct status dnat ${CALLED} != ${range} snat to ${innerAddress}`,
       // Without this, a VM that reaches itself through a service would get a packet from its own address.
       `ip saddr . ip daddr @hairpins snat to ${gateway}`,
     ],
     forward: [
+      `${FROM_LINK} goto from_link`,
+      `oifgroup ${LINK_GROUP} goto to_link`,
       `${FROM_GUEST} goto connection`,
       `${FROM_TUNNEL} oifgroup ${GUEST_GROUP} ct state new ip saddr != ${range} jump from_node`,
       `${FROM_TUNNEL} oifgroup ${GUEST_GROUP} goto connection`,
@@ -421,8 +447,8 @@ export function planServiceTargets(service: NetworkService, targets: readonly st
   return planChains(serviceChains(service, targets));
 }
 
-/** Other nodes learn of a move within moments. */
-const RELAY_TIMEOUT = "timeout 30s";
+/** Other nodes learn of a change within moments. */
+const TRANSITION_TIMEOUT = "timeout 30s";
 
 export function planRelay(address: string, from: Neighbor): readonly string[] {
   return planExpiringElements([{ set: "relays", value: `${address} . ${from.macAddress}` }]);
@@ -433,12 +459,16 @@ export function planLostHomes(homes: readonly SetElement[]): readonly string[] {
   return planExpiringElements(homes.map(({ value }) => ({ set: "lost_homes", value })));
 }
 
+export function planClosingPorts(ports: readonly SetElement[]): readonly string[] {
+  return planExpiringElements(ports.map(({ value }) => ({ set: "closing_ports", value })));
+}
+
 /**
  * An element that is added again keeps its earlier expiry (nftables 1.0.6), so it is deleted first. Only an element that
  * exists can be deleted, so it is also added before that.
  */
 function planExpiringElements(elements: readonly SetElement[]): readonly string[] {
-  const expiring = elements.map(({ set, value }) => ({ set, value: `${value} ${RELAY_TIMEOUT}` }));
+  const expiring = elements.map(({ set, value }) => ({ set, value: `${value} ${TRANSITION_TIMEOUT}` }));
   return [...planElements("add", expiring), ...planElements("delete", elements), ...planElements("add", expiring)];
 }
 

@@ -3,7 +3,15 @@ import { GUEST_MTU_BYTES, type NetworkMember, type Selector } from "#model/netwo
 import { selects } from "#model/network/plan-connection.ts";
 import { guestMacAddress, TAP_ADDRESS, tapNameOf } from "../guest-interface.ts";
 import type { NetworkView } from "./network-state.ts";
-import { GUEST_GROUP, planElements, planLostHomes, type SetElement, TUNNEL } from "./plan-filter.ts";
+import {
+  GUEST_GROUP,
+  type OpenPort,
+  planClosingPorts,
+  planElements,
+  planLostHomes,
+  type SetElement,
+  TUNNEL,
+} from "./plan-filter.ts";
 
 /** `waiting`: its guest gets no packets yet. `arrived`: it does, and its node has not yet heard that the move is over. */
 export type TapState = "waiting" | "arrived" | "connected";
@@ -21,6 +29,7 @@ export interface MemberContext {
   readonly view: NetworkView;
   /** The selectors by the name of their set. */
   readonly selectors: ReadonlyMap<string, Selector>;
+  readonly openPorts: readonly OpenPort[];
   /** The taps by the name of the interface. */
   readonly taps: ReadonlyMap<string, TapState>;
 }
@@ -34,7 +43,7 @@ export interface MemberChange {
 export const ROUTE_PROTOCOL = 77;
 
 export function planMember(member: NetworkMember, context: MemberContext): MemberEntry {
-  const { view, selectors, taps } = context;
+  const { view, selectors, openPorts, taps } = context;
   const { address, labels, nodeId, nextNodeId } = member;
   const isOwn = nodeId === view.nodeId;
   const isLocal = isOwn || nextNodeId === view.nodeId;
@@ -50,7 +59,11 @@ export function planMember(member: NetworkMember, context: MemberContext): Membe
     ...(isProtected ? ["protected"] : []),
     ...selectors.entries().flatMap(([set, selector]) => (selects(selector, labels) ? [set] : [])),
   ];
+  const ports = (isLocal ? openPorts : [])
+    .filter(({ selector }) => selects(selector, labels))
+    .map(({ protocol, targetPort }) => `${address} . ${protocol} . ${targetPort}`);
   const elements = [
+    ...new Set(ports).values().map((value) => ({ set: "open_ports", value })),
     ...homes.map(({ macAddress }) => ({ set: "homes", value: `${address} . ${macAddress}` })),
     ...(isLocal ? [{ set: "hairpins", value: `${address} . ${address}` }] : []),
     ...sets.map((set) => ({ set, value: address })),
@@ -108,7 +121,7 @@ export function planMemberChanges(changes: readonly MemberChange[]): { nft: read
     nft: [
       ...planElements("delete", without(oldElements, newElements)),
       ...planElements("add", without(newElements, oldElements)),
-      ...planFailovers(changes),
+      ...planAftermath(changes),
     ],
     ip: [
       ...before.filter(({ member }) => !newAddresses.has(member.address)).map(({ route }) => `route delete ${route}`),
@@ -117,9 +130,17 @@ export function planMemberChanges(changes: readonly MemberChange[]): { nft: read
   };
 }
 
-/** Shuts out the old guests. This follows from the changes alone, so a table that is written again needs it too. */
-export function planFailovers(changes: readonly MemberChange[]): readonly string[] {
-  return planLostHomes(changes.flatMap(lostHomesOf));
+/**
+ * Shuts out the old guests of VMs that have failed over, and closes ports with a delay. This follows from the changes
+ * alone, so a table that is written again needs it too.
+ */
+export function planAftermath(changes: readonly MemberChange[]): readonly string[] {
+  return [...planLostHomes(changes.flatMap(lostHomesOf)), ...planClosingPorts(changes.flatMap(closingPortsOf))];
+}
+
+function closingPortsOf({ before, after }: MemberChange): readonly SetElement[] {
+  if (before === undefined || after?.isLocal !== true) return [];
+  return without(before.elements, after.elements).filter(({ set }) => set === "open_ports");
 }
 
 function lostHomesOf({ before, after }: MemberChange): readonly SetElement[] {

@@ -52,7 +52,12 @@ describe("the plans of a private network", () => {
   });
 
   it("keep the route of an address that a new VM takes from a deleted one in the same change", () => {
-    const context = { view: stateOfShop().view("shop") ?? assert.fail(), selectors: new Map(), taps: new Map() };
+    const context = {
+      view: stateOfShop().view("shop") ?? assert.fail(),
+      selectors: new Map(),
+      openPorts: [],
+      taps: new Map(),
+    };
     const entryOf = (id: string) => planMember(aMember(id, { address: "10.9.0.2", nodeId: "two" }), context);
     const changes = [
       { before: undefined, after: entryOf("new") },
@@ -62,7 +67,12 @@ describe("the plans of a private network", () => {
   });
 
   it("refuse packets for a VM without a guest, unless it is moving", () => {
-    const context = { view: stateOfShop().view("shop") ?? assert.fail(), selectors: new Map(), taps: new Map() };
+    const context = {
+      view: stateOfShop().view("shop") ?? assert.fail(),
+      selectors: new Map(),
+      openPorts: [],
+      taps: new Map(),
+    };
     const routes = [undefined, "two"].map(
       (nextNodeId) => planMember(aMember("web", { address: "10.9.0.2", nodeId: "one", nextNodeId }), context).route,
     );

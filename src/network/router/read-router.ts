@@ -1,8 +1,7 @@
 /** Reads what the kernel has in the namespace of a network. */
 import * as z from "zod/mini";
-import { BlixardError } from "#base/errors.ts";
 import { parseJson } from "#base/json.ts";
-import type { NetworkTools } from "../host/network-tools.ts";
+import { type NetworkTools, refuseOutputOf } from "../host/network-tools.ts";
 import type { NetworkFlow } from "../network-plane.ts";
 import { MAXIMUM_FLOWS, TABLE_NAME, type TableObject } from "../plan/plan-filter.ts";
 import { ROUTE_PROTOCOL } from "../plan/plan-members.ts";
@@ -52,9 +51,6 @@ const rulesetSchema = z.object({
   ),
 });
 
-const refuse = (tool: string) => (problem: string) =>
-  new BlixardError("TOOL_FAILED", `cannot read the output of ${tool}: ${problem}`);
-
 /** @throws BlixardError TOOL_FAILED */
 export async function readLinks(tools: NetworkTools): Promise<RouterReading["links"]> {
   return parseLinks(await tools.run("ip", ["-json", "link", "show"]));
@@ -62,7 +58,7 @@ export async function readLinks(tools: NetworkTools): Promise<RouterReading["lin
 
 function parseLinks(json: string): RouterReading["links"] {
   return new Map(
-    parseJson(linksSchema, json, refuse("ip")).map(({ ifname, flags, ifalias }) => [
+    parseJson(linksSchema, json, refuseOutputOf("ip")).map(({ ifname, flags, ifalias }) => [
       ifname,
       { isUp: flags.includes("UP"), alias: ifalias },
     ]),
@@ -79,7 +75,7 @@ export async function readRouter(tools: NetworkTools): Promise<RouterReading> {
     ...table,
     links: parseLinks(links),
     routes: new Map(
-      parseJson(routesSchema, routes, refuse("ip")).map(({ dst, type, gateway, dev }) => {
+      parseJson(routesSchema, routes, refuseOutputOf("ip")).map(({ dst, type, gateway, dev }) => {
         if (type !== undefined) return [dst, `${type} ${dst}`];
         return [dst, gateway === undefined ? `${dst} dev ${dev}` : `${dst} via ${gateway} dev ${dev} onlink`];
       }),
@@ -89,7 +85,11 @@ export async function readRouter(tools: NetworkTools): Promise<RouterReading> {
 
 /** @throws BlixardError TOOL_FAILED */
 export async function readTable(tools: NetworkTools): Promise<TableReading> {
-  const all = parseJson(rulesetSchema, await tools.run("nft", ["--json", "list", "ruleset"]), refuse("nft")).nftables;
+  const all = parseJson(
+    rulesetSchema,
+    await tools.run("nft", ["--json", "list", "ruleset"]),
+    refuseOutputOf("nft"),
+  ).nftables;
   const own = <Kind extends keyof (typeof all)[number]>(kind: Kind) =>
     all.flatMap((item) => (item[kind]?.table === TABLE_NAME ? [item[kind]] : []));
   return {

@@ -10,12 +10,14 @@ import { succeeds } from "#base/waiting.ts";
 import type { NetworkMember } from "#model/network/network.ts";
 import { TAP_PREFIX, tapNameOf } from "../guest-interface.ts";
 import type { KeptNamespace } from "../host/kept-namespace.ts";
+import { applySettings } from "../host/network-tools.ts";
 import { requireSelf, type Tunnels } from "../host/tunnels.ts";
 import type { NetworkView } from "../plan/network-state.ts";
 import { type HandOver, planArrival, planDeparture } from "../plan/plan-connections.ts";
 import {
   type ConnectionLimits,
   type Filter,
+  openPortsOf,
   planFilter,
   planGeneration,
   planRelay,
@@ -29,7 +31,7 @@ import {
   type MemberChange,
   type MemberEntry,
   planFixedRoutes,
-  planFailovers,
+  planAftermath,
   planMember,
   planMemberChanges,
   planTap,
@@ -120,10 +122,10 @@ export async function syncRouter(router: Router): Promise<void> {
   const links = planLinks(view, self);
 
   const departed = await releaseDeparted(router, changes);
-  const failovers = planFailovers(changes);
+  const aftermath = planAftermath(changes);
   // Updating can fail if another version made the existing table, or somebody changed it. It is then replaced.
-  if (!(await succeeds(namespace.nft([...planTable(filter, elements, reading.objects), ...failovers])))) {
-    await namespace.nft([...planTable(filter, elements, undefined), ...failovers]);
+  if (!(await succeeds(namespace.nft([...planTable(filter, elements, reading.objects), ...aftermath])))) {
+    await namespace.nft([...planTable(filter, elements, undefined), ...aftermath]);
   }
   router.filter = filter;
 
@@ -135,7 +137,7 @@ export async function syncRouter(router: Router): Promise<void> {
     await carrier.ip([`link add ${TUNNEL} netns ${namespace.path} ${vxlan}`]);
   }
   if (tunnel?.alias !== alias || !tunnel.isUp) await openTunnel(namespace, alias, self.port);
-  await applySettings(namespace);
+  await applySettings(namespace, routerSettings);
   const isKept = (address: string, route: string): boolean =>
     tunnel?.alias === alias && !departed.has(address) && reading.routes.get(address) === route;
   const stale = [...reading.routes].filter(([address]) => !routes.has(address));
@@ -278,7 +280,7 @@ function isHere(router: Router): (address: string) => boolean {
 function planEntries(router: Router, vmIds: Iterable<string>): readonly MemberChange[] {
   const { entries, locals, taps } = router;
   const view = router.view();
-  const context = { view, selectors: selectorsOf(view), taps };
+  const context = { view, selectors: selectorsOf(view), openPorts: openPortsOf(view), taps };
   return [...vmIds].map((id) => {
     const before = entries.get(id);
     const member = view.members.get(id);
@@ -297,7 +299,12 @@ function planEntries(router: Router, vmIds: Iterable<string>): readonly MemberCh
 function reroute(router: Router, vmId: string): readonly string[] {
   const entry = router.entries.get(vmId);
   if (entry === undefined) return [];
-  const { route } = planMember(entry.member, { view: router.view(), selectors: new Map(), taps: router.taps });
+  const { route } = planMember(entry.member, {
+    view: router.view(),
+    selectors: new Map(),
+    openPorts: [],
+    taps: router.taps,
+  });
   router.entries.set(vmId, { ...entry, route });
   return [setRoute(route)];
 }
@@ -324,10 +331,4 @@ async function openTunnel(namespace: KeptNamespace, alias: string, port: number)
       hint: `Check that no other program uses UDP port ${port}, or set network.tunnel_port.`,
     });
   });
-}
-
-async function applySettings(namespace: KeptNamespace): Promise<void> {
-  const lines = Object.entries(routerSettings).map(([name, value]) => `echo ${value} > ${name}`);
-  const withoutIpv6 = "if [ -d ipv6 ]; then echo 1 > ipv6/conf/all/disable_ipv6; fi";
-  await namespace.run("sh", ["-ec", ["cd /proc/sys/net", withoutIpv6, ...lines].join("\n")]);
 }
