@@ -138,7 +138,11 @@ export const serviceKind: Kind<Service> = defineKind({
   },
 });
 
-export function serviceOf({ metadata, spec, assigned }: ObjectOf<Service>): NetworkService {
+export function serviceOf({
+  metadata,
+  spec,
+  assigned,
+}: ObjectOf<Service>): NetworkService & { readonly address: string } {
   return {
     id: metadata.id,
     networkId: assigned?.networkId ?? "",

@@ -69,8 +69,8 @@ export interface NetworkService {
   readonly id: string;
   readonly networkId: string;
   readonly name: string;
-  /** The address is in the network's range. */
-  readonly address: string;
+  /** The address is in the network's range. Undefined: it has no address and no name there, only published ports. */
+  readonly address: string | undefined;
   readonly selector: Selector;
   /** There is at least one. */
   readonly ports: readonly ServicePort[];

@@ -163,7 +163,12 @@ function writeSettings({ journal }: Program, { name, range, egress }: PrivateNet
 function writeNames({ journal }: Program, { services }: NetworkState): void {
   for (const id of new Set([...idsOf("service", journal), ...services.keys()])) {
     const service = services.get(id);
-    journal.set(`service ${id}`, service && { kind: "service", id, name: service.name, address: service.address });
+    journal.set(
+      `service ${id}`,
+      service?.address === undefined
+        ? undefined
+        : { kind: "service", id, name: service.name, address: service.address },
+    );
   }
 }
 

@@ -139,6 +139,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
   const gateway = gatewayOf(range);
   const rules = [...view.rules.values()];
   const services = [...view.services.values()];
+  const inside = services.filter((one): one is NetworkService & { address: string } => one.address !== undefined);
   const selectors = selectorsOf(view);
   const chains = {
     ...sourceChains(range, self, limits),
@@ -167,7 +168,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
     record_allowed: recordFlow("allowed_flows"),
     record_refused: recordFlow("refused_flows"),
     services: [
-      ...services.flatMap((service) =>
+      ...inside.flatMap((service) =>
         service.ports.map(
           (one) => `ip daddr ${service.address} ${one.protocol} dport ${one.port} goto ${chainOf(service, one)}`,
         ),
@@ -184,7 +185,7 @@ export function planFilter(view: NetworkView, { self, limits, generation, target
     counters: rules.map(counterOf),
     elements: [
       ...others.map(({ innerAddress, macAddress }) => ({ set: "homes", value: `${innerAddress} . ${macAddress}` })),
-      ...services.map(({ address }) => ({ set: "services", value: address })),
+      ...inside.map(({ address }) => ({ set: "services", value: address })),
       ...hosts.values().map((value) => ({ set: "hosts", value })),
     ],
   };

@@ -57,7 +57,10 @@ export function createServiceTargets(offset: number): ServiceTargets {
       const entrances = entrancesOf(service).filter(
         (one) => isUdp(one) && (one.isOnNodes || one.floatingAddress !== undefined),
       );
-      const called = [`-d ${address}`, ...entrances.map(({ port }) => `--dport ${port} --dst-nat`)];
+      const called = [
+        ...(address === undefined ? [] : [`-d ${address}`]),
+        ...entrances.map(({ port }) => `--dport ${port} --dst-nat`),
+      ];
       const endFlows = gone.flatMap((target) => called.map((filter) => `-D -p udp ${filter} -r ${target}`));
       return { service, addresses, isChanged: addresses.join() !== before.join(), endFlows };
     },
