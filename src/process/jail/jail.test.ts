@@ -57,6 +57,25 @@ describe("a program in the jail", () => {
     }
   });
 
+  it("can do nothing with a nominal capability, and makes no namespace in which it could", async (context) => {
+    if (!hasRoot(context)) return;
+    const starts = ["ip", "grep", "unshare"].map((name) => findTool(name, tools));
+    const script = `grep CapPrm /proc/self/status
+      ${starts[0]} link set lo up && echo changes its network
+      unshare --net sh -c 'echo has a new network' || unshare --user --net sh -c 'echo has a new network'; true`;
+    const shown = "CapPrm:\t0000000000001000\n";
+    assert.equal(await runScript(script, { starts, capabilities: ["net_admin"] }), `${shown}changes its network\n`);
+    assert.equal(await runScript(script, { starts, nominalCapabilities: ["net_admin"] }), shown);
+  });
+
+  it("succeeds in entering its own network only if the jail ignores that call", async (context) => {
+    if (!hasRoot(context)) return;
+    const starts = [findTool("nsenter", tools)];
+    const script = "nsenter --net=/proc/self/ns/net sh -c 'echo entered'; true";
+    assert.equal(await runScript(script, { starts }), "");
+    assert.equal(await runScript(script, { starts, ignoresSetns: true }), "entered\n");
+  });
+
   it("sees only itself, its libraries and two devices, and can write nowhere", async (context) => {
     if (!hasRoot(context)) return;
     const script = `echo /* /etc/* /dev/* /usr/bin/* /proc/[0-9]*

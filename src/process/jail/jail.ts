@@ -48,6 +48,13 @@ export interface JailRules {
    * it only pipes as descriptors.
    */
   readonly capabilities?: readonly string[];
+  /**
+   * Capabilities for a program that demands them, but works without. It gets them in a user namespace that owns nothing,
+   * so they allow nothing. It cannot have `capabilities` as well.
+   */
+  readonly nominalCapabilities?: readonly string[];
+  /** setns(2) succeeds without any effect. Even to enter its own namespace, a program would need `sys_admin`. */
+  readonly ignoresSetns?: boolean;
   readonly usesIoUring?: boolean;
   /** Options of prlimit(1), for example `--nofile=1024`. */
   readonly limits?: readonly string[];
@@ -82,15 +89,18 @@ export function jailProgram(command: string, rules: JailRules, tools: FindToolOp
   }
   const grant = grantDevices(rules.devices ?? [], tools);
   const wrapper = [...limited, ...planNetwork(rules, tools), ...grant.wrapper, findTool("bwrap", tools)];
+  const nominal = planNominalRights(rules, tools);
+  const capabilities = nominal?.capabilities ?? rules.capabilities ?? [];
   const args = [
     ...["--unshare-pid", "--unshare-ipc", "--unshare-uts", "--new-session"],
-    ...planRoot([setpriv, command, ...(rules.starts ?? [])], rules, tools),
+    ...planRoot([setpriv, command, ...(rules.starts ?? []), ...(nominal?.starts ?? [])], rules, tools),
     ...["--cap-drop", "ALL"],
-    ...[...ENTRY_CAPABILITIES, ...(rules.capabilities ?? [])].flatMap((name) => ["--cap-add", `cap_${name}`]),
+    ...[...ENTRY_CAPABILITIES, ...capabilities].flatMap((name) => ["--cap-add", `cap_${name}`]),
     ...["--chdir", cwd, "--", setpriv],
-    ...planRights(user, [...(rules.groups ?? []), ...grant.groups], rules),
+    ...planRights(user, [...(rules.groups ?? []), ...grant.groups], capabilities),
+    ...(nominal?.words ?? []),
   ];
-  const filter = planSystemCallFilter({ usesIoUring: rules.usesIoUring ?? false })?.toString("base64");
+  const filter = planSystemCallFilter(rules)?.toString("base64");
   return { command, cwd, environment, jail: { wrapper, sandbox: { args, filter } } };
 }
 
@@ -122,15 +132,30 @@ function planRoot(programs: readonly string[], rules: JailRules, tools: FindTool
   return [...[...parents].flatMap((path) => ["--dir", path]), ...mounts.flat(), ...proc, "--remount-ro", "/"];
 }
 
-function planRights({ uid, gid }: JailUser, groups: readonly number[], rules: JailRules): readonly string[] {
-  const { capabilities = [] } = rules;
-  const kept = ["-all", ...capabilities.map((name) => `+${name}`)].join(",");
+function planRights(
+  { uid, gid }: JailUser,
+  groups: readonly number[],
+  capabilities: readonly string[],
+): readonly string[] {
   return [
     `--reuid=${uid}`,
     `--regid=${gid}`,
     groups.length === 0 ? "--clear-groups" : `--groups=${groups.join(",")}`,
-    ...["bounding-set", "inh-caps", "ambient-caps"].map((set) => `--${set}=${kept}`),
+    ...keepOnly(capabilities),
     "--no-new-privs",
     "--",
   ];
+}
+
+/** Some hosts allow a user namespace only with `sys_admin`. A process that enters one loses all its capabilities outside. */
+function planNominalRights({ nominalCapabilities }: JailRules, tools: FindToolOptions) {
+  if (nominalCapabilities === undefined) return undefined;
+  const unshare = findTool("unshare", tools);
+  const reduce = [findTool("setpriv", tools), ...keepOnly(nominalCapabilities), "--"];
+  return { capabilities: ["sys_admin"], starts: [unshare], words: [unshare, "--user", "--keep-caps", "--", ...reduce] };
+}
+
+function keepOnly(capabilities: readonly string[]): readonly string[] {
+  const kept = ["-all", ...capabilities.map((name) => `+${name}`)].join(",");
+  return ["bounding-set", "inh-caps", "ambient-caps"].map((set) => `--${set}=${kept}`);
 }

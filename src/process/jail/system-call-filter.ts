@@ -31,6 +31,7 @@ const CALLS = { socket: 41, socketpair: 53, clone: 56, io_uring_setup: 425, clon
 const FIRST_X32_CALL = 0x40000000;
 const AUDIT_ARCH_X86_64 = 0xc000003e;
 const NAMESPACE_FLAGS = 0x7e020000;
+const USER_NAMESPACE_FLAG = 0x10000000;
 /** Packet sockets also need a capability. */
 const FAMILIES = { unix: 1, inet: 2, inet6: 10, netlink: 16, packet: 17 };
 /** For any other one, such as SCTP, the kernel would load a module. */
@@ -47,6 +48,8 @@ type Instruction = readonly [code: number, skipIfTrue: number, skipIfFalse: numb
 const load = (field: keyof typeof FIELDS): Instruction => [0x20, 0, 0, FIELDS[field]];
 const allow: Instruction = [0x06, 0, 0, 0x7fff0000];
 const refuse = (error: keyof typeof constants.errno): Instruction => [0x06, 0, 0, 0x00050000 + constants.errno[error]];
+/** The kernel skips the call, and returns 0. */
+const ignore: Instruction = [0x06, 0, 0, 0x00050000];
 /** The last of the instructions must return. */
 const when = (test: keyof typeof TESTS, value: number, ...then: readonly Instruction[]): Instruction[] => [
   [TESTS[test], 0, then.length, value],
@@ -58,8 +61,16 @@ const allowProtocols = (protocols: Readonly<Record<string, number>>): Instructio
   refuse("EPROTONOSUPPORT"),
 ];
 
+/** `JailRules` describes these. */
+interface FilterRules {
+  readonly usesIoUring?: boolean;
+  readonly ignoresSetns?: boolean;
+  readonly nominalCapabilities?: readonly string[];
+}
+
 /** Undefined on other processors, whose calls have other numbers. */
-export function planSystemCallFilter({ usesIoUring }: { readonly usesIoUring: boolean }): Buffer | undefined {
+export function planSystemCallFilter(rules: FilterRules): Buffer | undefined {
+  const { usesIoUring = false, ignoresSetns = false, nominalCapabilities } = rules;
   if (process.arch !== "x64") return undefined;
   const local = when("equals", FAMILIES.unix, allow);
   const families = [
@@ -69,9 +80,12 @@ export function planSystemCallFilter({ usesIoUring }: { readonly usesIoUring: bo
     ...when("equals", FAMILIES.netlink, ...allowProtocols(NETLINK_PROTOCOLS)),
   ];
   const namespaces = when("hasBitOf", NAMESPACE_FLAGS, refuse("EPERM"));
+  const onlyUsers = [load("firstArgument"), ...when("equals", USER_NAMESPACE_FLAG, allow), refuse("EPERM")];
   const calls = [
     load("call"),
     ...when("isAtLeast", FIRST_X32_CALL, refuse("ENOSYS")),
+    ...(ignoresSetns ? when("equals", REFUSED_CALLS.setns, ignore) : []),
+    ...(nominalCapabilities === undefined ? [] : when("equals", REFUSED_CALLS.unshare, ...onlyUsers)),
     ...Object.values(REFUSED_CALLS).flatMap((call) => when("equals", call, refuse("EPERM"))),
     ...(usesIoUring ? [] : when("equals", CALLS.io_uring_setup, refuse("ENOSYS"))),
     // A filter cannot read its flags. With this error, the C library uses `clone`.
