@@ -145,7 +145,8 @@ test("the metrics page shows the CPUs that are reserved for the node", async () 
 });
 
 test("if the store does not respond, `vm create` names the VM, the cause and what to do", async () => {
-  const { pid } = JSON.parse(await readFile(join(node.dataDirectory, "etcd/process.json"), "utf8")) as { pid: number };
+  const record = await readFile(join(node.dataDirectory, "etcd/process.json"), "utf8");
+  const { pid } = (JSON.parse(record) as { identity: { pid: number } }).identity;
   process.kill(pid, "SIGSTOP");
   try {
     const { exitCode, stderr } = await node.cli(["vm", "create", "late", "--image", "demo"]);

@@ -37,7 +37,8 @@ describe("the network of a node", { skip: skipWithoutRoot(), timeout: 300_000 },
     ...(await readdir(join(runDir, "networks"))).filter((name) => name !== "peers.json"),
   ];
   const holderOf = async ({ runDir }: SceneNode) =>
-    (JSON.parse(await readFile(join(runDir, "networks/shop.namespace"), "utf8")) as { holder: ProcessIdentity }).holder;
+    (JSON.parse(await readFile(join(runDir, "networks/shop.namespace"), "utf8")) as { identity: ProcessIdentity })
+      .identity;
 
   before(async () => {
     scene = await createNetworkScene(2);

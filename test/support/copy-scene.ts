@@ -219,12 +219,8 @@ export class CopyHost {
 
   /** The relay of its guest, or the server of its copy. Undefined: there was none yet. */
   async helperProcess(): Promise<ProcessIdentity | undefined> {
-    const path = join(this.files.directory.root, this.#qemu === undefined ? "copy-servers.json" : "relay.json");
-    const record = JSON.parse(await readFile(path, "utf8").catch(() => "{}")) as {
-      relay?: ProcessIdentity;
-      data?: { identity: ProcessIdentity };
-    };
-    return record.relay ?? record.data?.identity;
+    const path = join(this.files.directory.root, this.#qemu === undefined ? "server-data.json" : "relay.json");
+    return (JSON.parse(await readFile(path, "utf8").catch(() => "{}")) as { identity?: ProcessIdentity }).identity;
   }
 
   /** Ends all its processes. */

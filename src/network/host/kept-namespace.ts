@@ -2,25 +2,25 @@
  * A network namespace that outlives the daemon.
  *
  * `ip netns` would keep it with a mount, which the daemon's unit forbids and the guardian's would not see. So a small
- * process without privileges sleeps in it, and a file names that process. The process ends when the file is gone.
+ * process without privileges sleeps in it, which the keeper records. The process ends when its record is gone.
  *
  * Others enter through a descriptor of the daemon. The path of the sleeping process would lead into a stranger's
  * namespace, even the host's, if it ended and its PID was used again.
  */
 import { randomUUID } from "node:crypto";
-import { once } from "node:events";
-import { type FileHandle, open, readdir, readlink, rm } from "node:fs/promises";
+import { type FileHandle, open, readdir, readlink } from "node:fs/promises";
 import * as z from "zod/mini";
-import { BlixardError } from "#base/errors.ts";
-import { matchJson } from "#base/json.ts";
+import { BlixardError, unlessThrown } from "#base/errors.ts";
 import { pathOfDescriptor } from "#process/child-listener.ts";
-import { replaceVolatileFile } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import { isAlive, type ProcessIdentity } from "#process/identity.ts";
-import { identitySchema } from "#process/identity-schema.ts";
-import { signalProcess } from "#process/kill-ladder.ts";
-import { readOrEmpty } from "#process/read-file.ts";
-import { spawnProcess } from "#process/spawn.ts";
+import {
+  findKeptProcess,
+  removeKeptProcess,
+  replaceNote,
+  startKeptProcess,
+  waitForGreeting,
+} from "#process/keeper/kept-process.ts";
 import type { NetworkHost, NetworkTools } from "./network-tools.ts";
 
 export interface KeptNamespace extends NetworkTools {
@@ -40,28 +40,36 @@ export interface KeptNamespaceOptions extends NetworkHost {
   readonly recordPath: string;
 }
 
-const recordSchema = z.object({ id: z.string(), inode: z.number(), holder: identitySchema });
+const noteSchema = z.object({ id: z.string(), inode: z.number() });
 
-type NamespaceRecord = z.output<typeof recordSchema>;
+type NamespaceNote = z.output<typeof noteSchema>;
 
+/** The two processes take 0.2 MiB. `sleep` alone would take half, but would outlast a run directory that is deleted. */
 const HOLD = 'echo; exec >/dev/null 2>&1; while sleep 10 && [ -e "$1" ]; do :; done';
 
 /** Undefined: no earlier daemon has left one. */
 export async function findNamespace(options: KeptNamespaceOptions): Promise<KeptNamespace | undefined> {
-  const record = matchJson(recordSchema, await readOrEmpty(options.recordPath));
-  if (record === undefined) return undefined;
+  const found = findKeptProcess(options.recordPath, noteSchema);
+  const namespace = found && (await enterNamespace(found.identity, found.note, options));
+  if (namespace === undefined) await removeHolder(options);
+  return namespace;
+}
+
+async function enterNamespace(
+  holder: ProcessIdentity,
+  note: NamespaceNote,
+  options: KeptNamespaceOptions,
+): Promise<KeptNamespace | undefined> {
   // Somebody may have ended our process. Guests also keep the namespace alive.
-  const pids = isAlive(record.holder) ? [record.holder.pid] : await findProcessesIn(record.inode);
-  for (const pid of pids) {
+  for (const pid of isAlive(holder) ? [holder.pid] : await findProcessesIn(note.inode)) {
     const handle = await open(`/proc/${pid}/ns/net`).catch(() => undefined);
     if (handle === undefined) continue;
-    const namespace = toNamespace(handle, record, options);
+    const namespace = toNamespace(handle, holder, note, options);
     // The kernel uses inode numbers again.
     const loopback = await namespace.run("ip", ["link", "show", "dev", "lo"]).catch(() => "");
-    if (loopback.includes(record.id)) return namespace;
+    if (loopback.includes(note.id)) return namespace;
     await handle.close();
   }
-  await rm(options.recordPath, { force: true });
   return undefined;
 }
 
@@ -71,11 +79,11 @@ export async function ensureNamespace(options: KeptNamespaceOptions): Promise<Ke
   if (found !== undefined) return found;
   const holder = await startHolder([findTool("unshare", options.tools), "--net"], options);
   const handle = await open(`/proc/${holder.pid}/ns/net`);
-  const record = { id: randomUUID(), inode: (await handle.stat()).ino, holder };
-  const namespace = toNamespace(handle, record, options);
+  const note = { id: randomUUID(), inode: (await handle.stat()).ino };
+  const namespace = toNamespace(handle, holder, note, options);
   try {
-    await namespace.ip([`link set dev lo alias ${record.id}`]);
-    await replaceVolatileFile(options.recordPath, JSON.stringify(record));
+    await namespace.ip([`link set dev lo alias ${note.id}`]);
+    replaceNote(options.recordPath, note);
     return namespace;
   } catch (error) {
     await namespace.remove();
@@ -83,9 +91,14 @@ export async function ensureNamespace(options: KeptNamespaceOptions): Promise<Ke
   }
 }
 
-function toNamespace(handle: FileHandle, record: NamespaceRecord, options: KeptNamespaceOptions): KeptNamespace {
+function toNamespace(
+  handle: FileHandle,
+  firstHolder: ProcessIdentity,
+  note: NamespaceNote,
+  options: KeptNamespaceOptions,
+): KeptNamespace {
   const path = pathOfDescriptor(handle.fd);
-  let { holder } = record;
+  let holder = firstHolder;
   // The number of a closed descriptor is soon used again, perhaps for another network.
   const running = new Set<Promise<string>>();
   let isClosed = false;
@@ -106,42 +119,38 @@ function toNamespace(handle: FileHandle, record: NamespaceRecord, options: KeptN
   return {
     ...options.toolsIn(path, whileValid),
     path,
-    id: record.id,
+    id: note.id,
     async keep() {
       if (isAlive(holder)) return;
-      holder = await startHolder([findTool("nsenter", options.tools), `--net=${path}`], options);
-      await replaceVolatileFile(options.recordPath, JSON.stringify({ ...record, holder }));
+      holder = await startHolder([findTool("nsenter", options.tools), `--net=${path}`], options, note);
     },
     letGo: close,
     async remove() {
-      // It leads a process group, which includes its `sleep`.
-      if (isAlive(holder)) signalGroup(holder);
-      await rm(options.recordPath, { force: true });
+      await removeHolder(options);
       await close();
     },
   };
 }
 
-function signalGroup(leader: ProcessIdentity): void {
-  try {
-    process.kill(-leader.pid, "SIGKILL");
-  } catch {
-    signalProcess(leader, "SIGKILL");
-  }
+async function removeHolder({ recordPath }: KeptNamespaceOptions): Promise<void> {
+  const holder = findKeptProcess(recordPath, z.unknown())?.identity;
+  // It leads a process group, which includes its `sleep`.
+  if (holder !== undefined && isAlive(holder)) unlessThrown(() => process.kill(-holder.pid, "SIGKILL"));
+  await removeKeptProcess(recordPath, { graceMs: 0 });
 }
 
 /** Resolves when the process is in the namespace. @param enter the command that puts it there */
 async function startHolder(
   [command = "", ...enter]: readonly string[],
   { recordPath, tools }: KeptNamespaceOptions,
+  note?: NamespaceNote,
 ): Promise<ProcessIdentity> {
   const unprivileged = [findTool("setpriv", tools), "--no-new-privs", "--bounding-set=-all", "--inh-caps=-all", "--"];
   const args = [...enter, "--", ...unprivileged, findTool("sh", tools), "-c", HOLD, "blixard-namespace", recordPath];
-  const child = await spawnProcess({ command, args, cwd: "/", stdout: "pipe", detached: true });
-  const isIn = child.stdout && (await Promise.race([once(child.stdout, "data"), child.exited.then(() => false)]));
-  if (!isIn) throw new BlixardError("TOOL_FAILED", `cannot create a network namespace: ${child.stderrTail().trim()}`);
-  child.unref();
-  return child.identity;
+  const child = await startKeptProcess(recordPath, { command, args, cwd: "/", stdout: "pipe" }, note);
+  if (await waitForGreeting(child)) return child.identity;
+  await child.exited;
+  throw new BlixardError("TOOL_FAILED", `cannot create a network namespace: ${child.stderrTail().trim()}`);
 }
 
 async function findProcessesIn(inode: number): Promise<readonly number[]> {

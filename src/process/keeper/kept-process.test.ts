@@ -31,7 +31,7 @@ describe("a kept process", () => {
     cpSync(dir, copy, { recursive: true });
     await removeKeptProcess(join(copy, "record"), { graceMs: 0 });
     assert.ok(isAlive(identity));
-    assert.deepEqual(findKeptProcess(join(dir, "record"), z.int()), { identity, note: 7 });
+    assert.deepEqual(findKeptProcess(join(dir, "record"), z.int()), { identity, isLauncher: false, note: 7 });
     await removeKeptProcess(join(dir, "record"), { graceMs: 0 });
     assert.equal(isAlive(identity), false);
   });

@@ -6,7 +6,7 @@
  *
  * `kept-program.ts` adds restarts and replacement. Use this file alone where a restart needs a decision of the caller.
  */
-import { readdirSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { dirname } from "node:path";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
@@ -15,7 +15,6 @@ import { replaceVolatileFileSync } from "../durable-file.ts";
 import { isAlive, type ProcessIdentity, readBootId, readProcessStat } from "../identity.ts";
 import { identitySchema } from "../identity-schema.ts";
 import { endProcess, type EndProcessOptions, signalProcess } from "../kill-ladder.ts";
-import { readOrEmptySync } from "../read-file.ts";
 import { type ChildHandle, type SpawnOptions, spawnProcess } from "../spawn.ts";
 import { toStorageError } from "../storage-error.ts";
 
@@ -24,6 +23,8 @@ export type KeptCommand = Omit<SpawnOptions, "stdin" | "detached" | "beforeStart
 export interface KeptProcess<Note> {
   /** It may have ended. */
   readonly identity: ProcessIdentity;
+  /** The start was interrupted before a jail had reported its program, so this is the jail's outer process. */
+  readonly isLauncher: boolean;
   readonly note: Note;
 }
 
@@ -31,7 +32,6 @@ const recordSchema = z.object({
   /** A copy of the folder does not own the process. */
   directory: z.string(),
   identity: identitySchema,
-  /** The identity is that of the first process, because a jail had not yet reported the program. */
   isLauncher: z.boolean(),
   note: z.optional(z.unknown()),
 });
@@ -41,7 +41,8 @@ type ProcessRecord = z.output<typeof recordSchema>;
 const LAUNCH_TICKS = 6_000;
 
 /**
- * Starts the process before it waits for anything. End the last process of this record first.
+ * Starts the process before it waits for anything, and where a terminal's Ctrl-C does not reach it. End the last
+ * process of this record first.
  * @param note anything that JSON can hold
  * @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE; errors of `spawnProcess`. No process is left then.
  */
@@ -69,14 +70,15 @@ export function waitForGreeting({ stdout }: ChildHandle): Promise<boolean> {
   }).finally(() => stdout?.destroy());
 }
 
-/** Undefined: none was started since the host's boot, or its start was interrupted. `endKeptProcess` ends that too. */
+/** Undefined: none was started since the host's boot. */
 export function findKeptProcess<Schema extends z.ZodMiniType>(
   recordPath: string,
   noteSchema: Schema,
 ): KeptProcess<z.output<Schema>> | undefined {
   const record = readRecord(recordPath);
   const note = noteSchema.safeParse(record?.note);
-  return record?.isLauncher === false && note.success ? { identity: record.identity, note: note.data } : undefined;
+  if (record === undefined || !note.success) return undefined;
+  return { identity: record.identity, isLauncher: record.isLauncher, note: note.data };
 }
 
 /** @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE */
@@ -134,7 +136,8 @@ function writeRecord(path: string, record: Omit<ProcessRecord, "directory">): vo
 }
 
 function readRecord(path: string): ProcessRecord | undefined {
-  const record = matchJson(recordSchema, readOrEmptySync(path));
+  // Other errors than a missing file are thrown, because the process may still write to a disk.
+  const record = existsSync(path) ? matchJson(recordSchema, readFileSync(path, "utf8")) : undefined;
   const isOurs = record?.identity.bootId === readBootId() && record.directory === readDirectoryIdentity(dirname(path));
   return isOurs ? record : undefined;
 }

@@ -68,7 +68,9 @@ export function makeProcessDir(dir: string, last: string | undefined): string {
 export function readProcesses(dir: string): readonly RecordedProcess[] {
   return listProcessDirs(dir).flatMap((processDir) => {
     const found = findKeptProcess(recordPathOf(processDir), noteSchema);
-    return found === undefined ? [] : [{ dir: processDir, identity: found.identity, ...found.note }];
+    return found === undefined || found.isLauncher
+      ? []
+      : [{ dir: processDir, identity: found.identity, ...found.note }];
   });
 }
 

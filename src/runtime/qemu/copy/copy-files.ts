@@ -4,18 +4,13 @@
  * new process, and the previous one ends first, so no late write can follow a newer one. All else arrives as requests
  * (`copy-server.ts`).
  */
-import { mkdir, readFile, rename, rm } from "node:fs/promises";
-import { join } from "node:path";
-import * as z from "zod/mini";
+import { mkdir, rename, rm } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
-import { matchJson } from "#base/json.ts";
 import { withDiskTags } from "#model/vm/vm-snapshot.ts";
 import { copiedDisksOf, guestSpecOf, hasArrived, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
-import { replaceDurableFile, replaceVolatileFile, syncDirectory } from "#process/durable-file.ts";
+import { replaceDurableFile, syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
-import { isAlive } from "#process/identity.ts";
-import { endProcess } from "#process/kill-ladder.ts";
 import type { CopyFiles } from "../../copy/copy-server.ts";
 import type { CopyRequest } from "../../runtime.ts";
 import { checkCopy, checkTables, forgetSizes, recordCopy } from "../disks/check-copy.ts";
@@ -34,45 +29,46 @@ import { adoptStaged, ensureEmptyDisk, pathOfDisk, removeArrivals, stagedName } 
 import { vmDirectoryOf } from "../host/vm-directory.ts";
 import { answerComparison } from "./compare-disks.ts";
 import { incomingName, type SessionAnswer, type SessionRequest } from "../../copy/copy-session.ts";
-import { type CopyPorts, type DiskServer, type ServedDisk, serverSchema, startDiskServer } from "./disk-server.ts";
+import {
+  type CopyPorts,
+  type DiskServer,
+  endDiskServer,
+  findDiskServer,
+  listServedDisks,
+  type ServedDisk,
+  startDiskServer,
+} from "./disk-server.ts";
 import { connectSecurely } from "./secure-nbd.ts";
 import { seedCopy } from "./seed-copy.ts";
 
-/** The processes that write to a copy, and this daemon's connections to them while there is a session. */
+/** This daemon's connections to the processes that write to a copy, by disk, while there is a session. */
 interface Writers {
-  readonly servers: Servers;
+  readonly files: VmFiles;
   readonly clients: Map<string, NbdClient>;
 }
 
 interface KeptCopy extends Writers {
-  readonly files: VmFiles;
   readonly ports: CopyPorts;
   readonly disks: readonly ServedDisk[];
   /** Volumes that arrive may have these files. */
   readonly incoming: readonly ServedDisk[];
 }
 
-/** The keys are the names of the disks. */
-type Servers = Map<string, DiskServer>;
-
-const SERVERS_FILE = "copy-servers.json";
 const SNAPSHOT_OPTIONS = { take: "-c", restore: "-a", discard: "-d" } as const;
 
 export function createCopyFiles(vmsDir: string, host: VmFiles["host"], ports: CopyPorts): CopyFiles {
   const known = new Map<string, Writers>();
   const filesOf = (vmId: string): VmFiles => ({ vmId, directory: vmDirectoryOf(vmsDir, vmId), host });
-  // The servers of an earlier daemon continue.
-  const writersOf = async (vmId: string): Promise<Writers> =>
-    known.get(vmId) ?? { servers: await readServers(filesOf(vmId)), clients: new Map() };
+  const writersOf = (vmId: string): Writers => known.get(vmId) ?? { files: filesOf(vmId), clients: new Map() };
   return {
     async prepare(request, signal) {
       const { vmId, spec } = request;
       const files = filesOf(vmId);
-      const writers = known.getOrInsert(vmId, await writersOf(vmId));
+      const writers = known.getOrInsert(vmId, writersOf(vmId));
       const disks = await prepareFiles(files, request, signal);
       const arriving = volumeDisksOf(spec).filter(({ volume }) => volume.state === "arriving");
       const incoming = arriving.map(({ name }) => ({ name: incomingName(name), base: undefined }));
-      const copy = { ...writers, files, ports, disks, incoming };
+      const copy = { ...writers, ports, disks, incoming };
       await withStorageErrors(() => dropOtherFiles(copy));
       return (...asked) => answer(copy, ...asked);
     },
@@ -83,7 +79,7 @@ export function createCopyFiles(vmsDir: string, host: VmFiles["host"], ports: Co
       if (writers !== undefined) closeClients(writers);
     },
     async endWrites(vmId) {
-      await endServers(await writersOf(vmId));
+      await endServers(writersOf(vmId));
       known.delete(vmId);
     },
     forgetFiles: (vmId) => rm(filesOf(vmId).directory.copyFiles, { force: true }),
@@ -121,9 +117,9 @@ async function prepareFiles(files: VmFiles, request: CopyRequest, signal: AbortS
 
 /** These are the files of volumes that the VM has given up, or that no longer arrive. */
 async function dropOtherFiles(copy: KeptCopy): Promise<void> {
-  const { files, disks, servers } = copy;
+  const { files, disks } = copy;
   const isUnknown = (name: string): boolean => findDisk(copy, name) === undefined;
-  await endServers(copy, [...servers.keys()].filter(isUnknown));
+  await endServers(copy, (await listServedDisks(files)).filter(isUnknown));
   await removeArrivals(files, (volume) => isUnknown(incomingName(volume)));
   const fileNames = disks.map(({ name }) => diskFileName(name));
   for (const name of (await recordCopy(files.directory, fileNames)).flatMap((file) => diskNameOf(file) ?? [])) {
@@ -205,8 +201,7 @@ function diskOf(copy: KeptCopy, name: string): ServedDisk {
 }
 
 async function clientOf(copy: KeptCopy, name: string): Promise<NbdClient> {
-  const running = copy.servers.get(name);
-  const server = running !== undefined && isAlive(running.identity) ? running : await replaceServer(copy, name);
+  const server = findDiskServer(copy.files, diskOf(copy, name).name) ?? (await replaceServer(copy, name));
   const host = { "0.0.0.0": "127.0.0.1", "::": "::1" }[copy.ports.host] ?? copy.ports.host;
   const client =
     copy.clients.get(name) ??
@@ -216,23 +211,16 @@ async function clientOf(copy: KeptCopy, name: string): Promise<NbdClient> {
 }
 
 async function replaceServer(copy: KeptCopy, name: string): Promise<DiskServer> {
-  const { files, servers, ports } = copy;
   const disk = diskOf(copy, name);
   await endServers(copy, [name]);
-  return startDiskServer(files, disk, ports, (server) => {
-    servers.set(name, server);
-    return replaceVolatileFile(join(files.directory.root, SERVERS_FILE), JSON.stringify(Object.fromEntries(servers)));
-  });
+  return startDiskServer(copy.files, disk, copy.ports);
 }
 
-async function endServers(copy: Writers, names: readonly string[] = [...copy.servers.keys()]): Promise<void> {
+/** @param names default: all */
+async function endServers(copy: Writers, names?: readonly string[]): Promise<void> {
   closeClients(copy, names);
-  await Promise.all(names.flatMap((name) => copy.servers.get(name) ?? []).map(endServer));
-}
-
-async function endServer({ identity }: DiskServer): Promise<void> {
-  if ((await endProcess(identity, { graceMs: 0, waitsForThreads: true })) !== "still_there") return;
-  throw new BlixardError("HYPERVISOR_UNRESPONSIVE", `process ${identity.pid} writes to a copy, and does not end`);
+  const served = (await listServedDisks(copy.files)).filter((name) => names?.includes(name) ?? true);
+  await Promise.all(served.map((name) => endDiskServer(copy.files, name)));
 }
 
 function closeClients({ clients }: Writers, names: readonly string[] = [...clients.keys()]): void {
@@ -240,9 +228,4 @@ function closeClients({ clients }: Writers, names: readonly string[] = [...clien
     clients.get(name)?.[Symbol.dispose]();
     clients.delete(name);
   }
-}
-
-async function readServers({ directory }: VmFiles): Promise<Servers> {
-  const text = await readFile(join(directory.root, SERVERS_FILE), "utf8").catch(() => "");
-  return new Map(Object.entries(matchJson(z.record(z.string(), serverSchema), text) ?? {}));
 }

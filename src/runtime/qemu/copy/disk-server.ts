@@ -4,19 +4,20 @@
  */
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { chmod, chown, mkdir, open, writeFile } from "node:fs/promises";
+import { chmod, chown, mkdir, open, readdir, writeFile } from "node:fs/promises";
 import { createServer, type Server } from "node:net";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
-import { systemCodeOf } from "#base/system-error.ts";
+import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import type { DiskFormat } from "#model/image/image.ts";
 import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { descriptorOf, listenInChild, tuneListener } from "#process/child-listener.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
-import { identitySchema } from "#process/identity-schema.ts";
-import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
+import { isAlive } from "#process/identity.ts";
+import { endKeptProcess, findKeptProcess, type KeptCommand, startKeptProcess } from "#process/keeper/kept-process.ts";
+import { spawnProcess } from "#process/spawn.ts";
 import type { SourceDisk } from "../../copy/catch-up.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { diskFileName } from "../disks/vm-disks.ts";
@@ -37,28 +38,22 @@ export interface CopyPorts {
   readonly count: number;
 }
 
-export const serverSchema = z.object({ identity: identitySchema, port: z.int(), key: z.string() });
+const serverSchema = z.object({ port: z.int(), key: z.string() });
 export type DiskServer = z.output<typeof serverSchema>;
 
 /** The listener is the first one, as with systemd's socket activation. */
 const BASE_DESCRIPTOR = 4;
-/** The process waits for a line. So it never opens the disk if the daemon crashes before it has recorded it. */
-const GATE = 'read -r _ && LISTEN_FDS=1 LISTEN_PID=$$ exec "$@"';
+const ACTIVATE = 'LISTEN_FDS=1 LISTEN_PID=$$ exec "$@"';
+const RECORD_NAME = /^server-(.+)\.json$/;
 /** The relay, this node's daemon, and two that have not ended yet. */
 const MAXIMUM_CLIENTS = 4;
 
 /**
  * Accepts writes from those who have the key. It syncs each one, because QEMU does not pass on when the guest does.
- * It outlives the daemon.
- * @param record must remember the process
- * @throws BlixardError PORT_TAKEN, TOOL_MISSING; errors of `record`
+ * It outlives the daemon. End the previous server of the disk first.
+ * @throws BlixardError PORT_TAKEN, TOOL_MISSING, DISK_FULL
  */
-export async function startDiskServer(
-  files: VmFiles,
-  disk: ServedDisk,
-  ports: CopyPorts,
-  record: (server: DiskServer) => Promise<void>,
-): Promise<DiskServer> {
+export async function startDiskServer(files: VmFiles, disk: ServedDisk, ports: CopyPorts): Promise<DiskServer> {
   const key = randomBytes(32).toString("hex");
   const keyFolder = await writeKey(files, disk.name, key);
   await using base = disk.base && (await open(disk.base.path, "r"));
@@ -67,20 +62,36 @@ export async function startDiskServer(
     "--tls-creds=tls",
   ];
   const options = [...tls, "--cache=writethrough", "--discard=unmap", `--shared=${MAXIMUM_CLIENTS}`];
+  const command = planServer(files, disk, options, { keyFolder });
   const { listener, port } = await listenOnFreePort(ports);
-  const starting = spawnServer(files, disk, options, [descriptorOf(listener), ...(base ? [base.fd] : [])], {
-    keyFolder,
-  });
+  const extra = [descriptorOf(listener), ...(base ? [base.fd] : [])];
+  const starting = startKeptProcess(recordPathOf(files, disk.name), { ...command, extra }, { port, key });
   listener.close();
-  const child = await starting;
-  const server = { identity: child.identity, port, key };
-  try {
-    await record(server);
-    child.stdin?.write("\n");
-    return server;
-  } finally {
-    child.stdin?.end();
-  }
+  await starting;
+  return { port, key };
+}
+
+/** Undefined: none runs. */
+export function findDiskServer(files: VmFiles, disk: string): DiskServer | undefined {
+  const found = findKeptProcess(recordPathOf(files, disk), serverSchema);
+  return found !== undefined && isAlive(found.identity) ? found.note : undefined;
+}
+
+/** Returns the names of the disks that may have a server, also one of an earlier daemon. */
+export async function listServedDisks({ directory }: VmFiles): Promise<readonly string[]> {
+  const names = (await unlessMissing(readdir(directory.root))) ?? [];
+  return names.flatMap((name) => RECORD_NAME.exec(name)?.[1] ?? []);
+}
+
+/** Afterwards, it writes no more. Idempotent. @throws BlixardError HYPERVISOR_UNRESPONSIVE */
+export async function endDiskServer(files: VmFiles, disk: string): Promise<void> {
+  const left = await endKeptProcess(recordPathOf(files, disk), { graceMs: 0, waitsForThreads: true });
+  if (left === undefined) return;
+  throw new BlixardError("HYPERVISOR_UNRESPONSIVE", `process ${left.pid} writes to a copy, and does not end`);
+}
+
+function recordPathOf({ directory }: VmFiles, disk: string): string {
+  return join(directory.root, `server-${disk}.json`);
 }
 
 /** Implements `SourceDisk.send`. */
@@ -95,29 +106,32 @@ export function senderOf(files: VmFiles, disk: ServedDisk): SourceDisk["send"] {
 async function openUnchanging(files: VmFiles, disk: ServedDisk, tag: string | undefined): Promise<NbdClient> {
   await using base = disk.base && (await open(disk.base.path, "r"));
   const options = ["--read-only", ...(tag === undefined ? [] : [`--load-snapshot=snapshot.name=${tag}`])];
+  const command = planServer(files, disk, options, { isShared: true });
   const { started, listener } = listenInChild(files.directory.root, "snapshot.sock", (descriptor) =>
-    spawnServer(files, disk, options, [descriptor, ...(base ? [base.fd] : [])], { isShared: true }),
+    spawnProcess({
+      ...command,
+      extra: [descriptor, ...(base ? [base.fd] : [])],
+      detached: true,
+      parentDeathSignal: "KILL",
+    }),
   );
   try {
     const child = await started;
     const connection = await listener.connect();
     if (connection === undefined) throw new BlixardError("TOOL_FAILED", "qemu-nbd has ended");
     connection.once("close", () => child.kill("SIGKILL"));
-    child.stdin?.end("\n");
     return await connectNbd(connection, "", [ALLOCATION]);
   } finally {
     listener.close();
   }
 }
 
-/** Starts the process before it waits for anything. */
-async function spawnServer(
+function planServer(
   { vmId, directory, host: { confinement, tools } }: VmFiles,
   { name, base }: ServedDisk,
   options: readonly string[],
-  descriptors: readonly number[],
   { keyFolder, isShared = false }: { readonly keyFolder?: string; readonly isShared?: boolean },
-): Promise<ChildHandle> {
+): KeptCommand {
   const program = findTool("qemu-nbd", tools);
   const file = { driver: "file", filename: diskFileName(name) };
   const more = isShared ? { "force-share": true } : {};
@@ -131,17 +145,12 @@ async function spawnServer(
   });
   // The description shows in `ps` which VM the server belongs to.
   const description = `--description=${directory.root}`;
-  const child = await spawnProcess({
+  return {
     ...jailed,
-    args: ["-c", GATE, "sh", program, description, ...options, `json:${JSON.stringify(node)}`],
+    args: ["-c", ACTIVATE, "sh", program, description, ...options, `json:${JSON.stringify(node)}`],
     environment: toolEnvironment(program, tools),
-    stdin: "pipe",
     stderr: "ignore",
-    extra: descriptors,
-    detached: true,
-  });
-  child.unref();
-  return child;
+  };
 }
 
 function baseNode(format: DiskFormat): unknown {

@@ -259,7 +259,7 @@ function keepRelay(options: DiskMirrorOptions) {
   let link: RelayLink | undefined;
   lifetime.addEventListener("abort", () => link?.[Symbol.dispose](), { once: true });
 
-  const readSettings = async () => hypervisor && readRelaySettings(root, hypervisor);
+  const readSettings = () => hypervisor && readRelaySettings(root, hypervisor);
 
   async function inspectSettings(): Promise<RelaySettings> {
     return { disks: (await inspectDisks(options)).map(({ name, sizeBytes }) => ({ name, sizeBytes })) };
@@ -278,7 +278,7 @@ function keepRelay(options: DiskMirrorOptions) {
   async function start(): Promise<RelayLink> {
     if (hypervisor === undefined) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
     // QEMU is not asked after a relay has crashed, because its monitor may then wait for a write.
-    const settings = (await readSettings()) ?? (await inspectSettings());
+    const settings = readSettings() ?? (await inspectSettings());
     return adopt(await startRelay(files, hypervisor, settings, clock));
   }
 
@@ -295,7 +295,7 @@ function keepRelay(options: DiskMirrorOptions) {
       turns.run(lifetime, async () => {
         const found = await find();
         if (found !== undefined && (await succeeds(found.release()))) return true;
-        if (lifetime.aborted || (await readSettings()) === undefined) return false;
+        if (lifetime.aborted || readSettings() === undefined) return false;
         return succeeds(start().then((next) => next.release()));
       }),
     end: () =>

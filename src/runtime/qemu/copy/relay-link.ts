@@ -1,5 +1,5 @@
 /** The daemon's side of a guest's relay (`relay-main.ts`): starts it, finds that of an earlier daemon, and ends it. */
-import { open, readFile, rm } from "node:fs/promises";
+import { open } from "node:fs/promises";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
@@ -8,14 +8,20 @@ import { matchJson } from "#base/json.ts";
 import { atMost } from "#base/waiting.ts";
 import type { ByteRange } from "#nbd/nbd-client.ts";
 import { listenAtPath } from "#process/child-listener.ts";
-import { replaceVolatileFile } from "#process/durable-file.ts";
 import { isAlive, isSameProcess, type ProcessIdentity } from "#process/identity.ts";
 import { identitySchema } from "#process/identity-schema.ts";
 import { filesOfEntry } from "#process/jail/program-files.ts";
-import { endProcess } from "#process/kill-ladder.ts";
+import {
+  endKeptProcess,
+  findKeptProcess,
+  removeKeptProcess,
+  replaceNote,
+  startKeptProcess,
+  waitForGreeting,
+} from "#process/keeper/kept-process.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import { COMPILER_GUARD } from "#process/node-flags.ts";
-import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
+import type { ChildHandle } from "#process/spawn.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { exists } from "../disks/vm-disks.ts";
 import { connectToQemu } from "../monitor/qemu-socket.ts";
@@ -51,11 +57,7 @@ const statusSchema = z.object({
 });
 export type RelayStatus = z.output<typeof statusSchema>;
 const rangesSchema = z.array(z.object({ offset: z.number(), length: z.number() }));
-const recordSchema = z.object({
-  relay: identitySchema,
-  hypervisor: identitySchema,
-  settings: z.object({ disks: disksSchema }),
-});
+const noteSchema = z.object({ hypervisor: identitySchema, settings: z.object({ disks: disksSchema }) });
 
 /** When run from source, it is in this folder; in a bundle, it is beside the entry point. */
 const ENTRY = join(import.meta.dirname, import.meta.filename.endsWith(".ts") ? "relay-main.ts" : "../copy-relay.js");
@@ -71,7 +73,7 @@ export async function startRelay(
   clock: Clock,
 ): Promise<RelayLink> {
   // Its record stays, for the next attempt if this one fails.
-  await killRelay(root);
+  await endKeptProcess(join(root, RECORD), { graceMs: 0 });
   await using stat = await open(`/proc/${hypervisor.pid}/stat`).catch(() => undefined);
   if (stat === undefined || !isAlive(hypervisor)) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
   // It carries the guest's writes, so it keeps the node's priority.
@@ -79,23 +81,20 @@ export async function startRelay(
   const jailed = confinement.confine(vmId, process.execPath, rules);
   const args = [COMPILER_GUARD, ENTRY, root, JSON.stringify(settings)];
   const start = (...listeners: readonly number[]): Promise<ChildHandle> =>
-    spawnProcess({ ...jailed, args, extra: [...listeners, stat.fd], stdout: "pipe", stderr: "ignore", detached: true });
+    startKeptProcess(
+      join(root, RECORD),
+      { ...jailed, args, extra: [...listeners, stat.fd], stdout: "pipe", stderr: "ignore" },
+      { hypervisor, settings },
+    );
   const child = await listenAtPath(join(root, CONTROL_SOCKET), (control) =>
     listenAtPath(join(guest, QEMU_SOCKET), (qemu) => start(control, qemu), confinement.userOf(vmId)),
   );
-  child.unref();
   try {
-    await replaceVolatileFile(join(root, RECORD), JSON.stringify({ relay: child.identity, hypervisor, settings }));
-    const isReady = new Promise((resolve) => {
-      child.stdout?.once("data", () => resolve(true)).once("close", () => resolve(false));
-    });
-    if ((await atMost(clock, TIMEOUT_MS, isReady)) !== true) throw relayFailed("does not start");
+    if ((await atMost(clock, TIMEOUT_MS, waitForGreeting(child))) !== true) throw relayFailed("does not start");
     return await openLink(root, clock);
   } catch (error) {
     child.kill("SIGKILL");
     throw error;
-  } finally {
-    child.stdout?.destroy();
   }
 }
 
@@ -105,29 +104,22 @@ export function hasRelay(root: string): Promise<boolean> {
 }
 
 export async function endRelay(root: string): Promise<void> {
-  await killRelay(root);
-  await rm(join(root, RECORD), { force: true });
-}
-
-async function killRelay(root: string): Promise<void> {
-  const record = await readRecord(root);
-  if (record !== undefined) await endProcess(record.relay, { graceMs: 0 });
+  await removeKeptProcess(join(root, RECORD), { graceMs: 0 });
 }
 
 /** Returns the settings of this QEMU's relay, even after a crash. It ignores a relay of the VM's previous QEMU. */
-export async function readRelaySettings(root: string, qemu: ProcessIdentity): Promise<RelaySettings | undefined> {
-  const record = await readRecord(root);
-  return record && isSameProcess(record.hypervisor, qemu) ? record.settings : undefined;
+export function readRelaySettings(root: string, qemu: ProcessIdentity): RelaySettings | undefined {
+  const note = readNote(root);
+  return note && isSameProcess(note.hypervisor, qemu) ? note.settings : undefined;
 }
 
 /** Undefined: this QEMU has none that runs. */
 export async function connectRelay(root: string, qemu: ProcessIdentity, clock: Clock): Promise<RelayLink | undefined> {
-  return (await readRelaySettings(root, qemu)) && openLink(root, clock).catch(() => undefined);
+  return readRelaySettings(root, qemu) && openLink(root, clock).catch(() => undefined);
 }
 
-async function readRecord(root: string) {
-  const text = await readFile(join(root, RECORD), "utf8").catch(() => "");
-  return matchJson(recordSchema, text);
+function readNote(root: string) {
+  return findKeptProcess(join(root, RECORD), noteSchema)?.note;
 }
 
 async function openLink(root: string, clock: Clock): Promise<RelayLink> {
@@ -153,7 +145,7 @@ async function openLink(root: string, clock: Clock): Promise<RelayLink> {
       return !socket.destroyed;
     },
     async configure(settings) {
-      await replaceVolatileFile(join(root, RECORD), JSON.stringify({ ...(await readRecord(root)), settings }));
+      replaceNote(join(root, RECORD), { ...readNote(root), settings });
       await ask({ kind: "configure", settings }, z.null());
     },
     setTargets: async (epochs) => void (await ask({ kind: "targets", epochs }, z.null())),

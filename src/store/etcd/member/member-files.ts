@@ -12,12 +12,9 @@ import { lstat, mkdir, readdir, readFile, rename } from "node:fs/promises";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
-import { matchJson, parseJson } from "#base/json.ts";
+import { parseJson } from "#base/json.ts";
 import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
-import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
-import type { ProcessIdentity } from "#process/identity.ts";
-import { identitySchema } from "#process/identity-schema.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { REPAIR_HINT } from "./etcd-failure.ts";
 import {
@@ -122,19 +119,6 @@ export function checkVersionFits({ etcdVersion: last }: MemberFile, version: Etc
   throw new BlixardError("VERSION_UNSUPPORTED", message, {
     hint: `An upgrade cannot skip a minor version. Run all servers with etcd ${major}.${minor + 1} first.`,
   });
-}
-
-/** Identity of the last process in this directory. Ignored in a copy of the directory. */
-export async function readProcessFile(paths: MemberPaths): Promise<ProcessIdentity | undefined> {
-  const text = await readOptional(paths.process);
-  if (text === undefined) return undefined;
-  const value = matchJson(z.looseObject({ directory: z.string() }), text);
-  return value?.directory === readDirectoryIdentity(paths.root) ? identitySchema.safeParse(value).data : undefined;
-}
-
-export async function writeProcessFile(paths: MemberPaths, identity: ProcessIdentity): Promise<void> {
-  const record = { ...identity, directory: readDirectoryIdentity(paths.root) };
-  await replaceDurableFile(paths.process, `${JSON.stringify(record)}\n`);
 }
 
 export async function isMarkedRemoved(paths: MemberPaths): Promise<boolean> {

@@ -7,8 +7,9 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
+import { endKeptProcess, startKeptProcess } from "#process/keeper/kept-process.ts";
 import { endProcess } from "#process/kill-ladder.ts";
-import { type ChildHandle, type ExitStatus, spawnProcess } from "#process/spawn.ts";
+import type { ChildHandle, ExitStatus } from "#process/spawn.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { createEtcdConnection, type EtcdConnection } from "../client/connection.ts";
 import { createEtcdMembers } from "../client/etcd-members.ts";
@@ -29,10 +30,8 @@ import {
   type MemberPaths,
   memberPathsIn,
   readMemberFile,
-  readProcessFile,
   toDirectoryError,
   writeMemberFile,
-  writeProcessFile,
 } from "./member-files.ts";
 import { createMemberJail } from "./member-jail.ts";
 import { openMemberLog } from "./member-log.ts";
@@ -129,7 +128,6 @@ export async function prepareMember(options: MemberOptions, endpoint: EtcdEndpoi
   async function launch(launchSignal: AbortSignal): Promise<RunningMember> {
     const member = await spawnMember(launchSignal);
     try {
-      await writeProcessFile(paths, member.child.identity);
       const memberId = await waitUntilServing(member, options, {
         endpoint,
         timeoutMs: startTimeoutMs(file),
@@ -225,16 +223,17 @@ function spawnEtcd(
   file: MemberFile,
   { program, peers }: ReturnType<typeof prepareJail>,
 ): Promise<ChildHandle> {
+  const paths = memberPathsIn(options.dataDir);
   const args = planEtcdArguments({
     version,
     memberName: file.name,
-    dataDir: memberPathsIn(options.dataDir).data,
+    dataDir: paths.data,
     quotaBytes: options.quotaBytes ?? DEFAULT_QUOTA_BYTES,
     peers,
     joins: file.bootstrapped ? undefined : file.joins,
     forceNewCluster: options.forceNewCluster,
   });
-  return spawnProcess({
+  return startKeptProcess(paths.process, {
     ...program,
     args,
     // Without our ETCD_* variables, because they would override the arguments.
@@ -243,8 +242,6 @@ function spawnEtcd(
     stderr: "pipe",
     // In the jail it is killed instead, which etcd survives like a power failure.
     parentDeathSignal: "TERM",
-    // Ctrl-C must only reach the daemon, which stops its member last.
-    detached: true,
   });
 }
 
@@ -327,10 +324,8 @@ function requirePeers({ peers, dataDir }: MemberOptions): PeerListener {
 
 /** The member of a crashed daemon is about to exit. Two members must never use the same sockets. */
 async function endPredecessor(paths: MemberPaths): Promise<void> {
-  const identity = await readProcessFile(paths);
-  if (identity === undefined) return;
-  const outcome = await endProcess(identity, { graceMs: STOP_GRACE_MS });
-  if (outcome === "still_there") {
+  const identity = await endKeptProcess(paths.process, { graceMs: STOP_GRACE_MS });
+  if (identity !== undefined) {
     throw new BlixardError("DATA_DIRECTORY_LOCKED", `an etcd of an earlier run (pid ${identity.pid}) did not exit`, {
       hint: `End the process with \`kill -9 ${identity.pid}\`.`,
     });

@@ -14,7 +14,7 @@ import { join } from "node:path";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { syncFile } from "#process/durable-file.ts";
-import { endProcess } from "#process/kill-ladder.ts";
+import { endKeptProcess } from "#process/keeper/kept-process.ts";
 import { kindPrefix, STORE_PREFIX } from "../../kv/keys.ts";
 import type { KeyValueStore } from "../../kv/key-value-store.ts";
 import { createEtcdConnection } from "../client/connection.ts";
@@ -23,7 +23,6 @@ import {
   memberPathsIn,
   moveMemberDirectory,
   readMemberFile,
-  readProcessFile,
   toDirectoryError,
   writeMemberFile,
 } from "./member-files.ts";
@@ -97,8 +96,7 @@ async function copyOwnMember(dataDir: string, workDir: string): Promise<boolean>
     });
   }
   // The member of a daemon that has just died may still be writing.
-  const running = await readProcessFile(own);
-  if (running !== undefined) await endProcess(running, { graceMs: END_GRACE_MS });
+  await endKeptProcess(own.process, { graceMs: END_GRACE_MS });
   await mkdir(workDir, { recursive: true, mode: 0o700 });
   await copyContent(own.root, work.root);
   await rm(work.process, { force: true });
