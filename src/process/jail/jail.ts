@@ -55,6 +55,12 @@ export interface JailRules {
   readonly nominalCapabilities?: readonly string[];
   /** setns(2) succeeds without any effect. Even to enter its own namespace, a program would need `sys_admin`. */
   readonly ignoresSetns?: boolean;
+  /**
+   * A program in another network that opens its own ports on the host, as HAProxy does. Pass a descriptor of the host's
+   * network in `extra`, where it gets this number. The program finds it as the namespace `host` of ip-netns(8). It starts
+   * as root, and must change to `user` before it accepts a client. The kernel then removes its capabilities.
+   */
+  readonly opensHostPorts?: { readonly descriptor: number };
   readonly usesIoUring?: boolean;
   /** Options of prlimit(1), for example `--nofile=1024`. */
   readonly limits?: readonly string[];
@@ -73,6 +79,7 @@ export const JAIL_TOOLS = ["bwrap", "setpriv", "unshare", "mount"] as const;
 /** bubblewrap needs the first one to enter the folder, and setpriv needs the others. The program keeps none. */
 const ENTRY_CAPABILITIES = ["dac_override", "setuid", "setgid", "setpcap"];
 const FILE_CAPABILITIES = ["chown", "dac_override", "dac_read_search", "fowner"];
+const HOST_PORT_CAPABILITIES = ["sys_admin", "net_bind_service", "setuid", "setgid"];
 const NAME_FILES = ["/etc/hosts", "/etc/nsswitch.conf"];
 
 /** @param command an absolute path. @throws BlixardError TOOL_MISSING */
@@ -90,14 +97,15 @@ export function jailProgram(command: string, rules: JailRules, tools: FindToolOp
   const grant = grantDevices(rules.devices ?? [], tools);
   const wrapper = [...limited, ...planNetwork(rules, tools), ...grant.wrapper, findTool("bwrap", tools)];
   const nominal = planNominalRights(rules, tools);
-  const capabilities = nominal?.capabilities ?? rules.capabilities ?? [];
+  const startsAsRoot = rules.opensHostPorts !== undefined;
+  const capabilities = startsAsRoot ? HOST_PORT_CAPABILITIES : (nominal?.capabilities ?? rules.capabilities ?? []);
   const args = [
     ...["--unshare-pid", "--unshare-ipc", "--unshare-uts", "--new-session"],
     ...planRoot([setpriv, command, ...(rules.starts ?? []), ...(nominal?.starts ?? [])], rules, tools),
     ...["--cap-drop", "ALL"],
     ...[...ENTRY_CAPABILITIES, ...capabilities].flatMap((name) => ["--cap-add", `cap_${name}`]),
     ...["--chdir", cwd, "--", setpriv],
-    ...planRights(user, [...(rules.groups ?? []), ...grant.groups], capabilities),
+    ...planRights(startsAsRoot ? { ...user, uid: 0 } : user, [...(rules.groups ?? []), ...grant.groups], capabilities),
     ...(nominal?.words ?? []),
   ];
   const filter = planSystemCallFilter(rules)?.toString("base64");
@@ -114,7 +122,7 @@ function planNetwork({ network = "none" }: JailRules, tools: FindToolOptions): r
 }
 
 function planRoot(programs: readonly string[], rules: JailRules, tools: FindToolOptions): readonly string[] {
-  const { folder, reads = [], writes = [], devices = [], resolverDir, openFolder } = rules;
+  const { folder, reads = [], writes = [], devices = [], resolverDir, openFolder, opensHostPorts } = rules;
   const names = resolverDir === undefined ? [] : [...NAME_FILES, resolverDir];
   const overridesModes = rules.capabilities?.some((name) => FILE_CAPABILITIES.includes(name)) ?? false;
   const shownDevices = overridesModes ? [] : ["null", "urandom", ...devices];
@@ -123,6 +131,9 @@ function planRoot(programs: readonly string[], rules: JailRules, tools: FindTool
     ...(resolverDir === undefined ? [] : [["--symlink", `${resolverDir}/resolv.conf`, "/etc/resolv.conf"] as const]),
     ...[...(folder === undefined ? [] : [folder]), ...writes].map((path) => ["--bind", path, path] as const),
     ...(openFolder === undefined ? [] : [["--bind-fd", `${openFolder.descriptor}`, openFolder.path] as const]),
+    ...(opensHostPorts === undefined
+      ? []
+      : [["--symlink", `/proc/self/fd/${opensHostPorts.descriptor}`, "/var/run/netns/host"] as const]),
     // A device that the host lacks is left out, so that the program reports it.
     ...shownDevices.map((name) => ["--dev-bind-try", `/dev/${name}`, `/dev/${name}`] as const),
   ];

@@ -65,6 +65,7 @@ const allowProtocols = (protocols: Readonly<Record<string, number>>): Instructio
 interface FilterRules {
   readonly usesIoUring?: boolean;
   readonly ignoresSetns?: boolean;
+  readonly opensHostPorts?: object;
   readonly nominalCapabilities?: readonly string[];
 }
 
@@ -84,6 +85,7 @@ export function planSystemCallFilter(rules: FilterRules): Buffer | undefined {
   const calls = [
     load("call"),
     ...when("isAtLeast", FIRST_X32_CALL, refuse("ENOSYS")),
+    ...(rules.opensHostPorts === undefined ? [] : when("equals", REFUSED_CALLS.setns, allow)),
     ...(ignoresSetns ? when("equals", REFUSED_CALLS.setns, ignore) : []),
     ...(nominalCapabilities === undefined ? [] : when("equals", REFUSED_CALLS.unshare, ...onlyUsers)),
     ...Object.values(REFUSED_CALLS).flatMap((call) => when("equals", call, refuse("EPERM"))),

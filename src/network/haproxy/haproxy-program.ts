@@ -1,0 +1,67 @@
+/** Runs HAProxy in the jail, as a program of the keeper. It can write no file, and gets its runtime socket from us. */
+import { chownSync, statSync } from "node:fs";
+import { join, relative } from "node:path";
+import { listenAtPath } from "#process/child-listener.ts";
+import { replaceVolatileFileSync } from "#process/durable-file.ts";
+import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import { type JailRules, jailProgram } from "#process/jail/jail.ts";
+import type { JailUser } from "#process/jail/user-ids.ts";
+import type { ProgramProcess, StartProcess } from "#process/keeper/kept-program.ts";
+import { planProgramRules } from "#process/keeper/program-directory.ts";
+import { askHaproxy } from "./runtime-socket.ts";
+
+export interface HaproxyLaunch {
+  /** The folder of this process. */
+  readonly dir: string;
+  readonly configuration: string;
+  /** The texts of further files, by the names that the configuration uses. */
+  readonly files?: ReadonlyMap<string, string>;
+  readonly user: JailUser;
+  readonly rules: Pick<JailRules, "network" | "opensHostPorts" | "limits">;
+  readonly tools: FindToolOptions;
+  /** The new process shares the listening sockets of this one, so no client is refused in between. */
+  readonly previous?: Pick<ProgramProcess, "dir"> | undefined;
+  /** They get the numbers from 4 on. */
+  readonly descriptors?: readonly number[];
+}
+
+/** Every configuration has this line in its section `global`. */
+export const RUNTIME_SOCKET_LINE = "stats socket fd@3 level admin expose-fd listeners";
+
+const CONFIGURATION_NAME = "haproxy.cfg";
+
+export function runtimeSocketOf({ dir }: Pick<ProgramProcess, "dir">): string {
+  return join(dir, "socket");
+}
+
+/** The keeper's `probe`. HAProxy answers only after it has opened its ports and given up its rights. */
+export function probeHaproxy(process: ProgramProcess, signal: AbortSignal): Promise<unknown> {
+  return askHaproxy(runtimeSocketOf(process), "show version", signal);
+}
+
+/** Changes when HAProxy's package is upgraded. @throws BlixardError TOOL_MISSING */
+export function readHaproxyVersion(tools: FindToolOptions): string {
+  const { size, mtimeMs } = statSync(findTool("haproxy", tools));
+  return `${size} ${mtimeMs}`;
+}
+
+/** Starts the process before it waits for anything. */
+export function startHaproxy(start: StartProcess, launch: HaproxyLaunch): Promise<ProgramProcess> {
+  const command = prepareHaproxy(launch);
+  const { descriptors = [] } = launch;
+  return listenAtPath(runtimeSocketOf(launch), (socket) => start({ ...command, extra: [socket, ...descriptors] }));
+}
+
+/** Writes the files, and returns the command that reads them. */
+export function prepareHaproxy({ dir, configuration, files, user, rules, tools, previous }: HaproxyLaunch) {
+  for (const [name, text] of new Map(files).set(CONFIGURATION_NAME, configuration)) {
+    replaceVolatileFileSync(join(dir, name), text, 0o640);
+    chownSync(join(dir, name), -1, user.gid);
+  }
+  const sockets = previous === undefined ? [] : [runtimeSocketOf(previous)];
+  const limits = [...planProgramRules(user, dir).limits, ...(rules.limits ?? [])];
+  return {
+    ...jailProgram(findTool("haproxy", tools), { ...rules, user, limits, reads: [dir, ...sockets] }, tools),
+    args: ["-db", "-C", dir, "-f", CONFIGURATION_NAME, ...sockets.flatMap((path) => ["-x", relative(dir, path)])],
+  };
+}

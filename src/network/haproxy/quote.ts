@@ -1,0 +1,17 @@
+/** Puts text into HAProxy's configuration. Pure. */
+import { BlixardError } from "#base/errors.ts";
+
+/**
+ * Returns one word that HAProxy reads as exactly this text. Where HAProxy then takes the word for a log format, double
+ * each `%` first.
+ * @throws BlixardError INTERNAL for an empty text, which would end the line, and for all but printable ASCII
+ */
+export function quote(text: string): string {
+  if (!/^[ -~]+$/.test(text)) throw new BlixardError("INTERNAL", "HAProxy's configuration cannot hold this text");
+  return `'${text.replaceAll("'", String.raw`'\''`)}'`;
+}
+
+/** Returns a section, such as a frontend. */
+export function section(title: string, lines: readonly string[]): string {
+  return `${[title, ...lines].join("\n  ")}\n`;
+}
