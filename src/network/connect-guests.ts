@@ -99,9 +99,11 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
       const { network, member } = require(vmId);
       await network.inTurn(({ namespace }) => changeConnections(namespace, [`-D -s ${member.address}`]));
     },
-    // The responder, which connects, may not run yet.
-    isListening: async (vmId, port, signal) =>
-      (await edge?.probePort(vmId, port, signal).catch(() => "silent")) === "listening",
+    async isListening(vmId, port, signal) {
+      const state = networkOf(vmId)?.probePort(vmId, { port, keepsTrying: true }, signal);
+      // The caller asks again, so a probe that could not start does not fail the guest.
+      return (await state?.catch(() => "silent")) === "listening";
+    },
     remove,
   };
 }

@@ -71,6 +71,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   /** These two are created with the first network. */
   let carrier: ReturnType<typeof keepTunnels> | undefined;
   let metrics: NetworkMetrics | undefined;
+  const networkOf = (vmId: string) => networks.get(state.member(vmId)?.networkId ?? "");
 
   function add(view: NetworkView): KeptNetwork {
     carrier ??= keepTunnels({ ...host, privateKey }, state, () => [...networks.values(), ...leaving.keys()]);
@@ -151,7 +152,8 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       if (open === undefined) throw new BlixardError("NETWORK_UNAVAILABLE", `${nodeId} does not have the network`);
       return open.paths.probe(target, signal);
     },
-    probePort: async (vmId, port, signal) => edge?.probePort(vmId, port, signal) ?? "silent",
+    probePort: async (vmId, port, signal) =>
+      networkOf(vmId)?.probePort(vmId, { port, keepsTrying: false }, signal) ?? "silent",
     async stop() {
       isStopping = true;
       for (const network of networks.values()) if (hasHeardFromCluster && isUnused(network)) remove(network);

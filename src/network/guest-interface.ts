@@ -25,7 +25,7 @@ export interface GuestInterfaces {
    * days.
    */
   forgetConnections(vmId: string): Promise<void>;
-  /** Returns whether the guest accepts a connection at this TCP port. Rules do not apply. */
+  /** Returns whether the guest accepts a connection at this TCP port within two seconds. Rules do not apply. */
   isListening(vmId: string, port: number, signal: AbortSignal): Promise<boolean>;
   /** The guest has ended. Idempotent. */
   remove(vmId: string): Promise<void>;

@@ -8,6 +8,7 @@ import { BlixardError, messageWithHint } from "#base/errors.ts";
 import { createQueue } from "#base/slots.ts";
 import type { Repetition } from "#base/tasks.ts";
 import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
+import { type PortProbe, probePort } from "./checks/probe-port.ts";
 import { tapNameOf } from "./guest-interface.ts";
 import {
   ensureNamespace,
@@ -17,7 +18,7 @@ import {
 } from "./host/kept-namespace.ts";
 import type { Edge } from "./edge/edge.ts";
 import type { NetworkHost } from "./host/network-tools.ts";
-import type { PathReport } from "./network-plane.ts";
+import type { PathReport, PortState } from "./network-plane.ts";
 import { pathOfNetwork, removeNetworkRecord, writeNetworkRecord } from "./network-records.ts";
 import type { NetworkView } from "./plan/network-state.ts";
 import { TUNNEL } from "./plan/plan-filter.ts";
@@ -116,6 +117,15 @@ export class KeptNetwork {
         throw error;
       });
     }, this.#stopping.signal);
+  }
+
+  /** @throws BlixardError TOOL_MISSING, TOOL_FAILED; the signal's reason */
+  async probePort(vmId: string, probe: Omit<PortProbe, "address">, signal: AbortSignal): Promise<PortState> {
+    const router = this.open?.router;
+    const address = router?.locals.get(vmId)?.address;
+    if (router === undefined || address === undefined) return "silent";
+    const both = AbortSignal.any([signal, this.#stopping.signal]);
+    return probePort(router.namespace.path, { ...probe, address }, this.#options.tools, both);
   }
 
   /** The namespace stays, and its traffic goes on. */

@@ -1,4 +1,4 @@
-/** Names, addresses, health checks and egress of private networks, with real programs. Namespaces stand in for guests. */
+/** Names, addresses and egress of private networks, with real programs. Namespaces stand in for guests. */
 import assert from "node:assert/strict";
 import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -106,54 +106,6 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
     });
     await resolves("db", db.address);
     assert.equal(await scene.count(node, "networkProgramRestarts", "responder"), 0);
-  });
-
-  test("tells whether a port listens, whatever the rules say", async () => {
-    const closed = {
-      id: "closed",
-      networkId: "shop",
-      name: "closed",
-      from: [],
-      to: [],
-      ports: [{ protocol: "tcp", first: 1, last: 1 }],
-    } as const;
-    await scene.change({ rules: { closed } });
-    const probe = (port: number) => scene.node(1).plane.probePort("db", port, new AbortController().signal);
-    assert.deepEqual([await probe(80), await probe(81)], ["listening", "refused"]);
-    await scene.change({ rules: { closed: undefined } });
-  });
-
-  test("checks the VMs of a service, and an upgrade takes none of them out", async () => {
-    const node = scene.node(1);
-    const selector = [{ key: "app", value: "db", negated: false }] as const;
-    const check = { kind: "http", port: 90, path: "/healthz", host: undefined } as const;
-    const reports = (): string[] =>
-      scene.checks.map(
-        ({ vmId, results }) => `${vmId}: ${results.map((one) => (one.isPassing ? "passes" : one.message)).join()}`,
-      );
-    const reported = (text: string) => scene.waitFor(text, () => reports().at(-1) === text);
-    await scene.change({
-      services: { sql: aService("sql", { address: "10.9.255.2", selector, targetPort: 90, check }) },
-    });
-    await reported("db: connection refused");
-    await db.call("serveHttp", { port: 90, status: 204 });
-    await reported("db: passes");
-
-    const count = scene.checks.length;
-    const [old = assert.fail()] = programsOf(node, "responder");
-    scene.codeVersion = "2";
-    await node.restart();
-    await scene.waitFor(
-      "the new program",
-      async () =>
-        !isAlive(old) && scene.checks.length > count && (await scene.count(node, "networkCheckRuns", "passed")) > 0,
-    );
-    assert.deepEqual(new Set(reports().slice(count)), new Set(["db: passes"]));
-
-    await db.call("serveHttp", { port: 90, status: 503 });
-    await reported("db: status 503");
-    await node.plane.guests.remove("db");
-    await reported("db: ");
   });
 
   test("reaches other machines only while it has egress, and never its host, the metadata or a tunnel", async () => {

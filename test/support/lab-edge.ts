@@ -49,7 +49,6 @@ export function startLabEdge(machinePath: string, settings: Settings): LabEdge {
     setRunning: (vmId, isRunning) => void call("setRunning", vmId, isRunning),
     detach: (networkId) => call("detach", networkId),
     report: (networkId) => call("report", networkId),
-    probePort: (vmId, port) => call("probePort", vmId, port),
     series: (metric) => call("series", metric),
     onChecks(listener) {
       listeners.add(listener);
@@ -88,7 +87,6 @@ if (import.meta.main) {
       await followed;
     },
     stop: () => edge.stop().then(egressGuard.stop),
-    probePort: (vmId: string, port: number) => edge.probePort(vmId, port, new AbortController().signal),
     async series(metric: keyof typeof metrics) {
       await telemetry.collect();
       return telemetry.series({ ...metrics }[metric] as typeof metrics.networkDnsQueries);

@@ -426,14 +426,14 @@ export const networkDhcpRequests = {
   },
 } as const;
 
-/** Runs of health checks against guests on this node. */
-export const networkCheckRuns = {
-  name: "blixard.network.check.runs",
-  prometheusName: "blixard_network_check_runs_total",
-  instrument: "counter",
-  unit: "{run}",
+/** Health checks of the guests on this node, by their verdict. A VM has one for each service that checks it. */
+export const networkChecks = {
+  name: "blixard.network.checks",
+  prometheusName: "blixard_network_checks",
+  instrument: "gauge",
+  unit: "{check}",
   valueType: "int",
-  brief: "Runs of health checks against guests on this node.",
+  brief: "Health checks of the guests on this node, by their verdict. A VM has one for each service that checks it.",
   attributes: {
     "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.network.name": { type: "string", requirement: "required" },

@@ -1,6 +1,5 @@
 /** Metrics of the programs of networks. The programs count, so nothing is lost while the daemon restarts. */
 import {
-  networkCheckRuns,
   networkDhcpRequests,
   networkDnsQueries,
   networkFloatingAddressHeld,
@@ -35,7 +34,6 @@ export function observeEdge(
       networkProgramUp,
       networkDnsQueries,
       networkDhcpRequests,
-      networkCheckRuns,
       networkPublishedConnections,
       networkFloatingAddressHeld,
     ],
@@ -73,10 +71,6 @@ function observeNetwork(observer: Observer, network: PrivateNetwork, readings: r
       for (const result of dhcpResults) {
         const attributes = { ...ofNetwork, "blixard.network.dhcp.result": result };
         observer.observe(networkDhcpRequests, counts[`dhcp.${result}`] ?? 0, attributes, startTimeMs);
-      }
-      for (const result of ["passed", "failed"] as const) {
-        const attributes = { ...ofNetwork, "blixard.network.check.result": result };
-        observer.observe(networkCheckRuns, counts[`check.${result}`] ?? 0, attributes, startTimeMs);
       }
       continue;
     }

@@ -6,10 +6,10 @@
  *   update ─► journals in RUN_DIR/edge/NETWORK/PROGRAM/ ─► programs ─► control sockets ─► checks, problems, metrics
  */
 import { join } from "node:path";
-import { BlixardError } from "#base/errors.ts";
 import type { NetworkMember, NetworkPeer, NetworkService, PrivateNetwork } from "#model/network/network.ts";
 import { openUserIds } from "#process/jail/user-ids.ts";
 import type { Telemetry } from "#telemetry/port.ts";
+import { createHealthChecks } from "../checks/health-checks.ts";
 import { KeptLinks } from "../links/edge-links.ts";
 import type { NetworkChange, NetworkPlane, NetworkReport } from "../network-plane.ts";
 import { applyChanges, createNetworkTable } from "../plan/network-state.ts";
@@ -19,7 +19,7 @@ import { observeEdge, readPrograms } from "./edge-metrics.ts";
 import { type NetworkEdge, type NetworkState, openNetworkEdge } from "./network-edge.ts";
 import type { ProgramHost } from "./network-programs.ts";
 
-export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "probePort" | "stop"> {
+export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "stop"> {
   /** The network's namespace is ready. Takes over the programs of an earlier daemon. Idempotent. */
   attach(namespace: EdgeNamespace): void;
   /** Ends the programs, which would keep the namespace alive. Idempotent. @throws errors of the file system */
@@ -56,6 +56,12 @@ export function createEdge(options: EdgeOptions): Edge {
   const host = programHostOf(options, signals.countRestart);
   const checkerDir = join(options.runDir, "checker");
   const links = new KeptLinks({ ...host, checkerUserId: () => host.users.userOf(checkerDir).uid });
+  const checks = createHealthChecks({
+    ...{ ...host, dir: checkerDir, links, metrics, networks },
+    guestOf: (vmId) => (running.has(vmId) && members.get(vmId)?.nodeId === nodeId ? members.get(vmId) : undefined),
+    servicesOf: (networkId) => services.of(networkId).values(),
+    onChecks: (vmId, results) => listeners.forEach((listener) => listener(vmId, results)),
+  });
   const attached: AttachedNetworks = createAttachedNetworks({
     edgeDir: join(options.runDir, "edge"),
     logger,
@@ -65,8 +71,6 @@ export function createEdge(options: EdgeOptions): Edge {
         dir,
         nodeId,
         host,
-        isRunning: (vmId) => running.has(vmId),
-        onChecks: (vmId, results) => listeners.forEach((listener) => listener(vmId, results)),
       }),
     onOpened: (networkId) => withNetwork(networkId, (edge, state) => edge.applyAll(state)),
   });
@@ -87,6 +91,7 @@ export function createEdge(options: EdgeOptions): Edge {
       const changedMembers = members.apply(change.members, isComplete);
       const changedServices = services.apply(change.services, isComplete);
       for (const [vmId, member] of change.members) if (member === undefined) running.delete(vmId);
+      checks.update(isComplete || changedServices.length > 0 ? [...running, ...checks.vmIds()] : change.members.keys());
       const whole = new Set(
         isEverything
           ? networks.keys()
@@ -109,32 +114,23 @@ export function createEdge(options: EdgeOptions): Edge {
       ]);
     },
     setRunning(vmId, isRunning) {
-      const member = members.get(vmId);
       if (isRunning) running.add(vmId);
       else running.delete(vmId);
-      if (!isRunning) for (const edge of attached.list()) edge.endChecks(vmId);
-      else if (member !== undefined) withNetwork(member.networkId, (edge, state) => edge.applyMember(state, vmId));
+      // A new daemon learns of its guests before it hears from the cluster. Their checks go on meanwhile.
+      if (!isRunning || members.get(vmId) !== undefined) checks.update([vmId]);
     },
     async report(networkId) {
       const report = await reportOf(attached.get(networkId));
-      return { ...report, problems: [...report.problems, ...links.problemsOf(networkId)] };
+      return {
+        ...report,
+        problems: [...report.problems, ...links.problemsOf(networkId), ...checks.problemsOf(networkId)],
+      };
     },
     onChecks: (listener) => void listeners.add(listener),
-    async probePort(vmId, port, signal) {
-      const member = members.get(vmId);
-      const edge = attached.get(member?.networkId ?? "");
-      if (member === undefined || edge === undefined) return "silent";
-      return edge.probePort(member.address, port, signal).catch((cause: unknown) => {
-        signal.throwIfAborted();
-        throw new BlixardError("TOOL_FAILED", `cannot test port ${port} of VM ${member.name}`, {
-          cause,
-          hint: "`blixard network get` shows the problems of the network.",
-        });
-      });
-    },
     async stop() {
       signals[Symbol.dispose]();
       await attached.releaseAll();
+      await checks.stop();
       await links.stop();
     },
   };

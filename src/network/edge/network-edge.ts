@@ -1,23 +1,20 @@
-/** Turns what the cluster wants of one network into its programs and their journals, and follows its health checks. */
+/** Turns what the cluster wants of one network into its programs and their journals. */
 import { basename } from "node:path";
 import * as z from "zod/mini";
 import { causeChain } from "#base/errors.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import {
-  type CheckResult,
   domainOf,
   type NetworkMember,
   type NetworkPeer,
   type NetworkService,
   type PrivateNetwork,
 } from "#model/network/network.ts";
-import { portStates } from "../checks/probes.ts";
 import { egressAddresses } from "../egress/egress-link.ts";
 import { guestMacAddress } from "../guest-interface.ts";
 import { readHostResolver } from "../names/host-resolver.ts";
 import { askProgram } from "../programs/control-socket.ts";
 import { planListeners } from "../publish/host-listener.ts";
-import { createMemberChecks } from "./member-checks.ts";
 import { type NetworkPrograms, openNetworkPrograms, type Program, type ProgramHost } from "./network-programs.ts";
 
 export interface NetworkState {
@@ -32,12 +29,8 @@ export interface NetworkEdge extends Pick<NetworkPrograms, "list"> {
   applyAll(state: NetworkState): void;
   /** Its cost does not depend on the number of members. */
   applyMember(state: NetworkState, vmId: string): void;
-  /** The guest has ended, so the results of its checks no longer count. */
-  endChecks(vmId: string): void;
   /** It takes a few seconds if no name server answers. */
   findProblems(): Promise<readonly string[]>;
-  /** @throws errors of the socket; the signal's reason */
-  probePort(address: string, port: number, signal: AbortSignal): Promise<(typeof portStates)[number]>;
   /** The programs go on. */
   release(): Promise<void>;
 }
@@ -48,19 +41,16 @@ export interface NetworkEdgeOptions {
   readonly nodeId: string;
   readonly nodeAddress: string;
   readonly host: ProgramHost;
-  isRunning(vmId: string): boolean;
-  onChecks(vmId: string, results: readonly CheckResult[]): void;
 }
 
 const RETRY_MS = 1_000;
-const RECONNECT_MS = 100;
 const SEARCH_DOMAINS_INTERVAL_MS = 2_000;
 const NAMES_TIMEOUT_MS = 5_000;
 const NO_NAMES =
   "Names outside the network do not resolve. Check that a name server in this host's /etc/resolv.conf answers.";
 
 export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
-  const { nodeId, host } = options;
+  const { host } = options;
   const { clock } = host;
   const programs = openNetworkPrograms(options.dir, options.namespacePath, host);
   const isAdopted = programs.list().length > 0;
@@ -69,16 +59,12 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
   const changed = createWakeSignal(clock);
   let commitProblem: string | undefined;
   let applied: PrivateNetwork | undefined;
-  const checks = createMemberChecks(responder, options.onChecks);
 
-  function applyMember({ members, services }: NetworkState, vmId: string): void {
+  function applyMember({ members }: NetworkState, vmId: string): void {
     const member = members.get(vmId);
     const key = `vm ${vmId}`;
     const entry = member && ({ kind: "vm", id: vmId, name: member.name, address: member.address } as const);
     responder.journal.set(key, entry && { ...entry, macAddress: guestMacAddress(vmId) });
-    // Checks of an earlier daemon go on until `endChecks`, because this one learns only later which guests run.
-    const runsHere = member?.nodeId === nodeId && (options.isRunning(vmId) || checks.has(vmId));
-    checks.set(vmId, runsHere ? checks.plan(member, services.values()) : []);
     for (const { spec, journal } of programs.list()) {
       if (spec.role === "proxy") journal.set(key, member?.serviceIds.includes(spec.serviceId) ? entry : undefined);
     }
@@ -123,28 +109,17 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
       { ...task, name: "network_programs", warning, isUrgent: true, backoff: RETRY_MS, wake: changed },
       commitChanges,
     ),
-    // No warning: the responder is being started. If it cannot be, that is one of the problems.
-    host.tasks.repeat(
-      { ...task, name: "health_checks", backoff: RECONNECT_MS, stableAfterMs: RETRY_MS },
-      checks.follow,
-    ),
   ];
   for (const loop of loops) loop.start();
   return {
     list: () => programs.list(),
     applyAll,
     applyMember: (state, vmId) => (applied === undefined ? applyAll(state) : applyMember(state, vmId)),
-    endChecks(vmId) {
-      checks.set(vmId, []);
-      changed.wake();
-    },
     async findProblems() {
       const ofNames = applied?.egress === true && !(await resolvesOutside()) ? NO_NAMES : undefined;
       const ofPrograms = programs.list().map(({ kept }) => kept?.problem());
       return [commitProblem, ...ofPrograms, ofNames].filter((text) => text !== undefined);
     },
-    probePort: (address, port, signal) =>
-      askProgram(responder.dir, { kind: "probe", address, port }, z.enum(portStates), signal),
     async release() {
       await Promise.all(loops.map((loop) => loop.stop()));
       await programs.release();

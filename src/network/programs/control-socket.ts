@@ -13,9 +13,6 @@ import { readLines } from "#process/line-splitter.ts";
 const questionSchema = z.union([
   /** Read the journal, and answer with the status. */
   z.object({ kind: z.literal("status") }),
-  /** Wait until the results of the health checks are not those of `revision`. */
-  z.object({ kind: z.literal("checks"), revision: z.string() }),
-  z.object({ kind: z.literal("probe"), address: z.string(), port: z.int() }),
   /** Does the proxy reach one of its VMs? Does the responder get answers for names outside? */
   z.object({ kind: z.literal("reach") }),
 ]);

@@ -24,6 +24,7 @@ groups:
             - { id: forwarder, value: forwarder, brief: "Names outside, for all guests of the node.", stability: development }
             - { id: proxy, value: proxy, brief: "One published address of a service.", stability: development }
             - { id: floating, value: floating, brief: "The floating address of a service.", stability: development }
+            - { id: checker, value: checker, brief: "Health checks, for all guests of the node.", stability: development }
       - id: blixard.network.dns.result
         stability: development
         brief: What became of a DNS query.
@@ -47,7 +48,7 @@ groups:
             - { id: malformed, value: malformed, brief: "It is not a valid request.", stability: development }
       - id: blixard.network.check.result
         stability: development
-        brief: Result of one run of a health check.
+        brief: The verdict of a health check.
         type:
           members:
             - { id: passed, value: passed, brief: "The guest answered as required.", stability: development }
@@ -122,13 +123,13 @@ groups:
       - { ref: blixard.network.name, requirement_level: required }
       - { ref: blixard.network.dhcp.result, requirement_level: required }
 
-  - id: metric.blixard.network.check.runs
+  - id: metric.blixard.network.checks
     type: metric
-    metric_name: blixard.network.check.runs
+    metric_name: blixard.network.checks
     stability: development
-    brief: Runs of health checks against guests on this node.
-    instrument: counter
-    unit: "{run}"
+    brief: Health checks of the guests on this node, by their verdict. A VM has one for each service that checks it.
+    instrument: gauge
+    unit: "{check}"
     attributes:
       - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.network.name, requirement_level: required }

@@ -65,7 +65,7 @@ async function publishService({ watch, blixard }: SignalScene): Promise<void> {
     "metric blixard.network.dns.queries",
     "metric blixard.network.forwarder.drops",
     "metric blixard.network.dhcp.requests",
-    "metric blixard.network.check.runs",
+    "metric blixard.network.checks",
     "metric blixard.network.published.connections",
     "metric blixard.network.floating_address.held",
     "metric blixard.vm.network.drops",
