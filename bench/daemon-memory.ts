@@ -1,14 +1,20 @@
 /**
  * Resident memory of a small node's daemon, over that of a Node.js process that does nothing. The node is a server with
- * the default telemetry. It imports the demo image, runs a VM with QEMU, and answers commands.
+ * the default telemetry. It imports the demo image and a compressed disk, runs a VM with QEMU, and answers commands.
  */
 import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { mkdtempDisposable, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
+import { gzipSync } from "node:zlib";
 import { TestNode } from "#test/support/test-node.ts";
 import { readRssBytes } from "./process-usage.ts";
 import { type BenchmarkRow, once } from "./report.ts";
 
 const CALLS = 60;
+const DISK_MIB = 256;
 /** V8 returns the garbage of an import to the system when the process has been quiet for a while. */
 const REST_MS = 90_000;
 
@@ -19,16 +25,29 @@ export async function benchDaemonMemory(): Promise<BenchmarkRow[]> {
   async function call(): Promise<void> {
     for (let done = 0; done < CALLS; done++) await node.json(["vm", "list"]);
   }
-  async function measure(what: string, budget?: BenchmarkRow["budget"]): Promise<void> {
+  async function measure(what: string): Promise<void> {
     const ratio = (await readRssBytes(node.daemonPid)) / (await readRssBytes(idle.pid ?? 0));
-    rows.push(once(`memory of the daemon over idle Node.js, ${what}`, "×", ratio, budget));
+    rows.push(once(`memory of the daemon over idle Node.js, ${what}`, "×", ratio, { atMost: 3.5 }));
   }
   await call();
-  await measure(`${CALLS} calls`, { atMost: 3.5 });
+  await measure(`${CALLS} calls`);
   await node.json(["vm", "create", "web", "--image", "demo", "--wait"]);
-  await call();
   await measure("just after an import");
+  await call();
+  await measure(`${CALLS} more calls`);
+  await importDisk(node);
+  await measure(`just after ${DISK_MIB} MiB`);
   await pause(REST_MS);
-  await measure("later, with its VM", { atMost: 3.5 });
+  await measure("later, with its VM");
   return rows;
+}
+
+async function importDisk(node: TestNode): Promise<void> {
+  await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-bench-"));
+  const path = join(directory.path, "disk.raw.gz");
+  // The first sector is an empty partition table.
+  const disk = randomBytes(DISK_MIB * 2 ** 20).fill(0, 0, 512);
+  disk.writeUInt16BE(0x55aa, 510);
+  await writeFile(path, gzipSync(disk, { level: 1 }));
+  await node.json(["image", "import", "disk", "--disk", path, "--firmware", "bios"]);
 }

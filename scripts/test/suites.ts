@@ -204,4 +204,4 @@ export const CHECK = { level: "quick", limitMinutes: 20, reads: EVERYTHING, envi
 export const BENCHMARK = { level: "gate", limitMinutes: 60, reads: [...PROGRAM, "bench/**"], slots: Infinity } as const;
 
 /** The peers with which benchmarks compare Blixard. */
-export const BENCHMARK_NEEDS: Readonly<Record<string, readonly Need[]>> = { backups: ["restic"] };
+export const BENCHMARK_NEEDS: Readonly<Record<string, readonly Need[]>> = { backups: ["restic"], suspend: ["libvirt"] };

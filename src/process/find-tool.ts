@@ -19,6 +19,7 @@ const packages: Readonly<Record<string, string>> = {
   bridge: "iproute2",
   bwrap: "bubblewrap",
   conntrack: "conntrack",
+  dd: "coreutils",
   dnsmasq: "dnsmasq-base",
   etcd: "etcd-server",
   etcdctl: "etcd-client",

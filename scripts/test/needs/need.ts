@@ -9,6 +9,7 @@ export type Need =
   | "etcd-versions"
   | "go"
   | "kvm-hosts"
+  | "libvirt"
   | "lintian"
   | "mmdebstrap"
   | "newer-qemu"

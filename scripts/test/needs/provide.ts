@@ -26,6 +26,7 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
     "ovmf",
     "fdisk",
   ),
+  libvirt: fromDebian("libvirt-daemon", "libvirt-daemon-driver-qemu", "libvirt-clients"),
   lintian: fromDebian("lintian"),
   mmdebstrap: fromDebian("mmdebstrap"),
   pip: fromDebian("python3-pip"),

@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
+import { readFile, stat } from "node:fs/promises";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { startBareQemu } from "#test/support/bare-qemu.ts";
-import { settleRunState } from "./state-stream.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { saveState, settleRunState } from "./state-stream.ts";
 import type { Execute } from "./qmp-client.ts";
 
 test("a guest can run again if the daemon ended when the guest was about to leave", async (context) => {
@@ -25,3 +27,22 @@ test("a guest can run again if the daemon ended when the guest was about to leav
 async function statusOf(execute: Execute, command: string): Promise<string | undefined> {
   return ((await execute(command)) as { readonly status?: string }).status;
 }
+
+test("a hypervisor cannot write more than its limit, and its guest can be saved after such a failure", async (context) => {
+  const { execute, directory } = await startBareQemu(context);
+  const host = { clock: createSystemClock(), tools: { path: process.env["PATH"] ?? "" }, signal: context.signal };
+  const options = { ...host, execute, directory, user: undefined, hasMemoryFile: false, isDurable: true };
+  await execute("stop");
+
+  const cut = join(directory, "cut");
+  await assert.rejects(saveState({ ...options, path: cut, maximumBytes: 1000 }), /has more than 1000 bytes/);
+  assert.equal((await stat(cut)).size, 1001);
+
+  await waitFor("the end of the attempt", async () =>
+    /failed|cancelled/.test(`${await statusOf(execute, "query-migrate")}`),
+  );
+  const whole = join(directory, "whole");
+  await saveState({ ...options, path: whole, maximumBytes: 2 ** 30 });
+  // QEMU's stream ends with a description of the devices in JSON.
+  assert.match(await readFile(whole, "latin1"), /^QEVM.*\]\}$/s);
+});

@@ -2,12 +2,14 @@
  * The state of a guest as a stream, by QEMU's migration. QEMU sends it to a socket of ours in its working directory,
  * which works under its confinement, and reads it from an open descriptor.
  */
-import { createWriteStream } from "node:fs";
-import { Transform } from "node:stream";
-import { pipeline } from "node:stream/promises";
+import { type FileHandle, open } from "node:fs/promises";
+import type { Socket } from "node:net";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { pause } from "#base/waiting.ts";
+import { atMost, pause, unlessAborted } from "#base/waiting.ts";
+import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import { spawnProcess } from "#process/spawn.ts";
+import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
 import { listenToQemu, type QemuDirectory } from "./qemu-socket.ts";
 import type { Execute } from "./qmp-client.ts";
 import { type GuestActivity, readActivity } from "./run-state.ts";
@@ -24,33 +26,80 @@ interface StateOptions {
 export interface SaveStateOptions extends StateOptions, QemuDirectory {
   readonly path: string;
   readonly maximumBytes: number;
+  /** The file must survive a power failure. */
+  readonly isDurable: boolean;
+  readonly tools: FindToolOptions;
 }
 
 // Device state is small; it includes the contents of ROMs and of video memory.
 export const MAXIMUM_DEVICE_BYTES = 256 * 2 ** 20;
 const SOCKET = "state.sock";
 const POLL_MS = 2;
+const FLUSH_INTERVAL_MS = 20;
 
 /** The processors must be halted. @throws BlixardError HYPERVISOR_FAILED, DISK_FULL; the signal's reason */
 export async function saveState(options: SaveStateOptions): Promise<void> {
-  const { execute, path, maximumBytes, signal } = options;
-  const received = Promise.withResolvers<void>();
-  // The file can fail before QEMU has answered the command, and so before anybody waits.
-  received.promise.catch(() => undefined);
+  const { execute, path, signal } = options;
+  await using file = await open(path, "wx", 0o600);
+  const connected = Promise.withResolvers<void>();
+  let writing: Promise<void> | undefined;
   await using _listener = await listenToQemu(options, SOCKET, (socket) => {
-    const target = createWriteStream(path, { mode: 0o600 });
-    pipeline(socket, limitBytes(maximumBytes), target).then(received.resolve, received.reject);
+    writing ??= writeState(socket, file, options);
+    // The file can fail before QEMU has answered the command, and so before anybody waits.
+    writing.catch(() => undefined);
+    socket.destroy();
+    connected.resolve();
   });
   await chooseMemory(options);
   await execute("migrate-set-parameters", { "max-bandwidth": 0 });
   await execute("migrate", { uri: `unix:${SOCKET}` });
   try {
-    await Promise.all([migrationEnd(options), received.promise]);
+    // Once QEMU has connected, the end of its stream says when to ask again. Questions would only slow it down.
+    await migrationEnd(options, () => writing);
+    await unlessAborted(connected.promise, signal);
+    await writing;
   } catch (error) {
     await execute("migrate_cancel").catch(() => undefined);
+    // If the file has failed, QEMU only knows that its socket broke.
+    await writing;
     throw error;
   }
-  signal.throwIfAborted();
+}
+
+/**
+ * `dd` copies the stream, so gigabytes of memory do not pass through the daemon. It has its own descriptor of the socket
+ * before this function waits for anything.
+ */
+async function writeState(socket: Socket, file: FileHandle, options: SaveStateOptions): Promise<void> {
+  const { maximumBytes, isDurable, clock, signal } = options;
+  const dd = await spawnProcess({
+    command: findTool("dd", options.tools),
+    args: ["bs=256K", `count=${maximumBytes + 1}`, "iflag=fullblock,count_bytes", "status=none"],
+    stdin: socket,
+    stdout: file.fd,
+    parentDeathSignal: "KILL",
+  });
+  try {
+    while ((await atMost(clock, FLUSH_INTERVAL_MS, dd.ended)) === undefined) {
+      signal.throwIfAborted();
+      // The disk works while QEMU still sends, so little is left at the end.
+      if (isDurable) await file.datasync();
+    }
+  } finally {
+    dd.kill("SIGKILL");
+  }
+  const result = { ...(await dd.exited), stderr: dd.stderrTail(), timedOut: false };
+  if (result.code !== 0)
+    throw (
+      hostFailureOf("dd", result) ??
+      new BlixardError("DATA_DIRECTORY_UNUSABLE", `cannot write ${options.path}: ${messageOf("dd", result)}`, {
+        hint: "Check the disk of the node.",
+      })
+    );
+  if ((await file.stat()).size > maximumBytes) {
+    throw new BlixardError("HYPERVISOR_FAILED", `the guest's state has more than ${maximumBytes} bytes`);
+  }
+  if (isDurable) await file.sync();
 }
 
 /** Repeating it has no further effect. @throws BlixardError HYPERVISOR_FAILED, and QEMU ends; the signal's reason */
@@ -87,8 +136,12 @@ async function chooseMemory({ execute, hasMemoryFile }: StateOptions): Promise<v
   await execute("migrate-set-capabilities", { capabilities });
 }
 
-async function migrationEnd({ execute, clock, signal }: StateOptions): Promise<void> {
+async function migrationEnd(
+  { execute, clock, signal }: StateOptions,
+  beforeAsking?: () => Promise<void> | undefined,
+): Promise<void> {
   for (;;) {
+    await beforeAsking?.();
     signal.throwIfAborted();
     const state = await query(execute, "query-migrate");
     if (state.status === "completed") return;
@@ -97,15 +150,4 @@ async function migrationEnd({ execute, clock, signal }: StateOptions): Promise<v
     }
     await pause(clock, POLL_MS, signal);
   }
-}
-
-function limitBytes(maximumBytes: number): Transform {
-  let bytes = 0;
-  return new Transform({
-    transform(chunk: Buffer, _encoding, done) {
-      bytes += chunk.length;
-      if (bytes <= maximumBytes) done(null, chunk);
-      else done(new BlixardError("HYPERVISOR_FAILED", `the guest's state has more than ${maximumBytes} bytes`));
-    },
-  });
 }

@@ -143,7 +143,11 @@ async function saveStream({ machine, directory, host, signal }: CaptureOptions):
         await awaitBlockJob({ execute, clock, signal }, COPY, "concluded");
         await execute("blockdev-del", { "node-name": COPY });
       }
-      await saveWholeGuest({ machine, directory, host }, join(directory.save, "stream"), signal);
+      await saveWholeGuest(
+        { machine, directory, host },
+        { path: join(directory.save, "stream"), isDurable: false },
+        signal,
+      );
     });
     if (hasDisk) await rename(copyPath, join(directory.save, COPY));
   } catch (error) {
@@ -222,6 +226,8 @@ async function shareMemory({ machine, directory, host, signal }: CaptureOptions)
       path: join(directory.save, "devices"),
       maximumBytes: MAXIMUM_DEVICE_BYTES,
       hasMemoryFile: true,
+      isDurable: false,
+      tools: host.tools,
     });
     await execute("quit");
   } catch (error) {

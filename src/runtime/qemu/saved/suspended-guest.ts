@@ -8,8 +8,8 @@ import { BlixardError } from "#base/errors.ts";
 import type { SavedGuest } from "#model/image/image.ts";
 import { systemCodeOf, unlessMissing } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
-import { replaceDurableFile, syncDirectory, syncFile } from "#process/durable-file.ts";
-import { MAXIMUM_DEVICE_BYTES, saveState } from "../monitor/state-stream.ts";
+import { replaceDurableFile, syncDirectory } from "#process/durable-file.ts";
+import { MAXIMUM_DEVICE_BYTES, saveState, type SaveStateOptions } from "../monitor/state-stream.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
 import { readResidentBytes } from "../machine/machine-usage.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
@@ -37,8 +37,7 @@ export async function suspendGuest(machine: QemuMachine, directory: VmDirectory,
   }
   await machine.halt(() =>
     withStorageErrors(async () => {
-      await saveWholeGuest({ machine, directory, host }, directory.memory, machine.lifetime);
-      await syncFile(directory.memory);
+      await saveWholeGuest({ machine, directory, host }, { path: directory.memory, isDurable: true }, machine.lifetime);
       const { size: sizeBytes } = await stat(directory.memory);
       const suspension: SuspensionRecord = { machine: instance.saved, bootMs, sizeBytes };
       await replaceDurableFile(directory.suspension, JSON.stringify(suspension));
@@ -49,14 +48,15 @@ export async function suspendGuest(machine: QemuMachine, directory: VmDirectory,
 /** Writes the state of a halted guest to one file, together with its memory. */
 export function saveWholeGuest(
   { machine, directory, host }: { machine: QemuMachine; directory: VmDirectory; host: LaunchHost },
-  path: string,
+  file: Pick<SaveStateOptions, "path" | "isDurable">,
   signal: AbortSignal,
 ): Promise<void> {
   return saveState({
     execute: machine.execute,
     directory: directory.guest,
     user: host.confinement.userOf(machine.vmId),
-    path,
+    ...file,
+    tools: host.tools,
     maximumBytes: machine.note.memoryBytes + MAXIMUM_DEVICE_BYTES,
     hasMemoryFile: false,
     clock: host.clock,
