@@ -169,6 +169,16 @@ export const configSchema = {
       integer({ minimum: 1, maximum: 65_534 }),
       "UDP port of VXLAN. WireGuard uses the next port (default: the port of `node.bind`).",
     ),
+    http_listen: withDefault(
+      address,
+      { host: "0.0.0.0", port: 80 },
+      "Address at which routes answer HTTP. It is open only while the cluster needs it.",
+    ),
+    https_listen: withDefault(
+      address,
+      { host: "0.0.0.0", port: 443 },
+      "Address at which routes with a certificate answer HTTPS.",
+    ),
     max_connections: withDefault(
       integer({ minimum: 1_024, maximum: 1_048_576 }),
       32_768,

@@ -5,6 +5,7 @@ import type { DerivedKind, Kind } from "./kind.ts";
 import { networkKind } from "./network.ts";
 import { memberKind, nodeAddressesKind, peerKind } from "./network-members.ts";
 import { projectKind } from "./project.ts";
+import { routeKind } from "./route.ts";
 import { ruleKind } from "./rule.ts";
 import { serviceKind } from "./service.ts";
 import { volumeKind } from "./volume.ts";
@@ -15,6 +16,7 @@ export const allKinds: readonly Kind[] = [
   networkKind,
   ruleKind,
   serviceKind,
+  routeKind,
   volumeKind,
   backupTargetKind,
   backupPolicyKind,

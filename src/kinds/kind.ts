@@ -70,13 +70,20 @@ export interface Use {
   readonly field: string;
 }
 
-/** A value that only one object or VM in the cluster may have. */
+/** A value that only one object or VM in the cluster may have, unless it has parts. `claims.ts` has the rule. */
 export interface Claim {
-  /** Among what the value is unique, for example `published-port` or `address of <ID of a network>`. */
+  /** Among what the value is unique, for example `host-port` or `address of <ID of a network>`. */
   readonly scope: string;
   readonly value: string;
+  /** Others can hold other parts of the value, such as a port at another address. All claims of a scope have one, or none. */
+  readonly part?: string;
+  /** Holders that give the same word, such as their project, share a part. */
+  readonly sharedBy?: string | undefined;
   /** Errors name the claim like this: "port 8080". */
   readonly description: string;
+  /** Errors name this field of the request. */
+  readonly field?: string;
+  readonly hint?: string;
 }
 
 /** Declarations of kinds read the cluster through this view. The watch cache implements it. */
@@ -150,6 +157,8 @@ interface KindRules<T extends KindMessage> {
    * object of this kind.
    */
   weakensBackups?(before: SpecOf<T>, after: SpecOf<T>): string | undefined;
+  /** Checks a new or changed object against those that it uses. @throws BlixardError to refuse the request */
+  validate?(object: ObjectOf<T>, view: KindView): void;
   /**
    * Chooses the part `assigned`, for a creation and for each update, in which `object` has the earlier choice. What it
    * uses exists in the view. If another request claims the same value first, it is called again with a newer view.
@@ -157,6 +166,8 @@ interface KindRules<T extends KindMessage> {
    */
   assign?(object: ObjectOf<T>, view: KindView): InitOf<T["assigned"]>;
   claims?(object: ObjectOf<T>): readonly Claim[];
+  /** Returns what a change takes away from the object's users. It is refused while one of them has such a claim. */
+  withdraws?(before: ObjectOf<T>, after: ObjectOf<T>): readonly Claim[];
   /** Returns the spec without the unique values that users choose. An apply needs it to swap them between objects. */
   withoutClaims?(spec: SpecOf<T>): SpecOf<T>;
   /** Returns the usage that the object counts towards the quotas of its project. */
@@ -188,7 +199,7 @@ interface KindRules<T extends KindMessage> {
   /** Nodes get the object, without its status, if they need its group. */
   readonly delivery?: {
     /** An object in the same project, which may be this one, and whose kind is delivered, too. A node needs the groups that its VMs use. */
-    group(object: ObjectOf<T>): Pick<ObjectName, "kind" | "name">;
+    group(object: ObjectOf<T>, view: KindView): Pick<ObjectName, "kind" | "name">;
     /** If true, every node needs the whole group. */
     isEverywhere?(object: ObjectOf<T>): boolean;
     /** Only `isEverywhere` decides, and the object brings no facts about other nodes with it. */

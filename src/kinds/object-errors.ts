@@ -64,7 +64,10 @@ export function objectInUse(object: ObjectName, users: readonly ObjectName[]): B
 }
 
 /** @param project of the object that wants the value */
-export function valueTaken(claim: Pick<Claim, "description">, holder: ObjectName, project: string): BlixardError {
+export function valueTaken(claim: Claim, holder: ObjectName, project: string): BlixardError {
   const by = holder.project === project ? ` by ${titleOfObject(holder)}` : "";
-  return new BlixardError("VALUE_TAKEN", `${claim.description} is already used${by}`, { hint: "Choose another one." });
+  return new BlixardError("VALUE_TAKEN", `${claim.description} is already used${by}`, {
+    field: claim.field,
+    hint: claim.hint ?? "Choose another one.",
+  });
 }

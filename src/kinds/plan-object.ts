@@ -135,6 +135,7 @@ function complete<T extends KindMessage>(view: KindView, kind: Kind<T>, object: 
     const usedKind = kindNamed(used.kind);
     if (!usedKind || !view.object(usedKind, used.project, used.name)) throw objectNotFound(used, used.field);
   }
+  kind.validate?.(object, view);
   return kind.assign === undefined ? object : withPart(kind, object, "assigned", kind.assign(object, view));
 }
 

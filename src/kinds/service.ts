@@ -1,19 +1,33 @@
 /** A service is one name and address for the ready VMs that it selects. */
+import { durationMs } from "@bufbuild/protobuf/wkt";
+import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
 import { type Service, ServiceSchema, ServiceService, type ServiceSpec } from "#gen/api/blixard/v1/service_pb.ts";
 import { isWithinLast } from "#base/clock.ts";
 import { type Power, powerOfPort } from "#model/access/host-access.ts";
-import { invalid } from "#model/names.ts";
-import { entrancesOf, floatingPortsOf } from "#model/network/egress.ts";
-import type { NetworkService } from "#model/network/network.ts";
-import { isLanAddress, readCheck, readPublished, readSelector } from "#model/network/network-texts.ts";
+import { describe, invalid } from "#model/names.ts";
+import { entrancesOf } from "#model/network/egress.ts";
+import { MAXIMUM_HOST_LENGTH, readHostName } from "#model/network/host-name.ts";
+import type { NetworkService, ServicePort } from "#model/network/network.ts";
+import { isLanAddress, readCheck, readSelector } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { NOT_CHECKED_YET, whyNotServing } from "#model/network/service-members.ts";
-import { choiceField, integerField, termsField, textField } from "#model/vm/vm-field-kinds.ts";
+import { parseServicePorts, requireDistinct, servicePortText } from "#model/network/service-ports.ts";
+import {
+  choiceField,
+  durationField,
+  flagField,
+  integerField,
+  termsField,
+  textField,
+  type TextField,
+  wordsField,
+} from "#model/vm/vm-field-kinds.ts";
 import { fixedPortsOf, portsCollide } from "#model/vm/vm-network.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { msOf } from "./backup-view.ts";
-import { type Claim, defineKind, type Kind, type KindView, nameOf, type ObjectOf } from "./kind.ts";
+import { claimOfFloatingAddress, claimOfPort, WHOLE } from "./claims.ts";
+import { type Claim, defineKind, type Kind, type KindView, type ObjectOf } from "./kind.ts";
 import {
   claimOfAddress,
   findNetwork,
@@ -29,9 +43,31 @@ import {
 import { valueTaken } from "./object-errors.ts";
 
 const MAXIMUM_MEMBERS_SHOWN = 100;
-const port = { minimum: 1, maximum: 65_535, default: 0, placeholder: "PORT" };
+const DEFAULT_DRAIN_TIMEOUT_MS = 30_000;
+const portLimits = { minimum: 1, maximum: 65_535, default: 0, placeholder: "PORT" };
 /** After this time, a check without a result is a warning. */
 const FIRST_CHECK_MS = 60_000;
+
+/** `normalize` checks the words, and names the one that is wrong. */
+const portWords = { pattern: /^/, expectation: "a port", mayBeSingle: true };
+
+const addressText = textField({
+  title: "Floating address",
+  summary:
+    "A free address of the nodes' LAN, at which one healthy node answers. A project's services and routes can share it",
+  placeholder: "ADDRESS",
+  maximumLength: 15,
+  expectation: "an IPv4 address",
+});
+
+export const floatingAddressField: TextField = {
+  ...addressText,
+  parse(value, path) {
+    const address = addressText.parse(value, path);
+    if (address === "" || isLanAddress(address)) return address;
+    throw invalid(path, `"${address}" is not an address of a LAN`, "Write it like 192.168.1.50.");
+  },
+};
 
 export const serviceKind: Kind<Service> = defineKind({
   name: "service",
@@ -43,53 +79,108 @@ export const serviceKind: Kind<Service> = defineKind({
   fields: {
     network: networkField,
     select: termsField({ title: "Selects", summary: "Label of its VMs" }),
-    port: integerField({ ...port, title: "Port", summary: "Port of the service", otherwise: "" }),
-    targetPort: integerField({ ...port, title: "Target port", summary: "Port of the VMs", otherwise: "the same" }),
-    protocol: choiceField({ title: "Protocol", summary: "Protocol", choices: ["tcp", "udp"], default: "tcp" }),
-    publish: textField({
-      title: "Published at",
-      summary: "Where every node accepts connections for it. A port alone is on 127.0.0.1",
-      placeholder: "[ADDRESS:]PORT",
-      maximumLength: 21,
-      expectation: "a port, or an address and a port such as 0.0.0.0:8080",
+    ports: wordsField({
+      ...portWords,
+      title: "Ports",
+      summary: "Port of the service, such as 80 or 53/udp. With 80:8080, the VMs listen at 8080",
+      option: "port",
+      fileKey: "port",
+      placeholder: "PORT[:TARGET][/udp]",
     }),
-    address: textField({
-      title: "Floating address",
+    targetPort: integerField({
+      ...portLimits,
+      title: "Target port",
+      summary: "Port of the VMs, if the service has one port",
+      otherwise: "the same",
+    }),
+    protocol: choiceField({
+      title: "Protocol",
+      summary: "Protocol of the ports that name none",
+      choices: ["tcp", "udp"],
+      default: "tcp",
+    }),
+    publish: wordsField({
+      ...portWords,
+      title: "Published at",
       summary:
-        "A free address of the nodes' LAN. One healthy node has it, and answers at the published port or the service's",
-      placeholder: "ADDRESS",
-      maximumLength: 15,
-      expectation: "an IPv4 address",
+        "Where every node accepts clients for a port. The address is 127.0.0.1 by default. PORT is the service's only port, or that with the same number",
+      placeholder: "[ADDRESS:]HOST_PORT[:PORT][/udp]",
+    }),
+    address: floatingAddressField,
+    proxyProtocol: flagField({
+      title: "PROXY protocol",
+      summary: "Begin each TCP connection from outside with the client's address, in version 2 of the PROXY protocol",
+      default: false,
     }),
     check: textField({
       title: "Check",
-      summary: "A VM gets connections only while it passes this check",
-      placeholder: "tcp|http:PATH",
+      summary:
+        "A VM gets connections only while it passes this check: tcp, http:PATH, https:PATH, grpc or grpc:SERVICE",
+      placeholder: "CHECK",
       maximumLength: 256,
-      expectation: "tcp, or http: and a path",
+      expectation: "a check such as http:/healthz",
+    }),
+    checkHost: textField({
+      title: "Check's host",
+      summary: "Host name that the check sends",
+      placeholder: "NAME",
+      maximumLength: MAXIMUM_HOST_LENGTH,
+      expectation: "a name such as shop.example.com",
+    }),
+    checkPort: integerField({
+      ...portLimits,
+      title: "Check's port",
+      summary: "Port of the VMs that the check calls",
+      otherwise: "the target of the first TCP port",
+    }),
+    drainTimeout: durationField({
+      title: "Drain timeout",
+      summary: "How long a VM that is about to stop may take to finish its requests",
+      otherwise: "30s",
+      minimum: 1_000,
+      maximum: 3_600_000,
     }),
   },
-  required: ["network", "select", "port"],
-  changeable: ["network", "select", "port", "targetPort", "protocol", "publish", "address", "check"],
+  required: ["network", "select", "ports"],
+  changeable: [
+    "network",
+    "select",
+    "ports",
+    "targetPort",
+    "protocol",
+    "publish",
+    "address",
+    "proxyProtocol",
+    "check",
+    "checkHost",
+    "checkPort",
+    "drainTimeout",
+  ],
   normalize,
   uses: ({ network }) => [useOfNetwork(network)],
   powers,
-  assign(service, view) {
-    const { metadata, spec, assigned } = service;
+  validate(service, view) {
+    requireFreePorts(service, view);
+    requireOutsideOf(findNetwork(view, service.metadata.project, service.spec.network), service.spec.address);
+  },
+  assign({ metadata, spec, assigned }, view) {
     const network = findNetwork(view, metadata.project, spec.network);
-    requireFreePort(service, view);
-    requireFreeFloatingPort(service, view);
-    requireFreeAddress(spec, networkOf(network).range);
     if (assigned?.networkId === network.metadata.id) return assigned;
     requireRoomFor("services", objectsIn(view, serviceKind, network.metadata).length, spec.network);
     return { networkId: network.metadata.id, address: planAddress(view, network, metadata.id) };
   },
-  claims(object) {
-    const { networkId, address, floatingAddress: value } = serviceOf(object);
-    const floating = value === undefined ? [] : [{ scope: "lan-address", value, description: `the address ${value}` }];
-    return [claimOfAddress(networkId, address), ...claimsOfPort(object), ...floating];
+  claims: ({ metadata, spec, assigned }) => [
+    claimOfAddress(assigned?.networkId ?? "", assigned?.address ?? ""),
+    ...(spec.address === "" ? [] : [claimOfFloatingAddress(metadata.project, spec.address)]),
+    ...hostPortsOf(spec).map((port) => claimOfPort(port.field, port)),
+  ],
+  withdraws({ metadata: { project, name }, spec }, after) {
+    const kept = routablePortsOf(after.spec);
+    return routablePortsOf(spec)
+      .filter((port) => !kept.includes(port))
+      .map((port) => claimOfServicePort(project, name, port));
   },
-  withoutClaims: (spec) => ({ ...spec, publish: "", address: "" }),
+  withoutClaims: (spec) => ({ ...spec, publish: [], address: "" }),
   status(object, view, nowMs) {
     const service = serviceOf(object);
     const problemOf = (vm: Vm): string => {
@@ -119,7 +210,10 @@ export const serviceKind: Kind<Service> = defineKind({
   },
   columns: [
     { title: "Network", text: ({ spec }) => spec.network },
-    { title: "Address", text: ({ spec, assigned }) => `${assigned?.address}:${spec.port}${protocolSuffix(spec)}` },
+    {
+      title: "Address",
+      text: ({ spec, assigned }) => `${assigned?.address}:${parseServicePorts(spec).map(servicePortText).join(",")}`,
+    },
     { title: "Published at", text: ({ spec }) => publishedText(spec) },
     { title: "Selects", text: ({ spec }) => spec.select.join(",") },
     { title: "Serving", text: ({ status }) => `${status?.servingCount ?? 0} of ${status?.selectedCount ?? 0}` },
@@ -134,7 +228,7 @@ export const serviceKind: Kind<Service> = defineKind({
   isFailing: ({ status }) => status?.servingCount === 0 && status.selectedCount > 0,
   delivery: {
     group: ({ spec }) => useOfNetwork(spec.network),
-    isEverywhere: ({ spec }) => spec.publish !== "" || spec.address !== "",
+    isEverywhere: ({ spec }) => spec.publish.length > 0 || spec.address !== "",
   },
 });
 
@@ -143,25 +237,50 @@ export function serviceOf({
   spec,
   assigned,
 }: ObjectOf<Service>): NetworkService & { readonly address: string } {
+  const ports = parseServicePorts(spec);
   return {
     id: metadata.id,
     networkId: assigned?.networkId ?? "",
     name: metadata.name,
     address: assigned?.address ?? "",
     selector: readSelector(spec.select),
-    ports: [
-      {
-        protocol: spec.protocol === "udp" ? "udp" : "tcp",
-        port: spec.port,
-        targetPort: spec.targetPort || spec.port,
-        published: readPublished(spec.publish),
-      },
-    ],
+    ports,
     floatingAddress: spec.address || undefined,
-    sendsProxyHeader: false,
-    check: readCheck(spec.check, spec.targetPort || spec.port),
-    drainTimeoutMs: 30_000,
+    sendsProxyHeader: spec.proxyProtocol,
+    check: readCheck(spec.check, checkPortOf(spec, ports), spec.checkHost || undefined),
+    drainTimeoutMs: spec.drainTimeout === undefined ? DEFAULT_DRAIN_TIMEOUT_MS : durationMs(spec.drainTimeout),
   };
+}
+
+/** Routes have this claim, so that their service keeps the port. @param port 0: any TCP port */
+export function claimOfServicePort(project: string, name: string, port: number): Claim {
+  return {
+    scope: "service-port",
+    value: `${project}/${name}:${port}`,
+    part: WHOLE,
+    field: "spec.ports",
+    description: `${port === 0 ? "a TCP port" : `the port ${port}`} of service ${name}`,
+    hint: "Keep the port until the route has another one.",
+  };
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function requireOutsideOf(network: ObjectOf<Network>, floatingAddress: string): void {
+  if (floatingAddress === "" || !isInRange(networkOf(network).range, floatingAddress)) return;
+  const hint = "Use an address of the nodes' LAN that no machine has, and that its DHCP server does not give out.";
+  throw invalid("spec.address", `${floatingAddress} is inside the private network`, hint);
+}
+
+const isTcp = ({ protocol }: ServicePort): boolean => protocol === "tcp";
+
+function routablePortsOf(spec: ServiceSpec): readonly number[] {
+  const ports = parseServicePorts(spec).filter(isTcp);
+  return ports.length === 0 ? [] : [0, ...ports.map(({ port }) => port)];
+}
+
+/** Returns 0 if there is none. */
+function checkPortOf({ checkPort }: ServiceSpec, ports: readonly ServicePort[]): number {
+  return checkPort || (ports.find(isTcp)?.targetPort ?? 0);
 }
 
 function warnings({ spec, status }: ObjectOf<Service>): readonly string[] {
@@ -176,82 +295,77 @@ function warnings({ spec, status }: ObjectOf<Service>): readonly string[] {
 }
 
 function normalize(spec: ServiceSpec): ServiceSpec {
-  const published = readPublished(spec.publish);
-  if (spec.publish !== "" && published === undefined) {
-    const hint = "Write 8080 for 127.0.0.1, or 0.0.0.0:8080. For one address of the LAN, use the setting `address`.";
-    throw invalid("spec.publish", `not every node can listen at "${spec.publish}"`, hint);
-  }
-  if (spec.address !== "" && !isLanAddress(spec.address)) {
-    throw invalid("spec.address", `"${spec.address}" is not an address of a LAN`, "Write it like 192.168.1.50.");
-  }
-  if (spec.check !== "" && readCheck(spec.check, spec.port) === undefined) {
-    throw invalid("spec.check", `"${spec.check}" is not a check`, "Write tcp, or http:/healthz.");
-  }
-  if (spec.check !== "" && spec.protocol === "udp") {
-    throw invalid("spec.check", "checks use TCP, but the service uses UDP", "Leave the check out.");
-  }
-  return { ...spec, publish: published === undefined ? "" : `${published.hostAddress}:${published.hostPort}` };
+  const ports = parseServicePorts(spec);
+  requireDistinct(
+    "spec.address",
+    "the floating address's port",
+    entrancesOf({ ports, floatingAddress: spec.address || undefined }),
+  );
+  if (spec.proxyProtocol && !ports.some(isTcp))
+    throw invalid("spec.proxyProtocol", "the PROXY protocol needs a TCP port", "Leave the setting out.");
+  requireValidCheck(spec, checkPortOf(spec, ports));
+  return {
+    ...spec,
+    publish: spec.publish.map((text) => (text.includes(".") ? text : `127.0.0.1:${text}`)),
+    checkHost: readHostName(spec.checkHost) ?? "",
+  };
+}
+
+function requireValidCheck({ check, checkHost, checkPort }: ServiceSpec, port: number): void {
+  if (check !== "" && readCheck(check, port, undefined) === undefined)
+    throw invalid(
+      "spec.check",
+      `${describe(check)} is not a check`,
+      "Write tcp, http:/healthz, https:/healthz, grpc or grpc:SERVICE.",
+    );
+  if (check !== "" && port === 0)
+    throw invalid(
+      "spec.check",
+      "checks use TCP, but the service uses UDP",
+      "Name a TCP port for the check, or leave the check out.",
+    );
+  if (check === "" && checkPort !== 0)
+    throw invalid("spec.checkPort", "the service has no check", "Add one, or leave its port out.");
+  if (checkHost === "") return;
+  if (check === "" || check === "tcp")
+    throw invalid(
+      "spec.checkHost",
+      "only checks with HTTP, HTTPS or gRPC send a host name",
+      "Use such a check, or leave the name out.",
+    );
+  if (readHostName(checkHost) === undefined)
+    throw invalid("spec.checkHost", `${describe(checkHost)} is not a host name`, "Write it like shop.example.com.");
+}
+
+/** Returns where the nodes listen for the service, each with the field that asks for it. */
+function hostPortsOf(spec: ServiceSpec) {
+  return parseServicePorts(spec).flatMap(({ protocol, port, published }) => [
+    ...(published === undefined ? [] : [{ field: "spec.publish", protocol, ...published }]),
+    ...(spec.address === ""
+      ? []
+      : [{ field: "spec.address", protocol, hostAddress: spec.address, hostPort: published?.hostPort ?? port }]),
+  ]);
 }
 
 function powers(spec: ServiceSpec): readonly Power[] {
-  const published = readPublished(spec.publish);
-  const protocol: "tcp" | "udp" = spec.protocol === "udp" ? "udp" : "tcp";
-  const floating = { hostAddress: spec.address, hostPort: published?.hostPort ?? spec.port, protocol };
-  return [
-    ...(published === undefined ? [] : [powerOfPort("spec.publish", { ...published, protocol })]),
-    ...(spec.address === "" ? [] : [{ ...powerOfPort("spec.address", floating), floatingAddress: spec.address }]),
-  ];
-}
-
-function claimsOfPort({ spec }: ObjectOf<Service>): readonly Claim[] {
-  const hostPort = readPublished(spec.publish)?.hostPort;
-  const value = `${hostPort}/${spec.protocol}`;
-  return hostPort === undefined ? [] : [{ scope: "published-port", value, description: `the port ${value}` }];
+  return hostPortsOf(spec).map((port) => ({
+    ...powerOfPort(port.field, port),
+    floatingAddress: port.hostAddress === spec.address ? spec.address : undefined,
+  }));
 }
 
 /** VMs get their ports from the scheduler, which in turn keeps them away from those of services. */
-function requireFreePort(object: ObjectOf<Service>, view: KindView): void {
-  const { published, protocol = "tcp" } = serviceOf(object).ports[0] ?? {};
-  const [claim] = claimsOfPort(object);
-  if (published === undefined || claim === undefined) return;
-  for (const vmId of view.publishingVmIds) {
-    const intent = view.vm(vmId)?.intent;
-    if (intent === undefined) continue;
-    if (fixedPortsOf(intent.spec.network).some((other) => portsCollide(other, { ...published, protocol }))) {
-      throw valueTaken(claim, { kind: "vm", project: intent.project, name: intent.name }, object.metadata.project);
+function requireFreePorts({ metadata, spec }: ObjectOf<Service>, view: KindView): void {
+  for (const port of hostPortsOf(spec)) {
+    for (const { intent } of [...view.publishingVmIds].flatMap((id) => view.vm(id) ?? [])) {
+      if (fixedPortsOf(intent.spec.network).some((other) => portsCollide(other, port)))
+        throw valueTaken(claimOfPort(port.field, port), { ...intent, kind: "vm" }, metadata.project);
     }
   }
 }
 
-/** A port that is published at all addresses is also taken at every floating one. */
-function requireFreeFloatingPort(object: ObjectOf<Service>, view: KindView): void {
-  const own = serviceOf(object);
-  const covers = (one: NetworkService, other: NetworkService): boolean =>
-    entrancesOf(one).some(
-      ({ isOnNodes, port, protocol }) =>
-        isOnNodes && floatingPortsOf(other).some((each) => each.port === port && each.protocol === protocol),
-    );
-  const [entrance] = entrancesOf(own);
-  if (entrance === undefined) return;
-  for (const each of view.objects(serviceKind)) {
-    const other = serviceOf(each);
-    if (other.id === own.id || !(covers(own, other) || covers(other, own))) continue;
-    const description = `the port ${entrance.port}/${entrance.protocol}`;
-    throw valueTaken({ description }, nameOf(serviceKind, each), object.metadata.project);
-  }
-}
-
-function requireFreeAddress({ address }: ServiceSpec, range: string): void {
-  if (address === "" || !isInRange(range, address)) return;
-  const hint = "Use an address of the nodes' LAN that no machine has, and that its DHCP server does not give out.";
-  throw invalid("spec.address", `${address} is inside the private network`, hint);
-}
-
-function protocolSuffix({ protocol }: ServiceSpec): string {
-  return protocol === "udp" ? "/udp" : "";
-}
-
 function publishedText(spec: ServiceSpec): string {
-  const floating = spec.address === "" ? "" : `${spec.address}:${readPublished(spec.publish)?.hostPort ?? spec.port}`;
-  return [spec.publish, floating].filter((text) => text !== "").join(" ");
+  return hostPortsOf(spec)
+    .map(({ hostAddress, hostPort: port, protocol }) => `${hostAddress}:${servicePortText({ port, protocol })}`)
+    .join(" ");
 }

@@ -9,6 +9,7 @@ import {
 import {
   NodeRecordSchema,
   OwnPortsRecordSchema,
+  RouteListenerRecordSchema,
   ServerPartRecordSchema,
   TunnelRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
@@ -18,7 +19,7 @@ import type { MetricsEndpoint, NodeRegistration, NodeResources } from "#model/cl
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { Processor } from "#model/cluster/processor.ts";
 import type { PortRoute } from "#model/vm/port-route.ts";
-import type { TunnelEndpoint } from "#model/network/network.ts";
+import type { RouteListener, TunnelEndpoint } from "#model/network/network.ts";
 import { ifKnown, omitEmpty, oneOf, orElse, orFail, orUndefined, required, unchanged } from "./field-rules.ts";
 import { mapModel } from "./mapping.ts";
 import { protocolCodec } from "./vm-network-codec.ts";
@@ -55,6 +56,9 @@ export const registrationMapping = mapModel<NodeRegistration>().to(NodeRecordSch
   metrics: orUndefined(ifKnown(metricsMapping)),
   peerUrl: orUndefined(),
   ownPorts: mapModel<OwnPorts>().to(OwnPortsRecordSchema, { protocol: protocolCodec }),
+  routeListeners: mapModel<RouteListener>().to(RouteListenerRecordSchema, {
+    scheme: orElse(oneOf(["http", "https"]), "http"),
+  }),
   tunnel: mapModel<TunnelEndpoint>().to(TunnelRecordSchema, { wireGuard: orUndefined() }),
   location: orUndefined(),
 });

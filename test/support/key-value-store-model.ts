@@ -26,6 +26,8 @@ export function createStoreModel(startRevision: bigint): StoreModel {
         return get(compare.key) !== undefined;
       case "prefixEmpty":
         return !state.some(({ key }) => key.startsWith(compare.prefix));
+      case "prefixNotNewer":
+        return !state.some(({ key, modRevision }) => key.startsWith(compare.prefix) && modRevision > compare.than);
     }
   }
 

@@ -84,6 +84,10 @@ export function aRegistration(overrides: Partial<NodeRegistration> = {}): NodeRe
     hostAddresses: ["10.0.0.1"],
     addresses: ["10.0.0.1"],
     ownPorts: [{ protocol: "tcp", first: 7001, last: 7001, purpose: "the API" }],
+    routeListeners: [
+      { scheme: "http", address: "0.0.0.0", port: 80 },
+      { scheme: "https", address: "0.0.0.0", port: 443 },
+    ],
     labels: {},
     metrics: {
       address: "node-1:9090",

@@ -12,11 +12,13 @@ import type { Clock } from "#base/clock.ts";
 import { pause } from "#base/waiting.ts";
 import { networkKind, networkOf } from "#kinds/network.ts";
 import { clusterAddressesOf, memberKind, nodeAddressesKind, peerKind } from "#kinds/network-members.ts";
+import { routeKind, routeOf } from "#kinds/route.ts";
 import { ruleKind, ruleOf } from "#kinds/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
 import type { ClusterAddresses } from "#model/network/egress.ts";
-import type { NetworkMember, NetworkPeer, NetworkService } from "#model/network/network.ts";
+import type { NetworkMember, NetworkPeer, NetworkRoute, NetworkService } from "#model/network/network.ts";
 import { serves } from "#model/network/service-members.ts";
+import { qualifiedName } from "#model/project.ts";
 import type { VmCheck } from "#model/vm/vm.ts";
 import type { Changed, NetworkChange, NetworkPlane } from "#network/network-plane.ts";
 import { changesOf, type NodeObjects, type ObjectChange } from "./node-objects.ts";
@@ -89,7 +91,7 @@ export function createNodeNetworks({ nodeId, plane, objects, clock }: NodeNetwor
       rules: convert(changesOf(ruleKind, changes), ruleOf),
       peers: convert(changesOf(peerKind, changes), toPeer),
       services,
-      routes: new Map(),
+      routes: changedRoutes(objects, changes),
       certificates: new Map(),
       members,
     };
@@ -119,6 +121,25 @@ export function createNodeNetworks({ nodeId, plane, objects, clock }: NodeNetwor
       if (restMs > 0) await pause(clock, restMs, signal);
     },
   };
+}
+
+/** A route takes its network and its port from its service, so it also changes with that. */
+function changedRoutes(objects: Pick<NodeObjects, "list">, changes: readonly ObjectChange[]): Changed<NetworkRoute> {
+  const routes = new Map<string, NetworkRoute | undefined>(
+    changesOf(routeKind, changes).map(({ id }) => [id, undefined]),
+  );
+  if (routes.size === 0 && changesOf(serviceKind, changes).length === 0) return routes;
+  const services = new Map(
+    objects
+      .list(serviceKind)
+      .values()
+      .map((each) => [qualifiedName(each.metadata), each]),
+  );
+  for (const [id, route] of objects.list(routeKind)) {
+    const service = services.get(qualifiedName({ project: route.metadata.project, name: route.spec.service }));
+    routes.set(id, service && routeOf(route, service));
+  }
+  return routes;
 }
 
 function convert<T extends Message, Value>(

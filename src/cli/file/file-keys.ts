@@ -87,15 +87,18 @@ export function listValue(item: FileValue, maxItems = MAXIMUM_WORDS): FileValue 
   };
 }
 
-/** One condition on labels needs no brackets: `select = "app=web"`. */
-function termsValue(): FileValue {
-  const { kind, schema, ...others } = listValue(anyText, MAXIMUM_TERMS);
+/** One item needs no brackets: `select = "app=web"`. */
+function oneOrMore(item: FileValue, maxItems?: number): FileValue {
+  const { kind, schema, ...others } = listValue(item, maxItems);
   const fromToml: FileValue["kind"]["fromToml"] = (node, context) =>
-    kind.fromToml(node.kind === "string" ? { ...node, kind: "array", items: [node] } : node, context);
+    kind.fromToml(
+      node.kind === "string" || node.kind === "integer" ? { ...node, kind: "array", items: [node] } : node,
+      context,
+    );
   return {
     ...others,
     kind: { ...kind, type: "string or list of strings", fromToml },
-    schema: { anyOf: [anyText.schema, schema] },
+    schema: { anyOf: [item.schema, schema] },
   };
 }
 
@@ -186,10 +189,11 @@ function valueOf(field: PlainField): FileValue {
     case "labels":
       return labelsValue;
     case "keys":
-    case "words":
       return listValue(word);
+    case "words":
+      return field.mayBeSingle === true ? oneOrMore(word) : listValue(word);
     case "terms":
-      return termsValue();
+      return oneOrMore(anyText, MAXIMUM_TERMS);
     case "disks":
       return disksValue;
   }

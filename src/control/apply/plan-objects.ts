@@ -99,6 +99,7 @@ export function planObject(
     uses,
     held: heldByObject(kind, before),
     wanted: wantedByObject(kind, before, after),
+    withdrawn: before && kind.withdraws?.(before, after),
     growth: growthBetween(pools.ofObject(kind, before), pools.ofObject(kind, after)),
   };
 }

@@ -7,11 +7,11 @@
  * nothing, so it never waits, and a swap needs no special case. If a node has to act first, the step is marked as
  * waiting, and a later plan finds it free.
  */
-import { BlixardError } from "#base/errors.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
-import { type ObjectName, pathOf } from "#kinds/kind.ts";
+import { collide, isSameClaim, rivalsOf } from "#kinds/claims.ts";
+import { type Claim, type ObjectName, pathOf } from "#kinds/kind.ts";
 import { titleOfObject, valueTaken } from "#kinds/object-errors.ts";
-import { collide, createClaimIndex, indexStoredClaims, type PlannedClaim } from "./claims.ts";
+import { createClaimIndex, indexStoredClaims } from "./claims.ts";
 import type { Pool } from "./pools.ts";
 import type { Attempt, Need, Planning, Step, Transition } from "./steps.ts";
 
@@ -25,19 +25,22 @@ export interface Order {
 export function checkClaims({ view, isInApply }: Planning, transitions: readonly Transition[], attempt: Attempt): void {
   const findStored = indexStoredClaims(view);
   const final = createClaimIndex<Transition>();
-  const has = ({ held }: Transition, claim: PlannedClaim): boolean => held.some((each) => collide(each, claim));
+  const has = ({ held }: Transition, claim: Claim): boolean => held.some((each) => isSameClaim(each, claim));
   const claims = transitions.flatMap((one) => one.wanted.map((claim) => ({ one, claim, isKept: has(one, claim) })));
-  // The newcomer gets the problem.
-  for (const { one, claim } of claims.toSorted((a, b) => Number(b.isKept) - Number(a.isKept))) {
+  function requireFree(one: Transition, claim: Claim): void {
     const outsiders = one.step === undefined ? [] : findStored(claim).filter((holder) => !isInApply(holder));
     const holder = final.find(claim).find((other) => other !== one) ?? outsiders[0];
-    final.add(one, [claim]);
-    if (holder === undefined) continue;
+    if (holder === undefined) return;
     attempt(one.index, () => {
-      const { code, message, hint } = valueTaken(claim, holder, one.project);
-      throw new BlixardError(code, message, { field: claim.field, hint });
+      throw valueTaken(claim, holder, one.project);
     });
   }
+  // The newcomer gets the problem.
+  for (const { one, claim } of claims.toSorted((a, b) => Number(b.isKept) - Number(a.isKept))) {
+    for (const rival of rivalsOf(view, claim)) requireFree(one, rival);
+    final.add(one, [claim]);
+  }
+  for (const one of transitions) for (const claim of one.withdrawn ?? []) requireFree(one, claim);
 }
 
 /** @param transitions each comes after what it uses, and each deletion before what it uses */
@@ -51,13 +54,16 @@ export async function planOrder(
   const among = (objects: readonly ObjectName[] = []) => objects.flatMap((each) => byPath.get(pathOf(each)) ?? []);
   const holders = createClaimIndex<Transition>();
   for (const each of transitions) holders.add(each, each.held);
-  const holdersOf = (one: Transition, claims: readonly PlannedClaim[] = []) =>
+  const holdersOf = (one: Transition, claims: readonly Claim[] = []) =>
     claims.flatMap((need) => holders.find(need).flatMap((holder) => (holder === one ? [] : { holder, need })));
   const conflictsOf = (one: Transition) => [
     ...(one.ownNeeds ?? []).map((need) => ({ holder: one, need })),
     ...holdersOf(one, one.borrowed),
     // A holder that keeps it is a problem already.
-    ...holdersOf(one, one.wanted).filter(({ holder, need }) => !holder.wanted.some((kept) => collide(kept, need))),
+    ...holdersOf(one, [
+      ...one.wanted.flatMap((claim) => rivalsOf(planning.view, claim)),
+      ...(one.withdrawn ?? []),
+    ]).filter(({ holder, need }) => !holder.wanted.some((kept) => collide(kept, need))),
   ];
   const steps = new Set<Step>();
   const waits = new Set<string>();

@@ -12,7 +12,6 @@ import {
   overrideView,
   pathOf,
 } from "#kinds/kind.ts";
-import { serviceKind } from "#kinds/service.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 export function createPlannedView(
@@ -59,8 +58,7 @@ export function createPlannedView(
     view,
     add(kind: Kind, object: ObjectOf): void {
       byPath.set(pathOf(nameOf(kind, object)), object);
-      // Each service would compare its ports with all others. `checkClaims` does that with an index.
-      if (kind.name !== serviceKind.name) listOf(kind).set(object.metadata.id, object);
+      listOf(kind).set(object.metadata.id, object);
     },
   };
 }

@@ -6,7 +6,7 @@ import {
   type PlannedChange,
   PlannedChangeSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
-import type { Kind, ObjectName } from "#kinds/kind.ts";
+import type { Claim, Kind, ObjectName } from "#kinds/kind.ts";
 import type { UsedObject } from "#kinds/links.ts";
 import type { Principal } from "#model/access/principal.ts";
 import type { ProjectObject } from "#model/project.ts";
@@ -15,7 +15,6 @@ import type { Vm } from "#model/vm/vm.ts";
 import type { ObjectAdmission } from "../objects/object-admission.ts";
 import type { Request } from "../request.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
-import type { PlannedClaim } from "./claims.ts";
 import type { Pool, Pools } from "./pools.ts";
 
 /** One declared object. A declaration with a count has several. */
@@ -53,10 +52,12 @@ export interface Transition extends ObjectName {
   readonly isDeleted?: boolean;
   /** It is a VM that no restart will give its pending settings. */
   readonly endsStopped?: boolean;
-  readonly held: readonly PlannedClaim[];
-  readonly wanted: readonly PlannedClaim[];
+  readonly held: readonly Claim[];
+  readonly wanted: readonly Claim[];
   /** Nobody may hold these during the step. */
-  readonly borrowed?: readonly PlannedClaim[];
+  readonly borrowed?: readonly Claim[];
+  /** Nobody may hold these from the step on. */
+  readonly withdrawn?: readonly Claim[] | undefined;
   /** For these, the object itself has to give way before its step. */
   readonly ownNeeds?: readonly Need[];
   /** An amount is negative if the object frees it. */
@@ -73,7 +74,7 @@ export interface Transition extends ObjectName {
   giveWay(need: Need, isWritten: boolean): Way | undefined;
 }
 
-export type Need = PlannedClaim | Pool | { readonly description: string };
+export type Need = Claim | Pool | { readonly description: string };
 
 export interface Way {
   /** Each call of `giveWay` returns the same object for the same step. */

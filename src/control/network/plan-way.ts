@@ -133,7 +133,7 @@ function wayToEntrance(view: View, network: ObjectOf<Network>, wanted: WantedCon
   );
   if (found === undefined) return undefined;
   if (egress) return wayToService(view, network, { ...wanted, source: OUTSIDE }, found);
-  const hint = `Connect to ${found.metadata.name}:${found.spec.port}, or allow it with ${command(project, `network update ${name} --egress`)}.`;
+  const hint = `Connect to ${found.metadata.name}:${serviceOf(found).ports.map(portText).join(" or ")}, or allow it with ${command(project, `network update ${name} --egress`)}.`;
   return end(blocked("name", `${host} is outside of network ${name}, which has no egress`, hint));
 }
 
@@ -184,7 +184,7 @@ function wayFromOutside(view: View, wanted: WantedConnection): Way {
     const hint = `Clients outside reach only published services. ${command(project, "service list")} shows them.`;
     return end(blocked("name", `there is no service named ${host}`, hint));
   }
-  if (service.spec.publish === "" && service.spec.address === "") {
+  if (service.spec.publish.length === 0 && service.spec.address === "") {
     const hint = `Publish it with ${command(project, `service update ${host} --publish 0.0.0.0:${wanted.port}`)}.`;
     return end(blocked("service", `service ${host} is not published`, hint));
   }

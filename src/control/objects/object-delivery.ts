@@ -56,7 +56,7 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
       return queues.setAddressed({ kind: kind.name, id, value, nodeIds });
     }
     if (object === undefined || kind.delivery === undefined) return queues.setItem(kind.name, id, undefined);
-    const group = pathOf({ ...kind.delivery.group(object), project: object.metadata.project });
+    const group = pathOf({ ...kind.delivery.group(object, cache.snapshot()), project: object.metadata.project });
     const isEverywhere = kind.delivery.isEverywhere?.(object) === true;
     queues.setItem(kind.name, id, { group, isEverywhere, value: toBinary(kind.schema, object) });
   }
@@ -130,11 +130,19 @@ function scopeOf({ objectIds, vmIds, nodeIds }: StoreChange, view: StoreView, ki
   const objects = kinds.flatMap((kind) => [...(objectIds.get(kind.name) ?? [])].map((id) => ({ kind, id })));
   const users = objects.flatMap(({ kind, id }) => {
     const object = kind.delivery?.isSetting === true ? undefined : view.objectById(kind, id);
-    return object === undefined ? [] : [...view.usersOf(nameOf(kind, object)).keys()];
+    return object === undefined ? [] : [...view.usersOf(nameOf(kind, object)).values()];
   });
+  // A route is in the group of its service, and moves with it.
+  const followers = users.flatMap(({ kind: name, id }) =>
+    kinds.filter((kind) => kind.name === name).map((kind) => ({ kind, id })),
+  );
   // Losing a node changes no record of its VMs, but their state.
   const onNodes = [...nodeIds].flatMap((nodeId) => [...view.vmIdsOnNode(nodeId)]);
-  return { objects, nodeIds, vmIds: new Set([...vmIds, ...users, ...onNodes]) };
+  return {
+    objects: [...objects, ...followers],
+    nodeIds,
+    vmIds: new Set([...vmIds, ...users.map(({ id }) => id), ...onNodes]),
+  };
 }
 
 /** Tracks which groups each node needs. */

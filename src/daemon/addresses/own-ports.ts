@@ -2,6 +2,7 @@
 import type { Config } from "#config/config.ts";
 import { copyPortsOf, tunnelPortsOf } from "#config/schema.ts";
 import type { OwnPorts } from "#model/cluster/own-ports.ts";
+import type { RouteListener } from "#model/network/network.ts";
 import { FORWARDER_PORT } from "#network/egress/plan-egress-rules.ts";
 import { peerBindOf } from "./peer-listener.ts";
 
@@ -21,4 +22,12 @@ export function planOwnPorts(config: Config): readonly OwnPorts[] {
     { ...one(FORWARDER_PORT, "the DNS forwarder"), protocol: "udp" },
   ];
   return all.filter(({ first }) => first !== 0);
+}
+
+/** They are not among the node's own ports, because a cluster without routes may publish them. */
+export function planRouteListeners({ network: { httpListen, httpsListen } }: Config): readonly RouteListener[] {
+  return [
+    { scheme: "http", address: httpListen.host, port: httpListen.port },
+    { scheme: "https", address: httpsListen.host, port: httpsListen.port },
+  ];
 }

@@ -16,6 +16,7 @@ import { withCluster } from "#backup/with-cluster.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { NodeObjects } from "#agent/node/node-objects.ts";
 import { nodeAddressesKind } from "#kinds/network-members.ts";
+import { routeKind } from "#kinds/route.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
@@ -23,7 +24,7 @@ import { recentUsage } from "#model/usage.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
 import { peerUrlOf } from "#store/etcd/member/peer-listener.ts";
 import { planNodeAddresses } from "../addresses/advertised-address.ts";
-import { planOwnPorts } from "../addresses/own-ports.ts";
+import { planOwnPorts, planRouteListeners } from "../addresses/own-ports.ts";
 import { createPeerRights } from "../cluster/peer-rights.ts";
 import type { LocalNode, ServerLink } from "../cluster/server-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -128,7 +129,9 @@ function registrationOf(
   const { config, peerListener } = environment;
   // It may be an address that a router translates.
   const tunnelAddresses = networkSupport.kind === "supported" ? [networkSupport.endpoint.address] : [];
-  const floating = Array.from(objects.list(serviceKind).values(), ({ spec }) => spec.address);
+  const floating = [...objects.list(serviceKind).values(), ...objects.list(routeKind).values()].map(
+    ({ spec }) => spec.address,
+  );
   return {
     id: environment.nodeId,
     capacity: host.resources.capacity,
@@ -149,6 +152,7 @@ function registrationOf(
     hostAddresses: host.addresses,
     addresses: planNodeAddresses(tunnelAddresses, host.readInterfaces(), new Set(floating)),
     ownPorts: planOwnPorts(config),
+    routeListeners: networkSupport.kind === "supported" ? planRouteListeners(config) : [],
     isEgressUnguarded: config.runtime.unguardedEgress,
     apiAddress: host.apiAddress,
     metrics: environment.metricsEndpoint,

@@ -82,6 +82,11 @@ export function powerOfPort(field: string, port: HostPort & { readonly hostAddre
   return { right: "host-ports", field, value: `${port.hostAddress}:${port.hostPort}/${port.protocol}`, port };
 }
 
+/** Nothing proves who owns a name, so the first project that asks gets its requests. */
+export function powerOfHost(field: string, host: string): Power {
+  return { right: "host-names", field, value: host };
+}
+
 export function powersOfRanges(field: string, ranges: readonly string[]): readonly Power[] {
   return ranges.map((value) => ({ right: "private-ranges", field, value }));
 }

@@ -11,6 +11,7 @@ export type UserRole = (typeof userRoles)[number];
 const rightRules = {
   "host-bridges": { role: "operator", what: "connect to bridges of hosts" },
   "host-ports": { role: "operator", what: "use ports and addresses of hosts" },
+  "host-names": { role: "operator", what: "take host names for routes and certificates" },
   "private-ranges": { role: "operator", what: "let guests reach private ranges of addresses" },
   "nested-guests": { role: "admin", what: "let guests run guests of their own" },
   "backup-targets": { role: "admin", what: "name folders of hosts and addresses for backups" },

@@ -1,5 +1,5 @@
 /** A node, for the scheduler and the API. */
-import type { TunnelEndpoint } from "../network/network.ts";
+import type { RouteListener, TunnelEndpoint } from "../network/network.ts";
 import type { Accelerator, RuntimeDriver } from "../vm/vm.ts";
 import type { Processor } from "./processor.ts";
 import type { OwnPorts } from "./own-ports.ts";
@@ -67,6 +67,7 @@ export interface NodeRegistration {
   /** All IPv4 addresses by which the machine is known, without loopback and floating addresses. Guests never reach them. */
   readonly addresses: readonly string[];
   readonly ownPorts: readonly OwnPorts[];
+  readonly routeListeners: readonly RouteListener[];
   /** Nothing checks where its guests with egress connect. */
   readonly isEgressUnguarded?: boolean | undefined;
   /** Absent: it cannot have private networks. */
@@ -114,6 +115,7 @@ export function joiningNode(id: string): Node {
     hostAddresses: [],
     addresses: [],
     ownPorts: [],
+    routeListeners: [],
     labels: {},
     location: undefined,
     alive: false,

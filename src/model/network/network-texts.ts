@@ -47,9 +47,11 @@ export function isLanAddress(text: string): boolean {
   return addressToNumber(text) !== undefined && !isSpecial;
 }
 
-/** Reads `tcp` or `http:/path`. Undefined: the text is neither. */
-export function readCheck(text: string, port: number): HealthCheck | undefined {
+/** Reads `tcp`, `http:/path`, `https:/path`, `grpc` or `grpc:SERVICE`. Undefined: the text is none of them. */
+export function readCheck(text: string, port: number, host: string | undefined): HealthCheck | undefined {
   if (text === "tcp") return { kind: "tcp", port };
-  const path = /^http:(\/(?!\/)[!-~]*)$/.exec(text)?.[1];
-  return path === undefined ? undefined : { kind: "http", port, path, host: undefined };
+  const grpc = /^grpc(?::([\w./-]{1,120}))?$/.exec(text);
+  if (grpc !== null) return { kind: "grpc", port, service: grpc[1] ?? "", host };
+  const [, scheme, path] = /^(https?):(\/(?!\/)[!-~]*)$/.exec(text) ?? [];
+  return path === undefined ? undefined : { kind: scheme === "https" ? "https" : "http", port, path, host };
 }

@@ -128,6 +128,13 @@ export interface NetworkRoute {
   readonly timeoutMs: number;
 }
 
+/** A node answers routes here, and at the same port of their floating addresses. It is open only while it is needed. */
+export interface RouteListener {
+  readonly scheme: "http" | "https";
+  readonly address: string;
+  readonly port: number;
+}
+
 export interface EdgeCertificate {
   readonly id: string;
   readonly project: string;

@@ -31,6 +31,8 @@ export interface FieldWords {
   readonly short?: string;
   /** A secret text of a kind has the option `--NAME-file FILE`, because others can read a command line. */
   readonly isFromFile?: boolean;
+  /** In a file, a list of one word needs no brackets. */
+  readonly mayBeSingle?: boolean;
 }
 
 interface FieldKind<Kind extends string, Value> extends FieldWords {

@@ -23,6 +23,7 @@ export function createObjectIndex() {
   const users = new Map<string, Map<string, ObjectReference>>();
   const usedPaths = new Map<string, Set<string>>();
   const claims = new Map<string, Map<string, ObjectReference>>();
+  const claimRevisions = new Map<string, bigint>();
   const holderOf = valueOf(holderCodec);
   let changeCount = 0;
 
@@ -70,6 +71,7 @@ export function createObjectIndex() {
       usersOf: (used) => users.get(pathOf(used)) ?? noHolders,
       pathsUsedBy: (id) => usedPaths.get(id) ?? noPaths,
       claims: (scope) => claims.get(scope) ?? noHolders,
+      claimRevision: (scope) => claimRevisions.get(scope) ?? 0n,
     } satisfies Partial<StoreView>,
     changeCount: () => changeCount,
     // Uses and claims wake nobody, because they change together with their holder.
@@ -88,8 +90,12 @@ export function createObjectIndex() {
         if (entry === undefined) deleteIn(usedPaths, userId, path);
         else addIn(usedPaths, userId, path);
       },
-      claims(scope, value, entry) {
-        setIn(claims, decodeURIComponent(scope), decodeURIComponent(value), entry && holderOf(entry));
+      claims(encodedScope, value, entry) {
+        const scope = decodeURIComponent(encodedScope);
+        setIn(claims, scope, decodeURIComponent(value), entry && holderOf(entry));
+        if (!claims.has(scope)) claimRevisions.delete(scope);
+        else if (entry !== undefined && entry.modRevision > (claimRevisions.get(scope) ?? 0n))
+          claimRevisions.set(scope, entry.modRevision);
       },
     } satisfies SomeTables,
   };

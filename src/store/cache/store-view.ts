@@ -47,6 +47,8 @@ export interface StoreView extends KindView {
 
   /** Revision of the object's last change. 0n for a built-in one that is not stored. Undefined: it does not exist. */
   objectRevision(object: ObjectName): bigint | undefined;
+  /** No claim that the view has in this scope is newer. */
+  claimRevision(scope: string): bigint;
   /** Paths (`pathOf`) of what the VM or object with this ID uses. */
   pathsUsedBy(id: string): ReadonlySet<string>;
 

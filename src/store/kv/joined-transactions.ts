@@ -59,7 +59,7 @@ export function joinTransactions(store: KeyValueStore, tracing: Telemetry["traci
 /** A simple transaction has no prefixes, leases or results. */
 function isSimple({ compare, success }: Transaction): boolean {
   return (
-    compare.every(({ kind }) => kind !== "prefixEmpty") &&
+    compare.every((each) => "key" in each) &&
     success.every((operation) => operation.kind === "delete" || (operation.kind === "put" && !("leaseId" in operation)))
   );
 }
@@ -75,9 +75,13 @@ export function planGroups<T extends { readonly transaction: Transaction }>(wait
     const { transaction } = item;
     const writes = transaction.success.flatMap((operation) => ("key" in operation ? operation.key : []));
     const compares = transaction.compare.flatMap((compare) => ("key" in compare ? compare.key : []));
+    const prefixes = transaction.compare.flatMap((compare) => ("prefix" in compare ? compare.prefix : []));
+    const count = Math.max(writes.length, transaction.compare.length);
     const isIndependent =
-      writes.every((key) => !written.has(key) && !compared.has(key)) && compares.every((key) => !written.has(key));
-    operations += Math.max(writes.length, compares.length);
+      writes.every((key) => !written.has(key) && !compared.has(key)) &&
+      compares.every((key) => !written.has(key)) &&
+      written.values().every((key) => !prefixes.some((prefix) => key.startsWith(prefix)));
+    operations += count;
     bytes += transactionBytes(transaction);
     const group = groups.at(-1);
     if (group !== undefined && isIndependent && operations <= batchLimits.operations && bytes <= batchLimits.bytes) {
@@ -86,7 +90,7 @@ export function planGroups<T extends { readonly transaction: Transaction }>(wait
       groups.push([item]);
       written = new Set();
       compared = new Set();
-      operations = Math.max(writes.length, compares.length);
+      operations = count;
       bytes = transactionBytes(transaction);
     }
     for (const key of writes) written.add(key);

@@ -19,7 +19,9 @@ export type Compare =
   | { readonly kind: "createRevision"; readonly key: string; readonly equals: bigint }
   | { readonly kind: "exists"; readonly key: string }
   /** No key starts with this prefix. */
-  | { readonly kind: "prefixEmpty"; readonly prefix: string };
+  | { readonly kind: "prefixEmpty"; readonly prefix: string }
+  /** No key that starts with this prefix was written after this revision. Deleted keys do not count. */
+  | { readonly kind: "prefixNotNewer"; readonly prefix: string; readonly than: bigint };
 
 export type StoreOperation =
   | { readonly kind: "put"; readonly key: string; readonly value: Uint8Array; readonly leaseId?: string }

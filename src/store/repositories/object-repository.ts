@@ -16,7 +16,7 @@ import type { StoreView } from "../cache/store-view.ts";
 import { objectKey, usePrefix } from "../kv/keys.ts";
 import type { KeyValueStore, Transaction, TransactionResult } from "../kv/key-value-store.ts";
 import { objectCodec } from "../records/codecs.ts";
-import { planLinks } from "../writes/link-writes.ts";
+import { planLinks, requireUnchanged, requireUnclaimed } from "../writes/link-writes.ts";
 import { type Answered, type Once, type Operation, settleOnce } from "../writes/operations.ts";
 import { deleteKey, putRecord, unchanged } from "../writes/transaction-parts.ts";
 import { type Growth, growthOf, noUsage, type Usage } from "#model/quota.ts";
@@ -82,9 +82,16 @@ export function planObjectWrite<T extends KindMessage>(
 ): Transaction & { readonly growth: Growth } {
   const object = (after ?? before) as ObjectOf<T>;
   const name = nameOf(kind, object);
-  const links = planLinks(view, { ...name, id: object.metadata.id }, linksOf(kind, before), linksOf(kind, after));
+  const holder = { ...name, id: object.metadata.id };
+  const links = planLinks(view, holder, linksOf(kind, before), linksOf(kind, after));
   const isAsSeen = (each: ObjectName) => unchanged(objectKey(each), { modRevision: view.objectRevision(each) ?? 0n });
   const compare = [isAsSeen(name), ...links.compare];
+  if (before !== undefined && after !== undefined) {
+    compare.push(...(kind.withdraws?.(before, after) ?? []).map((claim) => requireUnclaimed(view, holder, claim)));
+    // `validate` has also read the objects that were in use before.
+    if (kind.validate !== undefined)
+      compare.push(...linksOf(kind, after).uses.map((used) => requireUnchanged(view, used)));
+  }
   const success = [...links.operations];
   const left = before && nameOf(kind, before);
   if (left !== undefined && (after === undefined || pathOf(left) !== pathOf(name))) {

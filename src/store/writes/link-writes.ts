@@ -4,10 +4,12 @@
  *   uses/<kind>/<project>/<name>/<ID of the user>   written if the used object is unchanged; it is deleted only if no
  *                                                   such key exists. So one of two racing requests fails
  *   claims/<scope>/<value>                          written if it is absent
+ *   claims/<scope and value>/<part and holder>      written if the value has got no holder since the plan
  */
 import { create } from "@bufbuild/protobuf";
 import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { kindNamed } from "#kinds/all-kinds.ts";
+import { entryOf, findHolders, rivalsOf } from "#kinds/claims.ts";
 import type { Claim, KindView, ObjectName } from "#kinds/kind.ts";
 import type { Links, UsedObject } from "#kinds/links.ts";
 import { objectNotFound, valueTaken } from "#kinds/object-errors.ts";
@@ -20,7 +22,8 @@ export interface Holder extends ObjectName {
   readonly id: string;
 }
 
-export interface LinkView extends Pick<KindView, "claims"> {
+export interface LinkView extends Pick<KindView, "claims" | "nodes"> {
+  claimRevision(scope: string): bigint;
   objectRevision(object: ObjectName): bigint | undefined;
 }
 
@@ -41,21 +44,32 @@ export function planLinks(
   const { kind, project, name, id } = holder;
   const reference = create(ObjectReferenceSchema, { kind, project, name, id });
   return {
-    compare: added.map(([key, link]) => {
-      if ("scope" in link) {
-        const other = view.claims(link.scope).get(link.value);
-        if (other !== undefined) throw valueTaken(link, other, project);
-        return absent(key);
-      }
-      const modRevision = view.objectRevision(link);
-      if (modRevision === undefined) throw objectNotFound(link, link.field);
-      return unchanged(objectKey(link), { modRevision });
-    }),
+    compare: added.flatMap(([, link]) =>
+      "scope" in link
+        ? rivalsOf(view, link).map((rival) => requireUnclaimed(view, holder, rival))
+        : [requireUnchanged(view, link)],
+    ),
     operations: [
       ...added.map(([key]) => putRecord(key, holderCodec, reference)),
       ...[...had.keys()].filter((key) => !wanted.has(key)).map(deleteKey),
     ],
   };
+}
+
+/** Returns the comparison that fails if somebody takes the claim first. @throws BlixardError VALUE_TAKEN */
+export function requireUnclaimed(view: LinkView, { id, project }: Holder, claim: Claim): Compare {
+  const other = findHolders(view, claim).find((each) => claim.part === undefined || each.id !== id);
+  if (other !== undefined) throw valueTaken(claim, other, project);
+  if (claim.part === undefined) return absent(claimKey(claim));
+  const { scope } = entryOf(claim, id);
+  return { kind: "prefixNotNewer", prefix: claimKey({ scope, value: "" }), than: view.claimRevision(scope) };
+}
+
+/** @throws BlixardError OBJECT_NOT_FOUND */
+export function requireUnchanged(view: LinkView, used: UsedObject): Compare {
+  const modRevision = view.objectRevision(used);
+  if (modRevision === undefined) throw objectNotFound(used, used.field);
+  return unchanged(objectKey(used), { modRevision });
 }
 
 /** The keys to delete together with their holder. */
@@ -68,6 +82,6 @@ function byKey(holderId: string, { uses, claims }: Links): ReadonlyMap<string, U
   const deletable = uses.filter(({ kind, name }) => kindNamed(kind)?.builtIn !== name);
   return new Map<string, UsedObject | Claim>([
     ...deletable.map((used) => [useKey(used, holderId), used] as const),
-    ...claims.map((claim) => [claimKey(claim), claim] as const),
+    ...claims.map((claim) => [claimKey(entryOf(claim, holderId)), claim] as const),
   ]);
 }

@@ -51,10 +51,19 @@ const workloads: Readonly<Record<string, KindWorkload>> = {
     create: ({ random }) => ({
       network: "shop",
       select: ["app=web"],
-      port: 80,
-      publish: random.pick(["", "0.0.0.0:8001"]),
+      ports: ["80", "81"],
+      publish: random.pick([[], ["0.0.0.0:8001:80"]]),
     }),
-    update: ({ random }) => ({ select: [random.pick(["app=web", "app=db"])] }),
+    update: ({ random }) => ({
+      select: [random.pick(["app=web", "app=db"])],
+      ports: random.pick([["80"], ["80", "81"]]),
+    }),
+  },
+  route: {
+    weight: 0.5,
+    names: ["shop", "api"],
+    create: ({ random }) => ({ host: random.pick(["shop.example.com", "*.example.com"]), service: "web" }),
+    update: ({ random }) => ({ path: random.pick(["/", "/api"]), port: random.pick([80, 81]) }),
   },
   volume: {
     weight: 6,

@@ -64,6 +64,10 @@ export function createMemoryKeyValueStore(options: MemoryKeyValueStoreOptions): 
         return entries.has(compare.key);
       case "prefixEmpty":
         return keysWithPrefix(compare.prefix).next().done === true;
+      case "prefixNotNewer":
+        return [...keysWithPrefix(compare.prefix)].every(
+          (key) => (entries.get(key)?.modRevision ?? 0n) <= compare.than,
+        );
     }
   }
 

@@ -89,7 +89,7 @@ export function transactionResultOf(response: TxnResponse, transaction: Transact
 }
 
 function compareInit(compare: Compare): MessageInitShape<typeof CompareSchema> {
-  const { EQUAL, GREATER } = Compare_CompareResult;
+  const { EQUAL, GREATER, LESS } = Compare_CompareResult;
   const { CREATE, MOD } = Compare_CompareTarget;
   const key = keyBytes(keyOrPrefixOf(compare));
   const notCreated = { case: "createRevision", value: 0n } as const;
@@ -103,6 +103,10 @@ function compareInit(compare: Compare): MessageInitShape<typeof CompareSchema> {
     case "prefixEmpty":
       // This comparison holds only if the range is empty, because every key has a revision.
       return { result: EQUAL, target: CREATE, key, rangeEnd: prefixEnd(compare.prefix), targetUnion: notCreated };
+    case "prefixNotNewer": {
+      const targetUnion = { case: "modRevision", value: compare.than + 1n } as const;
+      return { result: LESS, target: MOD, key, rangeEnd: prefixEnd(compare.prefix), targetUnion };
+    }
   }
 }
 

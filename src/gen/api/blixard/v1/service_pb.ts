@@ -7,13 +7,15 @@ import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2
 import { file_blixard_v1_method_rules } from "./method_rules_pb.ts";
 import type { DeleteObjectRequestSchema, GetObjectRequestSchema, ListObjectsRequestSchema, Metadata, WatchObjectsRequestSchema } from "./object_pb.ts";
 import { file_blixard_v1_object } from "./object_pb.ts";
+import type { Duration } from "@bufbuild/protobuf/wkt";
+import { file_google_protobuf_duration } from "@bufbuild/protobuf/wkt";
 import type { Message } from "@bufbuild/protobuf";
 
 /**
  * Describes the file blixard/v1/service.proto.
  */
 export const file_blixard_v1_service: GenFile = /*@__PURE__*/
-  fileDesc("ChhibGl4YXJkL3YxL3NlcnZpY2UucHJvdG8SCmJsaXhhcmQudjEisgEKB1NlcnZpY2USJgoIbWV0YWRhdGEYASABKAsyFC5ibGl4YXJkLnYxLk1ldGFkYXRhEiUKBHNwZWMYAiABKAsyFy5ibGl4YXJkLnYxLlNlcnZpY2VTcGVjEi0KCGFzc2lnbmVkGAMgASgLMhsuYmxpeGFyZC52MS5TZXJ2aWNlQXNzaWduZWQSKQoGc3RhdHVzGAQgASgLMhkuYmxpeGFyZC52MS5TZXJ2aWNlU3RhdHVzIpQBCgtTZXJ2aWNlU3BlYxIPCgduZXR3b3JrGAEgASgJEg4KBnNlbGVjdBgCIAMoCRIMCgRwb3J0GAMgASgNEhMKC3RhcmdldF9wb3J0GAQgASgNEhAKCHByb3RvY29sGAUgASgJEg8KB3B1Ymxpc2gYBiABKAkSDwoHYWRkcmVzcxgHIAEoCRINCgVjaGVjaxgIIAEoCSI2Cg9TZXJ2aWNlQXNzaWduZWQSEgoKbmV0d29ya19pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJImoKDVNlcnZpY2VTdGF0dXMSFgoOc2VsZWN0ZWRfY291bnQYASABKA0SFQoNc2VydmluZ19jb3VudBgCIAEoDRIqCgdtZW1iZXJzGAMgAygLMhkuYmxpeGFyZC52MS5TZXJ2aWNlTWVtYmVyIlMKDVNlcnZpY2VNZW1iZXISDwoHdm1fbmFtZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEg8KB25vZGVfaWQYAyABKAkSDwoHcHJvYmxlbRgEIAEoCSLfAQoUQ3JlYXRlU2VydmljZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI8CgZsYWJlbHMYBCADKAsyLC5ibGl4YXJkLnYxLkNyZWF0ZVNlcnZpY2VSZXF1ZXN0LkxhYmVsc0VudHJ5EiUKBHNwZWMYBSABKAsyFy5ibGl4YXJkLnYxLlNlcnZpY2VTcGVjGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEioQIKFFVwZGF0ZVNlcnZpY2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSPAoGbGFiZWxzGAQgAygLMiwuYmxpeGFyZC52MS5VcGRhdGVTZXJ2aWNlUmVxdWVzdC5MYWJlbHNFbnRyeRIlCgRzcGVjGAUgASgLMhcuYmxpeGFyZC52MS5TZXJ2aWNlU3BlYxIUCgxyZXNldF9maWVsZHMYBiADKAkSFgoOcmVtb3ZlZF9sYWJlbHMYByADKAkSEgoKZ2VuZXJhdGlvbhgIIAEoDRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIlMKFExpc3RTZXJ2aWNlc1Jlc3BvbnNlEiIKBWl0ZW1zGAEgAygLMhMuYmxpeGFyZC52MS5TZXJ2aWNlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJtChVXYXRjaFNlcnZpY2VzUmVzcG9uc2USJgoHY2hhbmdlZBgBIAEoCzITLmJsaXhhcmQudjEuU2VydmljZUgAEhEKB2RlbGV0ZWQYAiABKAlIABIQCgZzeW5jZWQYAyABKAhIAEIHCgVldmVudDKHBAoOU2VydmljZVNlcnZpY2USUAoNQ3JlYXRlU2VydmljZRIgLmJsaXhhcmQudjEuQ3JlYXRlU2VydmljZVJlcXVlc3QaEy5ibGl4YXJkLnYxLlNlcnZpY2UiCPrKGAQIAxABEkcKCkdldFNlcnZpY2USHC5ibGl4YXJkLnYxLkdldE9iamVjdFJlcXVlc3QaEy5ibGl4YXJkLnYxLlNlcnZpY2UiBvrKGAIIAhJYCgxMaXN0U2VydmljZXMSHi5ibGl4YXJkLnYxLkxpc3RPYmplY3RzUmVxdWVzdBogLmJsaXhhcmQudjEuTGlzdFNlcnZpY2VzUmVzcG9uc2UiBvrKGAIIAhJdCg1XYXRjaFNlcnZpY2VzEh8uYmxpeGFyZC52MS5XYXRjaE9iamVjdHNSZXF1ZXN0GiEuYmxpeGFyZC52MS5XYXRjaFNlcnZpY2VzUmVzcG9uc2UiBvrKGAIIAjABElAKDVVwZGF0ZVNlcnZpY2USIC5ibGl4YXJkLnYxLlVwZGF0ZVNlcnZpY2VSZXF1ZXN0GhMuYmxpeGFyZC52MS5TZXJ2aWNlIgj6yhgECAMQARJPCg1EZWxldGVTZXJ2aWNlEh8uYmxpeGFyZC52MS5EZWxldGVPYmplY3RSZXF1ZXN0GhMuYmxpeGFyZC52MS5TZXJ2aWNlIgj6yhgECAMQAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_object]);
+  fileDesc("ChhibGl4YXJkL3YxL3NlcnZpY2UucHJvdG8SCmJsaXhhcmQudjEisgEKB1NlcnZpY2USJgoIbWV0YWRhdGEYASABKAsyFC5ibGl4YXJkLnYxLk1ldGFkYXRhEiUKBHNwZWMYAiABKAsyFy5ibGl4YXJkLnYxLlNlcnZpY2VTcGVjEi0KCGFzc2lnbmVkGAMgASgLMhsuYmxpeGFyZC52MS5TZXJ2aWNlQXNzaWduZWQSKQoGc3RhdHVzGAQgASgLMhkuYmxpeGFyZC52MS5TZXJ2aWNlU3RhdHVzIocCCgtTZXJ2aWNlU3BlYxIPCgduZXR3b3JrGAEgASgJEg4KBnNlbGVjdBgCIAMoCRINCgVwb3J0cxgDIAMoCRITCgt0YXJnZXRfcG9ydBgEIAEoDRIQCghwcm90b2NvbBgFIAEoCRIPCgdwdWJsaXNoGAYgAygJEg8KB2FkZHJlc3MYByABKAkSDQoFY2hlY2sYCCABKAkSEgoKY2hlY2tfaG9zdBgJIAEoCRISCgpjaGVja19wb3J0GAogASgNEhYKDnByb3h5X3Byb3RvY29sGAsgASgIEjAKDWRyYWluX3RpbWVvdXQYDCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iNgoPU2VydmljZUFzc2lnbmVkEhIKCm5ldHdvcmtfaWQYASABKAkSDwoHYWRkcmVzcxgCIAEoCSJqCg1TZXJ2aWNlU3RhdHVzEhYKDnNlbGVjdGVkX2NvdW50GAEgASgNEhUKDXNlcnZpbmdfY291bnQYAiABKA0SKgoHbWVtYmVycxgDIAMoCzIZLmJsaXhhcmQudjEuU2VydmljZU1lbWJlciJTCg1TZXJ2aWNlTWVtYmVyEg8KB3ZtX25hbWUYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIPCgdub2RlX2lkGAMgASgJEg8KB3Byb2JsZW0YBCABKAki3wEKFENyZWF0ZVNlcnZpY2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSPAoGbGFiZWxzGAQgAygLMiwuYmxpeGFyZC52MS5DcmVhdGVTZXJ2aWNlUmVxdWVzdC5MYWJlbHNFbnRyeRIlCgRzcGVjGAUgASgLMhcuYmxpeGFyZC52MS5TZXJ2aWNlU3BlYxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIqECChRVcGRhdGVTZXJ2aWNlUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjwKBmxhYmVscxgEIAMoCzIsLmJsaXhhcmQudjEuVXBkYXRlU2VydmljZVJlcXVlc3QuTGFiZWxzRW50cnkSJQoEc3BlYxgFIAEoCzIXLmJsaXhhcmQudjEuU2VydmljZVNwZWMSFAoMcmVzZXRfZmllbGRzGAYgAygJEhYKDnJlbW92ZWRfbGFiZWxzGAcgAygJEhIKCmdlbmVyYXRpb24YCCABKA0aLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJTChRMaXN0U2VydmljZXNSZXNwb25zZRIiCgVpdGVtcxgBIAMoCzITLmJsaXhhcmQudjEuU2VydmljZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkibQoVV2F0Y2hTZXJ2aWNlc1Jlc3BvbnNlEiYKB2NoYW5nZWQYASABKAsyEy5ibGl4YXJkLnYxLlNlcnZpY2VIABIRCgdkZWxldGVkGAIgASgJSAASEAoGc3luY2VkGAMgASgISABCBwoFZXZlbnQyhwQKDlNlcnZpY2VTZXJ2aWNlElAKDUNyZWF0ZVNlcnZpY2USIC5ibGl4YXJkLnYxLkNyZWF0ZVNlcnZpY2VSZXF1ZXN0GhMuYmxpeGFyZC52MS5TZXJ2aWNlIgj6yhgECAMQARJHCgpHZXRTZXJ2aWNlEhwuYmxpeGFyZC52MS5HZXRPYmplY3RSZXF1ZXN0GhMuYmxpeGFyZC52MS5TZXJ2aWNlIgb6yhgCCAISWAoMTGlzdFNlcnZpY2VzEh4uYmxpeGFyZC52MS5MaXN0T2JqZWN0c1JlcXVlc3QaIC5ibGl4YXJkLnYxLkxpc3RTZXJ2aWNlc1Jlc3BvbnNlIgb6yhgCCAISXQoNV2F0Y2hTZXJ2aWNlcxIfLmJsaXhhcmQudjEuV2F0Y2hPYmplY3RzUmVxdWVzdBohLmJsaXhhcmQudjEuV2F0Y2hTZXJ2aWNlc1Jlc3BvbnNlIgb6yhgCCAIwARJQCg1VcGRhdGVTZXJ2aWNlEiAuYmxpeGFyZC52MS5VcGRhdGVTZXJ2aWNlUmVxdWVzdBoTLmJsaXhhcmQudjEuU2VydmljZSII+soYBAgDEAESTwoNRGVsZXRlU2VydmljZRIfLmJsaXhhcmQudjEuRGVsZXRlT2JqZWN0UmVxdWVzdBoTLmJsaXhhcmQudjEuU2VydmljZSII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_object, file_google_protobuf_duration]);
 
 /**
  * @generated from message blixard.v1.Service
@@ -68,30 +70,32 @@ export type ServiceSpec = Message<"blixard.v1.ServiceSpec"> & {
   select: string[];
 
   /**
-   * @generated from field: uint32 port = 3;
+   * PORT[:TARGET][/PROTOCOL], such as "80", "80:8080" or "53/udp". TARGET is the port of the VMs.
+   *
+   * @generated from field: repeated string ports = 3;
    */
-  port: number;
+  ports: string[];
 
   /**
-   * The port of the VMs. 0: the same.
+   * Another way to give the target of a single port.
    *
    * @generated from field: uint32 target_port = 4;
    */
   targetPort: number;
 
   /**
-   * "tcp" or "udp".
+   * "tcp" or "udp", for the ports that name no protocol.
    *
    * @generated from field: string protocol = 5;
    */
   protocol: string;
 
   /**
-   * "0.0.0.0:8080": every node accepts connections there.
+   * [ADDRESS:]HOST_PORT[:PORT][/PROTOCOL], such as "0.0.0.0:8080:80". Every node accepts connections there.
    *
-   * @generated from field: string publish = 6;
+   * @generated from field: repeated string publish = 6;
    */
-  publish: string;
+  publish: string[];
 
   /**
    * An address of the LAN that one healthy node has at a time.
@@ -101,11 +105,39 @@ export type ServiceSpec = Message<"blixard.v1.ServiceSpec"> & {
   address: string;
 
   /**
-   * "tcp" or "http:/path". Empty: a VM gets connections while it is ready.
+   * "tcp", "http:PATH", "https:PATH", "grpc" or "grpc:SERVICE". Empty: a VM gets connections while it is ready.
    *
    * @generated from field: string check = 8;
    */
   check: string;
+
+  /**
+   * The check sends this host name.
+   *
+   * @generated from field: string check_host = 9;
+   */
+  checkHost: string;
+
+  /**
+   * The check calls this port of the VMs. 0: the target of the first TCP port.
+   *
+   * @generated from field: uint32 check_port = 10;
+   */
+  checkPort: number;
+
+  /**
+   * TCP connections from outside begin with the client's address, in version 2 of the PROXY protocol.
+   *
+   * @generated from field: bool proxy_protocol = 11;
+   */
+  proxyProtocol: boolean;
+
+  /**
+   * A VM that is about to stop has at most this long to finish its requests. Default: 30 seconds.
+   *
+   * @generated from field: google.protobuf.Duration drain_timeout = 12;
+   */
+  drainTimeout?: Duration | undefined;
 };
 
 /**

@@ -1,0 +1,219 @@
+/** A route sends the HTTP requests for a host name and a path to a service. */
+import { durationMs } from "@bufbuild/protobuf/wkt";
+import { type Route, RouteSchema, RouteService, type RouteSpec } from "#gen/api/blixard/v1/route_pb.ts";
+import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
+import { type Power, powerOfHost } from "#model/access/host-access.ts";
+import { invalid } from "#model/names.ts";
+import { MAXIMUM_HOST_LENGTH, parseHostName, parseRoutePath } from "#model/network/host-name.ts";
+import type { NetworkRoute, RouteListener, ServicePort } from "#model/network/network.ts";
+import { OUTSIDE } from "#model/network/network-texts.ts";
+import { planConnection, selects } from "#model/network/plan-connection.ts";
+import { whyNotServing } from "#model/network/service-members.ts";
+import { choiceField, durationField, flagField, integerField, textField } from "#model/vm/vm-field-kinds.ts";
+import { claimOfFloatingAddress, claimOfHost, claimOfListener } from "./claims.ts";
+import { type Claim, defineKind, type Kind, type KindView, type ObjectOf } from "./kind.ts";
+import { findNetwork, objectsIn, useOfNetwork, vmsIn } from "./network.ts";
+import { objectNotFound } from "./object-errors.ts";
+import { ruleKind, ruleOf } from "./rule.ts";
+import { claimOfServicePort, floatingAddressField, requireOutsideOf, serviceKind, serviceOf } from "./service.ts";
+
+const DEFAULT_TIMEOUT_MS = 60_000;
+
+export const routeKind: Kind<Route> = defineKind({
+  name: "route",
+  plural: "routes",
+  summary: "which service gets the HTTP requests for a host name and a path",
+  example: ["shop", "--host", "shop.example.com", "--service", "web"],
+  schema: RouteSchema,
+  service: RouteService,
+  fields: {
+    host: textField({
+      title: "Host",
+      summary:
+        "Name that clients call. In `*.example.com`, the star stands for one label. It needs the right host-names",
+      placeholder: "NAME",
+      maximumLength: MAXIMUM_HOST_LENGTH + 1,
+      expectation: "a name such as shop.example.com",
+    }),
+    path: textField({
+      title: "Path",
+      summary: "It gets this path and all below it, unless another route has a longer one. The VMs see the whole path",
+      otherwise: "/",
+      placeholder: "PATH",
+      maximumLength: 256,
+      expectation: "a path such as /api",
+    }),
+    service: textField({
+      title: "Service",
+      summary: "Name of the service whose VMs get the requests",
+      placeholder: "NAME",
+      maximumLength: 63,
+      pattern: /^[a-z0-9][a-z0-9-]*$/,
+      expectation: "the name of a service",
+    }),
+    port: integerField({
+      title: "Port",
+      summary: "Port of the service",
+      otherwise: "its first TCP port",
+      placeholder: "PORT",
+      minimum: 1,
+      maximum: 65_535,
+      default: 0,
+    }),
+    protocol: choiceField({
+      title: "Protocol",
+      summary: "Version of HTTP that the VMs get, without TLS. Requests of gRPC always use HTTP/2",
+      choices: ["http1", "http2"],
+      default: "http1",
+    }),
+    address: floatingAddressField,
+    timeout: durationField({
+      title: "Timeout",
+      summary: "How long a VM may be silent before the client gets the status 504",
+      otherwise: "1m",
+      minimum: 1_000,
+      maximum: 3_600_000,
+    }),
+    disabled: flagField({
+      title: "Disabled",
+      summary: "Keep the settings, but serve nothing, and let others have the host name and the address",
+      default: false,
+    }),
+  },
+  required: ["host", "service"],
+  changeable: ["host", "path", "service", "port", "protocol", "address", "timeout", "disabled"],
+  normalize: (spec) => ({
+    ...spec,
+    host: parseHostName(spec.host, "spec.host"),
+    path: parseRoutePath(spec.path, "spec.path"),
+  }),
+  uses: ({ service }) => [{ kind: serviceKind.name, name: service, field: "spec.service" }],
+  powers: ({ host, address }): readonly Power[] => [
+    powerOfHost("spec.host", host),
+    ...(address === ""
+      ? []
+      : [{ right: "host-ports", field: "spec.address", value: address, floatingAddress: address } as const]),
+  ],
+  validate(route, view) {
+    const { metadata, spec } = route;
+    if (spec.disabled) return;
+    const service = findService(view, route);
+    requireOutsideOf(findNetwork(view, metadata.project, service.spec.network), spec.address);
+    if (portOf(spec, service) !== undefined) return;
+    const problem = `service ${spec.service} has no TCP port${spec.port === 0 ? "" : ` ${spec.port}`}`;
+    throw invalid(
+      "spec.port",
+      problem,
+      `Name a port of the service, not of its VMs. It has ${service.spec.ports.join(", ")}.`,
+    );
+  },
+  claims,
+  withoutClaims: (spec) => ({ ...spec, disabled: true }),
+  status: statusOf,
+  columns: [
+    { title: "URL", text: ({ spec }) => `${schemesOf(spec).at(-1)}://${spec.host}${spec.path}` },
+    { title: "Service", text: ({ spec }) => `${spec.service}${spec.port === 0 ? "" : `:${spec.port}`}` },
+    { title: "Floating address", text: ({ spec }) => spec.address },
+    {
+      title: "Serving",
+      text: ({ spec, status }) =>
+        spec.disabled ? "disabled" : `${status?.servingCount ?? 0} of ${status?.selectedCount ?? 0}`,
+    },
+  ],
+  warnings,
+  isFailing: ({ status }) => status?.servingCount === 0 && status.selectedCount > 0,
+  delivery: {
+    group: ({ metadata, spec }, view) =>
+      useOfNetwork(view.object(serviceKind, metadata.project, spec.service)?.spec.network ?? ""),
+    isEverywhere: ({ spec }) => !spec.disabled,
+  },
+});
+
+/** Returns undefined if the route serves nothing. */
+export function routeOf({ metadata, spec }: ObjectOf<Route>, service: ObjectOf<Service>): NetworkRoute | undefined {
+  const port = portOf(spec, service);
+  if (port === undefined || spec.disabled) return undefined;
+  return {
+    id: metadata.id,
+    networkId: service.assigned?.networkId ?? "",
+    project: metadata.project,
+    name: metadata.name,
+    host: spec.host,
+    path: spec.path,
+    serviceId: service.metadata.id,
+    targetPort: port.targetPort,
+    protocol: spec.protocol === "http2" ? "http2" : "http1",
+    certificateId: undefined,
+    floatingAddress: spec.address || undefined,
+    timeoutMs: spec.timeout === undefined ? DEFAULT_TIMEOUT_MS : durationMs(spec.timeout),
+  };
+}
+
+/** Returns the listeners of the nodes at which the route answers. */
+export function schemesOf(_spec: RouteSpec): readonly RouteListener["scheme"][] {
+  return ["http"];
+}
+
+/** @throws BlixardError OBJECT_NOT_FOUND */
+export function findService(view: KindView, { metadata: { project }, spec }: ObjectOf<Route>): ObjectOf<Service> {
+  const service = view.object(serviceKind, project, spec.service);
+  if (service !== undefined) return service;
+  throw objectNotFound({ kind: serviceKind.name, project, name: spec.service }, "spec.service");
+}
+
+function portOf(spec: RouteSpec, service: ObjectOf<Service>): ServicePort | undefined {
+  return serviceOf(service).ports.find(
+    ({ protocol, port }) => protocol === "tcp" && (spec.port === 0 || spec.port === port),
+  );
+}
+
+function claims({ metadata: { project }, spec }: ObjectOf<Route>): readonly Claim[] {
+  if (spec.disabled) return [];
+  const place = `${spec.host}${spec.path}`;
+  return [
+    claimOfHost(project, spec.host, "spec.host"),
+    // In a scope of the cluster, a refusal would reveal the paths of other projects.
+    {
+      scope: `route-in-${project}`,
+      value: place,
+      field: "spec.path",
+      description: place,
+      hint: "Choose another host name or path.",
+    },
+    { ...claimOfServicePort(project, spec.service, spec.port), sharedBy: project },
+    ...schemesOf(spec).map((scheme) => claimOfListener(scheme, spec.address || undefined)),
+    ...(spec.address === "" ? [] : [claimOfFloatingAddress(project, spec.address)]),
+  ];
+}
+
+function statusOf(route: ObjectOf<Route>, view: KindView) {
+  const object = findService(view, route);
+  const service = serviceOf(object);
+  const network = findNetwork(view, route.metadata.project, object.spec.network);
+  const targetPort = portOf(route.spec, object)?.targetPort ?? 0;
+  const rules = objectsIn(view, ruleKind, network.metadata).map(ruleOf);
+  const selected = [...vmsIn(view, network)].filter(({ intent }) => selects(service.selector, intent.spec.labels));
+  const allowed = selected.filter(
+    ({ intent }) =>
+      planConnection(rules, { from: OUTSIDE, to: intent.spec.labels, protocol: "tcp", port: targetPort }).kind !==
+      "refused",
+  );
+  return {
+    network: network.metadata.name,
+    targetPort,
+    selectedCount: selected.length,
+    refusingCount: selected.length - allowed.length,
+    servingCount: allowed.filter((vm) => whyNotServing(service, vm) === "").length,
+  };
+}
+
+/** VMs that do not serve are among the warnings of the service. */
+function warnings({ metadata, spec, status }: ObjectOf<Route>): readonly string[] {
+  if (spec.disabled) return [`It is disabled. \`blixard route update ${metadata.name} --reset disabled\` enables it.`];
+  if (status?.selectedCount === 0) return [`Service ${spec.service} selects no VM now, so clients get the status 503.`];
+  if (status === undefined || status.refusingCount === 0) return [];
+  const { network, refusingCount, targetPort } = status;
+  return [
+    `Rules keep its clients from ${refusingCount} of the VMs of service ${spec.service}. Allow them with \`blixard network allow ${network} --from ${OUTSIDE} --to LABEL --port ${targetPort}\`.`,
+  ];
+}

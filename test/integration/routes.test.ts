@@ -1,0 +1,174 @@
+/** Routes, and the ports of services, through the commands and a server. */
+import assert from "node:assert/strict";
+import { describe, test, type TestContext } from "node:test";
+import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { startApi } from "#test/support/api-server.ts";
+import { commandsAt, prepareShop } from "#test/support/network-api.ts";
+
+const service = (name: string, options: string) => `service create ${name} --network shop --select app=web ${options}`;
+const route = (name: string, options: string) => `route create ${name} --service web --host ${options}`;
+const RIVAL = "--project rival";
+
+/** The projects default and rival each have a service web. */
+async function prepareProjects(context: TestContext) {
+  const scene = await prepareShop(context);
+  const web = service("web", "--port 80:8080 --port 81");
+  for (const line of [web, "project create rival", `network create shop ${RIVAL}`, `${web} ${RIVAL}`])
+    await scene.succeed(line);
+  return scene;
+}
+
+describe("a service", () => {
+  test("has several ports, of which it publishes some, and a check of its own port", async (context) => {
+    const { api, succeed } = await prepareShop(context);
+    const stored = (name: string) =>
+      serviceOf(api.cache.snapshot().object(serviceKind, "default", name) ?? assert.fail());
+    await succeed(
+      service(
+        "many",
+        "--port 53/udp --port 80:8080 --port 53 --publish 0.0.0.0:53/udp --publish 88:80 --check https:/up --check-host Shop.Test",
+      ),
+    );
+    assert.deepEqual(stored("many").ports, [
+      { protocol: "udp", port: 53, targetPort: 53, published: { hostAddress: "0.0.0.0", hostPort: 53 } },
+      { protocol: "tcp", port: 80, targetPort: 8080, published: { hostAddress: "127.0.0.1", hostPort: 88 } },
+      { protocol: "tcp", port: 53, targetPort: 53, published: undefined },
+    ]);
+    assert.deepEqual(stored("many").check, { kind: "https", port: 8080, path: "/up", host: "shop.test" });
+    await succeed(service("one", "--port 80 --target-port 8080 --publish 88 --protocol udp"));
+    await succeed("service update one --port 81 --check grpc:shop.Cart --check-port 9000");
+    assert.deepEqual(stored("one").ports, [
+      { protocol: "udp", port: 81, targetPort: 8080, published: { hostAddress: "127.0.0.1", hostPort: 88 } },
+    ]);
+    assert.deepEqual(stored("one").check, { kind: "grpc", port: 9000, service: "shop.Cart", host: undefined });
+  });
+
+  test("is refused if its ports are unclear or contradict each other", async (context) => {
+    const { fail } = await prepareShop(context);
+    for (const [options, reason] of [
+      ["--port 80:0", /"80:0" is not a port/],
+      ["--port 80 --port 80:81/tcp", /port 80 is used twice/],
+      ["--port 80 --port 81 --target-port 82", /only for a service with one plain port/],
+      ["--port 80 --port 81 --publish 88", /names no port of the service[^]*88:80 or 88:81/],
+      ["--port 80 --publish 88/udp", /names no port of the service/],
+      ["--port 80 --publish 88 --publish 89", /service's port 80 is used twice/],
+      ["--port 80 --port 81 --publish 88:80 --publish 0.0.0.0:88:81", /nodes' port 88 is used twice/],
+      ["--port 80 --port 81 --publish 81:80 --address 192.0.2.50", /address's port 81 is used twice/],
+      ["--port 53/udp --proxy-protocol", /needs a TCP port/],
+      ["--port 80 --check tcp --check-host shop.test", /only checks with HTTP/],
+      ["--port 80 --check http:/ --check-host %[src]", /is not a host name/],
+    ] as const)
+      assert.match(await fail(service("web", options)), reason);
+  });
+
+  test("shares a floating address in its project, at other ports", async (context) => {
+    const { succeed, fail } = await prepareProjects(context);
+    const at = "--address 192.0.2.50";
+    await succeed(service("mail", `--port 25 ${at}`));
+    await succeed(service("names", `--port 25/udp ${at}`));
+    await succeed(route("shop", `shop.test ${at}`));
+    assert.match(await fail(service("more", `--port 25 ${at}`)), /25\/tcp is already used by service mail/);
+    assert.match(await fail(service("more", `--port 80 ${at}`)), /80\/tcp is already used by route shop/);
+    for (const holder of ["service delete mail", "service delete names", "route delete shop"]) {
+      assert.match(await fail(service("more", `--port 26 ${at} ${RIVAL}`)), /address 192.0.2.50 is already used \(/);
+      await succeed(holder);
+    }
+    await succeed(service("more", `--port 26 ${at} ${RIVAL}`));
+  });
+
+  test("keeps the port that a route uses", async (context) => {
+    const { succeed, fail } = await prepareProjects(context);
+    assert.match(await fail(route("shop", "shop.test --port 8080")), /service web has no TCP port 8080/);
+    await succeed(route("shop", "shop.test --port 81"));
+    assert.match(await fail("service update web --port 80"), /port 81 of service web is already used by route shop/);
+    await succeed("route update shop --reset port");
+    await succeed("service update web --port 82");
+    assert.match(await fail("service update web --protocol udp"), /a TCP port of service web .* route shop/);
+    assert.match(await fail("service delete web"), /is used by route shop/);
+  });
+});
+
+describe("a route", () => {
+  test("has its host name for its project alone, however it is written, and no refusal names the project", async (context) => {
+    const { succeed, fail } = await prepareProjects(context);
+    await succeed(route("secret", `bücher.example.com ${RIVAL}`));
+    await succeed(route("secret-api", `bücher.example.com --path /api ${RIVAL}`));
+    await succeed(route("secret-all", `*.example.org ${RIVAL}`));
+    await succeed(route("secret-one", `one.example.org ${RIVAL}`));
+    for (const host of [
+      "BÜCHER.example.com.",
+      "xn--bcher-kva.example.com --path /other",
+      "*.example.com",
+      "two.example.org",
+    ]) {
+      const text = await fail(route("shop", host));
+      assert.match(text, /host name .* is already used/);
+      assert.doesNotMatch(text, /rival|secret/);
+    }
+    assert.match(await fail(route("again", `bücher.example.com --path /api/ ${RIVAL}`)), /by route secret-api/);
+    await succeed(route("parent", "example.org"));
+    await succeed(route("deeper", "a.b.example.org"));
+    await succeed(`route update secret-all --disabled ${RIVAL}`);
+    await succeed(route("shop", "two.example.org"));
+    assert.match(await fail(`route update secret-all --reset disabled ${RIVAL}`), /is already used/);
+  });
+
+  test("and a published port cannot both have the port for HTTP", async (context) => {
+    const { succeed, fail } = await prepareProjects(context);
+    await succeed("service update web --publish 80");
+    assert.match(
+      await fail(route("shop", "shop.test")),
+      /80\/tcp is already used by service web[^]*network.http_listen/,
+    );
+    await succeed("service update web --publish 443:80");
+    await succeed(route("shop", "shop.test"));
+    assert.match(await fail("service update web --publish 80"), /80\/tcp is already used by route shop/);
+  });
+
+  test("warns if a rule keeps its clients out", async (context) => {
+    const { succeed } = await prepareProjects(context);
+    await succeed("network allow shop --from app=db --to app=web");
+    const [, fix = ""] = /Rules keep its clients.*`blixard (.*)`/.exec(await succeed(route("shop", "shop.test"))) ?? [];
+    assert.match(await succeed("route list"), /^shop +http:\/\/shop.test\/ +web .*0 of 1/m);
+    await succeed(fix.replace("LABEL", "app=web"));
+    assert.match(await succeed("route list"), /1 of 1/);
+  });
+});
+
+describe("of two requests that two servers have planned at once, only one is stored:", () => {
+  const old = route("old", "old.test");
+  for (const [title, first, second, earlier] of [
+    ["a host name", route("a", "shop.test"), route("b", `shop.test --path /api ${RIVAL}`)],
+    ["a wildcard", route("a", "*.shop.test"), route("b", `www.shop.test ${RIVAL}`)],
+    ["a path", route("a", "shop.test"), route("b", "shop.test")],
+    [
+      "a floating address",
+      service("a", "--port 1 --address 192.0.2.50"),
+      service("b", `--port 2 --address 192.0.2.50 ${RIVAL}`),
+    ],
+    ["a port", service("a", "--port 1 --address 192.0.2.50"), service("b", "--port 1 --publish 0.0.0.0:1")],
+    ["the port for HTTP", route("a", "shop.test"), service("b", "--port 80 --publish 80")],
+    ["a port of a service", "route update old --port 81", "service update web --port 80", old],
+  ] as const) {
+    for (const [order, slow, quick] of [
+      ["", first, second],
+      [", in reverse", second, first],
+    ] as const) {
+      test(`${title}${order}`, async (context) => {
+        const { api, succeed } = await prepareProjects(context);
+        if (earlier !== undefined) await succeed(earlier);
+        let overtaking: Promise<string> | undefined;
+        const transact: typeof api.store.transact = async (transaction, options) => {
+          const writesObject = transaction.success.some(
+            (each) => each.kind === "put" && each.key.includes("/objects/"),
+          );
+          if (writesObject) await (overtaking ??= succeed(quick));
+          return api.store.transact(transaction, options);
+        };
+        const other = commandsAt(await startApi(context, { store: { ...api.store, transact } }));
+        assert.match(await other.fail(slow), /is already used|has no TCP port/);
+        assert.ok(await overtaking);
+      });
+    }
+  }
+});
